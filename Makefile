@@ -90,7 +90,7 @@ soak: build-packages
 
 slow-motion: build-packages
 	cargo test --release --locked --no-default-features --test cluster \
-	  pace::a_minute_at_a_hundredth_with_a_kill_in_it -- --ignored --exact --nocapture
+	  time_control::a_minute_at_a_hundredth_with_a_kill_in_it -- --ignored --exact --nocapture
 
 resets: build-packages
 	KLAR_RESETS=$(or $(ROUNDS),100) cargo test --release --locked -p klar-cluster --test embedded \
@@ -113,7 +113,7 @@ looks: build-packages
 	KLAR_WRITE_LOOKS=1 cargo test --locked -p klar-app --test window looks
 
 screenshots: build-packages
-	cargo test --profile sim --locked -p klar-app --test window pictures::of_the_docs -- --ignored --exact --nocapture
+	cargo test --profile sim --locked -p klar-app --test window screenshots::for_the_docs -- --ignored --exact --nocapture
 
 .PHONY: image
 image: build-packages

@@ -1,4 +1,4 @@
-//! Arguments → window or headless; nothing else.
+//! The `klar` binary. All it does is call the command line module.
 
 use std::process::ExitCode;
 

@@ -1,6 +1,6 @@
-//! The tables of the manual (docs/), written from the program itself: keys, commands, options, APIs.
+//! The tables of the manual (docs/), generated from the program itself: keys, commands, options, APIs.
 //!
-//! A test fails when a page says something else than the program. `make manual` writes the tables anew.
+//! A test fails when a page differs from the program. `make manual` regenerates the tables.
 
 #![allow(clippy::unwrap_used)]
 
@@ -8,13 +8,13 @@ use std::fs;
 use std::path::PathBuf;
 
 use clap::{Arg, ArgAction, Command};
-use klar_app::actions::{Action, KeyEffect, TABLE, VIEW_KEYS};
+use klar_app::actions::{ACTION_TABLE, KeyEffect, UiAction, VIEW_KEYS};
 use klar_app::views;
 use klar_wire::apis::api;
 use regex::Regex;
 
 /// Set by `make manual`: tables are written instead of compared.
-const WRITE: &str = "KLAR_WRITE_MANUAL";
+const UPDATE_ENV_VAR: &str = "KLAR_WRITE_MANUAL";
 
 fn root() -> PathBuf {
     let given = std::env::var_os("CARGO_MANIFEST_DIR");
@@ -22,7 +22,7 @@ fn root() -> PathBuf {
 }
 
 /// Compares the lines between `<!-- NAME: begin -->` and `<!-- NAME: end -->` of a page with these, or writes them there.
-fn page_has(page: &str, name: &str, lines: &[String]) {
+fn check_or_write_section(page: &str, name: &str, lines: &[String]) {
     let path = root().join("docs").join(page);
     let text = fs::read_to_string(&path).unwrap();
     let (begin, end) = (
@@ -32,14 +32,14 @@ fn page_has(page: &str, name: &str, lines: &[String]) {
     let (before, rest) = text.split_once(&begin).expect("the page has the mark");
     let (there, after) = rest.split_once(&end).expect("the page has the end mark");
     let table = format!("{}\n", lines.join("\n"));
-    if std::env::var_os(WRITE).is_some() {
+    if std::env::var_os(UPDATE_ENV_VAR).is_some() {
         fs::write(&path, format!("{before}{begin}{table}{end}{after}")).unwrap();
         return;
     }
     let missing = lines.iter().find(|line| !there.contains(line.as_str()));
     assert!(
         there == table,
-        "docs/{page} differs from the program, at {missing:?}. Run `make manual`, or {WRITE}=1 on this test."
+        "docs/{page} differs from the program, at {missing:?}. Run `make manual`, or {UPDATE_ENV_VAR}=1 on this test."
     );
 }
 
@@ -62,19 +62,22 @@ fn the_manual_has_every_key() {
         };
         lines.push(row(&[&code(key.symbol_or_name()), &does, "every view"]));
     }
-    let (every_view, one_view): (Vec<_>, Vec<_>) = TABLE.iter().partition(|s| s.view.is_none());
+    let (every_view, one_view): (Vec<_>, Vec<_>) =
+        ACTION_TABLE.iter().partition(|s| s.view.is_none());
     for section in every_view.into_iter().rev().chain(one_view) {
         let view = views.iter().find(|view| Some(view.key()) == section.view);
         let place = view.map_or("every view", |view| view.name());
         let actions = section.actions.iter();
         lines.extend(actions.map(|action| key_row(action, place)));
     }
-    page_has("window.md", "keys", &lines);
+    check_or_write_section("window.md", "keys", &lines);
 }
 
-fn key_row(action: &Action, place: &str) -> String {
-    let key = match action.keys {
-        Some(keys) if keys.effect == KeyEffect::Breaks => format!("{} •", code(&keys.label(false))),
+fn key_row(action: &UiAction, place: &str) -> String {
+    let key = match action.shortcut {
+        Some(keys) if keys.effect == KeyEffect::Destructive => {
+            format!("{} •", code(&keys.label(false)))
+        }
         Some(keys) => code(&keys.label(false)),
         None => "palette".to_owned(),
     };
@@ -85,8 +88,8 @@ fn key_row(action: &Action, place: &str) -> String {
 fn the_manual_has_every_option() {
     let klar = klar::cli::grammar();
     let mut lines = vec![row(&["option", "does"]), "|---|---|".into()];
-    lines.extend(options(&klar).map(|arg| row(&[&code(&usage(arg)), &does(arg)])));
-    page_has("ctl.md", "options", &lines);
+    lines.extend(options(&klar).map(|arg| row(&[&code(&usage(arg)), &help_text(arg)])));
+    check_or_write_section("ctl.md", "options", &lines);
 }
 
 #[test]
@@ -95,16 +98,16 @@ fn the_manual_has_every_ctl_command() {
     let ctl = klar.find_subcommand("ctl").unwrap();
     let mut commands = vec![row(&["`klar ctl …`", "does"]), "|---|---|".into()];
     let mut more = vec![row(&["command", "option", "does"]), "|---|---|---|".into()];
-    for (name, command) in leaves(ctl, "") {
+    for (name, command) in leaf_commands(ctl, "") {
         let arguments = command.get_positionals().map(usage);
         let words: Vec<String> = [name.clone()].into_iter().chain(arguments).collect();
         let about = command.get_about().unwrap().to_string();
         commands.push(row(&[&code(&words.join(" ")), &escaped(&about)]));
         let own = options(command).filter(|arg| !arg.is_global_set());
-        more.extend(own.map(|arg| row(&[&code(&name), &code(&usage(arg)), &does(arg)])));
+        more.extend(own.map(|arg| row(&[&code(&name), &code(&usage(arg)), &help_text(arg)])));
     }
-    page_has("ctl.md", "commands", &commands);
-    page_has("ctl.md", "command options", &more);
+    check_or_write_section("ctl.md", "commands", &commands);
+    check_or_write_section("ctl.md", "command options", &more);
 }
 
 #[test]
@@ -112,17 +115,17 @@ fn the_manual_has_every_option_of_a_copy() {
     let klar = klar::cli::grammar();
     let own = options(klar.find_subcommand("copy").unwrap()).filter(|arg| !arg.is_global_set());
     let mut lines = vec![row(&["option", "does"]), "|---|---|".into()];
-    lines.extend(own.map(|arg| row(&[&code(&usage(arg)), &does(arg)])));
-    page_has("copying.md", "options", &lines);
+    lines.extend(own.map(|arg| row(&[&code(&usage(arg)), &help_text(arg)])));
+    check_or_write_section("copying.md", "options", &lines);
 }
 
-/// Commands that have none below them, with all their words.
-fn leaves<'a>(command: &'a Command, words: &str) -> Vec<(String, &'a Command)> {
+/// The commands that have no subcommands, each with its full command line.
+fn leaf_commands<'a>(command: &'a Command, words: &str) -> Vec<(String, &'a Command)> {
     let below = command.get_subcommands().filter(|c| c.get_name() != "help");
     let each = below.flat_map(|command| {
         let words = format!("{words} {}", command.get_name());
         if command.has_subcommands() {
-            leaves(command, &words)
+            leaf_commands(command, &words)
         } else {
             vec![(words.trim().to_owned(), command)]
         }
@@ -160,7 +163,7 @@ fn usage(arg: &Arg) -> String {
 }
 
 /// An option's help with its choices and its default, as `--help` prints them.
-fn does(arg: &Arg) -> String {
+fn help_text(arg: &Arg) -> String {
     let mut text = arg.get_help().map(ToString::to_string).unwrap_or_default();
     if arg.get_action().takes_values() {
         for choice in arg.get_possible_values() {
@@ -188,18 +191,23 @@ fn the_manual_has_every_api() {
         "|---|---|---|---|".into(),
     ];
     let files = files_of_apis();
-    let mut apis: Vec<_> = klar_broker::answered_apis().map(api).collect();
+    let mut apis: Vec<_> = klar_broker::supported_apis().map(api).collect();
     apis.sort_by_key(|api| api.name);
     for api in apis {
         let (_, file) = files.iter().find(|(name, _)| name == api.name).unwrap();
         let versions = format!("{}–{}", api.advertised_min, api.advertised_max);
         let key = (api.key as i16).to_string();
-        lines.push(row(&[api.name, &key, &versions, &differs(file)]));
+        lines.push(row(&[
+            api.name,
+            &key,
+            &versions,
+            &differences_from_kafka(file),
+        ]));
     }
-    page_has("apis.md", "apis", &lines);
+    check_or_write_section("apis.md", "apis", &lines);
 }
 
-/// Each answered API with the file that answers it, read from the broker's table.
+/// Each supported API with the file of its handler, read from the broker's table.
 fn files_of_apis() -> Vec<(String, String)> {
     let table = fs::read_to_string(root().join("src/broker/api/mod.rs")).unwrap();
     let rows = Regex::new(r"row\(\s*ApiKey::(\w+),\s*(\w+)::\w+,").unwrap();
@@ -210,7 +218,7 @@ fn files_of_apis() -> Vec<(String, String)> {
 }
 
 /// What a file's header says under `Differs from Apache Kafka:`.
-fn differs(file: &str) -> String {
+fn differences_from_kafka(file: &str) -> String {
     let path = format!("src/broker/api/{file}.rs");
     let text = fs::read_to_string(root().join(path)).unwrap();
     let header = text.lines().map_while(|line| line.strip_prefix("//!"));

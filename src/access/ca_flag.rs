@@ -11,7 +11,7 @@ use rustls::pki_types::{
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error, RootCertStore};
 
-use super::certificate::Certificate;
+use super::certificate::ParsedX509;
 use super::ecdsa::ALGORITHMS;
 
 pub fn verify_chain_ignoring_ca_flag(
@@ -21,17 +21,20 @@ pub fn verify_chain_ignoring_ca_flag(
     now: UnixTime,
 ) -> Result<(), Error> {
     let malformed = || Error::from(CertificateError::BadEncoding);
-    let original = Certificate::parse(der).map_err(|_| malformed())?;
+    let original = ParsedX509::parse(der).map_err(|_| malformed())?;
     let flag = original.ca_flag.and_then(|flag| der.element_offset(flag));
     let mut copy = der.to_vec();
     copy[flag.ok_or_else(malformed)?] = 0;
     let copy = CertificateDer::from(copy);
-    let cleared = Certificate::parse(&copy).map_err(|_| malformed())?;
-    let over_original = ALGORITHMS.all.iter().map(|algorithm| OverOriginal {
-        algorithm: *algorithm,
-        cleared: cleared.signed,
-        original: original.signed,
-    });
+    let cleared = ParsedX509::parse(&copy).map_err(|_| malformed())?;
+    let over_original = ALGORITHMS
+        .all
+        .iter()
+        .map(|algorithm| OriginalBytesVerifier {
+            algorithm: *algorithm,
+            cleared: cleared.signed,
+            original: original.signed,
+        });
     let over_original: Vec<_> = over_original.collect();
     let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
         over_original.iter().map(|one| one as _).collect();
@@ -41,13 +44,13 @@ pub fn verify_chain_ignoring_ca_flag(
 
 /// An algorithm that verifies the original where it is given the copy, and the rest of the chain as usual.
 #[derive(Debug)]
-struct OverOriginal<'a> {
+struct OriginalBytesVerifier<'a> {
     algorithm: &'static dyn SignatureVerificationAlgorithm,
     cleared: &'a [u8],
     original: &'a [u8],
 }
 
-impl SignatureVerificationAlgorithm for OverOriginal<'_> {
+impl SignatureVerificationAlgorithm for OriginalBytesVerifier<'_> {
     fn verify_signature(
         &self,
         key: &[u8],

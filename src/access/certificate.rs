@@ -5,7 +5,9 @@ use std::net::IpAddr;
 use jiff::Timestamp;
 use rustls::pki_types::alg_id::RSA_ENCRYPTION;
 
-use super::der::{BITS, Der, EXPLICIT, IMPLICIT, INTEGER, Malformed, OCTETS, SEQUENCE, SET};
+use super::der::{
+    BITS, DerReader, EXPLICIT, IMPLICIT, INTEGER, MalformedDer, OCTETS, SEQUENCE, SET,
+};
 
 const COMMON_NAME: &[u8] = b"\x55\x04\x03";
 const ALTERNATIVE_NAMES: &[u8] = b"\x55\x1d\x11";
@@ -20,7 +22,7 @@ const DNS_NAME: u8 = IMPLICIT + 2;
 const IP_ADDRESS: u8 = IMPLICIT + 7;
 
 #[derive(Default)]
-pub struct Certificate<'a> {
+pub struct ParsedX509<'a> {
     /// Version 1 has no extensions.
     pub is_version_1: bool,
     /// The bytes that the signature covers.
@@ -38,7 +40,8 @@ pub struct Certificate<'a> {
     pub dns_names: Vec<String>,
     pub addresses: Vec<IpAddr>,
     pub constrains_names: bool,
-    /// It may sign others: it says `CA:TRUE`, or is a self-issued one of version 1, which cannot say so.
+    /// Whether it may sign other certificates: it has `CA:TRUE`, or is a self-issued version 1 certificate, which
+    /// cannot have that flag.
     pub is_authority: bool,
     /// The byte of the certificate that says `CA:TRUE`.
     pub ca_flag: Option<&'a u8>,
@@ -46,11 +49,11 @@ pub struct Certificate<'a> {
     pub forbids_handshakes: bool,
 }
 
-impl<'a> Certificate<'a> {
-    pub fn parse(bytes: &'a [u8]) -> Result<Certificate<'a>, Malformed> {
-        let mut outer = Der(bytes).sequence()?;
-        let signed = outer.whole(SEQUENCE)?;
-        let mut fields = Der(signed).sequence()?;
+impl<'a> ParsedX509<'a> {
+    pub fn parse(bytes: &'a [u8]) -> Result<ParsedX509<'a>, MalformedDer> {
+        let mut outer = DerReader(bytes).sequence()?;
+        let signed = outer.take_encoded(SEQUENCE)?;
+        let mut fields = DerReader(signed).sequence()?;
         let has_version = fields.take(EXPLICIT).is_ok();
         fields.take(INTEGER)?;
         let signature_algorithm = fields.take(SEQUENCE)?;
@@ -58,27 +61,27 @@ impl<'a> Certificate<'a> {
         let issuer = fields.take(SEQUENCE)?;
         let mut validity = fields.sequence()?;
         let subject = fields.take(SEQUENCE)?;
-        let spki = fields.whole(SEQUENCE)?;
-        let mut key = Der(spki).sequence()?;
-        let mut certificate = Certificate {
+        let spki = fields.take_encoded(SEQUENCE)?;
+        let mut key = DerReader(spki).sequence()?;
+        let mut certificate = ParsedX509 {
             is_version_1: !has_version && fields.is_empty(),
             signed,
             signature_algorithm,
             signature: outer.bits()?,
             issuer,
             subject,
-            not_before: time(&mut validity)?,
-            not_after: time(&mut validity)?,
+            not_before: parse_time(&mut validity)?,
+            not_after: parse_time(&mut validity)?,
             spki,
             key_algorithm: key.take(SEQUENCE)?,
             key: key.bits()?,
-            ..Certificate::default()
+            ..ParsedX509::default()
         };
         certificate.is_authority = certificate.is_version_1 && issuer == subject;
         while !fields.is_empty() {
-            let (tag, content) = fields.any()?;
+            let (tag, content) = fields.read_any()?;
             if tag == EXPLICIT + 3 {
-                certificate.read_extensions(Der(content).sequence()?)?;
+                certificate.read_extensions(DerReader(content).sequence()?)?;
             }
         }
         Ok(certificate)
@@ -86,15 +89,15 @@ impl<'a> Certificate<'a> {
 
     /// The size of its key, if that is an RSA key.
     pub fn rsa_bits(&self) -> Option<usize> {
-        let modulus = Der(self.key).sequence().ok()?.take(INTEGER).ok()?;
+        let modulus = DerReader(self.key).sequence().ok()?.take(INTEGER).ok()?;
         let first = modulus.iter().position(|byte| *byte != 0)?;
         let bits = (modulus.len() - first) * 8 - modulus[first].leading_zeros() as usize;
         (self.key_algorithm == RSA_ENCRYPTION.as_ref()).then_some(bits)
     }
 
-    fn read_extensions(&mut self, mut extensions: Der<'a>) -> Result<(), Malformed> {
+    fn read_extensions(&mut self, mut extensions: DerReader<'a>) -> Result<(), MalformedDer> {
         while !extensions.is_empty() {
-            let (id, mut extension) = extensions.identified()?;
+            let (id, mut extension) = extensions.sequence_with_oid()?;
             self.constrains_names |= id == NAME_CONSTRAINTS;
             let _is_critical = extension.take(BOOLEAN);
             if id == BASIC_CONSTRAINTS {
@@ -115,9 +118,9 @@ impl<'a> Certificate<'a> {
         Ok(())
     }
 
-    fn read_names(&mut self, mut names: Der) -> Result<(), Malformed> {
+    fn read_names(&mut self, mut names: DerReader) -> Result<(), MalformedDer> {
         while !names.is_empty() {
-            match names.any()? {
+            match names.read_any()? {
                 (DNS_NAME, name) => self.dns_names.push(String::from_utf8_lossy(name).into()),
                 (IP_ADDRESS, bytes) => {
                     let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
@@ -133,26 +136,26 @@ impl<'a> Certificate<'a> {
 
 /// The most specific common name (CN) of a subject or an issuer.
 pub fn common_name(name: &[u8]) -> Option<String> {
-    let mut parts = Der(name);
+    let mut parts = DerReader(name);
     let mut found = None;
     while !parts.is_empty() {
-        let (id, mut value) = parts.enter(SET).ok()?.identified().ok()?;
+        let (id, mut value) = parts.enter(SET).ok()?.sequence_with_oid().ok()?;
         if id == COMMON_NAME {
-            found = Some(String::from_utf8_lossy(value.any().ok()?.1).into_owned());
+            found = Some(String::from_utf8_lossy(value.read_any().ok()?.1).into_owned());
         }
     }
     found
 }
 
-fn time(validity: &mut Der) -> Result<Timestamp, Malformed> {
-    let (tag, digits) = validity.any()?;
+fn parse_time(validity: &mut DerReader) -> Result<Timestamp, MalformedDer> {
+    let (tag, digits) = validity.read_any()?;
     let century = match (tag, digits.first()) {
         (UTC_TIME, Some(b'5'..)) => "19",
         (UTC_TIME, _) => "20",
         _ => "",
     };
     let text = [century.as_bytes(), digits].concat();
-    let time = jiff::civil::DateTime::strptime("%Y%m%d%H%M%SZ", text).map_err(|_| Malformed)?;
+    let time = jiff::civil::DateTime::strptime("%Y%m%d%H%M%SZ", text).map_err(|_| MalformedDer)?;
     // The end of 9999 means "never", and is beyond the last timestamp.
     let time = jiff::tz::Offset::UTC.to_timestamp(time);
     Ok(time.unwrap_or(Timestamp::MAX))

@@ -17,13 +17,13 @@ type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
 /// In TLS 1.3 the scheme also names the curve, and rustls takes the first of these.
 const WITH_SHA512: &[Algorithm] = &[
-    &EcdsaVariant(Curve::P521, ECDSA_SHA512, &SHA512),
-    &EcdsaVariant(Curve::P384, ECDSA_SHA512, &SHA512),
-    &EcdsaVariant(Curve::P256, ECDSA_SHA512, &SHA512),
+    &EcdsaVariant(EcdsaCurve::P521, ECDSA_SHA512, &SHA512),
+    &EcdsaVariant(EcdsaCurve::P384, ECDSA_SHA512, &SHA512),
+    &EcdsaVariant(EcdsaCurve::P256, ECDSA_SHA512, &SHA512),
 ];
 const P521_WITH_SHORTER_DIGESTS: &[Algorithm] = &[
-    &EcdsaVariant(Curve::P521, ECDSA_SHA384, &SHA384),
-    &EcdsaVariant(Curve::P521, ECDSA_SHA256, &SHA256),
+    &EcdsaVariant(EcdsaCurve::P521, ECDSA_SHA384, &SHA384),
+    &EcdsaVariant(EcdsaCurve::P521, ECDSA_SHA256, &SHA256),
 ];
 
 pub static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
@@ -37,7 +37,7 @@ pub static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
 });
 
 #[derive(Debug)]
-enum Curve {
+enum EcdsaCurve {
     P256,
     P384,
     P521,
@@ -45,7 +45,7 @@ enum Curve {
 
 /// A curve, the identifier of the signature algorithm, and that algorithm's digest.
 #[derive(Debug)]
-struct EcdsaVariant(Curve, AlgorithmIdentifier, &'static digest::Algorithm);
+struct EcdsaVariant(EcdsaCurve, AlgorithmIdentifier, &'static digest::Algorithm);
 
 impl SignatureVerificationAlgorithm for EcdsaVariant {
     fn verify_signature(
@@ -64,18 +64,18 @@ impl SignatureVerificationAlgorithm for EcdsaVariant {
             };
         }
         let verified = match self.0 {
-            Curve::P256 => verify_on!(p256),
-            Curve::P384 => verify_on!(p384),
-            Curve::P521 => verify_on!(p521),
+            EcdsaCurve::P256 => verify_on!(p256),
+            EcdsaCurve::P384 => verify_on!(p384),
+            EcdsaCurve::P521 => verify_on!(p521),
         };
         verified.map_err(|_| InvalidSignature)
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {
         match self.0 {
-            Curve::P256 => ECDSA_P256,
-            Curve::P384 => ECDSA_P384,
-            Curve::P521 => ECDSA_P521,
+            EcdsaCurve::P256 => ECDSA_P256,
+            EcdsaCurve::P384 => ECDSA_P384,
+            EcdsaCurve::P521 => ECDSA_P521,
         }
     }
 

@@ -1,36 +1,39 @@
-//! One request and its answer at a time, for the few requests that open a connection.
+//! Sends one request at a time and awaits its response, for the few requests that open a connection.
 
 use std::io;
 use std::ops::RangeInclusive;
 
 use klar_wire::messages::api_versions::ApiVersionsResponse;
 use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, EncodeError, Reader, Writer, response};
+use klar_wire::{ApiKey, EncodeError, WireReader, WireWriter, response};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::Stream;
-use super::explain::Fault;
+use super::MaybeTlsStream;
+use super::explain::DialFault;
 
-/// Largest answer while a connection opens. Kafka allows its clients as much before they have logged in.
-const MAX_ANSWER_BYTES: u32 = 512 * 1024;
+/// The maximum response size while a connection opens. Kafka applies the same limit to its clients before they have
+/// logged in.
+const MAX_RESPONSE_BYTES: u32 = 512 * 1024;
 
-/// A connection to something that answered ApiVersions.
-pub struct Exchange {
-    pub stream: Stream,
+/// A connection to a server that has responded to ApiVersions.
+pub struct SetupConnection {
+    pub stream: MaybeTlsStream,
     versions: ApiVersionsResponse,
     correlation_id: i32,
 }
 
-impl Exchange {
-    pub async fn begin(stream: Stream) -> Result<Exchange, Fault> {
-        let mut exchange = Exchange {
+impl SetupConnection {
+    pub async fn begin(stream: MaybeTlsStream) -> Result<SetupConnection, DialFault> {
+        let mut connection = SetupConnection {
             stream,
             versions: ApiVersionsResponse::default(),
             correlation_id: 0,
         };
-        let mut answer = exchange.ask(ApiKey::ApiVersions, 0, |_| Ok(())).await?;
-        exchange.versions = ApiVersionsResponse::decode(&mut answer, 0)?;
-        Ok(exchange)
+        let mut response = connection
+            .request(ApiKey::ApiVersions, 0, |_| Ok(()))
+            .await?;
+        connection.versions = ApiVersionsResponse::decode(&mut response, 0)?;
+        Ok(connection)
     }
 
     /// The highest of these versions that the broker speaks.
@@ -41,13 +44,13 @@ impl Exchange {
         ours.rev().find(|version| theirs.contains(version))
     }
 
-    /// Returns a reader at the answer's body.
-    pub async fn ask(
+    /// Sends a request and returns a reader positioned at the response body.
+    pub async fn request(
         &mut self,
         api_key: ApiKey,
         api_version: i16,
-        body: impl FnOnce(&mut Writer) -> Result<(), EncodeError>,
-    ) -> Result<Reader, Fault> {
+        body: impl FnOnce(&mut WireWriter) -> Result<(), EncodeError>,
+    ) -> Result<WireReader, DialFault> {
         self.correlation_id += 1;
         let header = RequestHeader {
             api_key,
@@ -55,17 +58,17 @@ impl Exchange {
             correlation_id: self.correlation_id,
             client_id: Some("klar".into()),
         };
-        let mut writer = Writer::new();
+        let mut writer = WireWriter::new();
         let written = header.encode(&mut writer).and_then(|()| body(&mut writer));
         written.map_err(io::Error::other)?;
         let sent = self.send(&writer.finish_frame().concat()).await;
-        // A server that has hung up may have said why.
-        let mut answer = self.receive().await?;
+        // Read even if sending failed: a server that closed the connection may have sent a reason.
+        let mut response = self.receive().await?;
         sent?;
-        if response::decode_header(&mut answer, api_key, api_version)? == self.correlation_id {
-            Ok(answer)
+        if response::decode_header(&mut response, api_key, api_version)? == self.correlation_id {
+            Ok(response)
         } else {
-            Err(Fault::NotKafka("an answer to another request"))
+            Err(DialFault::NotKafka("an answer to another request"))
         }
     }
 
@@ -74,17 +77,19 @@ impl Exchange {
         self.stream.flush().await
     }
 
-    async fn receive(&mut self) -> Result<Reader, Fault> {
+    async fn receive(&mut self) -> Result<WireReader, DialFault> {
         let length = self.stream.read_u32().await?;
         match &length.to_be_bytes() {
-            [0x15 | 0x16, 3, ..] => return Err(Fault::WantsTls),
-            b"HTTP" => return Err(Fault::NotKafka("HTTP")),
-            b"SSH-" => return Err(Fault::NotKafka("SSH")),
-            _ if length > MAX_ANSWER_BYTES => return Err(Fault::NotKafka("an oversized frame")),
+            [0x15 | 0x16, 3, ..] => return Err(DialFault::TlsRequired),
+            b"HTTP" => return Err(DialFault::NotKafka("HTTP")),
+            b"SSH-" => return Err(DialFault::NotKafka("SSH")),
+            _ if length > MAX_RESPONSE_BYTES => {
+                return Err(DialFault::NotKafka("an oversized frame"));
+            }
             _ => {}
         }
         let mut frame = vec![0; length as usize];
         self.stream.read_exact(&mut frame).await?;
-        Ok(Reader::new(frame.into()))
+        Ok(WireReader::new(frame.into()))
     }
 }

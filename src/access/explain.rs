@@ -2,95 +2,95 @@
 
 use std::io::{self, ErrorKind};
 
-use klar_client::CallError;
+use klar_client::ClientError;
 use klar_inspect::{Failure, one_line};
 use klar_wire::DecodeError;
 use rustls::AlertDescription as Alert;
 
-use super::Trouble;
-use super::dial::{Dial, Step};
-use super::login::Credentials;
-use super::trust::Distrust;
+use super::DialError;
+use super::dial::{DialAttempt, DialStage};
+use super::login::SaslCredentials;
+use super::trust::UntrustedCertificate;
 
-/// Characters of a server's text that a sentence repeats.
+/// The maximum number of characters quoted from a server's text.
 const MAX_QUOTED_CHARS: usize = 300;
 
-/// What an attempt ran into.
+/// The raw cause of a failed connection attempt.
 #[derive(Debug)]
-pub enum Fault {
+pub enum DialFault {
     Io(io::Error),
     TimedOut,
-    /// With what it sent instead.
+    /// Names what the server sent instead.
     NotKafka(&'static str),
-    WantsTls,
-    /// With the mechanisms that the listener offers.
-    WantsLogin(Vec<String>),
-    OtherMechanisms(Vec<String>),
+    TlsRequired,
+    /// Lists the mechanisms that the listener offers.
+    LoginRequired(Vec<String>),
+    UnsupportedMechanism(Vec<String>),
     NoSasl,
     Denied(Option<String>),
-    Code(i16),
+    BrokerError(i16),
     Scram(String),
     NoToken(String),
 }
 
-impl From<io::Error> for Fault {
-    fn from(error: io::Error) -> Fault {
-        Fault::Io(error)
+impl From<io::Error> for DialFault {
+    fn from(error: io::Error) -> DialFault {
+        DialFault::Io(error)
     }
 }
 
-impl From<DecodeError> for Fault {
-    fn from(_: DecodeError) -> Fault {
-        Fault::NotKafka("a malformed answer")
+impl From<DecodeError> for DialFault {
+    fn from(_: DecodeError) -> DialFault {
+        DialFault::NotKafka("a malformed answer")
     }
 }
 
-pub fn explain(dial: &Dial, fault: Fault) -> Trouble {
-    let to = &place(dial);
+pub fn explain(dial: &DialAttempt, fault: DialFault) -> DialError {
+    let to = &display_address(dial);
     let (has_tls, has_login) = (dial.access.tls.is_some(), dial.access.login.is_some());
     match fault {
-        Fault::Io(error) => match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-            Some(error) => of_tls(dial, error),
-            None => of_socket(dial, &error),
+        DialFault::Io(error) => match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+            Some(error) => explain_tls_error(dial, error),
+            None => explain_socket_error(dial, &error),
         },
-        Fault::TimedOut => timed_out(dial),
-        Fault::NotKafka(sent) => passing(
+        DialFault::TimedOut => timed_out(dial),
+        DialFault::NotKafka(sent) => transient(
             "Not a Kafka broker",
             format!("{to} replied with {sent}"),
             "Check that the port is a broker's listener",
         ),
-        Fault::WantsTls => lasting(
+        DialFault::TlsRequired => permanent(
             "TLS required",
             format!("{to} expects TLS"),
             set_protocol(true, has_login),
         ),
-        Fault::WantsLogin(offered) => lasting(
+        DialFault::LoginRequired(offered) => permanent(
             "Login required",
-            format!("{to} expects SASL with {}", quoted(&offered.join(", "))),
+            format!("{to} expects SASL with {}", truncated(&offered.join(", "))),
             set_protocol(has_tls, true) + ", and give a mechanism and credentials",
         ),
-        Fault::OtherMechanisms(offered) => lasting(
+        DialFault::UnsupportedMechanism(offered) => permanent(
             "UNSUPPORTED_SASL_MECHANISM (33)",
-            format!("{to} offers only {}", quoted(&offered.join(", "))),
+            format!("{to} offers only {}", truncated(&offered.join(", "))),
             "Change sasl.mechanism",
         ),
-        Fault::NoSasl => lasting(
+        DialFault::NoSasl => permanent(
             "No login on this port",
             format!("{to} does not offer SASL"),
             set_protocol(has_tls, false) + ", or use the port of a SASL listener",
         ),
-        Fault::Denied(message) => denied(dial, message),
-        Fault::Code(code) => passing(
-            &CallError::broker(code, None).name(),
+        DialFault::Denied(message) => denied(dial, message),
+        DialFault::BrokerError(code) => transient(
+            &ClientError::broker(code, None).name(),
             format!("{to} could not complete the login"),
             "See the broker's log for the cause",
         ),
-        Fault::Scram(why) => lasting(
+        DialFault::Scram(why) => permanent(
             "Broker not trusted",
             format!("klar ended the SCRAM login at {to}, because {why}"),
             "Check that this is the cluster you mean",
         ),
-        Fault::NoToken(why) => passing(
+        DialFault::NoToken(why) => transient(
             "No token",
             format!("klar has no token for {to}: {why}"),
             "Write a token to that file",
@@ -98,42 +98,44 @@ pub fn explain(dial: &Dial, fault: Fault) -> Trouble {
     }
 }
 
-fn of_socket(dial: &Dial, error: &io::Error) -> Trouble {
-    let to = place(dial);
+fn explain_socket_error(dial: &DialAttempt, error: &io::Error) -> DialError {
+    let to = display_address(dial);
     let closed = |when: &str, advice: String| {
         let what = format!("{to} closed the connection {when}");
-        passing("Connection closed", what, advice)
+        transient("Connection closed", what, advice)
     };
     let tls = dial.access.tls.as_deref();
     let has_login = dial.access.login.is_some();
-    match dial.step {
-        Step::Lookup => passing(
+    match dial.stage {
+        DialStage::Lookup => transient(
             "Unknown host",
-            format!("This machine cannot resolve {}", quoted(&dial.to.host)),
-            about_address(dial, "Check the spelling, and whether it needs a VPN"),
+            format!("This machine cannot resolve {}", truncated(&dial.to.host)),
+            with_address_origin(dial, "Check the spelling, and whether it needs a VPN"),
         ),
-        Step::Connect if error.kind() == ErrorKind::ConnectionRefused => passing(
+        DialStage::Connect if error.kind() == ErrorKind::ConnectionRefused => transient(
             "Connection refused",
             format!("Nothing listens on {to}"),
-            about_address(dial, "Check the port, and that the broker runs"),
+            with_address_origin(dial, "Check the port, and that the broker runs"),
         ),
-        Step::Connect => passing(
+        DialStage::Connect => transient(
             "Broker unreachable",
             format!("klar cannot connect to {to}: {error}"),
-            about_address(dial, "Check the network, and whether it needs a VPN"),
+            with_address_origin(dial, "Check the network, and whether it needs a VPN"),
         ),
-        Step::Login => closed(
+        DialStage::Login => closed(
             "during the login",
             "Check the credentials and the broker's log".into(),
         ),
-        // Without an alert, this may also be a broker that is shutting down.
-        _ if !dial.access.has_connected() && tls.is_some_and(|tls| tls.was_asked_to_identify()) => {
-            Trouble {
+        // Without a TLS alert, this may also be a broker that is shutting down.
+        _ if !dial.access.has_connected()
+            && tls.is_some_and(|tls| tls.was_certificate_requested()) =>
+        {
+            DialError {
                 is_final: false,
                 ..client_certificate(dial)
             }
         }
-        Step::Tls if !dial.access.has_connected() => closed(
+        DialStage::Tls if !dial.access.has_connected() => closed(
             "during the TLS handshake, as a port without TLS does",
             use_tls_port(has_login),
         ),
@@ -145,36 +147,36 @@ fn of_socket(dial: &Dial, error: &io::Error) -> Trouble {
     }
 }
 
-fn timed_out(dial: &Dial) -> Trouble {
-    let (what, advice) = match dial.step {
-        Step::Lookup => ("was not resolved", "Check this machine's DNS and VPN"),
-        Step::Connect => (
+fn timed_out(dial: &DialAttempt) -> DialError {
+    let (what, advice) = match dial.stage {
+        DialStage::Lookup => ("was not resolved", "Check this machine's DNS and VPN"),
+        DialStage::Connect => (
             "did not accept the connection",
             "Check the address, firewalls and VPN",
         ),
-        Step::Tls => (
+        DialStage::Tls => (
             "did not finish the TLS handshake",
             "Check that the port is a broker's TLS listener",
         ),
-        Step::FirstAnswer => (
+        DialStage::FirstResponse => (
             "accepted the connection but did not answer",
             "Check security.protocol, and that the port is a broker's listener",
         ),
-        Step::Login => ("did not finish the login", "See the broker's log"),
+        DialStage::Login => ("did not finish the login", "See the broker's log"),
     };
     let seconds = dial.access.timeout.as_secs_f32();
-    let what = format!("{} {what} within {seconds} s", place(dial));
-    passing("Timed out", what, about_address(dial, advice))
+    let what = format!("{} {what} within {seconds} s", display_address(dial));
+    transient("Timed out", what, with_address_origin(dial, advice))
 }
 
-fn of_tls(dial: &Dial, error: &rustls::Error) -> Trouble {
+fn explain_tls_error(dial: &DialAttempt, error: &rustls::Error) -> DialError {
     use rustls::Error as E;
-    let to = place(dial);
-    if let Some(distrust) = Distrust::inside(error) {
-        return of_certificate(dial, distrust);
+    let to = display_address(dial);
+    if let Some(distrust) = UntrustedCertificate::from_tls_error(error) {
+        return explain_certificate_error(dial, distrust);
     }
     let tls = dial.access.tls.as_deref();
-    let was_asked = tls.is_some_and(|tls| tls.was_asked_to_identify());
+    let was_asked = tls.is_some_and(|tls| tls.was_certificate_requested());
     match error {
         E::AlertReceived(
             Alert::CertificateRequired
@@ -187,18 +189,18 @@ fn of_tls(dial: &Dial, error: &rustls::Error) -> Trouble {
             | Alert::DecryptError
             | Alert::HandshakeFailure,
         ) if was_asked => client_certificate(dial),
-        E::InvalidMessage(_) if dial.step == Step::Tls => lasting(
+        E::InvalidMessage(_) if dial.stage == DialStage::Tls => permanent(
             "No TLS on this port",
             format!("{to} replied without TLS"),
             use_tls_port(dial.access.login.is_some()),
         ),
         E::PeerIncompatible(_)
-        | E::AlertReceived(Alert::HandshakeFailure | Alert::ProtocolVersion) => lasting(
+        | E::AlertReceived(Alert::HandshakeFailure | Alert::ProtocolVersion) => permanent(
             "TLS handshake failed",
             format!("{to} and klar share no TLS version, cipher suite or key type"),
             "The broker needs TLS 1.3, or TLS 1.2 with ECDHE and AES-GCM or ChaCha20",
         ),
-        _ => passing(
+        _ => transient(
             "TLS handshake failed",
             format!("TLS with {to} failed, because {}", tls_cause(error)),
             "See the broker's log for the cause",
@@ -228,48 +230,50 @@ fn tls_cause(error: &rustls::Error) -> String {
     }
 }
 
-fn of_certificate(dial: &Dial, distrust: &Distrust) -> Trouble {
+fn explain_certificate_error(dial: &DialAttempt, distrust: &UntrustedCertificate) -> DialError {
     let (name, advice) = match distrust {
-        Distrust::UnknownIssuer { .. } => (
+        UntrustedCertificate::UnknownIssuer { .. } => (
             "Certificate not trusted",
             "Give klar the cluster's CA certificate (ssl.truststore.location or ssl.ca.location)",
         ),
-        Distrust::OtherName(_) => (
+        UntrustedCertificate::HostMismatch(_) => (
             "Certificate for another host",
             "Connect by a name in the certificate, or have it reissued. An empty ssl.endpoint.identification.algorithm skips this check",
         ),
-        Distrust::Expired(_) => (
+        UntrustedCertificate::Expired(_) => (
             "Certificate expired",
             "Have it renewed, or correct this machine's clock",
         ),
-        Distrust::NotYetValid(_) => ("Certificate not yet valid", "Check this machine's clock"),
-        Distrust::Unsupported(_) => (
+        UntrustedCertificate::NotYetValid(_) => {
+            ("Certificate not yet valid", "Check this machine's clock")
+        }
+        UntrustedCertificate::Unsupported(_) => (
             "Certificate not usable",
             "Have it reissued with SHA-256 or better, and keys of RSA (2048 to 8192 bits), P-256, P-384, P-521 or Ed25519",
         ),
-        Distrust::Unusable(_) => (
+        UntrustedCertificate::Unusable(_) => (
             "Certificate not usable",
             "Have it reissued, or add the broker's certificate itself to the truststore",
         ),
-        Distrust::OtherKey => (
+        UntrustedCertificate::KeyMismatch => (
             "TLS handshake failed",
             "Check that this is the cluster you mean, and the broker's keystore",
         ),
     };
-    let why = quoted(&distrust.to_string());
-    let what = format!("The certificate of {} {why}", place(dial));
-    lasting(name, what, advice)
+    let why = truncated(&distrust.to_string());
+    let what = format!("The certificate of {} {why}", display_address(dial));
+    permanent(name, what, advice)
 }
 
-fn client_certificate(dial: &Dial) -> Trouble {
-    let to = place(dial);
+fn client_certificate(dial: &DialAttempt) -> DialError {
+    let to = display_address(dial);
     match dial.access.tls.as_ref().and_then(|tls| tls.identity()) {
-        Some(name) => lasting(
+        Some(name) => permanent(
             "Client certificate rejected",
-            format!("{to} did not accept the certificate of {}", quoted(name)),
+            format!("{to} did not accept the certificate of {}", truncated(name)),
             "Check that it has not expired and that the broker trusts its CA",
         ),
-        None => lasting(
+        None => permanent(
             "Client certificate required",
             format!("{to} asks for a client certificate"),
             "Give klar one (ssl.keystore.location, or ssl.certificate.location and ssl.key.location)",
@@ -277,22 +281,25 @@ fn client_certificate(dial: &Dial) -> Trouble {
     }
 }
 
-fn denied(dial: &Dial, message: Option<String>) -> Trouble {
+fn denied(dial: &DialAttempt, message: Option<String>) -> DialError {
     let credentials = dial.access.login.as_ref().map(|login| &login.credentials);
-    let said = message.map_or(String::new(), |text| format!(": {}", quoted(&text)));
-    let (name, to) = ("SASL_AUTHENTICATION_FAILED (58)", place(dial));
+    let server_message = message.map_or(String::new(), |text| format!(": {}", truncated(&text)));
+    let (name, to) = ("SASL_AUTHENTICATION_FAILED (58)", display_address(dial));
     match credentials {
-        Some(Credentials::User { name: user, .. }) => lasting(
+        Some(SaslCredentials::User { name: user, .. }) => permanent(
             name,
-            format!("{to} rejected the login of {}{said}", quoted(user)),
+            format!(
+                "{to} rejected the login of {}{server_message}",
+                truncated(user)
+            ),
             "Check the user, the password and the mechanism",
         ),
         // A token that worked has expired, and its file may be renewed at any moment.
-        _ => Trouble {
+        _ => DialError {
             is_final: !dial.access.has_connected(),
-            ..lasting(
+            ..permanent(
                 name,
-                format!("{to} rejected the token{said}"),
+                format!("{to} rejected the token{server_message}"),
                 "Write a valid token to the token file",
             )
         },
@@ -300,7 +307,7 @@ fn denied(dial: &Dial, message: Option<String>) -> Trouble {
 }
 
 /// Adds where an address came from, unless the user gave it.
-fn about_address(dial: &Dial, advice: &str) -> String {
+fn with_address_origin(dial: &DialAttempt, advice: &str) -> String {
     if dial.access.servers.contains(dial.to) {
         advice.to_owned()
     } else {
@@ -308,44 +315,47 @@ fn about_address(dial: &Dial, advice: &str) -> String {
     }
 }
 
-/// Giving up TLS comes second: whoever can break a handshake should not get the password for it.
+/// Suggests disabling TLS only second: an attacker who can break a handshake should not get the password as a result.
 fn use_tls_port(sasl: bool) -> String {
     let without = set_protocol(false, sasl);
     format!("Use the port of a TLS listener. {without} only if this cluster has no TLS")
 }
 
 fn set_protocol(tls: bool, sasl: bool) -> String {
-    format!("Set security.protocol to {}", super::protocol(tls, sasl))
+    format!(
+        "Set security.protocol to {}",
+        super::protocol_name(tls, sasl)
+    )
 }
 
-fn place(dial: &Dial) -> String {
-    quoted(&dial.to.to_string())
+fn display_address(dial: &DialAttempt) -> String {
+    truncated(&dial.to.to_string())
 }
 
-fn quoted(text: &str) -> String {
+fn truncated(text: &str) -> String {
     match text.char_indices().nth(MAX_QUOTED_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }
 }
 
-/// Trying again may help.
-fn passing(name: &str, what: String, what_to_do: impl Into<String>) -> Trouble {
+/// Builds an error for which retrying may help.
+fn transient(name: &str, what: String, what_to_do: impl Into<String>) -> DialError {
     let failure = Failure {
         name: name.to_owned(),
         what: one_line(&what).into_owned(),
         what_to_do: what_to_do.into(),
     };
-    Trouble {
+    DialError {
         failure,
         is_final: false,
     }
 }
 
-/// Only a change of settings or of the broker helps.
-fn lasting(name: &str, what: String, what_to_do: impl Into<String>) -> Trouble {
-    Trouble {
+/// Builds an error that only a change of the settings or of the broker resolves.
+fn permanent(name: &str, what: String, what_to_do: impl Into<String>) -> DialError {
+    DialError {
         is_final: true,
-        ..passing(name, what, what_to_do)
+        ..transient(name, what, what_to_do)
     }
 }

@@ -2,43 +2,43 @@
 
 use std::collections::BTreeMap;
 
-use super::Secret;
+use super::SecretString;
 
 /// One login module with its options.
 #[derive(Debug, Default)]
-pub struct Jaas {
+pub struct JaasConfig {
     pub module: String,
-    pub options: BTreeMap<String, Secret>,
+    pub options: BTreeMap<String, SecretString>,
 }
 
 const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 
-impl Jaas {
+impl JaasConfig {
     /// Errors never quote the text, which holds a password.
-    pub fn parse(text: &str) -> Result<Jaas, &'static str> {
+    pub fn parse(text: &str) -> Result<JaasConfig, &'static str> {
         let mut rest = text;
-        let module = word(&mut rest)?;
-        if !FLAGS.contains(&word(&mut rest)?.to_lowercase().as_str()) {
+        let module = parse_word(&mut rest)?;
+        if !FLAGS.contains(&parse_word(&mut rest)?.to_lowercase().as_str()) {
             return Err("the login module must be followed by `required`");
         }
         let mut options = BTreeMap::new();
-        while !take(&mut rest, ';') {
+        while !consume_char(&mut rest, ';') {
             if rest.is_empty() {
                 return Err(
                     "it must end with a semicolon. To continue on the next line, end the line with a backslash",
                 );
             }
-            let name = word(&mut rest)?;
-            if !take(&mut rest, '=') {
+            let name = parse_word(&mut rest)?;
+            if !consume_char(&mut rest, '=') {
                 return Err(
                     "options are written name=\"value\". A backslash continues a line only as its last character",
                 );
             }
-            options.insert(name, Secret::new(word(&mut rest)?));
+            options.insert(name, SecretString::new(parse_word(&mut rest)?));
         }
         skip_blanks(&mut rest);
         if rest.is_empty() {
-            Ok(Jaas { module, options })
+            Ok(JaasConfig { module, options })
         } else {
             Err("a client has one login module, so nothing may follow the semicolon")
         }
@@ -64,7 +64,7 @@ fn skip_blanks(rest: &mut &str) {
     }
 }
 
-fn take(rest: &mut &str, sign: char) -> bool {
+fn consume_char(rest: &mut &str, sign: char) -> bool {
     skip_blanks(rest);
     let after = rest.strip_prefix(sign);
     *rest = after.unwrap_or(rest);
@@ -72,9 +72,12 @@ fn take(rest: &mut &str, sign: char) -> bool {
 }
 
 /// A bare word or a quoted string.
-fn word(rest: &mut &str) -> Result<String, &'static str> {
-    if let Some(quote) = ['"', '\''].into_iter().find(|quote| take(rest, *quote)) {
-        return quoted(rest, quote).ok_or("a quotation mark is not closed");
+fn parse_word(rest: &mut &str) -> Result<String, &'static str> {
+    if let Some(quote) = ['"', '\'']
+        .into_iter()
+        .find(|quote| consume_char(rest, *quote))
+    {
+        return parse_quoted(rest, quote).ok_or("a quotation mark is not closed");
     }
     if rest.starts_with(['“', '”', '„', '‘', '’']) {
         return Err("it has typographic quotation marks. Replace them with straight ones");
@@ -86,13 +89,13 @@ fn word(rest: &mut &str) -> Result<String, &'static str> {
 }
 
 /// The rest of a string, with the escapes of Java's `StreamTokenizer`.
-fn quoted(rest: &mut &str, quote: char) -> Option<String> {
+fn parse_quoted(rest: &mut &str, quote: char) -> Option<String> {
     let mut text = String::new();
     let mut chars = rest.chars();
     loop {
         let c = match chars.next()? {
             c if c == quote => break,
-            '\\' => escaped(&mut chars)?,
+            '\\' => parse_escape(&mut chars)?,
             c => c,
         };
         text.push(c);
@@ -101,7 +104,7 @@ fn quoted(rest: &mut &str, quote: char) -> Option<String> {
     Some(text)
 }
 
-fn escaped(chars: &mut std::str::Chars) -> Option<char> {
+fn parse_escape(chars: &mut std::str::Chars) -> Option<char> {
     let first = chars.next()?;
     let Some(mut code) = first.to_digit(8) else {
         // These letters stand for the control characters from 7 on, in this order.

@@ -1,4 +1,5 @@
-//! Builds an [`Access`] from the user's settings: addresses, the security protocol, and the keys that klar does not follow.
+//! Builds a [`ClusterAccess`] from the user's settings: the addresses, the security protocol, and the keys that klar
+//! ignores.
 
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
@@ -6,20 +7,20 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klar_client::Address;
+use klar_client::BrokerAddress;
 use serde::{Deserialize, Serialize};
 
-use super::login::Login;
-use super::settings::{Settings, shown};
-use super::tls::Tls;
-use super::{Access, ConfigError, Passwords, SETUP_TIMEOUT};
+use super::login::SaslLogin;
+use super::settings::{ClientSettings, quote_safely};
+use super::tls::TlsClient;
+use super::{ClientConfigError, ClusterAccess, Passwords, SETUP_TIMEOUT};
 
 /// The values of `security.protocol`.
 pub const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 const DEFAULT_PORT: u16 = 9092;
 
 const NO_CODE: &str = "klar loads no classes or libraries";
-/// Endings of keys that klar can connect without, and why it ignores them.
+/// The suffixes of keys that klar can connect without, and why it ignores them.
 const IGNORED: &[(&str, &str)] = &[
     ("interceptor.classes", NO_CODE),
     ("metric.reporters", NO_CODE),
@@ -34,10 +35,10 @@ const IGNORED: &[(&str, &str)] = &[
     ("ssl.cipher.suites", "klar offers its own cipher suites"),
 ];
 
-/// How the user described a cluster. It holds no secret, so it can be saved.
+/// The user's description of how to connect to a cluster. It holds no secret, so it can be saved.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Profile {
+pub struct ConnectionProfile {
     /// `HOST:PORT,…`; if empty, the file's `bootstrap.servers`.
     pub connect: String,
     /// A Java or kcat configuration file.
@@ -46,38 +47,42 @@ pub struct Profile {
     pub settings: BTreeMap<String, String>,
 }
 
-impl Profile {
+impl ConnectionProfile {
     /// Reads the files that the profile names. Connects to nothing.
     ///
     /// # Errors
     /// A file or a setting cannot be used, or a password is missing.
-    pub fn access(&self, passwords: &Passwords) -> Result<Access, ConfigError> {
-        let settings = Settings::read(self, passwords)?;
+    pub fn access(&self, passwords: &Passwords) -> Result<ClusterAccess, ClientConfigError> {
+        let settings = ClientSettings::read(self, passwords)?;
         refuse_placeholders(&settings)?;
         let servers = self.servers(&settings)?;
         let protocol = settings.choice("security.protocol", &PROTOCOLS)?;
         let protocol = protocol.unwrap_or("PLAINTEXT");
         let timeout = setup_timeout(&settings)?;
-        let tls = protocol.ends_with("SSL").then(|| Tls::read(&settings));
+        let tls = protocol
+            .ends_with("SSL")
+            .then(|| TlsClient::read(&settings));
         let tls = tls.transpose()?.map(Arc::new);
-        let login = protocol.starts_with("SASL").then(|| Login::read(&settings));
-        Ok(Access {
+        let login = protocol
+            .starts_with("SASL")
+            .then(|| SaslLogin::read(&settings));
+        Ok(ClusterAccess {
             servers,
             tls,
             login: login.transpose()?.map(Arc::new),
             timeout,
-            is_proven: Arc::default(),
-            ignored: ignored(&settings).into(),
+            is_protocol_verified: Arc::default(),
+            ignored: ignored_key_warnings(&settings).into(),
         })
     }
 
-    fn servers(&self, settings: &Settings) -> Result<Vec<Address>, ConfigError> {
+    fn servers(&self, settings: &ClientSettings) -> Result<Vec<BrokerAddress>, ClientConfigError> {
         if !self.connect.trim().is_empty() {
-            return addresses(&self.connect).map_err(ConfigError::new);
+            return parse_addresses(&self.connect).map_err(ClientConfigError::new);
         }
-        match settings.any(&["bootstrap.servers", "metadata.broker.list"]) {
-            Some((key, list)) => addresses(list).map_err(|why| settings.wrong(key, why)),
-            None => Err(settings.wrong(
+        match settings.first_set(&["bootstrap.servers", "metadata.broker.list"]) {
+            Some((key, list)) => parse_addresses(list).map_err(|why| settings.error(key, why)),
+            None => Err(settings.error(
                 "bootstrap.servers",
                 "it is not set. Give a broker's address as HOST:PORT",
             )),
@@ -85,18 +90,23 @@ impl Profile {
     }
 }
 
-/// Reads a list of `HOST:PORT`.
+/// Parses a list of `HOST:PORT`.
 ///
 /// # Errors
-/// It is empty, or an entry is no address.
-pub fn addresses(list: &str) -> Result<Vec<Address>, String> {
+/// The list is empty, or an entry is not an address.
+pub fn parse_addresses(list: &str) -> Result<Vec<BrokerAddress>, String> {
     if list.contains('@') {
         return Err("An address is HOST:PORT, without a user or a password".into());
     }
-    let wrong = |text| format!("{} is not HOST:PORT, such as localhost:9092", shown(text));
+    let wrong = |text| {
+        format!(
+            "{} is not HOST:PORT, such as localhost:9092",
+            quote_safely(text)
+        )
+    };
     let entries = list.split(|c: char| c == ',' || c.is_whitespace());
     let entries = entries.filter(|entry| !entry.is_empty());
-    let found = entries.map(|entry| address(entry).ok_or_else(|| wrong(entry)));
+    let found = entries.map(|entry| parse_address(entry).ok_or_else(|| wrong(entry)));
     let found = found.collect::<Result<Vec<_>, _>>()?;
     if found.is_empty() {
         Err(wrong(list))
@@ -105,7 +115,7 @@ pub fn addresses(list: &str) -> Result<Vec<Address>, String> {
     }
 }
 
-fn address(entry: &str) -> Option<Address> {
+fn parse_address(entry: &str) -> Option<BrokerAddress> {
     // Java's clients skip a listener's name, too.
     let entry = entry.split_once("://").map_or(entry, |(_, rest)| rest);
     let (host, port) = match entry.rsplit_once(':') {
@@ -117,18 +127,18 @@ fn address(entry: &str) -> Option<Address> {
     let is_host = host.chars().all(is_name) || host.parse::<Ipv6Addr>().is_ok();
     // A number alone is a port whose host was forgotten.
     let is_number = host.chars().all(|c| c.is_ascii_digit());
-    (is_host && !is_number && port != 0).then(|| Address {
+    (is_host && !is_number && port != 0).then(|| BrokerAddress {
         host: host.to_owned(),
         port,
     })
 }
 
-fn setup_timeout(settings: &Settings) -> Result<Duration, ConfigError> {
+fn setup_timeout(settings: &ClientSettings) -> Result<Duration, ClientConfigError> {
     let key = "socket.connection.setup.timeout.ms";
     match settings.get(key).map(str::parse::<u32>) {
         None => Ok(SETUP_TIMEOUT),
         Some(Ok(ms)) if ms > 0 => Ok(Duration::from_millis(ms.into())),
-        Some(_) => Err(settings.wrong(key, "it must be a number of milliseconds above 0")),
+        Some(_) => Err(settings.error(key, "it must be a number of milliseconds above 0")),
     }
 }
 
@@ -137,11 +147,11 @@ fn is_about_security(key: &str) -> bool {
 }
 
 /// A config provider is a class. Without it, its placeholder would be sent as the password.
-fn refuse_placeholders(settings: &Settings) -> Result<(), ConfigError> {
+fn refuse_placeholders(settings: &ClientSettings) -> Result<(), ClientConfigError> {
     let has_one = |key: &&str| settings.get(key).is_some_and(|value| value.contains("${"));
     let mut keys = settings.keys().filter(|key| is_about_security(key));
     match keys.find(has_one) {
-        Some(key) if settings.get("config.providers").is_some() => Err(settings.wrong(
+        Some(key) if settings.get("config.providers").is_some() => Err(settings.error(
             key,
             "${…} needs a config provider, and klar loads no classes. Write the value itself, or leave a password out to be asked for it",
         )),
@@ -149,17 +159,17 @@ fn refuse_placeholders(settings: &Settings) -> Result<(), ConfigError> {
     }
 }
 
-fn ignored(settings: &Settings) -> Vec<String> {
+fn ignored_key_warnings(settings: &ClientSettings) -> Vec<String> {
     let set = || settings.keys().filter(|key| settings.get(key).is_some());
     let mut sentences = Vec::new();
     for (ending, why) in IGNORED {
         let key = set().find(|key| key.ends_with(ending));
-        sentences.extend(key.map(|key| settings.wrong(key, format!("ignored, because {why}"))));
+        sentences.extend(key.map(|key| settings.error(key, format!("ignored, because {why}"))));
     }
     if settings.get("security.protocol").is_none() {
         let key = set().find(|key| is_about_security(key));
         let why = "ignored, because security.protocol is not set and defaults to PLAINTEXT";
-        sentences.extend(key.map(|key| settings.wrong(key, why)));
+        sentences.extend(key.map(|key| settings.error(key, why)));
     }
     sentences.into_iter().map(|one| one.sentence).collect()
 }

@@ -4,7 +4,7 @@
 //! A key that only librdkafka has is always read as kcat reads it. So are all others in a file that has such a key and none
 //! that only Java has.
 
-use super::Secret;
+use super::SecretString;
 
 const LIBRDKAFKA_KEYS: &[&str] = &[
     "metadata.broker.list",
@@ -27,15 +27,15 @@ const JAVA_KEYS: &[&str] = &[
 
 /// One key with its value, which is trimmed as Kafka's clients trim it.
 #[derive(Debug)]
-pub struct Property {
+pub struct ConfigProperty {
     pub key: String,
-    pub value: Secret,
+    pub value: SecretString,
     /// Counted from 1.
     pub line: usize,
 }
 
-/// Reads a file's properties in order. An error is a line and what is wrong in it.
-pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, (usize, &'static str)> {
+/// Parses a file's properties in order. An error is a line number and a message.
+pub fn parse(bytes: &[u8]) -> Result<Vec<ConfigProperty>, (usize, &'static str)> {
     let text = decode(bytes).replace("\r\n", "\n").replace('\r', "\n");
     let starts = |line: &str, keys: &[&str]| keys.iter().any(|key| line.starts_with(key));
     let has = |keys| text.lines().any(|line| starts(line.trim_start(), keys));
@@ -56,7 +56,7 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, (usize, &'static str)> {
             first.to_owned()
         };
         let mut last = first;
-        while !is_literal && continues(last) {
+        while !is_literal && has_continuation(last) {
             whole.pop();
             last = lines.next().map_or("", |(next, _)| next);
             whole.push_str(last);
@@ -72,13 +72,14 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, (usize, &'static str)> {
             }
         };
         let (key, value) = split(&whole);
-        let (key, value) = (read(key)?, Secret::new(read(value)?.trim()));
-        properties.push(Property { key, value, line });
+        let (key, value) = (read(key)?, SecretString::new(read(value)?.trim()));
+        properties.push(ConfigProperty { key, value, line });
     }
     Ok(properties)
 }
 
-/// Follows a byte order mark. Without one, text that is not UTF-8 is ISO 8859-1, Java's encoding for properties.
+/// Decodes text according to its byte order mark. Without one, text that is not UTF-8 is ISO 8859-1, Java's encoding
+/// for properties.
 pub fn decode(bytes: &[u8]) -> String {
     if let Some((encoding, _)) = encoding_rs::Encoding::for_bom(bytes) {
         return encoding.decode(bytes).0.into_owned();
@@ -89,7 +90,7 @@ pub fn decode(bytes: &[u8]) -> String {
     }
 }
 
-fn continues(line: &str) -> bool {
+fn has_continuation(line: &str) -> bool {
     line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
 }
 

@@ -8,116 +8,127 @@ use klar_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeRes
 use klar_wire::{ApiKey, ErrorCode};
 use ring::rand::{SystemRandom, generate};
 
-use super::Secret;
-use super::exchange::Exchange;
-use super::explain::Fault;
-use super::login::{Credentials, Login, read_token};
-use super::scram::Scram;
+use super::SecretString;
+use super::exchange::SetupConnection;
+use super::explain::DialFault;
+use super::login::{SaslCredentials, SaslLogin, read_token};
+use super::scram::ScramClient;
 
-pub async fn log_in(exchange: &mut Exchange, login: &Login) -> Result<(), Fault> {
-    handshake(exchange, login.mechanism).await?;
+pub async fn log_in(connection: &mut SetupConnection, login: &SaslLogin) -> Result<(), DialFault> {
+    handshake(connection, login.mechanism).await?;
     match &login.credentials {
-        Credentials::Token { file, extensions } => bearer(exchange, file, extensions).await,
-        Credentials::User { name, password, .. } if login.mechanism == "PLAIN" => {
-            let message = format!("\0{name}\0{}", password.expose());
-            authenticate(exchange, message, password).await.map(drop)
+        SaslCredentials::Token { file, extensions } => {
+            bearer_login(connection, file, extensions).await
         }
-        Credentials::User {
+        SaslCredentials::User { name, password, .. } if login.mechanism == "PLAIN" => {
+            let message = format!("\0{name}\0{}", password.expose());
+            authenticate(connection, message, password).await.map(drop)
+        }
+        SaslCredentials::User {
             name,
             password,
             is_delegated,
         } => {
-            let scram = Scram::new(login.mechanism, name, *is_delegated, nonce()?);
-            challenge(exchange, scram, password).await
+            let scram = ScramClient::new(login.mechanism, name, *is_delegated, nonce()?);
+            scram_login(connection, scram, password).await
         }
     }
 }
 
 /// Proposes a mechanism. A broker that does not offer it lists those it does.
-pub async fn handshake(exchange: &mut Exchange, mechanism: &str) -> Result<(), Fault> {
+pub async fn handshake(connection: &mut SetupConnection, mechanism: &str) -> Result<(), DialFault> {
     let key = ApiKey::SaslHandshake;
-    let version = exchange.version(key, 1..=1).ok_or(Fault::NoSasl)?;
+    let version = connection.version(key, 1..=1).ok_or(DialFault::NoSasl)?;
     let request = SaslHandshakeRequest {
         mechanism: mechanism.to_owned(),
     };
-    let asked = exchange.ask(key, version, |writer| request.encode(writer, version));
-    let answer = SaslHandshakeResponse::decode(&mut asked.await?, version)?;
-    match answer.error_code {
+    let pending = connection.request(key, version, |writer| request.encode(writer, version));
+    let response = SaslHandshakeResponse::decode(&mut pending.await?, version)?;
+    match response.error_code {
         0 => Ok(()),
-        _ if answer.mechanisms.is_empty() => Err(Fault::NoSasl),
-        _ => Err(Fault::OtherMechanisms(answer.mechanisms)),
+        _ if response.mechanisms.is_empty() => Err(DialFault::NoSasl),
+        _ => Err(DialFault::UnsupportedMechanism(response.mechanisms)),
     }
 }
 
-async fn challenge(exchange: &mut Exchange, scram: Scram, password: &Secret) -> Result<(), Fault> {
-    let challenge = authenticate(exchange, scram.first_message(), password).await?;
+async fn scram_login(
+    connection: &mut SetupConnection,
+    scram: ScramClient,
+    password: &SecretString,
+) -> Result<(), DialFault> {
+    let challenge = authenticate(connection, scram.first_message(), password).await?;
     let owned = password.clone();
     let proof = off_thread(move || scram.prove(&challenge, &owned)).await?;
-    let proof = proof.map_err(Fault::Scram)?;
-    let last = authenticate(exchange, proof.message.clone(), password).await?;
+    let proof = proof.map_err(DialFault::Scram)?;
+    let last = authenticate(connection, proof.message.clone(), password).await?;
     match last.strip_prefix(b"e=") {
         Some(why) => Err(denied(&String::from_utf8_lossy(why), password)),
         None if proof.is_confirmed_by(&last) => Ok(()),
-        None => Err(Fault::Scram(
+        None => Err(DialFault::Scram(
             "it did not prove that it knows the password".into(),
         )),
     }
 }
 
 /// OAUTHBEARER (RFC 7628). The file is read each time, so that another program can renew the token.
-async fn bearer(exchange: &mut Exchange, file: &Path, extensions: &[Secret]) -> Result<(), Fault> {
+async fn bearer_login(
+    connection: &mut SetupConnection,
+    file: &Path,
+    extensions: &[SecretString],
+) -> Result<(), DialFault> {
     let file = file.to_owned();
     let token = off_thread(move || read_token(&file)).await?;
-    let token = token.map_err(Fault::NoToken)?;
+    let token = token.map_err(DialFault::NoToken)?;
     let mut message = format!("n,,\x01auth=Bearer {}\x01", token.expose());
     message.extend(extensions.iter().flat_map(|one| [one.expose(), "\x01"]));
     message.push('\x01');
-    let objection = authenticate(exchange, message, &token).await?;
-    if objection.is_empty() {
+    let server_error = authenticate(connection, message, &token).await?;
+    if server_error.is_empty() {
         return Ok(());
     }
-    // The server expects its objection to be acknowledged, and then fails the login.
-    let _ = authenticate(exchange, "\x01".into(), &token).await;
-    Err(denied(&String::from_utf8_lossy(&objection), &token))
+    // The server expects its error message to be acknowledged, and then fails the login.
+    let _ = authenticate(connection, "\x01".into(), &token).await;
+    Err(denied(&String::from_utf8_lossy(&server_error), &token))
 }
 
 async fn authenticate(
-    exchange: &mut Exchange,
+    connection: &mut SetupConnection,
     message: String,
-    secret: &Secret,
-) -> Result<Bytes, Fault> {
+    secret: &SecretString,
+) -> Result<Bytes, DialFault> {
     let key = ApiKey::SaslAuthenticate;
-    let version = exchange.version(key, 0..=2).ok_or(Fault::NoSasl)?;
+    let version = connection.version(key, 0..=2).ok_or(DialFault::NoSasl)?;
     let request = SaslAuthenticateRequest {
         auth_bytes: message.into(),
     };
-    let asked = exchange.ask(key, version, |writer| request.encode(writer, version));
-    let answer = SaslAuthenticateResponse::decode(&mut asked.await?, version)?;
-    match answer.error_code {
-        0 => Ok(answer.auth_bytes),
+    let pending = connection.request(key, version, |writer| request.encode(writer, version));
+    let response = SaslAuthenticateResponse::decode(&mut pending.await?, version)?;
+    match response.error_code {
+        0 => Ok(response.auth_bytes),
         code if code == ErrorCode::SaslAuthenticationFailed.code() => {
-            Err(denied(&answer.error_message.unwrap_or_default(), secret))
+            Err(denied(&response.error_message.unwrap_or_default(), secret))
         }
-        code => Err(Fault::Code(code)),
+        code => Err(DialFault::BrokerError(code)),
     }
 }
 
-/// A server may quote what it was sent. Blanking only the quote would give away a password that is an ordinary word.
-fn denied(message: &str, secret: &Secret) -> Fault {
+/// Drops a server's message entirely if it contains the secret. Masking only the secret would reveal a password that is
+/// an ordinary word.
+fn denied(message: &str, secret: &SecretString) -> DialFault {
     let is_safe = !message.is_empty() && !message.contains(secret.expose());
-    Fault::Denied(is_safe.then(|| message.to_owned()))
+    DialFault::Denied(is_safe.then(|| message.to_owned()))
 }
 
-fn nonce() -> Result<String, Fault> {
+fn nonce() -> Result<String, DialFault> {
     let random = generate::<[u8; 16]>(&SystemRandom::new());
     let random = random.map_err(|_| std::io::Error::other("the system has no random numbers"))?;
     Ok(format!("{:032x}", u128::from_be_bytes(random.expose())))
 }
 
-/// Keeps the disk and key stretching off the thread that serves the other connections.
+/// Runs disk access and key stretching off the thread that serves the other connections.
 async fn off_thread<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Fault> {
+) -> Result<T, DialFault> {
     let done = tokio::task::spawn_blocking(work).await;
     Ok(done.map_err(std::io::Error::other)?)
 }

@@ -7,30 +7,31 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
 use ring::{digest, hmac, pbkdf2};
 
-use super::Secret;
+use super::SecretString;
 
-/// Fewer make the password easy to guess from the proof; more let a server keep a core busy. Kafka allows up to 16,384.
+/// The accepted iteration counts. Fewer make the password easy to guess from the proof; more let a server keep a core
+/// busy. Kafka allows up to 16,384.
 const ITERATIONS: RangeInclusive<u32> = 4_096..=100_000;
 
-/// An exchange before the server's challenge.
-pub struct Scram {
+/// The client's state before the server's challenge.
+pub struct ScramClient {
     hash: (hmac::Algorithm, pbkdf2::Algorithm),
     nonce: String,
     first_bare: String,
 }
 
-/// The answer to a challenge.
-pub struct Proof {
+/// The client's response to a challenge.
+pub struct ScramProof {
     pub message: String,
     server_key: hmac::Key,
     signed: String,
 }
 
-impl Scram {
-    pub fn new(mechanism: &str, user: &str, is_delegated: bool, nonce: String) -> Scram {
+impl ScramClient {
+    pub fn new(mechanism: &str, user: &str, is_delegated: bool, nonce: String) -> ScramClient {
         let user = user.replace('=', "=3D").replace(',', "=2C");
         let extension = if is_delegated { ",tokenauth=true" } else { "" };
-        Scram {
+        ScramClient {
             hash: match mechanism {
                 "SCRAM-SHA-256" => (hmac::HMAC_SHA256, pbkdf2::PBKDF2_HMAC_SHA256),
                 _ => (hmac::HMAC_SHA512, pbkdf2::PBKDF2_HMAC_SHA512),
@@ -44,10 +45,11 @@ impl Scram {
         format!("n,,{}", self.first_bare)
     }
 
-    /// Answers the server's first message. An error says what is wrong with that.
-    pub fn prove(&self, challenge: &[u8], password: &Secret) -> Result<Proof, String> {
+    /// Computes the response to the server's first message. The error describes what is wrong with that message.
+    pub fn prove(&self, challenge: &[u8], password: &SecretString) -> Result<ScramProof, String> {
         let challenge = String::from_utf8_lossy(challenge);
-        let (nonce, salt, rounds) = parts(&challenge).ok_or("its challenge is malformed")?;
+        let (nonce, salt, rounds) =
+            parse_challenge(&challenge).ok_or("its challenge is malformed")?;
         if !nonce.starts_with(&self.nonce) || nonce == self.nonce {
             return Err("its challenge does not extend klar's nonce".into());
         }
@@ -69,7 +71,7 @@ impl Scram {
         let signature = sign(stored_key.as_ref(), &signed);
         let pairs = client_key.as_ref().iter().zip(signature.as_ref());
         let proof: Vec<u8> = pairs.map(|(a, b)| a ^ b).collect();
-        Ok(Proof {
+        Ok(ScramProof {
             message: format!("{unproven},p={}", BASE64.encode(proof)),
             server_key: hmac::Key::new(mac, sign(&salted, "Server Key").as_ref()),
             signed,
@@ -77,7 +79,7 @@ impl Scram {
     }
 }
 
-impl Proof {
+impl ScramProof {
     /// Whether the server's last message proves that it knows the password, too.
     pub fn is_confirmed_by(&self, last: &[u8]) -> bool {
         let first = last.split(|byte| *byte == b',').next();
@@ -88,7 +90,7 @@ impl Proof {
     }
 }
 
-fn parts(challenge: &str) -> Option<(&str, Vec<u8>, NonZeroU32)> {
+fn parse_challenge(challenge: &str) -> Option<(&str, Vec<u8>, NonZeroU32)> {
     let mut parts = challenge.split(',');
     let mut next = |name: &str| parts.next()?.strip_prefix(name);
     let nonce = next("r=")?;
@@ -101,12 +103,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_example_of_rfc_7677_comes_out() {
+    fn matches_the_example_of_rfc_7677() {
         let nonce = "rOprNGfwEbeRWgbNEkqO";
-        let scram = Scram::new("SCRAM-SHA-256", "user", false, nonce.into());
+        let scram = ScramClient::new("SCRAM-SHA-256", "user", false, nonce.into());
         let challenge =
             format!("r={nonce}%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096");
-        let proof = scram.prove(challenge.as_bytes(), &Secret::new("pencil"));
+        let proof = scram.prove(challenge.as_bytes(), &SecretString::new("pencil"));
         let proof = proof.unwrap();
         let expected = ",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
         assert!(proof.message.ends_with(expected));

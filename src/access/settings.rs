@@ -7,63 +7,67 @@ use std::path::{Path, PathBuf};
 use klar_inspect::one_line;
 use klar_system::open_regular;
 
-use super::{Password, Passwords, Profile, Secret, properties};
+use super::{ConnectionProfile, PasswordKind, Passwords, SecretString, properties};
 
-/// Largest configuration, key store or token file.
+/// The maximum size of a configuration, key store or token file.
 const MAX_FILE_BYTES: u64 = 4 * 1024 * 1024;
-/// Characters of a value that an error repeats.
+/// The maximum number of characters of a value that an error quotes.
 const MAX_SHOWN_CHARS: usize = 200;
 
 /// Why a configuration cannot be used. It holds no secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{sentence}")]
-pub struct ConfigError {
+pub struct ClientConfigError {
     pub sentence: String,
-    /// Asking the user for this password would help.
-    pub wants: Option<Password>,
+    /// The password that the user should be prompted for, if that would help.
+    pub missing_password: Option<PasswordKind>,
 }
 
-impl ConfigError {
-    pub fn new(sentence: impl AsRef<str>) -> ConfigError {
-        ConfigError {
+impl ClientConfigError {
+    pub fn new(sentence: impl AsRef<str>) -> ClientConfigError {
+        ClientConfigError {
             sentence: format!("{}.", one_line(sentence.as_ref()).trim_end_matches('.')),
-            wants: None,
+            missing_password: None,
         }
     }
 
-    pub(super) fn wanting(password: Password, sentence: String) -> ConfigError {
-        ConfigError {
-            wants: Some(password),
-            ..ConfigError::new(sentence)
+    pub(super) fn needs_password(password: PasswordKind, sentence: String) -> ClientConfigError {
+        ClientConfigError {
+            missing_password: Some(password),
+            ..ClientConfigError::new(sentence)
         }
     }
 }
 
 /// The settings of a profile and its file.
-pub struct Settings<'a> {
+pub struct ClientSettings<'a> {
     file: Option<&'a Path>,
-    /// Each with its line, if it is from the file.
-    values: BTreeMap<String, (Secret, Option<usize>)>,
+    /// Each value with its line number, if it is from the file.
+    values: BTreeMap<String, (SecretString, Option<usize>)>,
     passwords: &'a Passwords,
 }
 
-impl<'a> Settings<'a> {
-    pub fn read(profile: &'a Profile, passwords: &'a Passwords) -> Result<Self, ConfigError> {
+impl<'a> ClientSettings<'a> {
+    pub fn read(
+        profile: &'a ConnectionProfile,
+        passwords: &'a Passwords,
+    ) -> Result<Self, ClientConfigError> {
         let mut values = BTreeMap::new();
         if let Some(file) = &profile.file {
             let name = file.display();
-            let bytes = read_file(&below_home(file))
-                .map_err(|error| ConfigError::new(format!("Cannot read {name}: {error}")))?;
-            let found = properties::parse(&bytes)
-                .map_err(|(line, why)| ConfigError::new(format!("{name}, line {line}: {why}")))?;
+            let bytes = read_file(&expand_home(file))
+                .map_err(|error| ClientConfigError::new(format!("Cannot read {name}: {error}")))?;
+            let found = properties::parse(&bytes).map_err(|(line, why)| {
+                ClientConfigError::new(format!("{name}, line {line}: {why}"))
+            })?;
             for property in found {
                 values.insert(property.key, (property.value, Some(property.line)));
             }
         }
         for (key, value) in &profile.settings {
-            values.insert(key.clone(), (Secret::new(value.trim()), None));
+            values.insert(key.clone(), (SecretString::new(value.trim()), None));
         }
-        Ok(Settings {
+        Ok(ClientSettings {
             file: profile.file.as_deref(),
             values,
             passwords,
@@ -85,45 +89,49 @@ impl<'a> Settings<'a> {
     }
 
     /// The first of these keys that has a value, and the value.
-    pub fn any(&self, keys: &[&'static str]) -> Option<(&'static str, &str)> {
+    pub fn first_set(&self, keys: &[&'static str]) -> Option<(&'static str, &str)> {
         keys.iter().find_map(|key| Some((*key, self.get(key)?)))
     }
 
-    /// Which of the choices the key names, in any case.
+    /// Returns the choice that the key's value names, ignoring case.
     pub fn choice(
         &self,
         key: &str,
         choices: &[&'static str],
-    ) -> Result<Option<&'static str>, ConfigError> {
+    ) -> Result<Option<&'static str>, ClientConfigError> {
         let Some(value) = self.get(key) else {
             return Ok(None);
         };
         match choices.iter().find(|one| one.eq_ignore_ascii_case(value)) {
             Some(choice) => Ok(Some(choice)),
             None => {
-                let why = format!("{} is not one of {}", shown(value), choices.join(", "));
-                Err(self.wrong(key, why))
+                let why = format!(
+                    "{} is not one of {}",
+                    quote_safely(value),
+                    choices.join(", ")
+                );
+                Err(self.error(key, why))
             }
         }
     }
 
     /// The configuration's password, or else the one that the user gave.
-    pub fn password(&self, which: Password) -> Option<&str> {
-        let given = self.passwords.get(&which).map(Secret::expose);
-        self.get(which.key())
+    pub fn password(&self, which: PasswordKind) -> Option<&str> {
+        let given = self.passwords.get(&which).map(SecretString::expose);
+        self.get(which.config_key())
             .or(given.filter(|text| !text.is_empty()))
     }
 
     /// A relative path is looked up beside the configuration file, then in the working directory.
     pub fn path(&self, value: &str) -> PathBuf {
-        let path = below_home(Path::new(value));
+        let path = expand_home(Path::new(value));
         let beside = self.file.and_then(Path::parent);
-        let beside = beside.map(|dir| below_home(dir).join(&path));
+        let beside = beside.map(|dir| expand_home(dir).join(&path));
         beside.filter(|beside| beside.exists()).unwrap_or(path)
     }
 
-    /// An error in this key's value.
-    pub fn wrong(&self, key: &str, why: impl std::fmt::Display) -> ConfigError {
+    /// Builds an error about this key's value.
+    pub fn error(&self, key: &str, why: impl std::fmt::Display) -> ClientConfigError {
         let why = match self.raw(key).filter(|_| key != "sasl.jaas.config") {
             Some(value) if value.starts_with(['"', '\'']) => {
                 format!("{why}. Quotation marks count as part of a value")
@@ -132,7 +140,7 @@ impl<'a> Settings<'a> {
             _ => why.to_string(),
         };
         let line = self.values.get(key).and_then(|(_, line)| *line);
-        ConfigError::new(match (self.file, line) {
+        ClientConfigError::new(match (self.file, line) {
             (Some(file), Some(line)) => format!("{}, line {line}: {key}: {why}", file.display()),
             (Some(file), None) => format!("{}: {key}: {why}", file.display()),
             (None, _) => format!("{key}: {why}"),
@@ -140,9 +148,9 @@ impl<'a> Settings<'a> {
     }
 }
 
-/// A value as an error may repeat it. A stray backslash or a paste can put a secret behind any key, so the text ends
+/// Quotes a value for an error message. A stray backslash or a paste can put a secret behind any key, so the text ends
 /// where another setting or a PEM block would begin.
-pub fn shown(value: &str) -> String {
+pub fn quote_safely(value: &str) -> String {
     let ends = ["=", "\n", "-----"].map(|sign| value.find(sign));
     let end = ends.into_iter().flatten().min().unwrap_or(value.len());
     let kept: String = value[..end].chars().take(MAX_SHOWN_CHARS).collect();
@@ -150,7 +158,7 @@ pub fn shown(value: &str) -> String {
     format!("\"{kept}{more}\"")
 }
 
-fn below_home(path: &Path) -> PathBuf {
+fn expand_home(path: &Path) -> PathBuf {
     match (path.strip_prefix("~"), std::env::home_dir()) {
         (Ok(rest), Some(home)) => home.join(rest),
         _ => path.to_owned(),

@@ -10,51 +10,56 @@ use tokio_rustls::client::TlsStream;
 
 /// An open connection. TLS buffers what is written, so flush after a request.
 #[derive(Debug)]
-pub enum Stream {
+pub enum MaybeTlsStream {
     Plain(TcpStream),
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-impl AsyncRead for Stream {
+impl AsyncRead for MaybeTlsStream {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Stream::Plain(stream) => Pin::new(stream).poll_read(context, buffer),
-            Stream::Tls(stream) => match ready!(Pin::new(stream).poll_read(context, buffer)) {
-                // A broker that dies sends no close_notify. Frames carry their length, so a cut one is noticed anyway.
-                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Poll::Ready(Ok(())),
-                read => Poll::Ready(read),
-            },
+            MaybeTlsStream::Plain(stream) => Pin::new(stream).poll_read(context, buffer),
+            MaybeTlsStream::Tls(stream) => {
+                match ready!(Pin::new(stream).poll_read(context, buffer)) {
+                    // A broker that dies sends no close_notify. Frames carry their length, so a truncated one is detected
+                    // anyway.
+                    Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                        Poll::Ready(Ok(()))
+                    }
+                    read => Poll::Ready(read),
+                }
+            }
         }
     }
 }
 
-impl AsyncWrite for Stream {
+impl AsyncWrite for MaybeTlsStream {
     fn poll_write(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Stream::Plain(stream) => Pin::new(stream).poll_write(context, bytes),
-            Stream::Tls(stream) => Pin::new(stream).poll_write(context, bytes),
+            MaybeTlsStream::Plain(stream) => Pin::new(stream).poll_write(context, bytes),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_write(context, bytes),
         }
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Stream::Plain(stream) => Pin::new(stream).poll_flush(context),
-            Stream::Tls(stream) => Pin::new(stream).poll_flush(context),
+            MaybeTlsStream::Plain(stream) => Pin::new(stream).poll_flush(context),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_flush(context),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Stream::Plain(stream) => Pin::new(stream).poll_shutdown(context),
-            Stream::Tls(stream) => Pin::new(stream).poll_shutdown(context),
+            MaybeTlsStream::Plain(stream) => Pin::new(stream).poll_shutdown(context),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_shutdown(context),
         }
     }
 }

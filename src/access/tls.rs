@@ -13,11 +13,11 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::identity::Identities;
-use super::settings::{Settings, read_file, shown};
-use super::stores::{Store, StoreError, Unlock};
-use super::trust::{Checks, Trust};
-use super::{ConfigError, Password};
+use super::identity::ClientIdentities;
+use super::settings::{ClientSettings, quote_safely, read_file};
+use super::stores::{KeyStoreContents, KeyStoreError, StorePasswords};
+use super::trust::{BrokerCertVerifier, CertificateChecks};
+use super::{ClientConfigError, PasswordKind};
 
 /// A key that ends in `.location` names a file; the others hold PEM text.
 const TRUST_KEYS: [&str; 4] = [
@@ -35,37 +35,40 @@ const IDENTITY_KEYS: [&str; 7] = [
     "ssl.certificate.location",
     "ssl.certificate.pem",
 ];
-/// Ignoring one of these would check less, or something else, than the file asks for.
-const REFUSED: [(&str, &str); 3] = [
+/// These keys are rejected, because ignoring them would verify less, or something else, than the file asks for.
+const UNSUPPORTED_KEYS: [(&str, &str); 3] = [
     ("ssl.engine.factory.class", "klar loads no classes"),
     ("ssl.engine.location", "klar loads no libraries"),
     ("ssl.crl.location", "klar does not check revocation lists"),
 ];
-/// Files that are read in a directory of CA certificates.
+/// The maximum number of files read from a directory of CA certificates.
 const MAX_CA_FILES: usize = 2_000;
 
-pub struct Tls {
+pub struct TlsClient {
     connector: TlsConnector,
-    identities: Arc<Identities>,
-    pub checks: Checks,
+    identities: Arc<ClientIdentities>,
+    pub checks: CertificateChecks,
 }
 
-impl Tls {
-    pub fn read(settings: &Settings) -> Result<Tls, ConfigError> {
-        if let Some((key, why)) = REFUSED.iter().find(|(key, _)| settings.get(key).is_some()) {
-            return Err(settings.wrong(key, format!("{why}. Remove this key to connect anyway")));
+impl TlsClient {
+    pub fn read(settings: &ClientSettings) -> Result<TlsClient, ClientConfigError> {
+        if let Some((key, why)) = UNSUPPORTED_KEYS
+            .iter()
+            .find(|(key, _)| settings.get(key).is_some())
+        {
+            return Err(settings.error(key, format!("{why}. Remove this key to connect anyway")));
         }
         settings.choice("ssl.keystore.type", &["JKS", "PKCS12", "PEM"])?;
-        let checks = checks(settings)?;
-        let trust = Trust::new(trusted(settings)?, checks);
-        let identities = Arc::new(identities(settings)?);
+        let checks = read_checks(settings)?;
+        let trust = BrokerCertVerifier::new(read_truststore(settings)?, checks);
+        let identities = Arc::new(read_identities(settings)?);
         let config = ClientConfig::builder_with_provider(Arc::new(provider()))
-            .with_protocol_versions(&versions(settings))
-            .map_err(|_| settings.wrong("ssl.enabled.protocols", "klar needs TLSv1.2 or TLSv1.3"))?
+            .with_protocol_versions(&enabled_versions(settings))
+            .map_err(|_| settings.error("ssl.enabled.protocols", "klar needs TLSv1.2 or TLSv1.3"))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(trust))
             .with_client_cert_resolver(identities.clone());
-        Ok(Tls {
+        Ok(TlsClient {
             connector: Arc::new(config).into(),
             identities,
             checks,
@@ -83,8 +86,8 @@ impl Tls {
         self.identities.name.as_deref()
     }
 
-    pub fn was_asked_to_identify(&self) -> bool {
-        self.identities.was_asked.load(Ordering::Relaxed)
+    pub fn was_certificate_requested(&self) -> bool {
+        self.identities.was_requested.load(Ordering::Relaxed)
     }
 }
 
@@ -96,21 +99,21 @@ pub fn provider() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
 
-fn checks(settings: &Settings) -> Result<Checks, ConfigError> {
+fn read_checks(settings: &ClientSettings) -> Result<CertificateChecks, ClientConfigError> {
     let verifies = "enable.ssl.certificate.verification";
     if let Some("false" | "0") = settings.choice(verifies, &["true", "false", "1", "0"])? {
-        return Ok(Checks::Nothing);
+        return Ok(CertificateChecks::Nothing);
     }
     let key = "ssl.endpoint.identification.algorithm";
     let is_none = settings.choice(key, &["https", "none"])? == Some("none");
     Ok(if is_none || settings.raw(key) == Some("") {
-        Checks::AllButHost
+        CertificateChecks::AllButHost
     } else {
-        Checks::Everything
+        CertificateChecks::Everything
     })
 }
 
-fn versions(settings: &Settings) -> Vec<&'static SupportedProtocolVersion> {
+fn enabled_versions(settings: &ClientSettings) -> Vec<&'static SupportedProtocolVersion> {
     let enabled = settings.get("ssl.enabled.protocols");
     let is_enabled = |name: &str| enabled.is_none_or(|list| list.contains(name));
     let all = [("TLSv1.3", &TLS13), ("TLSv1.2", &TLS12)].into_iter();
@@ -118,7 +121,9 @@ fn versions(settings: &Settings) -> Vec<&'static SupportedProtocolVersion> {
         .collect()
 }
 
-fn trusted(settings: &Settings) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
+fn read_truststore(
+    settings: &ClientSettings,
+) -> Result<Vec<CertificateDer<'static>>, ClientConfigError> {
     let mut all = Vec::new();
     for key in TRUST_KEYS {
         // `probe` is librdkafka's word for the system's certificates.
@@ -126,82 +131,87 @@ fn trusted(settings: &Settings) -> Result<Vec<CertificateDer<'static>>, ConfigEr
             continue;
         };
         let found = if key.ends_with(".location") && settings.path(value).is_dir() {
-            in_directory(&settings.path(value))
+            read_ca_directory(&settings.path(value))
         } else {
-            store(settings, key, value, Password::Truststore)?.certificates
+            read_store(settings, key, value, PasswordKind::Truststore)?.certificates
         };
         if found.is_empty() {
-            return Err(settings.wrong(key, "it holds no certificate"));
+            return Err(settings.error(key, "it holds no certificate"));
         }
         all.extend(found);
     }
     Ok(all)
 }
 
-/// Such a directory has other files, too.
-fn in_directory(dir: &Path) -> Vec<CertificateDer<'static>> {
+/// Reads the certificates in a directory, skipping all other files.
+fn read_ca_directory(dir: &Path) -> Vec<CertificateDer<'static>> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let files = entries.take(MAX_CA_FILES);
     let files = files.filter_map(|entry| read_file(&entry.path()).ok());
-    let stores = files.filter_map(|bytes| Store::read(&bytes, Unlock::default()).ok());
+    let stores =
+        files.filter_map(|bytes| KeyStoreContents::read(&bytes, StorePasswords::default()).ok());
     stores.flat_map(|store| store.certificates).collect()
 }
 
-fn identities(settings: &Settings) -> Result<Identities, ConfigError> {
-    let Some((first, _)) = settings.any(&IDENTITY_KEYS) else {
-        return Ok(Identities::default());
+fn read_identities(settings: &ClientSettings) -> Result<ClientIdentities, ClientConfigError> {
+    let Some((first, _)) = settings.first_set(&IDENTITY_KEYS) else {
+        return Ok(ClientIdentities::default());
     };
-    let mut all = Store::default();
+    let mut all = KeyStoreContents::default();
     for key in IDENTITY_KEYS {
         if let Some(value) = settings.get(key) {
-            let found = store(settings, key, value, Password::Keystore)?;
+            let found = read_store(settings, key, value, PasswordKind::Keystore)?;
             all.certificates.extend(found.certificates);
             all.keys.extend(found.keys);
         }
     }
-    Identities::of(&all).map_err(|why| settings.wrong(first, why))
+    ClientIdentities::from_store(&all).map_err(|why| settings.error(first, why))
 }
 
-fn store(
-    settings: &Settings,
+fn read_store(
+    settings: &ClientSettings,
     key: &str,
     value: &str,
-    password: Password,
-) -> Result<Store, ConfigError> {
+    password: PasswordKind,
+) -> Result<KeyStoreContents, ClientConfigError> {
     let (name, bytes) = if key.ends_with(".location") {
-        (shown(value), read_file(&settings.path(value)))
+        (quote_safely(value), read_file(&settings.path(value)))
     } else {
         ("the PEM text".to_owned(), Ok(value.as_bytes().to_vec()))
     };
     let bytes =
-        bytes.map_err(|error| settings.wrong(key, format!("cannot read {name}: {error}")))?;
-    let of_store = settings.password(password);
-    let of_key = settings.password(Password::Key).or(of_store);
-    let unlock = Unlock {
-        store: of_store,
-        keys: (password == Password::Keystore).then(|| of_key.unwrap_or_default()),
+        bytes.map_err(|error| settings.error(key, format!("cannot read {name}: {error}")))?;
+    let store_password = settings.password(password);
+    let key_password = settings.password(PasswordKind::Key).or(store_password);
+    let passwords = StorePasswords {
+        store: store_password,
+        keys: (password == PasswordKind::Keystore).then(|| key_password.unwrap_or_default()),
     };
-    Store::read(&bytes, unlock).map_err(|error| match error {
-        StoreError::StorePassword => locked(settings, password, &name),
-        StoreError::KeyPassword => locked(settings, Password::Key, &format!("the key in {name}")),
-        StoreError::Unsupported(what) => settings.wrong(
+    KeyStoreContents::read(&bytes, passwords).map_err(|error| match error {
+        KeyStoreError::StorePassword => password_error(settings, password, &name),
+        KeyStoreError::KeyPassword => password_error(settings, PasswordKind::Key, &format!("the key in {name}")),
+        KeyStoreError::Unsupported(what) => settings.error(
             key,
             format!("{name} uses {what}, which klar does not read. Convert it to PEM or PKCS12 with openssl or keytool"),
         ),
-        StoreError::Malformed => settings.wrong(
+        KeyStoreError::Malformed => settings.error(
             key,
             format!("{name} is incomplete, or is not in the format PEM, DER, PKCS12 or JKS"),
         ),
     })
 }
 
-fn locked(settings: &Settings, password: Password, what: &str) -> ConfigError {
-    if settings.get(password.key()).is_some() {
-        return settings.wrong(password.key(), format!("it does not open {what}"));
+fn password_error(
+    settings: &ClientSettings,
+    password: PasswordKind,
+    what: &str,
+) -> ClientConfigError {
+    if settings.get(password.config_key()).is_some() {
+        return settings.error(password.config_key(), format!("it does not open {what}"));
     }
     let sentence = match settings.password(password) {
         Some(_) => format!("This password does not open {what}"),
         None => format!("The password of {what} is needed"),
     };
-    ConfigError::wanting(password, sentence)
+    ClientConfigError::needs_password(password, sentence)
 }

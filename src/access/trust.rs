@@ -18,8 +18,8 @@ use rustls::{
 };
 
 use super::ca_flag::verify_chain_ignoring_ca_flag;
-use super::certificate::{Certificate, common_name};
-use super::der::{Der, OID};
+use super::certificate::{ParsedX509, common_name};
+use super::der::{DerReader, OID};
 use super::ecdsa::ALGORITHMS;
 
 /// The sizes of RSA keys that ring verifies.
@@ -40,9 +40,9 @@ const UNSUPPORTED_SIGNATURES: [(&[u8], &str); 7] = [
 const OTHER_KEY: &str = "a key of an unusual type or curve";
 const MALFORMED: &str = "is malformed";
 
-/// How much of a certificate the configuration has klar check.
+/// How much of a certificate the configuration tells klar to verify.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Checks {
+pub enum CertificateChecks {
     Everything,
     /// `ssl.endpoint.identification.algorithm` is empty or `none`.
     AllButHost,
@@ -52,11 +52,11 @@ pub enum Checks {
 
 /// Why a certificate is not trusted. The text continues "The certificate of HOST".
 #[derive(Debug, thiserror::Error)]
-pub enum Distrust {
+pub enum UntrustedCertificate {
     #[error("was issued by \"{issuer}\", which is not among {among}")]
     UnknownIssuer { issuer: String, among: &'static str },
     #[error("is valid for {0}")]
-    OtherName(String),
+    HostMismatch(String),
     #[error("expired at {0}")]
     Expired(Timestamp),
     #[error("is not valid before {0}")]
@@ -66,11 +66,11 @@ pub enum Distrust {
     #[error("{0}")]
     Unusable(&'static str),
     #[error("does not belong to the key that signed the handshake")]
-    OtherKey,
+    KeyMismatch,
 }
 
-impl Distrust {
-    pub fn inside(error: &Error) -> Option<&Distrust> {
+impl UntrustedCertificate {
+    pub fn from_tls_error(error: &Error) -> Option<&UntrustedCertificate> {
         match error {
             Error::InvalidCertificate(CertificateError::Other(other)) => other.0.downcast_ref(),
             _ => None,
@@ -78,32 +78,39 @@ impl Distrust {
     }
 }
 
-impl From<Distrust> for Error {
-    fn from(distrust: Distrust) -> Error {
-        CertificateError::Other(OtherError(Arc::new(distrust))).into()
+impl From<UntrustedCertificate> for Error {
+    fn from(reason: UntrustedCertificate) -> Error {
+        CertificateError::Other(OtherError(Arc::new(reason))).into()
     }
 }
 
 #[derive(Debug)]
-pub struct Trust {
+pub struct BrokerCertVerifier {
     roots: RootCertStore,
     /// The user's truststore; empty if the roots are the system's.
-    own: Vec<CertificateDer<'static>>,
-    checks: Checks,
+    truststore: Vec<CertificateDer<'static>>,
+    checks: CertificateChecks,
 }
 
-impl Trust {
+impl BrokerCertVerifier {
     /// Trusts these certificates alone, or the system's if there are none.
-    pub fn new(own: Vec<CertificateDer<'static>>, checks: Checks) -> Trust {
+    pub fn new(
+        truststore: Vec<CertificateDer<'static>>,
+        checks: CertificateChecks,
+    ) -> BrokerCertVerifier {
         // A broker's own certificate in the truststore vouches for that broker alone.
         let is_authority = |der: &&CertificateDer| parse(der).is_ok_and(|one| one.is_authority);
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(if own.is_empty() {
+        roots.add_parsable_certificates(if truststore.is_empty() {
             rustls_native_certs::load_native_certs().certs
         } else {
-            own.iter().filter(is_authority).cloned().collect()
+            truststore.iter().filter(is_authority).cloned().collect()
         });
-        Trust { roots, own, checks }
+        BrokerCertVerifier {
+            roots,
+            truststore,
+            checks,
+        }
     }
 
     fn check_issuer(
@@ -111,12 +118,12 @@ impl Trust {
         der: &CertificateDer,
         chain: &[CertificateDer],
         now: UnixTime,
-    ) -> Result<(), Distrust> {
+    ) -> Result<(), UntrustedCertificate> {
         let leaf = parse(der)?;
-        if self.own.iter().any(|own| own == der) || self.has_signed_version_1(&leaf) {
+        if self.truststore.iter().any(|own| own == der) || self.has_signed_version_1(&leaf) {
             return check_dates(&leaf, timestamp(now));
         }
-        let verified = if leaf.ca_flag.is_some() && !self.own.is_empty() {
+        let verified = if leaf.ca_flag.is_some() && !self.truststore.is_empty() {
             verify_chain_ignoring_ca_flag(der, &self.roots, chain, now)
         } else {
             ParsedCertificate::try_from(der).and_then(|parsed| {
@@ -126,7 +133,7 @@ impl Trust {
         };
         verified.map_err(|error| self.explain_chain(&leaf, chain, &error))?;
         if leaf.ca_flag.is_some() && leaf.forbids_handshakes {
-            return Err(Distrust::Unusable(
+            return Err(UntrustedCertificate::Unusable(
                 "is that of a CA whose key usage does not allow it to serve TLS",
             ));
         }
@@ -135,16 +142,16 @@ impl Trust {
 
     fn explain_chain(
         &self,
-        leaf: &Certificate,
+        leaf: &ParsedX509,
         chain: &[CertificateDer],
         error: &Error,
-    ) -> Distrust {
-        let has_issued = |ca: &Certificate| ca.subject == leaf.issuer;
-        let own = self.own.iter().filter_map(|der| parse(der).ok());
+    ) -> UntrustedCertificate {
+        let has_issued = |ca: &ParsedX509| ca.subject == leaf.issuer;
+        let own = self.truststore.iter().filter_map(|der| parse(der).ok());
         let sent = chain.iter().filter_map(|der| parse(der).ok());
-        let unknown = Distrust::UnknownIssuer {
+        let unknown = UntrustedCertificate::UnknownIssuer {
             issuer: common_name(leaf.issuer).unwrap_or_default(),
-            among: if self.own.is_empty() {
+            among: if self.truststore.is_empty() {
                 "this system's certificate authorities"
             } else {
                 "the configured CA certificates"
@@ -152,12 +159,12 @@ impl Trust {
         };
         let issuer = own.clone().find(has_issued);
         if leaf.is_version_1 {
-            let is_intermediate = |ca: Certificate| has_issued(&ca) && ca.issuer != ca.subject;
+            let is_intermediate = |ca: ParsedX509| has_issued(&ca) && ca.issuer != ca.subject;
             return match issuer {
                 Some(ca) => unsupported_signature(leaf.signature_algorithm)
                     .or_else(|| unsupported_key(&ca))
                     .unwrap_or(unknown),
-                None if sent.clone().any(is_intermediate) => Distrust::Unusable(
+                None if sent.clone().any(is_intermediate) => UntrustedCertificate::Unusable(
                     "is of version 1, so the CA that signed it must itself be among the configured CA certificates",
                 ),
                 None => unknown,
@@ -165,29 +172,29 @@ impl Trust {
         }
         match error {
             Error::InvalidCertificate(CertificateError::UnknownIssuer) => unknown,
-            // A bad signature is usually a CA that was made again under the same name.
+            // A bad signature usually means that the CA was recreated under the same name.
             Error::InvalidCertificate(CertificateError::BadSignature) => {
                 let mut signers = issuer.into_iter().chain(sent);
                 signers
                     .find_map(|ca| unsupported_key(&ca))
                     .unwrap_or(unknown)
             }
-            _ => match explain_refusal(error) {
-                Distrust::Unusable(_) if leaf.issuer == leaf.subject => unknown,
+            _ => match explain_rejection(error) {
+                UntrustedCertificate::Unusable(_) if leaf.issuer == leaf.subject => unknown,
                 other => other,
             },
         }
     }
 
-    fn has_signed_version_1(&self, leaf: &Certificate) -> bool {
-        let has_signed = |ca: &Certificate| {
+    fn has_signed_version_1(&self, leaf: &ParsedX509) -> bool {
+        let has_signed = |ca: &ParsedX509| {
             ALGORITHMS.all.iter().any(|one| {
                 one.signature_alg_id().as_ref() == leaf.signature_algorithm
                     && one.public_key_alg_id().as_ref() == ca.key_algorithm
                     && (one.verify_signature(ca.key, leaf.signed, leaf.signature)).is_ok()
             })
         };
-        let mut own = self.own.iter().filter_map(|own| parse(own).ok());
+        let mut own = self.truststore.iter().filter_map(|own| parse(own).ok());
         leaf.is_version_1
             && own.any(|ca| {
                 ca.is_authority
@@ -202,28 +209,28 @@ impl Trust {
         der: &CertificateDer,
         chain: &[CertificateDer],
         host: &ServerName,
-    ) -> Result<(), Distrust> {
+    ) -> Result<(), UntrustedCertificate> {
         let parsed = ParsedCertificate::try_from(der);
         if parsed.is_ok_and(|parsed| verify_server_name(&parsed, host).is_ok()) {
             return Ok(());
         }
         let leaf = parse(der)?;
         let mut names = leaf.dns_names;
-        // Nobody has checked the common name against a CA's name constraints.
-        let is_free = |ca: &CertificateDer| parse(ca).is_ok_and(|ca| !ca.constrains_names);
+        // The common name has not been checked against any CA's name constraints.
+        let is_unconstrained = |ca: &CertificateDer| parse(ca).is_ok_and(|ca| !ca.constrains_names);
         if names.is_empty()
-            && !self.own.is_empty()
-            && self.own.iter().all(is_free)
-            && chain.iter().all(is_free)
+            && !self.truststore.is_empty()
+            && self.truststore.iter().all(is_unconstrained)
+            && chain.iter().all(is_unconstrained)
             && let Some(name) = common_name(leaf.subject)
         {
-            if matches!(host, ServerName::DnsName(host) if covers(&name, host.as_ref())) {
+            if matches!(host, ServerName::DnsName(host) if matches_host(&name, host.as_ref())) {
                 return Ok(());
             }
             names.push(name);
         }
         names.extend(leaf.addresses.iter().map(ToString::to_string));
-        Err(Distrust::OtherName(if names.is_empty() {
+        Err(UntrustedCertificate::HostMismatch(if names.is_empty() {
             "no host".to_owned()
         } else {
             format!("{} only", names.join(", "))
@@ -231,7 +238,7 @@ impl Trust {
     }
 }
 
-impl ServerCertVerifier for Trust {
+impl ServerCertVerifier for BrokerCertVerifier {
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,
@@ -240,10 +247,10 @@ impl ServerCertVerifier for Trust {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if self.checks != Checks::Nothing {
+        if self.checks != CertificateChecks::Nothing {
             self.check_issuer(leaf, chain, now)?;
         }
-        if self.checks == Checks::Everything {
+        if self.checks == CertificateChecks::Everything {
             self.check_host(leaf, chain, host)?;
         }
         Ok(ServerCertVerified::assertion())
@@ -297,34 +304,38 @@ impl ServerCertVerifier for Trust {
     }
 }
 
-fn parse(der: &[u8]) -> Result<Certificate<'_>, Distrust> {
-    Certificate::parse(der).map_err(|_| Distrust::Unusable(MALFORMED))
+fn parse(der: &[u8]) -> Result<ParsedX509<'_>, UntrustedCertificate> {
+    ParsedX509::parse(der).map_err(|_| UntrustedCertificate::Unusable(MALFORMED))
 }
 
-/// Why the signature of a handshake is refused.
-fn explain_handshake(leaf: &Certificate, error: Error) -> Error {
+/// Explains why the signature of a handshake is rejected.
+fn explain_handshake(leaf: &ParsedX509, error: Error) -> Error {
     match error {
         Error::InvalidCertificate(
             CertificateError::BadSignature
             | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
-        ) => unsupported_key(leaf).unwrap_or(Distrust::OtherKey).into(),
-        Error::InvalidCertificate(_) => explain_refusal(&error).into(),
+        ) => unsupported_key(leaf)
+            .unwrap_or(UntrustedCertificate::KeyMismatch)
+            .into(),
+        Error::InvalidCertificate(_) => explain_rejection(&error).into(),
         other => other,
     }
 }
 
-/// Puts into words what rustls and webpki only have as names of variants.
-fn explain_refusal(error: &Error) -> Distrust {
+/// Describes in words the errors that rustls and webpki have only as variant names.
+fn explain_rejection(error: &Error) -> UntrustedCertificate {
     use CertificateError as C;
     use webpki::Error as W;
     let Error::InvalidCertificate(error) = error else {
-        return Distrust::Unusable(MALFORMED);
+        return UntrustedCertificate::Unusable(MALFORMED);
     };
-    let other_algorithm = || Distrust::Unsupported(OTHER_KEY.into());
-    Distrust::Unusable(match error {
-        C::ExpiredContext { not_after, .. } => return Distrust::Expired(timestamp(*not_after)),
+    let other_algorithm = || UntrustedCertificate::Unsupported(OTHER_KEY.into());
+    UntrustedCertificate::Unusable(match error {
+        C::ExpiredContext { not_after, .. } => {
+            return UntrustedCertificate::Expired(timestamp(*not_after));
+        }
         C::NotValidYetContext { not_before, .. } => {
-            return Distrust::NotYetValid(timestamp(*not_before));
+            return UntrustedCertificate::NotYetValid(timestamp(*not_before));
         }
         C::UnsupportedSignatureAlgorithmContext {
             signature_algorithm_id: id,
@@ -354,34 +365,38 @@ fn explain_refusal(error: &Error) -> Distrust {
     })
 }
 
-fn unsupported_signature(algorithm: &[u8]) -> Option<Distrust> {
+fn unsupported_signature(algorithm: &[u8]) -> Option<UntrustedCertificate> {
     let mut known = ALGORITHMS.all.iter();
     if known.any(|one| one.signature_alg_id().as_ref() == algorithm) {
         return None;
     }
-    let id = Der(algorithm).take(OID).unwrap_or_default();
+    let id = DerReader(algorithm).take(OID).unwrap_or_default();
     let found = UNSUPPORTED_SIGNATURES.iter().find(|(one, _)| *one == id);
     let name = found.map_or("an unknown algorithm", |(_, name)| name);
-    Some(Distrust::Unsupported(format!("a signature with {name}")))
+    Some(UntrustedCertificate::Unsupported(format!(
+        "a signature with {name}"
+    )))
 }
 
-fn unsupported_key(certificate: &Certificate) -> Option<Distrust> {
+fn unsupported_key(certificate: &ParsedX509) -> Option<UntrustedCertificate> {
     let mut known = ALGORITHMS.all.iter();
     if !known.any(|one| one.public_key_alg_id().as_ref() == certificate.key_algorithm) {
-        return Some(Distrust::Unsupported(OTHER_KEY.into()));
+        return Some(UntrustedCertificate::Unsupported(OTHER_KEY.into()));
     }
     let bits = certificate
         .rsa_bits()
         .filter(|bits| !RSA_BITS.contains(bits))?;
-    Some(Distrust::Unsupported(format!("an RSA key of {bits} bits")))
+    Some(UntrustedCertificate::Unsupported(format!(
+        "an RSA key of {bits} bits"
+    )))
 }
 
-fn check_dates(leaf: &Certificate, now: Timestamp) -> Result<(), Distrust> {
+fn check_dates(leaf: &ParsedX509, now: Timestamp) -> Result<(), UntrustedCertificate> {
     if now < leaf.not_before {
-        return Err(Distrust::NotYetValid(leaf.not_before));
+        return Err(UntrustedCertificate::NotYetValid(leaf.not_before));
     }
     if now > leaf.not_after {
-        Err(Distrust::Expired(leaf.not_after))
+        Err(UntrustedCertificate::Expired(leaf.not_after))
     } else {
         Ok(())
     }
@@ -391,8 +406,8 @@ fn timestamp(time: UnixTime) -> Timestamp {
     Timestamp::from_second(time.as_secs().cast_signed()).unwrap_or(Timestamp::MAX)
 }
 
-/// A wildcard stands for the first label.
-fn covers(name: &str, host: &str) -> bool {
+/// Whether a certificate name matches a host. A wildcard stands for the first label.
+fn matches_host(name: &str, host: &str) -> bool {
     match (name.strip_prefix("*."), host.split_once('.')) {
         (Some(domain), Some((_, rest))) => domain.eq_ignore_ascii_case(rest),
         _ => name.eq_ignore_ascii_case(host),

@@ -1,6 +1,6 @@
-//! Numbers, sizes, times and bytes as the window writes them.
+//! Formats numbers, sizes, times and bytes for display.
 //!
-//! Numbers have thousands separators and full 64 bits, sizes are in KiB and MiB, and times are absolute with
+//! Numbers have thousands separators and keep all 64 bits, sizes are in KiB and MiB, and times are absolute with
 //! milliseconds in the machine's time zone, whose name the timeline shows.
 
 use std::sync::OnceLock;
@@ -9,7 +9,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
 use klar_base::ids::Time;
-pub use klar_inspect::amounts::{bytes, count, counted};
+pub use klar_inspect::amounts::{bytes, count, pluralize};
 
 /// A signed whole number with thousands separators.
 pub fn signed(number: i64) -> String {
@@ -27,7 +27,7 @@ pub fn counted_as(number: u64, one: &str, many: &str) -> String {
     format!("{} {noun}", count(number))
 }
 
-/// The same text as the beginning of a sentence.
+/// Capitalizes the first letter, unless the first word contains a dot, as a file name does.
 pub fn capitalized(text: &str) -> String {
     let first_word = text.split([' ', ',']).next().unwrap_or_default();
     if first_word.trim_end_matches('.').contains('.') {
@@ -46,7 +46,7 @@ pub fn without_options(text: &str) -> String {
     first.chain(rest).collect()
 }
 
-/// A bootstrap string as short as it stays clear: `127.0.0.1:9092,9093` where all hosts are the same.
+/// Shortens a bootstrap string by omitting repeated hosts: `127.0.0.1:9092,9093`.
 pub fn bootstrap(addresses: &str) -> String {
     let mut shown = String::new();
     let mut before = "";
@@ -65,7 +65,7 @@ pub fn bootstrap(addresses: &str) -> String {
     shown
 }
 
-/// Events a second: `0`, `0.4/s`, `812/s`, `12,400/s`.
+/// Events per second: `0`, `0.4/s`, `812/s`, `12,400/s`.
 pub fn rate(per_second: f64) -> String {
     if per_second <= 0.0 || !per_second.is_finite() {
         "0".to_owned()
@@ -76,7 +76,7 @@ pub fn rate(per_second: f64) -> String {
     }
 }
 
-/// Bytes a second: `0`, `9.4 MiB/s`.
+/// Bytes per second: `0`, `9.4 MiB/s`.
 pub fn byte_rate(per_second: f64) -> String {
     if per_second < 0.5 || !per_second.is_finite() {
         "0".to_owned()
@@ -87,15 +87,15 @@ pub fn byte_rate(per_second: f64) -> String {
 
 static ZONE: OnceLock<TimeZone> = OnceLock::new();
 
-/// Writes times in UTC from now on, whatever the machine's zone: for pictures that are the same on every
-/// machine. Without effect once a time was written.
+/// Formats all times in UTC, so that screenshots are the same on every machine. Has no effect once a time has been
+/// formatted.
 pub fn use_utc() {
     let _ = ZONE.set(TimeZone::UTC);
 }
 
 fn zone() -> &'static TimeZone {
     ZONE.get_or_init(|| {
-        // Tests beside the code are read in UTC.
+        // Unit tests use UTC.
         if cfg!(test) {
             TimeZone::UTC
         } else {
@@ -104,8 +104,8 @@ fn zone() -> &'static TimeZone {
     })
 }
 
-/// What calendar and clock show in this zone; `None` after the year 9999, which only a made-up timestamp reaches.
-pub fn civil(ms: i64) -> Option<DateTime> {
+/// The local date and time of a timestamp. `None` after the year 9999, which only a made-up timestamp reaches.
+pub fn to_local(ms: i64) -> Option<DateTime> {
     let moment = Timestamp::from_millisecond(ms).ok()?;
     Some(zone().to_datetime(moment))
 }
@@ -126,12 +126,12 @@ pub fn zone_name(ms: i64) -> String {
 
 /// Time of day: `22:17:05.413`. `–` for a negative timestamp, which Kafka uses for "none".
 pub fn time_of_day(ms: i64) -> String {
-    written(ms, |shown| clock(shown.time()))
+    format_timestamp(ms, |shown| clock(shown.time()))
 }
 
 /// Date: `2026-11-21`.
 pub fn date(ms: i64) -> String {
-    written(ms, |shown| shown.date().to_string())
+    format_timestamp(ms, |shown| shown.date().to_string())
 }
 
 fn clock(time: jiff::civil::Time) -> String {
@@ -142,9 +142,9 @@ fn clock(time: jiff::civil::Time) -> String {
     )
 }
 
-/// A timestamp as `form` has it; the number itself where no calendar reaches.
-fn written(ms: i64, form: impl FnOnce(DateTime) -> String) -> String {
-    match civil(ms) {
+/// Formats a timestamp with `form`, or as a plain number if it is outside the calendar's range.
+fn format_timestamp(ms: i64, form: impl FnOnce(DateTime) -> String) -> String {
+    match to_local(ms) {
         _ if ms < 0 => "\u{2013}".to_owned(),
         Some(shown) => form(shown),
         None => format!("{ms} ms"),
@@ -153,17 +153,17 @@ fn written(ms: i64, form: impl FnOnce(DateTime) -> String) -> String {
 
 /// Date and time: `2026-11-21 22:17:05.413`.
 pub fn date_time(ms: i64) -> String {
-    written(ms, |shown| {
+    format_timestamp(ms, |shown| {
         format!("{} {}", shown.date(), clock(shown.time()))
     })
 }
 
 /// Date, time and the zone they are in: `2026-11-21 22:17:05.413 CET`.
-pub fn zoned(ms: i64) -> String {
-    written(ms, |_| format!("{} {}", date_time(ms), zone_name(ms)))
+pub fn date_time_with_zone(ms: i64) -> String {
+    format_timestamp(ms, |_| format!("{} {}", date_time(ms), zone_name(ms)))
 }
 
-/// A moment seen from `now`: the time alone on the same day, else date and time.
+/// The time alone if it is on the same day as `now`, else date and time.
 pub fn moment(now: Time, ms: i64) -> String {
     if ms >= 0 && date(ms) == date(now.as_ms()) {
         time_of_day(ms)
@@ -172,8 +172,7 @@ pub fn moment(now: Time, ms: i64) -> String {
     }
 }
 
-/// A moment seen from `now` where a column has little room: the time on the same day, else the date and
-/// the minute.
+/// Like [`moment`], for narrow columns: on another day, only the date, hour and minute.
 pub fn short_moment(now: Time, ms: i64) -> String {
     let whole = moment(now, ms);
     let minute = "2026-11-21 22:17".len();
@@ -202,7 +201,7 @@ const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
-/// How long it is from one moment to another, while that changes: as [`duration_ms`], rounded down to its last unit.
+/// The time between two moments, for a running counter: like [`duration_ms`], but rounded down to its last unit.
 pub fn elapsed(to: Time, from: Time) -> String {
     let ms = to.since_us(from) / 1_000;
     let unit = match ms {
@@ -214,8 +213,7 @@ pub fn elapsed(to: Time, from: Time) -> String {
     duration_ms(ms - ms % unit)
 }
 
-/// A length of time in at most two units: `412 ms`, `4.2 s`, `12 min`, `1 d 12 h`; `≈ 1 d 12 h` when
-/// there is more to it.
+/// A duration in at most two units: `412 ms`, `4.2 s`, `12 min`, `1 d 12 h`, or `≈ 1 d 12 h` if rounded.
 pub fn duration_ms(ms: u64) -> String {
     let (unit, name, less, less_name) = match ms {
         0..1_000 => return format!("{ms} ms"),
@@ -231,7 +229,7 @@ pub fn duration_ms(ms: u64) -> String {
     }
 }
 
-/// The end of a path in at most so many characters, from a whole name on: `…/klar/broker-2`.
+/// The end of a path in at most `chars` characters, cut at a separator: `…/klar/broker-2`.
 pub fn path_end(path: &str, chars: usize) -> String {
     if path.chars().count() <= chars {
         return path.to_owned();
@@ -242,7 +240,7 @@ pub fn path_end(path: &str, chars: usize) -> String {
     format!("…{}", end.unwrap_or(last))
 }
 
-/// A length of time in milliseconds, however long, below ten of them with one digit more.
+/// A duration in milliseconds, however long, with one decimal below 10 ms.
 pub fn milliseconds(us: u64) -> String {
     match us {
         0..10_000 => format!("{:.1} ms", us as f64 / 1_000.0),
@@ -293,8 +291,8 @@ pub fn text_or_hex(bytes: &[u8], limit: usize) -> String {
     }
 }
 
-/// A value as people read it, when that differs from the number.
-pub fn setting(name: &str, value: &str) -> Option<String> {
+/// A human-readable form of a duration or size config value, if that differs from the plain number.
+pub fn humanized_config_value(name: &str, value: &str) -> Option<String> {
     let number: u64 = value.parse().ok()?;
     if name.ends_with(".ms") && number >= 1_000 && number < i64::MAX as u64 {
         return Some(duration_ms(number));
@@ -310,7 +308,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_files_keep_their_letters_at_the_beginning_of_a_sentence() {
+    fn file_names_are_not_capitalized() {
         assert_eq!(capitalized("line 3 is wrong."), "Line 3 is wrong.");
         assert_eq!(capitalized("cars.csv, line 3"), "cars.csv, line 3");
         assert_eq!(capitalized("cancelled."), "Cancelled.");
@@ -331,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_is_said_once() {
+    fn bootstrap_string_omits_repeated_hosts() {
         for (whole, short) in [
             ("127.0.0.1:9092", "127.0.0.1:9092"),
             ("127.0.0.1:9092,127.0.0.1:9093", "127.0.0.1:9092,9093"),
@@ -349,8 +347,8 @@ mod tests {
         assert_eq!(count(1_000), "1,000");
         assert_eq!(count(u64::MAX), "18,446,744,073,709,551,615");
         assert_eq!(signed(i64::MIN), "\u{2212}9,223,372,036,854,775,808");
-        assert_eq!(counted(1, "topic"), "1 topic");
-        assert_eq!(counted(0, "topic"), "0 topics");
+        assert_eq!(pluralize(1, "topic"), "1 topic");
+        assert_eq!(pluralize(0, "topic"), "0 topics");
     }
 
     #[test]
@@ -379,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_of_time_are_exact_or_say_that_they_are_not() {
+    fn rounded_durations_are_marked_as_approximate() {
         for (ms, expected) in [
             (412, "412 ms"),
             (4_200, "4.2 s"),

@@ -1,10 +1,11 @@
-//! The window: the only module that knows egui.
+//! The desktop window. This is the only module that depends on egui.
 //!
-//! It reads one immutable picture a frame, draws it, and sends commands. It never waits for a broker, a disk or a socket,
-//! and repaints only for news, for input, and once a second for the clock while the pointer is in it.
+//! Each frame reads one immutable snapshot, draws it and sends commands. It never waits for a broker, a disk or a
+//! socket. It repaints only on updates, on input, and once a second for the clock while the pointer is inside the
+//! window.
 //!
-//! Reading order: `query` (questions to a picture), `state` and `scene` (what a view is given), `actions` (what can be
-//! done), one of the `views`, `shell` (the frame around them).
+//! Reading order: `query` (values derived from a snapshot), `state` and `scene` (what a view is given), `actions` (what
+//! the user can do), one of the `views`, `shell` (the frame around them).
 
 pub mod actions;
 mod clusters;
@@ -16,12 +17,12 @@ pub mod history;
 pub mod input;
 pub mod inspector;
 pub mod panels;
-mod past;
+mod playback;
 pub mod query;
-pub mod scene;
 pub mod shell;
 pub mod state;
 pub mod theme;
+pub mod view_context;
 pub mod views;
 pub mod widgets;
 
@@ -29,123 +30,123 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-pub use clusters::{Clusters, Described, Saved};
-pub use desktop::run::{RunError, WindowOptions, run};
+pub use clusters::{ClusterConnectionConfig, MainWindow, SavedClusters};
+pub use desktop::run::{WindowOpenError, WindowOptions, run};
 use klar_base::ids::Time;
-use klar_inspect::{ClusterSnapshot, Failure, Focus, Sight};
-use klar_source::Source;
-use klar_source::recording::{Recorder, Recording};
+use klar_inspect::{ClusterSnapshot, Failure, SnapshotFocus, VisibleRows};
+use klar_source::SnapshotSource;
+use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
 
-use self::desktop::other_klar::OtherKlars;
+use self::desktop::child_instance::ChildInstances;
 use self::desktop::settings::SettingsFile;
-use self::history::History;
-use self::history::flights::Flights;
-use self::input::steady;
-use self::past::Past;
+use self::history::MetricsHistory;
+use self::history::request_animations::RequestAnimations;
+use self::input::click_guard;
+use self::playback::SnapshotPlayer;
 use self::query::scenes;
-use self::scene::{Present, Scene};
-use self::state::lessons::{ALL, Ask};
-use self::state::notices::Notices;
-use self::state::{Dialog, Looking, ThemeChoice, UiState, ViewKey};
-use self::views::View;
+use self::state::lessons::{ALL_LESSONS, LessonInput};
+use self::state::notices::NoticeQueue;
+use self::state::{DialogKind, PlaybackPosition, ThemeChoice, UiState, ViewKey};
+use self::view_context::{LatestState, ViewContext};
+use self::views::MainView;
 
-/// Milliseconds after which the window looks again while rates fall or a notice is up.
-const LOOK_AGAIN_MS: u64 = 250;
-/// Milliseconds from frame to frame while only the clock goes on.
+/// Repaint interval while rates decay or a notice is shown.
+const SLOW_REPAINT_MS: u64 = 250;
+/// Repaint interval while only the clock changes.
 const CLOCK_FRAME_MS: u64 = 1_000;
-/// Milliseconds from frame to frame while requests fly.
-const FLIGHT_FRAME_MS: u64 = 33;
-/// Milliseconds from frame to frame while a lesson does something.
+/// Repaint interval while requests are animated.
+const ANIMATION_FRAME_MS: u64 = 33;
+/// Repaint interval while a lesson is executing a step.
 const LESSON_FRAME_MS: u64 = 100;
-/// How long a window that closes waits for a lesson to be taken back. What is left then, the next window removes.
-const CLOSES_WITHIN: Duration = Duration::from_secs(5);
-/// From one look at the cluster to the next meanwhile.
-const CLOSING_LOOK: Duration = Duration::from_millis(20);
+/// How long a closing window waits for a lesson's changes to be rolled back. The next window removes what is left.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often the cluster is polled during that wait.
+const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The window's content: state, views, and where pictures come from.
+/// The window's content for one cluster: its state, its views and the source of its snapshots.
 pub struct App {
-    source: Box<dyn Source>,
+    source: Box<dyn SnapshotSource>,
     state: UiState,
-    history: History,
-    flights: Flights,
-    recorder: Recorder,
-    past: Past,
-    /// There is a cluster behind the pictures, and not a recording that has ended.
-    runs: bool,
-    notices: Notices,
-    views: Vec<Box<dyn View>>,
-    dialogs: dialogs::Dialogs,
+    history: MetricsHistory,
+    request_animations: RequestAnimations,
+    recorder: SnapshotRecorder,
+    past: SnapshotPlayer,
+    /// The snapshots come from a running cluster, not from a recording.
+    is_live: bool,
+    notices: NoticeQueue,
+    views: Vec<Box<dyn MainView>>,
+    dialogs: dialogs::DialogHost,
     settings: SettingsFile,
-    others: OtherKlars,
-    sent_focus: Focus,
-    sent_sight: Sight,
-    clock: Clock,
-    /// The view the window opened with, until a picture says whether the cluster is empty.
-    opened_with: Option<ViewKey>,
+    other_instances: ChildInstances,
+    sent_focus: SnapshotFocus,
+    sent_visible_rows: VisibleRows,
+    clock: WindowClock,
+    /// The view the window opened with. Kept until a snapshot shows whether the cluster is empty.
+    initial_view: Option<ViewKey>,
 }
 
-/// How the window knows what time it is.
+/// The window's source of time.
 #[derive(Debug, Clone, Copy)]
-enum Clock {
-    /// The newest picture's time plus what has passed since it came, so that rates fall to zero when
-    /// nothing is published any more.
+enum WindowClock {
+    /// The newest snapshot's time plus the time since it arrived, so that rates decay to zero when nothing more is
+    /// published.
     Running {
-        picture: Time,
-        seen: Instant,
-        opened: Instant,
+        snapshot_time: Time,
+        received_at: Instant,
+        opened_at: Instant,
     },
-    /// The picture's time: tests and still pictures.
-    Still,
+    /// The snapshot's own time. Used for tests and screenshots.
+    Frozen,
 }
 
 impl App {
-    /// A window on `source`; `settings` is the file choices are remembered in, `None` remembers nothing.
-    pub fn new(source: Box<dyn Source>, settings: Option<PathBuf>) -> App {
+    /// Creates a window on `source`. Preferences are stored in the file `settings`, or nowhere if it is `None`.
+    pub fn new(source: Box<dyn SnapshotSource>, settings: Option<PathBuf>) -> App {
         let settings = SettingsFile::open(settings);
         App {
             state: UiState::new(settings.remembered()),
             source,
-            history: History::default(),
-            flights: Flights::default(),
-            recorder: Recorder::default(),
-            past: Past::default(),
-            runs: true,
-            notices: Notices::default(),
+            history: MetricsHistory::default(),
+            request_animations: RequestAnimations::default(),
+            recorder: SnapshotRecorder::default(),
+            past: SnapshotPlayer::default(),
+            is_live: true,
+            notices: NoticeQueue::default(),
             views: views::all(),
-            dialogs: dialogs::Dialogs::default(),
+            dialogs: dialogs::DialogHost::default(),
             settings,
-            others: OtherKlars::default(),
-            sent_focus: Focus::default(),
-            sent_sight: Sight::default(),
-            clock: Clock::Running {
-                picture: Time(i64::MIN),
-                seen: Instant::now(),
-                opened: Instant::now(),
+            other_instances: ChildInstances::default(),
+            sent_focus: SnapshotFocus::default(),
+            sent_visible_rows: VisibleRows::default(),
+            clock: WindowClock::Running {
+                snapshot_time: Time(i64::MIN),
+                received_at: Instant::now(),
+                opened_at: Instant::now(),
             },
-            opened_with: None,
+            initial_view: None,
         }
     }
 
-    /// Has the window open with the Start view if nothing is in the cluster. Call before the first frame.
-    pub fn start_if_empty(&mut self) {
-        self.opened_with = Some(self.state.view);
-        // The first picture may be from before any broker told of itself. Reading it asks for the next.
+    /// Opens the window on the Start view if the cluster is empty. Call before the first frame.
+    pub fn show_start_view_if_empty(&mut self) {
+        self.initial_view = Some(self.state.view);
+        // The first snapshot may predate the first broker report. Reading it requests the next one.
         self.source.latest();
     }
 
-    /// The same window with a clock that stands at the picture's time: what tests draw.
-    pub fn with_still_clock(mut self) -> App {
-        self.clock = Clock::Still;
+    /// Freezes the window's clock at the snapshot's time, for tests.
+    pub fn with_frozen_clock(mut self) -> App {
+        self.clock = WindowClock::Frozen;
         self
     }
 
-    /// Shows a recording instead of a cluster: the source has its last picture. It begins at the first fault, or else at
-    /// the beginning, with the picture of all brokers. Call before the first frame.
-    pub fn replay(&mut self, recording: Recording) {
-        for (nth, moment) in recording.moments().enumerate() {
-            if let Some(picture) = recording.picture(nth) {
-                self.history.see(moment.at, moment.seen, &picture);
-                self.state.fault_cards.see(&picture);
+    /// Shows a recording instead of a cluster; the source must hold its last snapshot. Playback is positioned at the
+    /// first fault, or else at the beginning, in the Cluster view. Call before the first frame.
+    pub fn replay(&mut self, recording: SnapshotRecording) {
+        for (nth, moment) in recording.frames().enumerate() {
+            if let Some(snapshot) = recording.snapshot(nth) {
+                self.history.observe(moment.at, moment.seen, &snapshot);
+                self.state.fault_cards.observe(&snapshot);
             }
         }
         if let (Some(damage), Some((_, last))) = (recording.damage(), recording.span()) {
@@ -155,205 +156,213 @@ impl App {
                 what: format!("It is shown up to {last}, because {damage}"),
                 what_to_do: String::new(),
             };
-            self.notices.fail(Time(0), &failure);
+            self.notices.show_failure(Time(0), &failure);
         }
-        // Chosen for what is shown, and not remembered.
+        // The view is chosen for this recording only and is not saved as a preference.
         self.state.view = ViewKey::Cluster;
-        self.state.looking = recording.first_fault().map(Looking::at);
-        self.recorder = Recorder::of(recording);
-        self.runs = false;
+        self.state.playback = recording.first_fault().map(PlaybackPosition::at);
+        self.recorder = SnapshotRecorder::from_recording(recording);
+        self.is_live = false;
     }
 
-    /// Wakes `ctx` at most `pace` after the source has news. Call once.
-    pub fn wake(&self, ctx: &egui::Context, pace: Duration) {
+    /// Repaints `ctx` at most `pace` after the source has an update. Call once.
+    pub fn repaint_on_updates(&self, ctx: &egui::Context, pace: Duration) {
         let ctx = ctx.clone();
         self.source
             .on_news(Box::new(move || ctx.request_repaint_after(pace)));
     }
 
-    /// What the user looks at.
     pub fn state_mut(&mut self) -> &mut UiState {
         &mut self.state
     }
 
-    /// Remembers the window's size, points.
+    /// Saves the window's size, in points.
     pub fn set_window_size(&mut self, size: [f32; 2]) {
-        self.state.remembered.window = size;
+        self.state.preferences.window = size;
     }
 
-    /// The size the window had, points.
+    /// The saved window size, in points.
     pub fn window_size(&self) -> [f32; 2] {
-        self.state.remembered.window
+        self.state.preferences.window
     }
 
-    /// Past pictures, for rates and curves.
-    pub fn history_mut(&mut self) -> &mut History {
+    pub fn history_mut(&mut self) -> &mut MetricsHistory {
         &mut self.history
     }
 
-    /// Notices in the corner.
-    pub fn notices_mut(&mut self) -> &mut Notices {
+    pub fn notices_mut(&mut self) -> &mut NoticeQueue {
         &mut self.notices
     }
 
     /// Draws one frame into `ui`, which is the whole window.
     pub fn draw(&mut self, ui: &mut egui::Ui) {
         self.apply_theme(ui.ctx());
-        let picture = self.source.latest();
-        let now = self.now(&picture);
-        let wall = self.wall(picture.time);
-        self.see(ui.ctx(), now, wall, &picture);
-        self.choose_view(&picture);
-        let kept = self.recorder.kept();
+        let snapshot = self.source.latest();
+        let now = self.now(&snapshot);
+        let wall = self.wall_time(snapshot.time);
+        self.observe(ui.ctx(), now, wall, &snapshot);
+        self.choose_initial_view(&snapshot);
+        let recording = self.recorder.recording();
         let past = &mut self.past;
-        let past = past.show(&mut self.state.looking, kept, &self.history, wall);
-        self.state.fault_cards.look_at(past.map(|past| past.now));
-        let shown = past.map_or(&picture, |past| &past.picture);
-        self.state.record_keys.see(shown);
-        let present = past.map(|_| Present {
-            picture: &picture,
+        let past = past.update(&mut self.state.playback, recording, &self.history, wall);
+        self.state.fault_cards.set_moment(past.map(|past| past.now));
+        let shown = past.map_or(&snapshot, |past| &past.snapshot);
+        self.state.key_palette.observe(shown);
+        let present = past.map(|_| LatestState {
+            snapshot: &snapshot,
             history: &self.history,
             now,
-            runs: self.runs,
+            is_live: self.is_live,
         });
-        let (mut focus, mut sight) = (Focus::default(), Sight::default());
+        let (mut focus, mut visible_rows) = (SnapshotFocus::default(), VisibleRows::default());
         let ctx = ui.ctx().clone();
-        let mut scene = Scene {
-            picture: shown,
+        let mut context = ViewContext {
+            snapshot: shown,
             state: &mut self.state,
             history: past.map_or(&self.history, |past| &past.history),
-            flights: past.map_or(&self.flights, |past| &past.flights),
-            kept,
+            request_animations: past
+                .map_or(&self.request_animations, |past| &past.request_animations),
+            recording,
             present,
             notices: &mut self.notices,
             focus: &mut focus,
-            sight: &mut sight,
+            visible_rows: &mut visible_rows,
             now: past.map_or(now, |past| past.now),
             wall,
-            measured: past.map_or(wall, |past| past.seen),
+            rate_time: past.map_or(wall, |past| past.recorded_wall_time),
             abilities: past.map_or(self.source.abilities(), |past| past.source.abilities()),
-            dark: ctx.theme() == egui::Theme::Dark,
+            is_dark: ctx.theme() == egui::Theme::Dark,
             ctx: &ctx,
-            source: scene::Gate::to(past.map_or(self.source.as_ref(), |past| &past.source)),
+            source: view_context::ConfirmationGate::new(
+                past.map_or(self.source.as_ref(), |past| &past.source),
+            ),
         };
         let order = self.views.iter().map(|view| view.key());
-        actions::run_pressed(&ctx, order, &mut scene);
-        shell::draw(ui, &mut self.views, &mut scene);
-        self.dialogs.draw(&ctx, &self.views, &mut scene);
-        shell::notices(&ctx, &mut scene);
-        shell::dropping(&ctx, &mut scene);
-        shell::words(&ctx, &mut scene);
-        shell::keys_and_clicks(&ctx, &mut scene);
-        // The past has what was asked for then, and what is recorded meanwhile stays as it is.
+        actions::run_pressed_shortcuts(&ctx, order, &mut context);
+        shell::draw(ui, &mut self.views, &mut context);
+        self.dialogs.draw(&ctx, &self.views, &mut context);
+        shell::draw_notices(&ctx, &mut context);
+        shell::handle_file_drop(&ctx, &mut context);
+        shell::draw_glossary_popup(&ctx, &mut context);
+        shell::draw_keys_and_clicks(&ctx, &mut context);
+        // While the past is shown, focus and visible rows are not sent, so that what is being recorded does not change.
         if past.is_none() && focus != self.sent_focus {
             self.source.set_focus(focus.clone());
             self.sent_focus = focus;
         }
-        if past.is_none() && sight != self.sent_sight {
-            self.source.set_sight(sight.clone());
-            self.history.follow(&sight);
-            self.sent_sight = sight;
+        if past.is_none() && visible_rows != self.sent_visible_rows {
+            self.source.set_sight(visible_rows.clone());
+            self.history.set_visible_rows(&visible_rows);
+            self.sent_visible_rows = visible_rows;
         }
-        self.settings.keep(&self.state.remembered);
-        self.look_again(&ctx, wall);
+        self.settings.update(&self.state.preferences);
+        self.schedule_repaint(&ctx, wall);
     }
 
-    /// Takes note of the newest picture, and keeps it for whoever wants to look again.
-    fn see(&mut self, ctx: &egui::Context, now: Time, wall: Time, picture: &Arc<ClusterSnapshot>) {
-        if !self.runs {
-            // Nothing in a recording is news, and there is nothing else to look at.
-            self.notices.see(wall, &ClusterSnapshot::default());
-            let first = self.recorder.kept().span().map(|(first, _)| first);
-            self.state.looking = self.state.looking.or(first.map(Looking::at));
+    /// Feeds the newest snapshot to the history, the notices, the UI state and the recorder.
+    fn observe(
+        &mut self,
+        ctx: &egui::Context,
+        now: Time,
+        wall: Time,
+        snapshot: &Arc<ClusterSnapshot>,
+    ) {
+        if !self.is_live {
+            // A recording raises no notices, and it has no present to show.
+            self.notices.observe(wall, &ClusterSnapshot::default());
+            let first = self.recorder.recording().span().map(|(first, _)| first);
+            self.state.playback = self.state.playback.or(first.map(PlaybackPosition::at));
             return;
         }
-        self.history.see(now, wall, picture);
-        self.flights.see(wall, picture);
-        if self.state.looking.is_none() {
-            // An experiment waits for whoever looks at the past.
-            self.see_lesson(ctx, wall, picture);
+        self.history.observe(now, wall, snapshot);
+        self.request_animations.observe(wall, snapshot);
+        if self.state.playback.is_none() {
+            // A lesson is suspended while the user looks at the past.
+            self.advance_lesson(ctx, wall, snapshot);
         }
-        self.notices.see(wall, picture);
-        self.state.see(wall, picture);
-        self.state.fault_cards.see(picture);
-        // Whoever draws at a standing clock draws at once.
+        self.notices.observe(wall, snapshot);
+        self.state.observe(wall, snapshot);
+        self.state.fault_cards.observe(snapshot);
+        // With a frozen clock, a snapshot counts as drawn without delay.
         let late_us = match self.clock {
-            Clock::Running { .. } => waited_us(picture),
-            Clock::Still => 0,
+            WindowClock::Running { .. } => snapshot_age_us(snapshot),
+            WindowClock::Frozen => 0,
         };
-        let saves = self.state.dialog == Some(Dialog::SaveRecording);
-        let held = saves || self.state.looking.is_some();
-        self.recorder.see(wall, late_us, picture, held);
+        let saves = self.state.dialog == Some(DialogKind::SaveRecording);
+        let held = saves || self.state.playback.is_some();
+        self.recorder.observe(wall, late_us, snapshot, held);
     }
 
-    /// Takes back what a lesson did, and writes remembered choices that are not written yet. Call when the window closes.
+    /// Rolls back a lesson's changes and writes unsaved preferences. Call when the window closes.
     pub fn close(&mut self) {
-        let picture = self.source.latest();
-        if !self.runs || picture.remote.is_some() {
-            // A recording has nothing that could be taken back.
-        } else if picture.data_dir.is_some() {
-            self.take_lesson_back(&picture.cluster_id);
+        let snapshot = self.source.latest();
+        if !self.is_live || snapshot.remote.is_some() {
+            // There is nothing to roll back in a recording or a remote cluster.
+        } else if snapshot.data_dir.is_some() {
+            self.roll_back_lesson(&snapshot.cluster_id);
         } else {
-            // Everything goes with the cluster.
-            self.state.remembered.take_traces(&picture.cluster_id);
+            // An in-memory cluster disappears together with everything a lesson created.
+            self.state.preferences.take_leftovers(&snapshot.cluster_id);
         }
-        self.settings.keep(&self.state.remembered);
-        self.settings.write();
+        self.settings.update(&self.state.preferences);
+        self.settings.flush();
     }
 
-    /// Leaves the lesson under way, and waits for a while until nothing of it is left.
-    fn take_lesson_back(&mut self, cluster_id: &str) {
-        self.state.lessons.ask(Ask::Leave);
+    /// Leaves the running lesson and waits up to [`CLOSE_TIMEOUT`] for its changes to be rolled back.
+    fn roll_back_lesson(&mut self, cluster_id: &str) {
+        self.state.lessons.handle_input(LessonInput::Leave);
         let begun = Instant::now();
         let is_left = |state: &UiState| {
-            state.lessons.course().is_none() && !state.remembered.has_traces(cluster_id)
+            state.lessons.active().is_none() && !state.preferences.has_leftovers(cluster_id)
         };
-        while !is_left(&self.state) && begun.elapsed() < CLOSES_WITHIN {
-            let picture = self.source.latest();
-            let wall = self.wall(picture.time);
+        while !is_left(&self.state) && begun.elapsed() < CLOSE_TIMEOUT {
+            let snapshot = self.source.latest();
+            let wall = self.wall_time(snapshot.time);
             let source = &self.source;
             let mut send = |command| source.send(command);
-            self.state.see_lesson(wall, &picture, false, &mut send);
-            std::thread::sleep(CLOSING_LOOK);
+            self.state.advance_lesson(wall, &snapshot, false, &mut send);
+            std::thread::sleep(CLOSE_POLL_INTERVAL);
         }
     }
 
-    /// Lets the lesson under way see the picture. Its commands are its own matter: no notice tells of them.
-    fn see_lesson(&mut self, ctx: &egui::Context, wall: Time, picture: &Arc<ClusterSnapshot>) {
+    /// Advances the running lesson with the snapshot. Its commands raise no notices.
+    fn advance_lesson(&mut self, ctx: &egui::Context, wall: Time, snapshot: &Arc<ClusterSnapshot>) {
         // Lessons send commands without asking, so they never run on a remote cluster.
-        if picture.remote.is_some() {
+        if snapshot.remote.is_some() {
             return;
         }
-        let is_held = self.state.lessons.nth().is_some() && steady::is_held(ctx);
+        let is_guarded =
+            self.state.lessons.visible_index().is_some() && click_guard::is_guarding(ctx);
         let source = &self.source;
         let mut send = |command| source.send(command);
-        self.state.see_lesson(wall, picture, is_held, &mut send);
-        let course = self.state.lessons.course();
-        let names = course.map(|course| &course.run.lesson().names);
-        self.notices.be_quiet_about(names);
+        self.state
+            .advance_lesson(wall, snapshot, is_guarded, &mut send);
+        let active = self.state.lessons.active();
+        let names = active.map(|active| &active.run.lesson().names);
+        self.notices.mute(names);
         if let Some(nth) = self.state.lessons.take_elsewhere() {
-            self.others.open(ctx, &ALL[nth].name);
+            self.other_instances.open(ctx, &ALL_LESSONS[nth].name);
         }
-        while let Some(failure) = self.others.failure() {
-            self.notices.fail(wall, &failure);
+        while let Some(failure) = self.other_instances.next_failure() {
+            self.notices.show_failure(wall, &failure);
         }
     }
 
-    /// Shows the Start view on an empty cluster, unless somebody has gone elsewhere meanwhile.
-    fn choose_view(&mut self, picture: &ClusterSnapshot) {
-        // What a lesson left is being removed.
-        let has_traces = self.state.remembered.has_traces(&picture.cluster_id);
-        if picture.controller.is_none() || has_traces || picture.remote.is_some() {
+    /// Shows the Start view on an empty cluster, unless the user has already switched to another view.
+    fn choose_initial_view(&mut self, snapshot: &ClusterSnapshot) {
+        // A lesson's leftovers are still being removed.
+        let has_traces = self.state.preferences.has_leftovers(&snapshot.cluster_id);
+        if snapshot.controller.is_none() || has_traces || snapshot.remote.is_some() {
             return;
         }
-        let opened_with = self.opened_with.take();
-        if opened_with == Some(self.state.view) && scenes::nothing_is_in(picture) {
+        let opened_with = self.initial_view.take();
+        if opened_with == Some(self.state.view) && scenes::is_cluster_empty(snapshot) {
             self.state.go_to(ViewKey::Start);
         }
     }
 
     fn apply_theme(&self, ctx: &egui::Context) {
-        let preference = match self.state.remembered.theme {
+        let preference = match self.state.preferences.theme {
             ThemeChoice::System => egui::ThemePreference::System,
             ThemeChoice::Dark => egui::ThemePreference::Dark,
             ThemeChoice::Light => egui::ThemePreference::Light,
@@ -363,104 +372,109 @@ impl App {
         }
     }
 
-    /// The cluster's time: that of the picture plus what has passed in the cluster since.
-    fn now(&mut self, picture: &ClusterSnapshot) -> Time {
-        if !self.runs {
-            return picture.time;
+    /// Cluster time: the snapshot's time plus the cluster time that has passed since.
+    fn now(&mut self, snapshot: &ClusterSnapshot) -> Time {
+        if !self.is_live {
+            return snapshot.time;
         }
-        let Clock::Running {
-            picture: last,
-            seen,
+        let WindowClock::Running {
+            snapshot_time: last,
+            received_at,
             ..
         } = &mut self.clock
         else {
-            return picture.time;
+            return snapshot.time;
         };
-        if *last != picture.time {
-            *last = picture.time;
-            *seen = Instant::now();
+        if *last != snapshot.time {
+            *last = snapshot.time;
+            *received_at = Instant::now();
         }
-        let passed = seen.elapsed() / picture.pace.slowdown.max(1);
-        if picture.pace.paused {
-            picture.time
+        let passed = received_at.elapsed() / snapshot.pace.slowdown.max(1);
+        if snapshot.pace.paused {
+            snapshot.time
         } else {
-            picture.time.plus_us(micros(passed))
+            snapshot.time.plus_us(micros(passed))
         }
     }
 
-    /// The user's time, which nobody slows down: since the window opened.
-    fn wall(&self, picture: Time) -> Time {
+    /// Wall-clock time since the window opened. Pause and slow motion do not affect it.
+    fn wall_time(&self, snapshot: Time) -> Time {
         match self.clock {
-            Clock::Still => picture,
-            Clock::Running { opened, .. } => Time(0).plus_us(micros(opened.elapsed())),
+            WindowClock::Frozen => snapshot,
+            WindowClock::Running { opened_at, .. } => Time(0).plus_us(micros(opened_at.elapsed())),
         }
     }
 
-    /// Asks for another frame only while something on screen changes by time alone.
-    fn look_again(&self, ctx: &egui::Context, wall: Time) {
-        if self.state.looking.is_some() != self.past.shown().is_some() {
-            // Chosen in this frame, drawn in the next.
+    /// Requests another frame only while something on screen changes with time alone.
+    fn schedule_repaint(&self, ctx: &egui::Context, wall: Time) {
+        if self.state.playback.is_some() != self.past.current().is_some() {
+            // The switch between past and present was made in this frame and is drawn in the next.
             ctx.request_repaint();
         }
-        if matches!(self.clock, Clock::Still) {
+        if matches!(self.clock, WindowClock::Frozen) {
             return;
         }
-        let picture = self.source.latest();
+        let snapshot = self.source.latest();
         let wires_shown = self.state.view == ViewKey::Cluster && self.state.open_broker.is_none();
         let flights = self
             .past
-            .shown()
-            .map_or(&self.flights, |past| &past.flights);
-        if self.state.looking.is_some_and(|looking| looking.plays) {
-            ctx.request_repaint_after(Duration::from_millis(FLIGHT_FRAME_MS));
+            .current()
+            .map_or(&self.request_animations, |past| &past.request_animations);
+        if self
+            .state
+            .playback
+            .is_some_and(|position| position.is_playing)
+        {
+            ctx.request_repaint_after(Duration::from_millis(ANIMATION_FRAME_MS));
         }
-        if wires_shown && flights.are_under_way() {
-            let pause = if self.state.remembered.reduce_motion {
-                LOOK_AGAIN_MS
+        if wires_shown && flights.is_animating() {
+            let pause = if self.state.preferences.reduce_motion {
+                SLOW_REPAINT_MS
             } else {
-                FLIGHT_FRAME_MS
+                ANIMATION_FRAME_MS
             };
             ctx.request_repaint_after(Duration::from_millis(pause));
         }
-        if self.state.lessons.is_busy() && self.state.looking.is_none() {
+        if self.state.lessons.is_busy() && self.state.playback.is_none() {
             ctx.request_repaint_after(Duration::from_millis(LESSON_FRAME_MS));
         }
-        // Nothing counts down while time stands still.
-        let mut known = picture.transactions.iter();
+        // Nothing counts down while time is paused.
+        let mut known = snapshot.transactions.iter();
         let ages = self.state.shows_transactions() && known.any(|one| one.state.is_under_way());
         let counts = ages
-            || !picture.deleting.is_empty()
+            || !snapshot.deleting.is_empty()
             || self
                 .history
-                .census()
-                .tallies()
+                .partition_stats()
+                .topic_stats()
                 .iter()
-                .any(|tally| tally.counts_down);
-        let goes_on = self.runs && !picture.pace.paused;
-        let settles = self.runs && self.history.is_settling(wall, &picture);
+                .any(|tally| tally.has_countdown);
+        let time_advances = self.is_live && !snapshot.pace.paused;
+        let settles = self.is_live && self.history.is_settling(wall, &snapshot);
         if settles
-            || self.notices.is_waiting()
+            || self.notices.has_expiring_notice()
             || self.state.undo.is_some()
-            || self.settings.is_waiting()
-            || counts && goes_on
+            || self.settings.has_pending_write()
+            || counts && time_advances
         {
-            ctx.request_repaint_after(Duration::from_millis(LOOK_AGAIN_MS));
+            ctx.request_repaint_after(Duration::from_millis(SLOW_REPAINT_MS));
         }
-        // Somebody looks: the timeline moves on, and what was 3 seconds ago is 4 seconds ago.
-        let is_looked_at = ctx.input(|input| input.pointer.has_pointer());
+        // While the pointer is in the window, keep the timeline and relative times ("3 s ago") current.
+        let has_pointer = ctx.input(|input| input.pointer.has_pointer());
         // A remote cluster's lock counts down, and its rates fade between pictures.
-        if (is_looked_at || picture.remote.is_some()) && goes_on {
+        if (has_pointer || snapshot.remote.is_some()) && time_advances {
             ctx.request_repaint_after(Duration::from_millis(CLOCK_FRAME_MS));
         }
     }
 }
 
-/// How long a picture has waited to be seen. The cluster's clock is behind this machine's where it was slowed.
-fn waited_us(picture: &ClusterSnapshot) -> u64 {
+/// How long ago the snapshot was published. Allows for the cluster's clock lagging behind this machine's after slow
+/// motion.
+fn snapshot_age_us(snapshot: &ClusterSnapshot) -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let now = Time(0).plus_us(now.map_or(0, micros));
-    now.since_us(picture.time)
-        .saturating_sub(picture.pace.behind_ms * 1_000)
+    now.since_us(snapshot.time)
+        .saturating_sub(snapshot.pace.behind_ms * 1_000)
 }
 
 fn micros(duration: Duration) -> u64 {

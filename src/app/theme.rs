@@ -13,7 +13,7 @@ use egui::{
 
 /// The colours of one theme.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Theme {
+pub struct ColorTheme {
     pub dark: bool,
     pub window: Color32,
     pub panel: Color32,
@@ -36,22 +36,22 @@ pub struct Theme {
     pub warning: Color32,
     pub bad: Color32,
     pub offline: Color32,
-    /// Record keys seen most: the same key has the same hue everywhere.
+    /// The hues of the most frequent record keys. A key has the same hue everywhere.
     pub keys: [Color32; 8],
     /// All other keys.
     pub key_other: Color32,
     /// Records without a key.
     pub key_null: Color32,
-    /// From little to much: each further from the ground than the one before.
+    /// The heat scale from low to high; each step contrasts more with the background.
     pub heat: [Color32; 3],
     /// Fill of a leader's badge and of its strip.
     pub leader: Color32,
     pub on_leader: Color32,
     /// The high watermark.
     pub watermark: Color32,
-    /// Behind a dialog.
-    pub veil: Color32,
-    /// The ground of what says that the past is shown, and nothing else.
+    /// The backdrop behind a dialog.
+    pub backdrop: Color32,
+    /// The background of the banner that marks playback of the past. Used for nothing else.
     pub past: Color32,
     pub on_past: Color32,
 }
@@ -61,7 +61,7 @@ const fn rgb(hex: u32) -> Color32 {
 }
 
 /// Light text on dark.
-pub static DARK: Theme = Theme {
+pub static DARK: ColorTheme = ColorTheme {
     dark: true,
     window: rgb(0x0E1116),
     panel: rgb(0x12161C),
@@ -95,13 +95,13 @@ pub static DARK: Theme = Theme {
     leader: rgb(0xE6EAF0),
     on_leader: rgb(0x12161C),
     watermark: rgb(0xFFFFFF),
-    veil: Color32::from_rgba_premultiplied(4, 6, 8, 168),
+    backdrop: Color32::from_rgba_premultiplied(4, 6, 8, 168),
     past: rgb(0x7A55D6),
     on_past: rgb(0xFFFFFF),
 };
 
 /// Dark text on light.
-pub static LIGHT: Theme = Theme {
+pub static LIGHT: ColorTheme = ColorTheme {
     dark: false,
     window: rgb(0xFFFFFF),
     panel: rgb(0xF6F7F9),
@@ -135,7 +135,7 @@ pub static LIGHT: Theme = Theme {
     leader: rgb(0x2B333E),
     on_leader: rgb(0xFFFFFF),
     watermark: rgb(0x14181F),
-    veil: Color32::from_rgba_premultiplied(14, 16, 20, 96),
+    backdrop: Color32::from_rgba_premultiplied(14, 16, 20, 96),
     past: rgb(0x7A55D6),
     on_past: rgb(0xFFFFFF),
 };
@@ -158,7 +158,7 @@ pub mod radius {
 
 /// Fixed measures of the layout, points.
 pub mod size {
-    /// The window when it opens for the first time, and the least it can be.
+    /// The window's initial size; `WINDOW_MIN` is its minimum.
     pub const WINDOW: [f32; 2] = [1440.0, 900.0];
     pub const WINDOW_MIN: [f32; 2] = [960.0, 600.0];
     pub const TOP_BAR: f32 = 44.0;
@@ -176,7 +176,7 @@ pub mod size {
     pub const CONTROL: f32 = 28.0;
     /// Height of a table row.
     pub const ROW: f32 = 26.0;
-    /// Width of the label column in a list of facts.
+    /// Width of the label column in a property list.
     pub const FACT_LABEL: f32 = 108.0;
     pub const LINK_ROW: f32 = 20.0;
     pub const DIALOG: f32 = 560.0;
@@ -185,20 +185,19 @@ pub mod size {
     pub const DIALOG_TABLE: f32 = 896.0;
     /// Width of the list of clusters and its forms.
     pub const DIALOG_CLUSTERS: f32 = 620.0;
-    /// The card that explains a term.
-    pub const WORD: f32 = 320.0;
+    /// Width of the glossary card.
+    pub const GLOSSARY_CARD: f32 = 320.0;
     /// Height a list inside a dialog may take.
     pub const DIALOG_LIST: f32 = 440.0;
-    /// Width of a configuration's name, and of the way back to the broker's value.
+    /// Widths of a config's name and of the button that resets it to the broker's value.
     pub const CONFIG_NAME: f32 = 260.0;
     pub const CONFIG_RESET: f32 = 104.0;
     /// Height of a table's header.
     pub const HEADER: f32 = 26.0;
-    /// The least a table's column shrinks to.
-    pub const COLUMN_LEAST: f32 = 96.0;
+    pub const COLUMN_MIN: f32 = 96.0;
     /// Side of the mark in a record's key colour.
     pub const KEY_MARK: f32 = 9.0;
-    /// Room that all buttons of a topic take beside its name.
+    /// Width of all of a topic's buttons beside its name.
     pub const TOPIC_ACTIONS: f32 = 420.0;
     /// Width of a filter field.
     pub const FILTER: f32 = 280.0;
@@ -206,8 +205,8 @@ pub mod size {
     pub const FIELD_TIME: f32 = 200.0;
     /// Height a list of choices opens to.
     pub const MENU: f32 = 320.0;
-    /// The most a record's value takes of the inspector before it scrolls.
-    pub const BODY_MOST: f32 = 320.0;
+    /// The maximum height of a record's value in the inspector before it scrolls.
+    pub const BODY_MAX: f32 = 320.0;
     /// Above and below a curve in a table row.
     pub const CURVE_MARGIN: f32 = 6.0;
     pub const DOT: f32 = 4.0;
@@ -220,22 +219,22 @@ pub mod size {
 pub mod lane {
     pub const LABEL_WIDTH: f32 = 88.0;
     pub const AXIS_HEIGHT: f32 = 24.0;
-    pub const TICK_APART: f32 = 80.0;
+    pub const TICK_SPACING: f32 = 80.0;
     /// Kept free right of the log end while following it.
     pub const END_MARGIN: f32 = 96.0;
-    pub const ROW_LEAST: f32 = 44.0;
-    pub const ROW_MOST: f32 = 172.0;
+    pub const ROW_MIN: f32 = 44.0;
+    pub const ROW_MAX: f32 = 172.0;
     pub const CELL: f32 = 9.0;
-    pub const CELL_MOST: f32 = 36.0;
+    pub const CELL_MAX: f32 = 36.0;
     pub const CELL_HEIGHT: f32 = 28.0;
     /// Narrower cells are drawn as a band.
-    pub const CELL_LEAST: f32 = 2.0;
-    /// From here on cells have a gap and round corners.
+    pub const CELL_MIN: f32 = 2.0;
+    /// Cells at least this wide have a gap and round corners.
     pub const CELL_ROUND: f32 = 5.0;
-    /// From here on cells carry glyphs and batch brackets.
+    /// Cells at least this wide carry glyphs and batch brackets.
     pub const CELL_GLYPH: f32 = 7.0;
     pub const BRACKET: f32 = 5.0;
-    /// A replica's strip, and from one to the next.
+    /// The height of a replica's strip; `STRIP_PITCH` is the distance between strips.
     pub const STRIP: f32 = 7.0;
     pub const STRIP_PITCH: f32 = 13.0;
     /// A dash of a dashed outline, and the gap behind it.
@@ -247,25 +246,25 @@ pub mod lane {
     pub const BAR_HEIGHT: f32 = 10.0;
     /// Side of a heatmap's square.
     pub const HEAT: f32 = 16.0;
-    pub const HEAT_MOST: f32 = 40.0;
+    pub const HEAT_MAX: f32 = 40.0;
     pub const MARK_HEIGHT: f32 = 14.0;
-    /// Room the legend leaves for the buttons beside it.
-    pub const LEGEND_LEAVES: f32 = 308.0;
+    /// Width that the legend leaves for the buttons beside it.
+    pub const LEGEND_BUTTONS_WIDTH: f32 = 308.0;
     /// A key's name in the legend of keys is cut to this.
     pub const KEY_NAME: f32 = 96.0;
-    /// Room that the choice of readers takes beside the tabs.
-    pub const SEEN_BY: f32 = 360.0;
-    /// The least that the legend of keys takes there.
-    pub const KEYS: f32 = 104.0;
-    /// Share of a cell's height that is left of it where another key is followed.
-    pub const STEPS_BACK: f32 = 0.4;
+    /// Width of the isolation level selector beside the tabs.
+    pub const PERSPECTIVE_SELECTOR: f32 = 360.0;
+    /// The minimum width of the key legend there.
+    pub const KEY_LEGEND_MIN: f32 = 104.0;
+    /// The fraction of its height that a cell keeps while another key is followed.
+    pub const DIMMED_HEIGHT_FRACTION: f32 = 0.4;
 }
 
-/// Measures of the cluster's picture, points.
+/// Measures of the cluster diagram, in points.
 pub mod cluster {
     /// Between two brokers' cards.
     pub const GAP: f32 = 12.0;
-    pub const GAP_MOST: f32 = 40.0;
+    pub const GAP_MAX: f32 = 40.0;
     /// A card's head: name, state, buttons.
     pub const HEAD: f32 = 36.0;
     pub const BUTTON: [f32; 2] = [58.0, 24.0];
@@ -273,22 +272,22 @@ pub mod cluster {
     pub const GUTTER: f32 = 104.0;
     /// The same between two columns of cards, where most links cross.
     pub const GUTTER_WIDE: f32 = 136.0;
-    /// Least and most height of a replica's lane.
+    /// The minimum height of a replica's lane.
     pub const LANE: f32 = 17.0;
-    pub const LANE_MOST: f32 = 32.0;
-    /// The least a replica's lane is wide.
+    pub const LANE_MAX: f32 = 32.0;
+    /// The minimum width of a replica's lane.
     pub const LANE_WIDTH: f32 = 272.0;
     pub const BAR: f32 = 13.0;
     pub const BAR_WIDTH: f32 = 128.0;
-    /// From one tile of the heatmap to the next: the least there is, the least with topics' names, and the most.
+    /// The pitch of heatmap tiles: the minimum, the minimum with topic names, and the maximum.
     pub const TILE: f32 = 3.0;
     pub const TILE_NAMED: f32 = 7.0;
-    pub const TILE_MOST: f32 = 26.0;
-    /// Tiles may be so much smaller where that lets topics stand apart.
-    pub const TILE_GIVES: f32 = 2.0;
+    pub const TILE_MAX: f32 = 26.0;
+    /// How much tiles may shrink if that allows separating the topics.
+    pub const TILE_SHRINK_ALLOWANCE: f32 = 2.0;
     /// Height of a topic's name above its tiles.
     pub const TILE_NAME: f32 = 15.0;
-    /// A tile with a shorter side has no room for a frame, or for an outline of dashes.
+    /// The smallest tile that has a frame; `TILE_MARKED` is the smallest that has a dashed outline.
     pub const TILE_FRAMED: f32 = 3.0;
     pub const TILE_MARKED: f32 = 8.0;
     /// A step of brightness in the legend; its height is a tile's side there.
@@ -296,73 +295,73 @@ pub mod cluster {
     pub const BADGE: [f32; 2] = [18.0, 14.0];
     pub const NAME: f32 = 104.0;
     pub const NUMBER: f32 = 50.0;
-    /// What is wrong with a replica, in a word and a number.
+    /// Width of the note that says what is wrong with a replica.
     pub const NOTE: f32 = 76.0;
     /// A card narrower than this has no room for notes.
-    pub const NOTES_FROM: f32 = 440.0;
+    pub const MIN_WIDTH_FOR_NOTES: f32 = 440.0;
     /// Cards at least this wide have port and role in their head.
-    pub const HEAD_WORDS_FROM: f32 = 240.0;
-    /// A lower picture has no room for metrics that say nothing.
-    pub const METRICS_FROM: f32 = 560.0;
-    /// A client left of the brokers, and where its wires run.
+    pub const MIN_WIDTH_FOR_HEAD_DETAILS: f32 = 240.0;
+    /// A lower diagram omits metrics that have nothing to report.
+    pub const MIN_HEIGHT_FOR_METRICS: f32 = 560.0;
+    /// A client's card left of the brokers, and the gutter in which its connection lines run.
     pub const CLIENT: [f32; 2] = [124.0, 52.0];
     pub const CLIENT_GUTTER: f32 = 52.0;
     /// A consumer group right of the brokers.
     pub const GROUP: [f32; 2] = [132.0, 66.0];
-    /// From one of them to the next at most.
-    pub const PITCH_MOST: f32 = 150.0;
-    /// How long before a card a wire to several of its rows parts.
-    pub const WIRE_PARTS: f32 = 16.0;
-    /// A narrower picture has no room for clients, and one for clients and groups.
-    pub const CLIENTS_FROM: f32 = 860.0;
-    pub const BOTH_FROM: f32 = 880.0;
-    /// The least the filter and the legend of keys take above the picture.
+    /// The maximum distance from one client or group card to the next.
+    pub const PITCH_MAX: f32 = 150.0;
+    /// How far before a card a connection line to several of its rows forks.
+    pub const FORK_DISTANCE: f32 = 16.0;
+    /// A narrower diagram omits the clients; one narrower than the next constant cannot show both clients and groups.
+    pub const MIN_WIDTH_FOR_CLIENTS: f32 = 860.0;
+    pub const MIN_WIDTH_FOR_CLIENTS_AND_GROUPS: f32 = 880.0;
+    /// The widths of the filter and the key legend above the diagram.
     pub const FILTER: [f32; 2] = [112.0, 200.0];
     pub const LEGEND: f32 = 220.0;
-    /// How far a link swings out, for each card it passes.
-    pub const SWING: f32 = 30.0;
+    /// How far a link curves outwards for each card it passes.
+    pub const LINK_CURVE: f32 = 30.0;
     /// How near a pointer must come to a link.
-    pub const REACH: f32 = 7.0;
+    pub const LINK_HIT_RADIUS: f32 = 7.0;
     /// A request on a link.
     pub const REQUEST: f32 = 5.0;
-    /// The card that a fault leaves below the picture, whole and as its headline alone.
+    /// Height of the fault card below the diagram, expanded and collapsed.
     pub const FAULT: f32 = 204.0;
     pub const FAULT_SHORT: f32 = 48.0;
-    /// A narrower picture has room for the headline alone.
-    pub const FAULT_FROM: f32 = 640.0;
+    /// A narrower diagram shows only the fault card's headline.
+    pub const MIN_WIDTH_FOR_FAULT_DETAILS: f32 = 640.0;
     /// Height of the bar that shows who led when.
     pub const FAULT_BAR: f32 = 14.0;
-    /// Share of its colour that what a dead broker holds is drawn in.
+    /// The opacity at which a dead broker's replicas are drawn.
     pub const DIMMED: f32 = 0.45;
 }
 
 /// Measures of a group's page, points.
 pub mod group {
-    /// A member's card, and the least it shrinks to.
+    /// Width of a member's card, and its minimum.
     pub const MEMBER: f32 = 280.0;
-    pub const MEMBER_LEAST: f32 = 180.0;
+    pub const MEMBER_MIN: f32 = 180.0;
     /// A partition's column of cells.
     pub const CELL: f32 = 164.0;
-    pub const CELL_LEAST: f32 = 108.0;
+    pub const CELL_MIN: f32 = 108.0;
     pub const CELL_HEIGHT: f32 = 50.0;
     pub const GAP: f32 = 12.0;
     /// Names and offsets above the columns.
     pub const HEAD: f32 = 40.0;
     /// More partitions are drawn as bars.
-    pub const CELLS_MOST: usize = 24;
+    pub const MAX_CELL_COLUMNS: usize = 24;
     /// A column of bars.
-    pub const BAR_LEAST: f32 = 5.0;
-    pub const BAR_MOST: f32 = 28.0;
+    pub const BAR_MIN: f32 = 5.0;
+    pub const BAR_MAX: f32 = 28.0;
     pub const BAR_HEIGHT: f32 = 26.0;
     pub const BAR_HEAD: f32 = 18.0;
     /// Height of the bar in a cell.
     pub const METER: f32 = 6.0;
-    /// The least the chart of lag is high.
-    pub const CHART_LEAST: f32 = 96.0;
-    /// A band of the rebalances, and from one to the next.
+    /// The minimum height of the lag chart.
+    pub const CHART_MIN: f32 = 96.0;
+    /// Height of a band in the rebalance chart, and the distance between bands.
     pub const BAND: f32 = 16.0;
     pub const BAND_PITCH: f32 = 22.0;
-    /// Between the strokes that mark a band nobody owned.
+    /// Spacing of the hatching on a band that had no owner.
     pub const HATCH: f32 = 6.0;
 }
 
@@ -425,14 +424,14 @@ pub fn mono_small() -> FontId {
     FontId::new(font::MONO_SMALL, FontFamily::Monospace)
 }
 
-impl Theme {
+impl ColorTheme {
     /// The theme `ui` is drawn in.
-    pub fn of(ui: &egui::Ui) -> &'static Theme {
-        Theme::for_mode(ui.visuals().dark_mode)
+    pub fn of(ui: &egui::Ui) -> &'static ColorTheme {
+        ColorTheme::for_mode(ui.visuals().dark_mode)
     }
 
     /// The dark or the light theme.
-    pub fn for_mode(dark: bool) -> &'static Theme {
+    pub fn for_mode(dark: bool) -> &'static ColorTheme {
         if dark { &DARK } else { &LIGHT }
     }
 
@@ -441,7 +440,7 @@ impl Theme {
         color.gamma_multiply(if self.dark { 0.38 } else { 0.42 })
     }
 
-    /// How much of the most, 0 to 1, as a colour.
+    /// The heat colour for a fraction from 0 to 1.
     pub fn heat(&self, share: f32) -> Color32 {
         let [little, some, much] = self.heat;
         match share {
@@ -450,13 +449,13 @@ impl Theme {
         }
     }
 
-    /// What lies within a frame of that colour.
-    pub fn within(&self, heat: Color32) -> Color32 {
+    /// The fill inside a frame of this heat colour.
+    pub fn heat_fill(&self, heat: Color32) -> Color32 {
         self.card.lerp_to_gamma(heat, 0.36)
     }
 
-    /// The ground of a stretch of time in a health colour, with text upon it.
-    pub fn stretch(&self, health: Color32) -> Color32 {
+    /// The background of a time span in a health colour, on which text stays readable.
+    pub fn span_background(&self, health: Color32) -> Color32 {
         self.card.lerp_to_gamma(health, 0.5)
     }
 
@@ -465,7 +464,7 @@ impl Theme {
         Stroke::new(size::LINE, self.line)
     }
 
-    /// Colour of a transaction that ended so, or has not.
+    /// The colour of a transaction's outcome.
     pub fn outcome(&self, outcome: klar_inspect::TransactionOutcome) -> Color32 {
         use klar_inspect::TransactionOutcome::*;
         match outcome {
@@ -475,14 +474,14 @@ impl Theme {
         }
     }
 
-    /// `color` as the edge of a record that a reader is not given.
-    pub fn kept(&self, color: Color32) -> Color32 {
+    /// `color` as the outline of a record that is hidden from the consumer.
+    pub fn hidden_record(&self, color: Color32) -> Color32 {
         color.gamma_multiply(0.7)
     }
 
     /// Colour of an event's severity.
-    pub fn severity(&self, severity: klar_inspect::Severity) -> Color32 {
-        use klar_inspect::Severity::*;
+    pub fn severity(&self, severity: klar_inspect::EventSeverity) -> Color32 {
+        use klar_inspect::EventSeverity::*;
         match severity {
             Neutral => self.accent,
             Good => self.ok,
@@ -492,12 +491,12 @@ impl Theme {
     }
 }
 
-/// Gives `ctx` klar's fonts, both themes, and clicks that keep their meaning. Call once, before the first frame.
+/// Installs klar's fonts, both themes and the click guard. Call once, before the first frame.
 pub fn install(ctx: &egui::Context) {
     ctx.set_fonts(fonts());
     ctx.set_style_of(egui::Theme::Dark, style(&DARK));
     ctx.set_style_of(egui::Theme::Light, style(&LIGHT));
-    ctx.add_plugin(super::input::steady::Steady::default());
+    ctx.add_plugin(super::input::click_guard::ClickGuard::default());
 }
 
 fn fonts() -> FontDefinitions {
@@ -532,7 +531,7 @@ fn fonts() -> FontDefinitions {
     fonts
 }
 
-fn style(theme: &Theme) -> Style {
+fn style(theme: &ColorTheme) -> Style {
     let mut style = Style {
         visuals: visuals(theme),
         animation_time: 0.08,
@@ -564,7 +563,7 @@ fn style(theme: &Theme) -> Style {
     style
 }
 
-fn visuals(theme: &Theme) -> Visuals {
+fn visuals(theme: &ColorTheme) -> Visuals {
     let mut visuals = if theme.dark {
         Visuals::dark()
     } else {
@@ -597,7 +596,7 @@ fn visuals(theme: &Theme) -> Visuals {
     visuals
 }
 
-fn widgets(theme: &Theme) -> Widgets {
+fn widgets(theme: &ColorTheme) -> Widgets {
     let one = |fill: Color32, line: Color32, text: Color32| WidgetVisuals {
         bg_fill: fill,
         weak_bg_fill: fill,
@@ -665,7 +664,7 @@ mod tests {
             assert!(contrast(theme.on_primary, theme.primary) >= 4.5);
             assert!(contrast(theme.on_leader, theme.leader) >= 4.5);
             for health in [theme.ok, theme.warning, theme.bad] {
-                let ratio = contrast(theme.text, theme.stretch(health));
+                let ratio = contrast(theme.text, theme.span_background(health));
                 assert!(
                     ratio >= 4.5,
                     "{health:?}: {ratio:.2} (dark: {})",

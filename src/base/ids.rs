@@ -1,6 +1,6 @@
-//! Names and numbers everything else speaks in.
+//! Identifiers, offsets, epochs and timestamps used throughout klar.
 //!
-//! Newtypes, so that an offset is never mistaken for a leader epoch. Nothing here knows bytes or disks.
+//! Each is a newtype, so that an offset cannot be mistaken for a leader epoch. This module does no encoding and no I/O.
 
 mod iso;
 mod librdkafka;
@@ -25,7 +25,7 @@ impl From<i32> for BrokerId {
     }
 }
 
-/// A topic's 128-bit id (KIP-516): a topic deleted and made again has another one.
+/// A topic's 128-bit id (KIP-516). A topic that is deleted and created again gets a new one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct TopicId(pub [u8; 16]);
 
@@ -43,7 +43,7 @@ pub struct PartitionIndex(pub i32);
 #[serde(transparent)]
 pub struct Offset(pub i64);
 
-/// How many times a partition has had a new leader; −1 is "none known".
+/// A partition's leader epoch, which grows with each new leader; −1 means unknown.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -64,25 +64,25 @@ pub struct ProducerId(pub i64);
 #[serde(transparent)]
 pub struct ProducerEpoch(pub i16);
 
-/// How many times a broker has registered, in a way: the offset of its registration in the metadata log, so a
-/// later registration of any broker has a larger one. −1 is "none known".
+/// The epoch of a broker's registration: the offset of that registration in the metadata log, so a later registration
+/// of any broker has a larger one. −1 means unknown.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 #[serde(transparent)]
 pub struct BrokerEpoch(pub i64);
 
-/// One life of a broker: made anew each time it starts.
+/// Identifies one run of a broker. A new one is generated at each start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct IncarnationId(pub [u8; 16]);
 
-/// One TCP connection to one broker, never reused while the broker lives.
+/// Identifies one TCP connection to one broker. It is never reused while the broker runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ConnectionId(pub u64);
 
-/// A moment as microseconds since the Unix epoch. It never runs backwards within one broker; in the
-/// lab it is virtual.
+/// A point in time, in microseconds since the Unix epoch. It never runs backwards within one broker. In the simulator
+/// it is virtual.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -157,7 +157,7 @@ impl Time {
         Time(self.0.saturating_add(ms.saturating_mul(1000)))
     }
 
-    /// Microseconds from `earlier` to here; 0 if `earlier` is later.
+    /// Microseconds from `earlier` to this time; 0 if `earlier` is later.
     pub fn since_us(self, earlier: Time) -> u64 {
         u64::try_from(self.0.saturating_sub(earlier.0)).unwrap_or(0)
     }

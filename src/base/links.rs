@@ -1,9 +1,9 @@
-//! The wires between brokers as plain values: what is cut, held back, slow or lossy. *Pure.*
+//! The network links between brokers as plain values: which are cut, held, slow or lossy. *Pure.*
 //!
-//! A wire has a direction: what goes from `a` to `b` and what comes back are two wires. Both ways of running brokers ask
-//! here what becomes of the next piece of a connection and carry it out themselves: the lab on virtual time, live mode
-//! where the bytes of peer connections pass. The caller supplies the random numbers, so the same numbers give the same
-//! results. This module knows no connections, bytes or time of day.
+//! A link has a direction: from `a` to `b` and from `b` to `a` are two links. Both ways of running brokers ask here
+//! what happens to the next chunk of a connection, and apply that themselves: the simulator on virtual time, live mode
+//! on the bytes of peer connections. The caller supplies the random numbers, so the same numbers give the same results.
+//! This module knows no connections, bytes or time of day.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,112 +12,122 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::BrokerId;
 
-/// What a wire hangs on.
+/// One end of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum End {
+pub enum LinkEndpoint {
     Broker(BrokerId),
     /// All clients together.
     Clients,
 }
 
-/// One direction between two ends. The default is a perfect wire.
+/// The faults of one direction between two endpoints. The default is a perfect link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Wire {
-    /// Nothing arrives any more, and nobody is told, as when a cable is pulled. What is sent into it is lost
-    /// and its connection with it: both ends find out by waiting too long, or by a reset once the wire heals.
+pub struct LinkFaults {
+    /// Nothing arrives and no one is notified, as when a cable is pulled. What is sent is lost, and its connection with
+    /// it. Both ends find out through a timeout, or through a reset once the link heals.
     pub cut: bool,
-    /// What is sent waits, in order, until the wire is let go.
+    /// What is sent waits, in order, until the link is released.
     pub held: bool,
-    /// Every piece takes this much longer, microseconds.
+    /// The extra delay of every chunk.
     pub delay_us: u64,
-    /// And up to this much more, microseconds. Pieces of one connection stay in order.
+    /// The maximum additional random delay. Chunks of one connection stay in order.
     pub jitter_us: u64,
-    /// So many of a thousand pieces do not arrive: their connection is reset instead.
+    /// How many of a thousand chunks do not arrive; their connection is reset instead.
     pub drop_per_mille: u16,
 }
 
-/// What becomes of one piece of a connection.
+/// What happens to one chunk of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
-    /// It arrives after this time, microseconds, and never before what was sent earlier.
+pub enum DeliveryOutcome {
+    /// It arrives after this delay, and never before what was sent earlier.
     Arrives { after_us: u64 },
-    /// It is lost and the connection is dead without anyone being told.
+    /// It is lost, and the connection is dead without either end being notified.
     Lost,
     /// It is lost and both ends see the connection reset.
     Reset,
-    /// It waits until the wire is let go.
+    /// It waits until the link is released.
     Held,
 }
 
-/// All wires of one cluster. Those not mentioned are perfect.
+/// All links of one cluster. Those without an entry are perfect.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Links {
-    wires: BTreeMap<(End, End), Wire>,
+pub struct LinkTable {
+    faulty: BTreeMap<(LinkEndpoint, LinkEndpoint), LinkFaults>,
 }
 
-impl Wire {
-    /// What becomes of the next piece, given two throws of dice: any two numbers.
-    pub fn fate(&self, throws: (u32, u32)) -> Fate {
+impl LinkFaults {
+    /// What happens to the next chunk, given two random numbers.
+    pub fn delivery(&self, random_numbers: (u32, u32)) -> DeliveryOutcome {
         if self.cut {
-            return Fate::Lost;
+            return DeliveryOutcome::Lost;
         }
-        if throws.0 % 1000 < u32::from(self.drop_per_mille) {
-            return Fate::Reset;
+        if random_numbers.0 % 1000 < u32::from(self.drop_per_mille) {
+            return DeliveryOutcome::Reset;
         }
         if self.held {
-            return Fate::Held;
+            return DeliveryOutcome::Held;
         }
-        let jitter_us = u64::from(throws.1) % (self.jitter_us + 1);
-        Fate::Arrives {
+        let jitter_us = u64::from(random_numbers.1) % (self.jitter_us + 1);
+        DeliveryOutcome::Arrives {
             after_us: self.delay_us + jitter_us,
         }
     }
 
-    /// Whether it is as good as new.
+    /// Whether the link has no faults.
     pub fn is_perfect(&self) -> bool {
-        *self == Wire::default()
+        *self == LinkFaults::default()
     }
 }
 
-impl Links {
-    /// What goes from one end to another.
-    pub fn wire(&self, from: End, to: End) -> Wire {
-        self.wires.get(&(from, to)).copied().unwrap_or_default()
+impl LinkTable {
+    /// The link from one endpoint to another.
+    pub fn link(&self, from: LinkEndpoint, to: LinkEndpoint) -> LinkFaults {
+        self.faulty.get(&(from, to)).copied().unwrap_or_default()
     }
 
     /// Changes one direction.
-    pub fn change(&mut self, from: End, to: End, change: impl FnOnce(&mut Wire)) {
-        let wire = self.wires.entry((from, to)).or_default();
-        change(wire);
-        if wire.is_perfect() {
-            self.wires.remove(&(from, to));
+    pub fn change(
+        &mut self,
+        from: LinkEndpoint,
+        to: LinkEndpoint,
+        change: impl FnOnce(&mut LinkFaults),
+    ) {
+        let link = self.faulty.entry((from, to)).or_default();
+        change(link);
+        if link.is_perfect() {
+            self.faulty.remove(&(from, to));
         }
     }
 
     /// Changes both directions.
-    pub fn change_both(&mut self, a: End, b: End, change: impl Fn(&mut Wire)) {
+    pub fn change_both(
+        &mut self,
+        a: LinkEndpoint,
+        b: LinkEndpoint,
+        change: impl Fn(&mut LinkFaults),
+    ) {
         self.change(a, b, &change);
         self.change(b, a, &change);
     }
 
-    /// Makes every wire perfect again.
+    /// Makes every link perfect again.
     pub fn heal(&mut self) {
-        self.wires.clear();
+        self.faulty.clear();
     }
 
-    /// The wires that are not perfect.
-    pub fn faulty(&self) -> impl Iterator<Item = (End, End, Wire)> {
-        self.wires.iter().map(|((from, to), w)| (*from, *to, *w))
+    /// The links that are not perfect.
+    pub fn faulty(&self) -> impl Iterator<Item = (LinkEndpoint, LinkEndpoint, LinkFaults)> {
+        self.faulty.iter().map(|((from, to), w)| (*from, *to, *w))
     }
 }
 
-impl fmt::Display for End {
+impl fmt::Display for LinkEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            End::Broker(id) => write!(f, "{id}"),
-            End::Clients => f.write_str("clients"),
+            LinkEndpoint::Broker(id) => write!(f, "{id}"),
+            LinkEndpoint::Clients => f.write_str("clients"),
         }
     }
 }
@@ -126,40 +136,45 @@ impl fmt::Display for End {
 mod tests {
     use super::*;
 
-    const A: End = End::Broker(BrokerId(1));
-    const B: End = End::Broker(BrokerId(2));
+    const A: LinkEndpoint = LinkEndpoint::Broker(BrokerId(1));
+    const B: LinkEndpoint = LinkEndpoint::Broker(BrokerId(2));
 
     #[test]
-    fn a_wire_has_one_direction_and_heals() {
-        let mut links = Links::default();
-        links.change(A, B, |wire| wire.cut = true);
-        assert_eq!(links.wire(A, B).fate((0, 0)), Fate::Lost);
-        assert_eq!(links.wire(B, A).fate((0, 0)), Fate::Arrives { after_us: 0 });
-        links.change_both(A, B, |wire| wire.cut = false);
+    fn a_link_has_one_direction_and_heals() {
+        let mut links = LinkTable::default();
+        links.change(A, B, |link| link.cut = true);
+        assert_eq!(links.link(A, B).delivery((0, 0)), DeliveryOutcome::Lost);
+        assert_eq!(
+            links.link(B, A).delivery((0, 0)),
+            DeliveryOutcome::Arrives { after_us: 0 }
+        );
+        links.change_both(A, B, |link| link.cut = false);
         assert_eq!(links.faulty().count(), 0, "perfect wires are not kept");
-        links.change_both(A, End::Clients, |wire| wire.delay_us = 7);
+        links.change_both(A, LinkEndpoint::Clients, |link| link.delay_us = 7);
         assert_eq!(links.faulty().count(), 2);
         links.heal();
-        assert_eq!(links, Links::default());
+        assert_eq!(links, LinkTable::default());
     }
 
     #[test]
-    fn what_happens_to_a_piece() {
-        let check = |wire: Wire, throws, fate| assert_eq!(wire.fate(throws), fate, "{wire:?}");
-        let slow = Wire {
+    fn faults_decide_the_delivery_of_a_chunk() {
+        let check = |link: LinkFaults, random_numbers, fate| {
+            assert_eq!(link.delivery(random_numbers), fate, "{link:?}")
+        };
+        let slow = LinkFaults {
             delay_us: 10,
             jitter_us: 5,
-            ..Wire::default()
+            ..LinkFaults::default()
         };
-        check(slow, (0, 11), Fate::Arrives { after_us: 15 });
-        let lossy = Wire {
+        check(slow, (0, 11), DeliveryOutcome::Arrives { after_us: 15 });
+        let lossy = LinkFaults {
             drop_per_mille: 2,
             held: true,
-            ..Wire::default()
+            ..LinkFaults::default()
         };
-        check(lossy, (1001, 0), Fate::Reset);
-        check(lossy, (1002, 0), Fate::Held);
-        let cut = Wire { cut: true, ..lossy };
-        check(cut, (0, 0), Fate::Lost);
+        check(lossy, (1001, 0), DeliveryOutcome::Reset);
+        check(lossy, (1002, 0), DeliveryOutcome::Held);
+        let cut = LinkFaults { cut: true, ..lossy };
+        check(cut, (0, 0), DeliveryOutcome::Lost);
     }
 }

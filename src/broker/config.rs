@@ -1,23 +1,23 @@
-//! A broker's startup configuration, and the facts that it is given about connections.
+//! A broker's startup configuration, and the information that it gets about new connections.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use klar_base::ids::BrokerId;
 use klar_inspect::Durability;
-use klar_state::metadata::configs::BadValue;
+use klar_state::metadata::configs::InvalidConfigValue;
 use klar_storage::StorageError;
 
-/// What a broker is started with.
+/// A broker's startup configuration.
 #[derive(Debug, Clone)]
 pub struct BrokerConfig {
     pub id: BrokerId,
-    /// Who votes for the controller, this broker or not; the same for all brokers.
+    /// The voters of the metadata quorum, which need not include this broker. The list is the same for all brokers.
     pub voters: Vec<BrokerId>,
     /// The same for all brokers of a cluster, kept by whoever starts them.
     pub cluster_id: String,
-    /// At least one, and exactly one of them between brokers.
-    pub listeners: Vec<Listener>,
+    /// At least one listener, exactly one of which is the inter-broker listener.
+    pub listeners: Vec<BrokerListener>,
     /// The data directory; the broker keeps its logs in `broker-N` below it.
     pub data_dir: PathBuf,
     pub durability: Durability,
@@ -27,75 +27,75 @@ pub struct BrokerConfig {
 
 impl BrokerConfig {
     /// The listener that other brokers and klar's own clients use.
-    pub fn between_brokers(&self) -> &Listener {
+    pub fn inter_broker_listener(&self) -> &BrokerListener {
         let mut listeners = self.listeners.iter();
-        let found = listeners.find(|listener| listener.between_brokers);
-        found.expect("whoever starts a broker gives it such a listener")
+        let found = listeners.find(|listener| listener.is_inter_broker);
+        found.expect("every broker has an inter-broker listener")
     }
 
     /// The index of the listener that a client came in through, by the port it reached.
-    pub(crate) fn listener_on(&self, port: u16) -> usize {
+    pub(crate) fn listener_for_port(&self, port: u16) -> usize {
         let listeners = || self.listeners.iter();
         let found = listeners().position(|listener| listener.address.port() == port);
-        let found = found.or_else(|| listeners().position(|listener| listener.between_brokers));
+        let found = found.or_else(|| listeners().position(|listener| listener.is_inter_broker));
         found.expect("whoever starts a broker gives it a listener between brokers")
     }
 }
 
 /// One listener of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Listener {
+pub struct BrokerListener {
     /// Its name in Kafka's settings, such as `PLAINTEXT`.
     pub name: String,
     /// The address it is bound to, with its real port.
     pub address: SocketAddr,
-    /// Where its clients are sent; `None` is where each of them came in.
-    pub advertised: Option<Advertised>,
-    /// Other brokers and klar's own clients use it.
-    pub between_brokers: bool,
+    /// The address advertised to its clients. `None` means the address that each client connected to.
+    pub advertised: Option<AdvertisedListener>,
+    /// Whether other brokers and klar's own clients use this listener.
+    pub is_inter_broker: bool,
 }
 
-/// Where the clients of a listener are sent. It is the same for all brokers.
+/// The address advertised to the clients of a listener. It is the same for all brokers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Advertised {
-    /// `None` is the host that the client reached.
+pub struct AdvertisedListener {
+    /// `None` means the host that the client connected to.
     pub host: Option<String>,
-    /// The port of broker 1; each further broker has the next one. `None` is the port that is open.
+    /// The port of broker 1; each further broker has the next one. `None` means the bound port.
     pub first_port: Option<u16>,
 }
 
-impl Listener {
-    /// The only listener of a broker whose clients come back to where they came in.
-    pub fn plaintext(address: SocketAddr) -> Listener {
-        Listener {
+impl BrokerListener {
+    /// A broker's only listener, which advertises the address that each client connected to.
+    pub fn plaintext(address: SocketAddr) -> BrokerListener {
+        BrokerListener {
             name: "PLAINTEXT".to_owned(),
             address,
             advertised: None,
-            between_brokers: true,
+            is_inter_broker: true,
         }
     }
 
-    /// What `advertised.listeners` says of it for this broker; `None` if that depends on the client.
+    /// This listener's `advertised.listeners` value for a broker; `None` if it depends on the client.
     pub fn advertised_address(&self, broker: BrokerId) -> Option<String> {
         let advertised = self.advertised.as_ref();
         let host = advertised.and_then(|advertised| advertised.host.clone());
         let ip = self.address.ip();
         let host = host.or_else(|| (!ip.is_unspecified()).then(|| ip.to_string()))?;
-        let port = advertised.and_then(|advertised| advertised.port_of(broker));
-        Some(address(&host, port.unwrap_or(self.address.port())))
+        let port = advertised.and_then(|advertised| advertised.port_for(broker));
+        Some(format_address(&host, port.unwrap_or(self.address.port())))
     }
 }
 
-impl Advertised {
-    /// The port that clients are told for a broker; `None` is the one that is open.
-    pub fn port_of(&self, broker: BrokerId) -> Option<u16> {
+impl AdvertisedListener {
+    /// The port advertised for a broker; `None` means the bound port.
+    pub fn port_for(&self, broker: BrokerId) -> Option<u16> {
         let port = i32::from(self.first_port?) + broker.0 - 1;
         u16::try_from(port).ok()
     }
 }
 
 /// `host:port`, with brackets around an IPv6 address.
-pub(super) fn address(host: &str, port: impl std::fmt::Display) -> String {
+pub(super) fn format_address(host: &str, port: impl std::fmt::Display) -> String {
     match host.parse() {
         Ok(IpAddr::V6(ip)) => format!("[{ip}]:{port}"),
         _ => format!("{host}:{port}"),
@@ -104,22 +104,22 @@ pub(super) fn address(host: &str, port: impl std::fmt::Display) -> String {
 
 /// What the listener knows about a new connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ConnectionFacts {
+pub struct ConnectionInfo {
     pub peer: SocketAddr,
-    /// The address the client connected to: its port tells the listener.
+    /// The address that the client connected to. Its port identifies the listener.
     pub local: SocketAddr,
-    /// One of klar's own panels.
+    /// Whether the client is one of klar's own panels.
     pub own: bool,
 }
 
 /// Why a broker does not start.
 #[derive(Debug, thiserror::Error)]
-pub enum OpenError {
+pub enum BrokerOpenError {
     #[error("--set {0}")]
-    Settings(#[from] BadValue),
+    Settings(#[from] InvalidConfigValue),
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// Written by a newer klar, or damaged: left untouched.
+    /// The log was written by a newer klar or is damaged. It is left untouched.
     #[error("the metadata log in {path} cannot be read at offset {offset}: {why}")]
     Metadata {
         path: PathBuf,

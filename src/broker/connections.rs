@@ -1,204 +1,208 @@
-//! What a broker remembers of its connections.
+//! A broker's record of its open and recently closed connections.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::config::ConnectionFacts;
-use crate::event_rate::EventRate;
-use crate::request::Asked;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_inspect::{
-    AskedApi, ConnectionEnd, ConnectionSnapshot, Contact, GONE_KEPT, Isolation, Told,
-    UNKNOWN_TOPIC, is_broker_name, one_line,
+    AdvertisedBrokers, ApiUsage, ConnectionEnd, ConnectionHistory, ConnectionSnapshot, Isolation,
+    MAX_CLOSED_CONNECTIONS, UNKNOWN_TOPIC, is_broker_name, one_line,
 };
 use klar_wire::{ApiKey, ErrorCode};
 
-/// Characters of a client id or software name that are kept.
-const NAME_CHARS: usize = 128;
-/// Characters of the reason a connection ended for that are kept.
-const REASON_CHARS: usize = 512;
-/// APIs of a connection that are counted one by one; a client asks for a dozen.
-const ASKED_KEPT: usize = 24;
-/// Connections a picture lists; `broker.connections` counts all.
-pub const CONNECTIONS_SHOWN: usize = 256;
+use crate::config::ConnectionInfo;
+use crate::event_rate::EventRateLimiter;
+use crate::request::RequestContext;
+
+/// Client ids and software names are truncated to this many characters.
+const MAX_NAME_CHARS: usize = 128;
+/// Close reasons are truncated to this many characters.
+const MAX_REASON_CHARS: usize = 512;
+/// How many APIs are counted separately per connection. A typical client uses a dozen.
+const MAX_TRACKED_APIS: usize = 24;
+/// How many connections a snapshot lists; `broker.connections` counts all.
+pub const MAX_CONNECTIONS_IN_SNAPSHOT: usize = 256;
 
 /// One client connection.
 #[derive(Debug)]
-pub(super) struct Connection {
-    pub facts: ConnectionFacts,
-    pub since: Time,
-    /// When it last asked something or was answered.
-    pub active: Time,
+pub(super) struct ConnectionRecord {
+    pub info: ConnectionInfo,
+    pub connected_at: Time,
+    /// The time of its last request or response.
+    pub last_active: Time,
     pub requests: u64,
     pub errors: u64,
     pub last_api: Option<(ApiKey, i16)>,
     client_id: String,
     software: String,
-    /// In the order of their first requests, at most [`ASKED_KEPT`].
-    asked: Vec<AskedApi>,
+    /// Statistics per API, in order of first use, at most [`MAX_TRACKED_APIS`].
+    api_stats: Vec<ApiUsage>,
     isolation: Option<Isolation>,
-    told: Option<Arc<Told>>,
-    /// Why it is about to end, where whoever read from it knows.
-    ending: Option<String>,
-    /// The topic that its present request asked for and that is not there.
-    missing: Option<String>,
+    advertised: Option<Arc<AdvertisedBrokers>>,
+    /// Why it is about to close, if the driver has reported a reason.
+    close_reason: Option<String>,
+    /// An unknown topic that the current request asked for.
+    missing_topic: Option<String>,
 }
 
 /// All connections of a broker.
 #[derive(Debug, Default)]
-pub(super) struct Connections {
-    open: BTreeMap<ConnectionId, Connection>,
-    shown: Option<Arc<Vec<ConnectionSnapshot>>>,
-    /// Clients' connections that ended, oldest first, at most [`GONE_KEPT`].
-    gone: VecDeque<ConnectionSnapshot>,
-    gone_shown: Option<Arc<Vec<ConnectionSnapshot>>>,
-    closings: EventRate,
+pub(super) struct ConnectionTable {
+    open: BTreeMap<ConnectionId, ConnectionRecord>,
+    open_snapshots: Option<Arc<Vec<ConnectionSnapshot>>>,
+    /// Closed client connections, oldest first, at most [`MAX_CLOSED_CONNECTIONS`].
+    closed: VecDeque<ConnectionSnapshot>,
+    closed_snapshots: Option<Arc<Vec<ConnectionSnapshot>>>,
+    close_event_limiter: EventRateLimiter,
 }
 
-impl Connections {
-    pub fn add(&mut self, now: Time, id: ConnectionId, facts: ConnectionFacts) {
-        let connection = Connection {
-            facts,
-            since: now,
-            active: now,
+impl ConnectionTable {
+    pub fn add(&mut self, now: Time, id: ConnectionId, info: ConnectionInfo) {
+        let connection = ConnectionRecord {
+            info,
+            connected_at: now,
+            last_active: now,
             requests: 0,
             errors: 0,
             last_api: None,
             client_id: String::new(),
             software: String::new(),
-            asked: Vec::new(),
+            api_stats: Vec::new(),
             isolation: None,
-            told: None,
-            ending: None,
-            missing: None,
+            advertised: None,
+            close_reason: None,
+            missing_topic: None,
         };
         self.open.insert(id, connection);
-        self.shown = None;
+        self.open_snapshots = None;
     }
 
-    /// Removes a connection that ended, and remembers it for whoever asks why. `why` is this broker's reason, empty
-    /// where the client left.
-    pub fn remove(&mut self, now: Time, broker: BrokerId, id: ConnectionId, why: &str) {
-        self.shown = None;
+    /// Removes a closed connection and keeps its snapshot for diagnosis. `reason` is this broker's reason, or empty if
+    /// the client disconnected.
+    pub fn remove(&mut self, now: Time, broker: BrokerId, id: ConnectionId, reason: &str) {
+        self.open_snapshots = None;
         let Some(connection) = self.open.remove(&id) else {
             return;
         };
-        if !connection.is_foreign() {
+        if !connection.is_external_client() {
             return;
         }
-        let why = match &connection.ending {
-            Some(ending) => ending.clone(),
-            None => shown_reason(why),
+        let reason = match &connection.close_reason {
+            Some(close_reason) => close_reason.clone(),
+            None => sanitize_reason(reason),
         };
-        let mut gone = connection.snapshot(id, broker);
-        gone.contact.ended = Some(ConnectionEnd { at: now, why });
-        self.remember_gone(gone);
+        let mut closed = connection.snapshot(id, broker);
+        closed.contact.ended = Some(ConnectionEnd {
+            at: now,
+            why: reason,
+        });
+        self.record_closed(closed);
     }
 
-    /// Remembers a connection that was refused before it was one.
-    pub fn remember_refused(
+    /// Records a connection that was refused before it was accepted.
+    pub fn record_refused_connection(
         &mut self,
         now: Time,
         broker: BrokerId,
-        (id, facts): (ConnectionId, ConnectionFacts),
-        why: &str,
+        (id, info): (ConnectionId, ConnectionInfo),
+        reason: &str,
     ) {
-        self.add(now, id, facts);
-        self.remove(now, broker, id, why);
+        self.add(now, id, info);
+        self.remove(now, broker, id, reason);
     }
 
     /// A connection that failed is kept longer than one that ended normally.
-    fn remember_gone(&mut self, gone: ConnectionSnapshot) {
-        if self.gone.len() == GONE_KEPT {
-            let peaceful = self.gone.iter().position(|gone| !gone.failed());
-            self.gone.remove(peaceful.unwrap_or(0));
+    fn record_closed(&mut self, closed: ConnectionSnapshot) {
+        if self.closed.len() == MAX_CLOSED_CONNECTIONS {
+            let first_normal = self.closed.iter().position(|closed| !closed.failed());
+            self.closed.remove(first_normal.unwrap_or(0));
         }
-        self.gone.push_back(gone);
-        self.gone_shown = None;
+        self.closed.push_back(closed);
+        self.closed_snapshots = None;
     }
 
-    /// Clients' connections that ended, oldest first.
-    pub fn gone(&mut self) -> Arc<Vec<ConnectionSnapshot>> {
-        let build = || Arc::new(self.gone.iter().cloned().collect());
-        Arc::clone(self.gone_shown.get_or_insert_with(build))
+    /// Closed client connections, oldest first.
+    pub fn closed_connection_snapshots(&mut self) -> Arc<Vec<ConnectionSnapshot>> {
+        let build = || Arc::new(self.closed.iter().cloned().collect());
+        Arc::clone(self.closed_snapshots.get_or_insert_with(build))
     }
 
-    pub fn get(&self, id: ConnectionId) -> Option<&Connection> {
+    pub fn get(&self, id: ConnectionId) -> Option<&ConnectionRecord> {
         self.open.get(&id)
     }
 
-    /// The connection, to be changed.
-    pub fn get_mut(&mut self, id: ConnectionId) -> Option<&mut Connection> {
-        self.shown = None;
+    /// Mutable access to a connection. It invalidates the cached snapshots.
+    pub fn get_mut(&mut self, id: ConnectionId) -> Option<&mut ConnectionRecord> {
+        self.open_snapshots = None;
         self.open.get_mut(&id)
     }
 
     /// The cause to report for a closed connection, unless too many were reported in this second.
-    pub fn tell_closing(&mut self, now: Time, cause: &str) -> Option<String> {
-        self.closings.admit(now, cause)
+    pub fn admit_close_event(&mut self, now: Time, cause: &str) -> Option<String> {
+        self.close_event_limiter.admit(now, cause)
     }
 
     pub fn count(&self) -> usize {
         self.open.len()
     }
 
-    /// Who is asking, for the cause of an event.
-    pub fn who(&self, asked: &Asked) -> String {
-        let Some(connection) = self.open.get(&asked.connection) else {
+    /// Describes the sender of a request, for the cause of an event.
+    pub fn describe_requester(&self, stats: &RequestContext) -> String {
+        let Some(connection) = self.open.get(&stats.connection) else {
             return "asked for by a client that is gone".to_owned();
         };
-        let (client, peer) = (connection.client_id.as_str(), connection.facts.peer);
-        match &asked.envelope {
+        let (client, peer) = (connection.client_id.as_str(), connection.info.peer);
+        match &stats.envelope {
             Some(envelope) => {
-                let client = shown_name(&envelope.client_id);
+                let client = sanitize_name(&envelope.client_id);
                 format!("asked for by {client} through another broker")
             }
-            None if connection.facts.own => "asked for in klar".to_owned(),
+            None if connection.info.own => "asked for in klar".to_owned(),
             None if client.is_empty() => format!("asked for by {peer}"),
             None => format!("asked for by {client} ({peer})"),
         }
     }
 
-    /// Connections that have been silent since before `limit`.
-    pub fn silent_since(&self, limit: Time) -> Vec<ConnectionId> {
-        // Losing a connection to another broker would look like its death.
-        let is_silent = |c: &Connection| c.active < limit && !c.is_from_broker();
-        let silent = self.open.iter().filter(|(_, c)| is_silent(c));
-        silent.map(|(id, _)| *id).collect()
+    /// The connections that have been idle since before `limit`.
+    pub fn idle_since(&self, limit: Time) -> Vec<ConnectionId> {
+        // Closing another broker's connection would make it look dead.
+        let is_idle = |c: &ConnectionRecord| c.last_active < limit && !c.is_from_broker();
+        let idle = self.open.iter().filter(|(_, c)| is_idle(c));
+        idle.map(|(id, _)| *id).collect()
     }
 
-    /// The newest connections as pictures show them.
-    pub fn shown(&mut self, broker: BrokerId) -> Arc<Vec<ConnectionSnapshot>> {
+    /// Snapshots of the newest open connections.
+    pub fn open_connection_snapshots(&mut self, broker: BrokerId) -> Arc<Vec<ConnectionSnapshot>> {
         let open = &self.open;
         let build = || {
-            let newest = open.iter().rev().take(CONNECTIONS_SHOWN);
+            let newest = open.iter().rev().take(MAX_CONNECTIONS_IN_SNAPSHOT);
             Arc::new(newest.map(|(id, c)| c.snapshot(*id, broker)).collect())
         };
-        Arc::clone(self.shown.get_or_insert_with(build))
+        Arc::clone(self.open_snapshots.get_or_insert_with(build))
     }
 }
 
-impl Connection {
-    /// Takes in what a request's header says.
+impl ConnectionRecord {
+    /// Records a request's header.
     pub fn on_request(&mut self, now: Time, api: ApiKey, version: i16, client_id: Option<&str>) {
-        self.active = now;
+        self.last_active = now;
         self.requests += 1;
         self.last_api = Some((api, version));
-        self.count_asked(api, version);
+        self.count_api_request(api, version);
         let client_id = client_id.unwrap_or_default();
         if self.client_id != client_id {
-            self.client_id = shown_name(client_id);
+            self.client_id = sanitize_name(client_id);
         }
     }
 
-    fn count_asked(&mut self, api: ApiKey, version: i16) {
-        let (api, full) = (api.name(), self.asked.len() == ASKED_KEPT);
-        let same = |asked: &&mut AskedApi| (asked.api.as_ref(), asked.version) == (api, version);
-        match self.asked.iter_mut().find(same) {
-            Some(asked) => asked.requests += 1,
+    fn count_api_request(&mut self, api: ApiKey, version: i16) {
+        let (api, full) = (api.name(), self.api_stats.len() == MAX_TRACKED_APIS);
+        let same = |stats: &&mut ApiUsage| (stats.api.as_ref(), stats.version) == (api, version);
+        match self.api_stats.iter_mut().find(same) {
+            Some(stats) => stats.requests += 1,
             None if full => {}
-            None => self.asked.push(AskedApi {
+            None => self.api_stats.push(ApiUsage {
                 api: api.into(),
                 version,
                 requests: 1,
@@ -208,107 +212,107 @@ impl Connection {
         }
     }
 
-    /// Takes in that a request was answered with an error.
+    /// Records that a request got an error response.
     pub fn on_error(&mut self, api: ApiKey, version: i16, error: ErrorCode) {
         self.errors += 1;
-        let missing = self.missing.take();
+        let missing = self.missing_topic.take();
         let same =
-            |asked: &&mut AskedApi| (asked.api.as_ref(), asked.version) == (api.name(), version);
-        if let Some(asked) = self.asked.iter_mut().find(same) {
-            asked.errors += 1;
-            asked.last_error = match missing {
+            |stats: &&mut ApiUsage| (stats.api.as_ref(), stats.version) == (api.name(), version);
+        if let Some(stats) = self.api_stats.iter_mut().find(same) {
+            stats.errors += 1;
+            stats.last_error = match missing {
                 Some(topic) => Some(format!("{UNKNOWN_TOPIC}{topic}").into()),
                 None => (error != ErrorCode::None).then(|| error.name().into()),
             };
         }
     }
 
-    /// Takes in which records it wants to be given.
+    /// Records the isolation level of a fetch.
     pub fn on_fetch(&mut self, isolation: Isolation) {
         self.isolation = Some(isolation);
     }
 
-    /// Takes in where Metadata told it the brokers are.
-    pub fn on_told(&mut self, now: Time, addresses: Vec<(BrokerId, String)>) {
-        let same = |told: &Arc<Told>| told.addresses == addresses;
-        if self.is_foreign() && !self.told.as_ref().is_some_and(same) {
-            self.told = Some(Arc::new(Told { at: now, addresses }));
+    /// Records the broker addresses that a Metadata response gave this client.
+    pub fn on_brokers_advertised(&mut self, now: Time, addresses: Vec<(BrokerId, String)>) {
+        let same = |advertised: &Arc<AdvertisedBrokers>| advertised.addresses == addresses;
+        if self.is_external_client() && !self.advertised.as_ref().is_some_and(same) {
+            self.advertised = Some(Arc::new(AdvertisedBrokers { at: now, addresses }));
         }
     }
 
-    /// Takes in that it asked for a topic that is not there.
-    pub fn on_missing(&mut self, topic: &str) {
-        self.missing = Some(shown_name(topic));
+    /// Records that the client asked for an unknown topic.
+    pub fn on_missing_topic(&mut self, topic: &str) {
+        self.missing_topic = Some(sanitize_name(topic));
     }
 
-    /// Takes in why it is about to end.
-    pub fn on_ending(&mut self, why: &str) {
-        self.ending = Some(shown_reason(why));
+    /// Records why the connection is about to close.
+    pub fn set_close_reason(&mut self, reason: &str) {
+        self.close_reason = Some(sanitize_reason(reason));
     }
 
     fn is_from_broker(&self) -> bool {
         is_broker_name(&self.client_id) && self.software.is_empty()
     }
 
-    /// A client's, neither klar's own nor another broker's.
-    fn is_foreign(&self) -> bool {
-        !(self.facts.own || self.is_from_broker())
+    /// Whether this is an external client, neither klar's own nor another broker.
+    fn is_external_client(&self) -> bool {
+        !(self.info.own || self.is_from_broker())
     }
 
-    /// What it calls itself.
     pub fn client_id(&self) -> &str {
         &self.client_id
     }
 
-    /// Whether it is a client of klar that runs beside the brokers. Those that connect while this broker starts are not
-    /// announced to it, and known by the name they give on this machine.
-    pub fn is_beside_us(&self) -> bool {
-        let ConnectionFacts { peer, local, own } = self.facts;
+    /// Whether this is one of klar's own clients, which run next to the brokers. Those that connect while this broker
+    /// is starting are not announced to it, so they are recognized by their software name and local address.
+    pub fn is_local_klar_client(&self) -> bool {
+        let ConnectionInfo { peer, local, own } = self.info;
         own || (self.software.starts_with("klar ") && peer.ip() == local.ip())
     }
 
-    /// Takes in what ApiVersions 3+ says of the client's library.
+    /// Records the client library's name and version from ApiVersions 3+.
     pub fn set_software(&mut self, name: &str, version: &str) {
         let software = format!("{name} {version}");
-        self.software = shown_name(software.trim());
+        self.software = sanitize_name(software.trim());
     }
 
     fn snapshot(&self, id: ConnectionId, broker: BrokerId) -> ConnectionSnapshot {
         ConnectionSnapshot {
             id,
             broker,
-            peer: self.facts.peer.to_string(),
+            peer: self.info.peer.to_string(),
             client_id: self.client_id.clone(),
             software: self.software.clone(),
-            since: self.since,
+            since: self.connected_at,
             requests: self.requests,
             errors: self.errors,
             last_api: self
                 .last_api
                 .map_or_else(String::new, |(api, version)| format!("{api:?} v{version}")),
-            own: self.facts.own,
-            contact: Contact {
-                dialed: dialed(self.facts.local),
-                asked: self.asked.clone(),
+            own: self.info.own,
+            contact: ConnectionHistory {
+                dialed: canonical_address(self.info.local),
+                asked: self.api_stats.clone(),
                 isolation: self.isolation,
-                told: self.told.clone(),
+                told: self.advertised.clone(),
                 ended: None,
             },
         }
     }
 }
 
-/// The address as the client is told it: one that came over IPv4 to an IPv6 socket is told the IPv4 address.
-fn dialed(local: SocketAddr) -> String {
+/// The local address in the form that is advertised: a client that connected over IPv4 to an IPv6 socket gets the IPv4
+/// address.
+fn canonical_address(local: SocketAddr) -> String {
     SocketAddr::new(local.ip().to_canonical(), local.port()).to_string()
 }
 
-fn shown_reason(why: &str) -> String {
-    one_line(why).chars().take(REASON_CHARS).collect()
+fn sanitize_reason(reason: &str) -> String {
+    one_line(reason).chars().take(MAX_REASON_CHARS).collect()
 }
 
-/// A name a client gave itself, as events, logs and the window show it: short, and with control characters
-/// escaped, so that it cannot pass for a line of its own.
-fn shown_name(name: &str) -> String {
-    one_line(name).chars().take(NAME_CHARS).collect()
+/// Prepares a client-supplied name for events, logs and the window: truncated, and with control characters escaped so
+/// that it cannot forge a line of its own.
+fn sanitize_name(name: &str) -> String {
+    one_line(name).chars().take(MAX_NAME_CHARS).collect()
 }

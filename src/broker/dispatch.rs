@@ -1,160 +1,205 @@
-//! Routes a frame to the function that answers it.
+//! Routes a request frame to its handler.
 //!
-//! The header decides: a key or version that is not answered closes the connection, except that ApiVersions
-//! in an unknown version is answered in version 0 (KIP-511). A body that does not decode closes, too.
+//! An unsupported API key or version closes the connection, except that ApiVersions in an unknown version gets a
+//! version 0 response (KIP-511). A body that cannot be decoded closes the connection, too.
 
 use bytes::Bytes;
-
-use crate::api::produce_transactional::retry_joined;
-use crate::api::{api_versions, row_of};
-use crate::control_steps::forwarding::{forward, on_forward_lost};
-use crate::coordinator_steps::waits::keep_for_later;
-use crate::coordinators::waits::Waits;
-use crate::effect::PeerLane;
-use crate::itself;
-use crate::parked::{Parked, Waiting};
-use crate::peers::{Forward, Purpose};
-use crate::request::{Answer, Answered, ApiRoute, Asked, ENVELOPE_VERSION};
-use crate::responses::{close, conclude};
-use crate::state::Broker;
 use klar_base::ids::{ConnectionId, Time};
 use klar_wire::request::decode_header;
-use klar_wire::{ApiKey, Reader};
+use klar_wire::{ApiKey, WireReader};
 
-pub(crate) fn dispatch(broker: &mut Broker, now: Time, id: ConnectionId, frame: Bytes) {
+use crate::api::produce_transactional::resume_verified_produce;
+use crate::api::{api_versions, row_of};
+use crate::control_steps::forwarding::{forward_to_controller, on_forward_failed};
+use crate::coordinator_steps::waits::park_for_coordinator;
+use crate::coordinators::waits::CoordinatorWaits;
+use crate::effect::PeerChannel;
+use crate::loopback;
+use crate::parked::{ParkedRequest, ParkedRequests};
+use crate::peers::{ForwardedRequest, PeerRequestPurpose};
+use crate::request::{ApiRoute, Disposition, ENVELOPE_VERSION, HandlerResult, RequestContext};
+use crate::responses::{close_connection, finish_request};
+use crate::state::Broker;
+
+pub(crate) fn dispatch_request(broker: &mut Broker, now: Time, id: ConnectionId, frame: Bytes) {
     let key = frame.first_chunk::<2>().map(|key| i16::from_be_bytes(*key));
     let route = key
         .and_then(row_of)
-        .map_or(ApiRoute::AnyBroker, |row| row.route);
-    // The frame is kept only if the request may be passed on or answered later: records are changed in place where
-    // nobody else holds the frame.
-    let kept = broker.control.may_wait(route).then(|| frame.clone());
-    let mut reader = Reader::new(frame);
+        .map_or(ApiRoute::AnyBroker, |handler| handler.route);
+    // The frame is kept only if the request may be forwarded or handled again, because records can be changed in place
+    // only when the frame has no other owner.
+    let kept = broker
+        .control
+        .must_keep_request_frame(route)
+        .then(|| frame.clone());
+    let mut reader = WireReader::new(frame);
     let header = match decode_header(&mut reader) {
         Ok(header) => header,
-        Err(error) => return close(broker, now, id, format!("not a Kafka request: {error}")),
+        Err(error) => {
+            return close_connection(broker, now, id, format!("not a Kafka request: {error}"));
+        }
     };
-    // What this broker asks itself comes over no connection.
-    broker.totals.requests += u64::from(itself::lane_of(id).is_none());
+    // Loopback requests are not counted.
+    broker.totals.requests += u64::from(loopback::loopback_channel(id).is_none());
     let config = &broker.node.config;
-    let mut local = config.between_brokers().address;
+    let mut local = config.inter_broker_listener().address;
     let mut peer = local;
     if let Some(connection) = broker.connections.get_mut(id) {
         let (api, version) = (header.api_key, header.api_version);
         connection.on_request(now, api, version, header.client_id.as_deref());
-        (local, peer) = (connection.facts.local, connection.facts.peer);
+        (local, peer) = (connection.info.local, connection.info.peer);
     }
-    let origin = (config.listener_on(local.port()), peer.ip().to_canonical());
-    let mut asked = Asked::new(now, id, origin, &header, route);
-    asked.body = kept.map(|frame| frame.slice(reader.position()..));
-    let answered = if header.version_known() {
-        let forwarded = forward(&mut broker.control, &mut broker.parked, &asked, &header);
-        let answered = forwarded.unwrap_or_else(|| answer(broker, &asked, &mut reader));
-        or_later(&mut broker.waits, &mut broker.parked, &asked, answered)
-    } else if asked.api == ApiKey::ApiVersions {
-        api_versions::answer_unknown_version(broker, &asked)
+    let origin = (
+        config.listener_for_port(local.port()),
+        peer.ip().to_canonical(),
+    );
+    let mut context = RequestContext::new(now, id, origin, &header, route);
+    context.body = kept.map(|frame| frame.slice(reader.position()..));
+    let result = if header.is_version_supported() {
+        let forwarded =
+            forward_to_controller(&mut broker.control, &mut broker.parked, &context, &header);
+        let result = forwarded.unwrap_or_else(|| run_handler(broker, &context, &mut reader));
+        park_if_retry_later(
+            &mut broker.coordinator_waits,
+            &mut broker.parked,
+            &context,
+            result,
+        )
+    } else if context.api == ApiKey::ApiVersions {
+        api_versions::handle_unsupported_version(broker, &context)
     } else {
-        let (name, version) = (asked.api.name(), asked.version);
-        Ok(Answer::Close(format!("{name} has no version {version}")))
+        let (name, version) = (context.api.name(), context.version);
+        Ok(Disposition::Close(format!(
+            "{name} has no version {version}"
+        )))
     };
-    conclude(broker, &asked, answered);
+    finish_request(broker, &context, result);
 }
 
-fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    if broker.control.should_wait_to_join(asked) {
-        return Ok(Answer::Later);
+fn run_handler(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    if broker.control.should_wait_for_catch_up(context) {
+        return Ok(Disposition::RetryLater);
     }
-    match row_of(asked.api as i16) {
-        Some(row) => (row.answer)(broker, asked, reader),
+    match row_of(context.api as i16) {
+        Some(handler) => (handler.handle)(broker, context, reader),
         None => {
-            let why = format!("{} is not answered", asked.api.name());
-            Ok(Answer::Close(why))
+            let why = format!("{} is not answered", context.api.name());
+            Ok(Disposition::Close(why))
         }
     }
 }
 
-/// Keeps what is to be answered later.
-fn or_later(waits: &mut Waits, parked: &mut Parked, asked: &Asked, answered: Answered) -> Answered {
-    match answered {
-        Ok(Answer::Later) if asked.body.is_some() => {
-            keep_for_later(waits, parked, asked);
-            Ok(Answer::Parked)
+/// Parks a request whose handler asked for a retry.
+fn park_if_retry_later(
+    waits: &mut CoordinatorWaits,
+    parked: &mut ParkedRequests,
+    context: &RequestContext,
+    result: HandlerResult,
+) -> HandlerResult {
+    match result {
+        Ok(Disposition::RetryLater) if context.body.is_some() => {
+            park_for_coordinator(waits, parked, context);
+            Ok(Disposition::Parked)
         }
-        answered => answered,
+        result => result,
     }
 }
 
-/// Answers a request that had to wait and that this broker can answer by now.
-fn answer_here(broker: &mut Broker, asked: &Asked) {
-    let mut reader = Reader::new(asked.body.clone().unwrap_or_default());
-    let flexible = klar_wire::apis::api(asked.api).is_flexible(asked.version);
+/// Runs the handler again for a request that had to wait.
+fn handle_request_again(broker: &mut Broker, context: &RequestContext) {
+    let mut reader = WireReader::new(context.body.clone().unwrap_or_default());
+    let flexible = klar_wire::apis::api(context.api).is_flexible(context.version);
     reader.set_flexible(flexible);
-    let answered = answer(broker, asked, &mut reader);
-    let answered = or_later(&mut broker.waits, &mut broker.parked, asked, answered);
-    conclude(broker, asked, answered);
+    let result = run_handler(broker, context, &mut reader);
+    let result = park_if_retry_later(
+        &mut broker.coordinator_waits,
+        &mut broker.parked,
+        context,
+        result,
+    );
+    finish_request(broker, context, result);
 }
 
-/// Answers the requests that waited for their coordinator, if it may be there now. Returns whether there were any.
-pub(crate) fn answer_all_later(broker: &mut Broker, now: Time) -> bool {
-    if !std::mem::take(&mut broker.waits.retry) || broker.waits.later.is_empty() {
+/// Retries the requests that wait for their coordinator, if it may be available now. Returns whether there were any.
+pub(crate) fn retry_requests_awaiting_coordinator(broker: &mut Broker, now: Time) -> bool {
+    if !std::mem::take(&mut broker.coordinator_waits.should_retry)
+        || broker.coordinator_waits.awaiting_coordinator.is_empty()
+    {
         return false;
     }
-    let later: Vec<ConnectionId> = broker.waits.later.iter().copied().collect();
+    let later: Vec<ConnectionId> = broker
+        .coordinator_waits
+        .awaiting_coordinator
+        .iter()
+        .copied()
+        .collect();
     for connection in later {
-        answer_later(broker, now, connection, true);
+        retry_parked_request(broker, now, connection, true);
     }
     true
 }
 
-/// Answers a request that waited for its coordinator. Without patience it gets an answer now, whatever the state.
-pub(crate) fn answer_later(
+/// Handles a request again that waited for its coordinator. Unless `must_keep_request_frame` is set, it gets a response now, whatever
+/// the state.
+pub(crate) fn retry_parked_request(
     broker: &mut Broker,
     now: Time,
     connection: ConnectionId,
     patient: bool,
 ) {
-    broker.waits.later.remove(&connection);
-    if let Some(Waiting::Later(mut asked)) = broker.parked.take(connection) {
-        asked.now = now;
+    broker
+        .coordinator_waits
+        .awaiting_coordinator
+        .remove(&connection);
+    if let Some(ParkedRequest::RetryLater(mut context)) = broker.parked.unpark(connection) {
+        context.now = now;
         if !patient {
-            asked.patience.set(None);
+            context.wait_deadline.set(None);
         }
-        answer_here(broker, &asked);
+        handle_request_again(broker, &context);
     }
 }
 
-/// Asks the coordinators of transactions, and wakes the requests whose answers are there.
-pub(crate) fn drive_joining(broker: &mut Broker, now: Time) {
-    for connection in broker.joining.drive(&mut broker.node, now) {
+/// Sends the due verification requests, and wakes the requests whose verification is done.
+pub(crate) fn drive_txn_verifications(broker: &mut Broker, now: Time) {
+    for connection in broker.txn_verifications.drive(&mut broker.node, now) {
         match broker.parked.get(connection) {
-            Some(Waiting::Joining(_)) => retry_joined(broker, now, connection),
-            Some(Waiting::Later(_)) => answer_later(broker, now, connection, true),
-            // Its own verb is not over yet.
+            Some(ParkedRequest::TxnVerification(_)) => {
+                resume_verified_produce(broker, now, connection)
+            }
+            Some(ParkedRequest::RetryLater(_)) => {
+                retry_parked_request(broker, now, connection, true)
+            }
+            // Its handler is still running.
             _ => {}
         }
     }
 }
 
-/// Passes the next request on. Call at the end of every verb.
+/// Forwards the next queued request. Call it after every input.
 pub(crate) fn drive_forwards(broker: &mut Broker, now: Time) {
     loop {
         let me = broker.node.config.id;
         let Some(next) = broker.control.forwards.front_mut() else {
             return;
         };
-        if next.until <= now {
-            if let Some(late) = broker.control.forwards.pop_front() {
-                on_forward_lost(broker, now, late);
+        if next.deadline <= now {
+            if let Some(on_timeout) = broker.control.forwards.pop_front() {
+                on_forward_failed(broker, now, on_timeout);
             }
             continue;
         }
-        if next.again.is_some_and(|again| again > now) {
+        if next.retry_at.is_some_and(|again| again > now) {
             return;
         }
-        next.again = None;
+        next.retry_at = None;
         let itself = broker.control.controller.is_some();
         let to = broker.control.other_controller(me);
-        let to = to.filter(|to| broker.node.peers.is_free(*to, PeerLane::Forward));
+        let to = to.filter(|to| broker.node.peers.is_channel_free(*to, PeerChannel::Forward));
         if to.is_none() && !itself {
             return;
         }
@@ -164,30 +209,33 @@ pub(crate) fn drive_forwards(broker: &mut Broker, now: Time) {
         match to {
             Some(to) => {
                 let envelope = next.envelope.clone();
-                let purpose = Purpose::Forward(Box::new(next));
+                let purpose = PeerRequestPurpose::Forward(Box::new(next));
                 broker
                     .node
-                    .ask(now, to, ENVELOPE_VERSION, purpose, |writer| {
+                    .send_peer_request(now, to, ENVELOPE_VERSION, purpose, |writer| {
                         envelope.encode(writer, ENVELOPE_VERSION)
                     });
             }
 
-            None => answer_forward_here(broker, now, next),
+            None => handle_forward_locally(broker, now, next),
         }
     }
 }
 
-/// This broker became the controller while the request waited.
-fn answer_forward_here(broker: &mut Broker, now: Time, forward: Forward) {
+/// Handles a queued request locally, because this broker has become the controller meanwhile.
+fn handle_forward_locally(broker: &mut Broker, now: Time, forward: ForwardedRequest) {
     let Some(origin) = forward.origin else {
         return;
     };
     let connection = origin.connection;
-    if !matches!(broker.parked.get(connection), Some(Waiting::Forwarded)) {
+    if !matches!(
+        broker.parked.get(connection),
+        Some(ParkedRequest::Forwarded)
+    ) {
         return;
     }
-    broker.parked.take(connection);
-    let mut asked = *origin;
-    asked.now = now;
-    answer_here(broker, &asked);
+    broker.parked.unpark(connection);
+    let mut context = *origin;
+    context.now = now;
+    handle_request_again(broker, &context);
 }

@@ -1,17 +1,16 @@
-//! The effects that a broker asks its driver to carry out.
+//! The effects that a broker asks its driver to execute.
 
 use std::path::PathBuf;
 
 use bytes::Bytes;
-
 use klar_base::ids::{BrokerId, ConnectionId};
 use klar_inspect::EventKind;
-use klar_storage::Cleaning;
+use klar_storage::CleanerRun;
 
-/// What a connection to another broker is for. Each has its own, so that a long poll on one never holds up
-/// a heartbeat on another.
+/// The purpose of a connection to another broker. Each purpose has its own connection, so that a long poll on one never
+/// delays a heartbeat on another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum PeerLane {
+pub enum PeerChannel {
     /// Vote, BeginQuorumEpoch, EndQuorumEpoch.
     Quorum,
     /// Fetch of the metadata log from the controller.
@@ -20,45 +19,45 @@ pub enum PeerLane {
     Control,
     /// A follower's Fetch from a leader.
     Replica,
-    /// A client's request passed on to the controller.
+    /// A client's request that is forwarded to the controller.
     Forward,
-    /// A transaction's coordinator has its end marked by a partition's leader (WriteTxnMarkers), or asks a replica for its
+    /// A transaction coordinator sends markers to a partition's leader (WriteTxnMarkers), or asks a replica for its
     /// producers (DescribeProducers).
     Markers,
-    /// A partition's leader has a transaction's coordinator count the partition in (AddPartitionsToTxn).
-    Joining,
+    /// A partition's leader asks a transaction coordinator to add or verify the partition (AddPartitionsToTxn).
+    TxnVerification,
 }
 
-/// One thing for the driver to carry out. Effects are carried out in the order they are drained.
+/// One action for the driver. Effects must be executed in the order in which they are drained.
 #[derive(Debug)]
-pub enum Effect {
+pub enum BrokerEffect {
     /// Write these bytes, in order and in one vectored write: a whole response with its length prefix.
     /// The connection may read its next request afterwards.
     Reply { to: ConnectionId, parts: Vec<Bytes> },
     /// The request is done and has no response (acks=0): the connection may read its next request.
     NoReply { to: ConnectionId },
     /// Close the connection without another byte.
-    Close { to: ConnectionId, why: String },
-    /// Write a whole request with its length prefix to another broker, over the one connection this lane has to
-    /// it, which is made when there is none. The broker has one request in flight per peer and lane; the answer
-    /// comes back as `on_peer_frame`, the loss of the connection as `on_peer_lost`.
+    Close { to: ConnectionId, reason: String },
+    /// Write a whole request with its length prefix to another broker, over this channel's connection to it, connecting
+    /// first if needed. The broker has one request in flight per peer and channel. The response comes back as
+    /// `on_peer_frame`, the loss of the connection as `on_peer_lost`.
     Send {
         to: BrokerId,
-        lane: PeerLane,
+        channel: PeerChannel,
         frame: Vec<Bytes>,
     },
-    /// Drop the connection this lane has to a peer: its request took too long. `on_peer_lost` does not follow.
-    Hangup { to: BrokerId, lane: PeerLane },
+    /// Drop this channel's connection to a peer, because its request timed out. `on_peer_lost` does not follow.
+    Disconnect { to: BrokerId, channel: PeerChannel },
     /// Sync these files, then call `on_flushed` with the token.
     Flush { token: u64, files: Vec<PathBuf> },
-    /// Call `step` of this run where it may block, then `on_cleaned` with it. One run at a time in the whole program; it
-    /// reads and writes no more than so many bytes a second.
+    /// Call `step` of this cleaning on a thread that may block, then pass it to `on_cleaned`. Only one cleaning runs at
+    /// a time in the whole program, and it reads and writes at most `bytes_per_s`.
     Clean {
-        cleaning: Box<Cleaning>,
+        cleaning: Box<CleanerRun>,
         bytes_per_s: f64,
     },
-    /// Everything that `compact_now` was asked for under this number is compacted.
+    /// The compaction requested through `compact_now` with this token is complete.
     Compacted { token: u64, saved_bytes: u64 },
-    /// Something notable happened.
-    Note(EventKind),
+    /// An event to report.
+    Event(EventKind),
 }

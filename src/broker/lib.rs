@@ -1,6 +1,6 @@
 //! One whole broker without threads: requests and time go in, effects come out.
 //!
-//! The driver (a thread with sockets, or a test) calls the methods of [`Broker`] and carries out what [`Broker::effects`] returns,
+//! The driver (a thread with sockets, or a test) calls the methods of [`Broker`] and carries out what [`Broker::take_effects`] returns,
 //! in order. Nothing here knows sockets, clocks or threads; the disk is the one exception, because an append is a copy into the
 //! page cache.
 //!
@@ -30,8 +30,7 @@ pub mod effect;
 mod event_rate;
 mod fetch_sessions;
 mod inputs;
-mod itself;
-mod joining;
+mod loopback;
 mod node;
 mod open;
 mod outputs;
@@ -39,22 +38,25 @@ mod parked;
 mod partition_key;
 mod peer_responses;
 mod peers;
-mod picture;
 mod principal;
 mod replicas;
 mod request;
 mod responses;
 mod settle;
+mod snapshot;
 mod state;
 mod syncs;
 mod ticks;
 mod timers;
+mod txn_verification;
 
-pub use api::answered_apis;
-pub use config::{Advertised, BrokerConfig, ConnectionFacts, Listener, OpenError};
-pub use connections::CONNECTIONS_SHOWN;
-pub use event_rate::EventRate;
-pub use klar_state::metadata::{BrokerSettings, is_broker_config, without_effect};
-pub use node::STOPS_ITSELF;
-pub use picture::BrokerPicture;
+pub use api::supported_apis;
+pub use config::{
+    AdvertisedListener, BrokerConfig, BrokerListener, BrokerOpenError, ConnectionInfo,
+};
+pub use connections::MAX_CONNECTIONS_IN_SNAPSHOT;
+pub use event_rate::EventRateLimiter;
+pub use klar_state::metadata::{BrokerSettings, ignored_with_reasons, is_broker_config};
+pub use node::FATAL_STOP_PREFIX;
+pub use snapshot::BrokerStateSnapshot;
 pub use state::Broker;

@@ -1,86 +1,86 @@
-//! The state that all rooms of a broker share: settings, the applied metadata, the disk, and access to other brokers and to
-//! the driver.
+//! The state that all modules of a broker share: settings, the applied metadata, the disk, and access to other brokers
+//! and to the driver.
 //!
-//! A room borrows it for one verb. Nothing is decided here.
+//! A module borrows it for the duration of one input. It makes no decisions.
 
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerEpoch, BrokerId, ConnectionId, PartitionIndex, Time, TopicId};
+use klar_inspect::EventKind;
+use klar_state::group::partition_for_group;
+use klar_state::metadata::{BrokerSettings, MetadataImage};
+use klar_storage::{BrokerDir, Disk};
+use klar_wire::request::RequestHeader;
+use klar_wire::{EncodeError, WireWriter};
 use rand::rngs::SmallRng;
 
 use crate::config::BrokerConfig;
-use crate::effect::Effect;
-use crate::itself::{Itself, lane_of};
-use crate::peers::{Peers, Purpose};
-use klar_base::ids::{BrokerEpoch, BrokerId, ConnectionId, PartitionIndex, Time, TopicId};
-use klar_inspect::EventKind;
-use klar_state::group::partition_of;
-use klar_state::metadata::{BrokerSettings, Image};
-use klar_storage::{BrokerDir, Disk};
-use klar_wire::request::RequestHeader;
-use klar_wire::{EncodeError, Writer};
+use crate::effect::BrokerEffect;
+use crate::loopback::{LoopbackQueue, loopback_channel};
+use crate::peers::{PeerRequestPurpose, PeerRequests};
 
-/// How the message of a deliberate panic begins: a broker ends itself on a disk that cannot keep a promise.
-pub const STOPS_ITSELF: &str = "the broker stops itself: ";
+/// Prefix of the message of a deliberate panic: a broker stops itself when its disk cannot guarantee durability.
+pub const FATAL_STOP_PREFIX: &str = "the broker stops itself: ";
 
-/// What rooms share. See the module.
-pub(super) struct Node {
+/// The state shared by all modules of a broker.
+pub(super) struct BrokerNode {
     pub config: BrokerConfig,
     pub settings: BrokerSettings,
-    /// Committed metadata that is in force here. Only `control` changes it.
-    pub image: Image,
+    /// The committed metadata that is applied here. Only `control` changes it.
+    pub image: MetadataImage,
     pub disk: Box<dyn Disk>,
     pub dir: BrokerDir,
-    /// Whether the file system of `dir` takes `Orders-0` and `orders-0` for one name.
+    /// Whether the file system of `dir` treats `Orders-0` and `orders-0` as the same name.
     pub folds_case: bool,
-    pub random: SmallRng,
-    /// Requests to other brokers that are not answered yet.
-    pub peers: Peers,
-    /// Those to this broker.
-    pub itself: Itself,
-    /// Of this incarnation; `None` until the controller has registered it.
+    pub rng: SmallRng,
+    /// The requests in flight to other brokers.
+    pub peers: PeerRequests,
+    /// The requests to this broker itself.
+    pub loopback: LoopbackQueue,
+    /// The broker epoch of this incarnation; `None` until the controller has registered it.
     pub epoch: Option<BrokerEpoch>,
-    /// What the driver is to carry out.
-    pub effects: Vec<Effect>,
+    /// The effects that the driver has yet to execute.
+    pub effects: Vec<BrokerEffect>,
 }
 
-impl Node {
+impl BrokerNode {
     /// A broker that knows nothing of its cluster yet.
     pub fn new(
         config: BrokerConfig,
         settings: BrokerSettings,
         mut disk: Box<dyn Disk>,
         dir: BrokerDir,
-        random: SmallRng,
-    ) -> Node {
-        let folds_case = disk.folds_case(dir.path());
-        Node {
+        rng: SmallRng,
+    ) -> BrokerNode {
+        let folds_case = disk.is_case_insensitive(dir.path());
+        BrokerNode {
             config,
             settings,
-            image: Image::default(),
+            image: MetadataImage::default(),
             disk,
             dir,
             folds_case,
-            random,
-            peers: Peers::default(),
-            itself: Itself::default(),
+            rng,
+            peers: PeerRequests::default(),
+            loopback: LoopbackQueue::default(),
             epoch: None,
             effects: Vec::new(),
         }
     }
 
-    /// A broker configuration that is a number.
-    pub fn number(&self, name: &str) -> i64 {
+    /// The value of a numeric broker configuration.
+    pub fn config_number(&self, name: &str) -> i64 {
         self.settings.number(&self.image, name)
     }
 
     /// Whether a broker configuration is true.
-    pub fn flag(&self, name: &str) -> bool {
+    pub fn config_flag(&self, name: &str) -> bool {
         self.settings.flag(&self.image, name)
     }
 
-    /// What a broker configuration is set to.
-    pub fn text(&self, name: &str) -> Option<String> {
+    /// The value of a broker configuration as text.
+    pub fn config_text(&self, name: &str) -> Option<String> {
         self.settings.text(&self.image, name)
     }
 
@@ -90,61 +90,61 @@ impl Node {
         Some(self.dir.log_dir(&format!("{name}-{index}")))
     }
 
-    /// Reports that something notable happened.
-    pub fn note(&mut self, kind: EventKind) {
-        self.effects.push(Effect::Note(kind));
+    /// Emits an event.
+    pub fn emit_event(&mut self, kind: EventKind) {
+        self.effects.push(BrokerEffect::Event(kind));
     }
 
     /// Sends a whole response.
-    pub fn reply(&mut self, to: ConnectionId, parts: Vec<Bytes>) {
-        match lane_of(to) {
-            Some(lane) => self.itself.answer(lane, &parts),
-            None => self.effects.push(Effect::Reply { to, parts }),
+    pub fn send_response(&mut self, to: ConnectionId, parts: Vec<Bytes>) {
+        match loopback_channel(to) {
+            Some(channel) => self.loopback.push_response(channel, &parts),
+            None => self.effects.push(BrokerEffect::Reply { to, parts }),
         }
     }
 
-    /// Closes a connection that is forgotten.
-    pub fn close(&mut self, to: ConnectionId, why: String) {
-        match lane_of(to) {
-            Some(lane) => self.itself.close(lane),
-            None => self.effects.push(Effect::Close { to, why }),
+    /// Closes a connection whose state has already been removed.
+    pub fn emit_close(&mut self, to: ConnectionId, reason: String) {
+        match loopback_channel(to) {
+            Some(channel) => self.loopback.push_close(channel),
+            None => self.effects.push(BrokerEffect::Close { to, reason }),
         }
     }
 
-    /// Sends a request to another broker, or to this one. The lane must be free.
-    pub fn ask(
+    /// Sends a request to another broker, or to this one. The channel must be free.
+    pub fn send_peer_request(
         &mut self,
         now: Time,
         to: BrokerId,
         version: i16,
-        purpose: Purpose,
-        body: impl FnOnce(&mut Writer) -> Result<(), EncodeError>,
+        purpose: PeerRequestPurpose,
+        body: impl FnOnce(&mut WireWriter) -> Result<(), EncodeError>,
     ) {
-        let (api, lane) = (purpose.api(), purpose.lane());
+        let (api, channel) = (purpose.api(), purpose.channel());
         let client_id = Some(format!("broker-{}", self.config.id));
         let header = RequestHeader {
             api_key: api,
             api_version: version,
-            correlation_id: self.peers.put(now, to, version, purpose),
+            correlation_id: self.peers.register_peer_request(now, to, version, purpose),
             client_id,
         };
-        let mut writer = Writer::new();
+        let mut writer = WireWriter::new();
         let written = header.encode(&mut writer).and_then(|()| body(&mut writer));
-        written.expect("what a broker asks fits its own protocol");
+        written.expect("a broker's own request can be encoded");
         let frame = writer.finish_frame();
         if to == self.config.id {
-            self.itself.ask(lane, &frame)
+            self.loopback.push_request(channel, &frame)
         } else {
-            self.effects.push(Effect::Send { to, lane, frame })
+            self.effects.push(BrokerEffect::Send { to, channel, frame })
         }
     }
 
-    /// An id no topic has: neither all zeros nor one of Kafka's reserved first hundred.
-    pub(crate) fn fresh_topic_id(&mut self) -> TopicId {
+    /// An unused topic id that is neither all zeros nor one of Kafka's reserved first hundred.
+    pub(crate) fn new_topic_id(&mut self) -> TopicId {
         use rand::Rng as _;
         loop {
-            let mut bytes: [u8; 16] = self.random.random();
-            // The form of a random UUID, as Kafka's are.
+            let mut bytes: [u8; 16] = self.rng.random();
+            // Set the version and variant bits of a random UUID, as Kafka does.
             bytes[6] = bytes[6] & 0x0f | 0x40;
             bytes[8] = bytes[8] & 0x3f | 0x80;
             let id = TopicId(bytes);
@@ -155,11 +155,11 @@ impl Node {
         }
     }
 
-    /// Who coordinates what has this name, as the image says; `None` while nobody leads.
-    pub(crate) fn coordinator_of(&self, topic: &str, name: &str) -> Option<BrokerId> {
-        let topic = self.image.topic_named(topic)?;
+    /// The coordinator of a group or transactional id according to the image; `None` while its partition has no leader.
+    pub(crate) fn coordinator_for_key(&self, topic: &str, name: &str) -> Option<BrokerId> {
+        let topic = self.image.topic_by_name(topic)?;
         let partitions = i32::try_from(topic.partitions.len()).ok()?;
-        let index = PartitionIndex(partition_of(name, partitions));
+        let index = PartitionIndex(partition_for_group(name, partitions));
         topic.partition(index)?.leader
     }
 }

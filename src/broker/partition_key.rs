@@ -2,5 +2,5 @@
 
 use klar_base::ids::TopicId;
 
-/// A partition's name within a broker.
+/// Identifies a partition within a broker: topic id and index.
 pub(crate) type PartitionKey = (TopicId, i32);

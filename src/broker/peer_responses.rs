@@ -1,137 +1,165 @@
 //! Passes a peer's response, or the loss of the request, to the part that sent the request.
 
 use bytes::Bytes;
-
-use crate::control_steps::forwarding::{on_forward_answer, on_forward_lost};
-use crate::control_steps::producer_ids::on_producer_ids_answer;
-use crate::control_steps::quorum_log::{on_quorum_answer, on_quorum_lost};
-use crate::control_steps::registration::{on_register_answer, take_control_loss};
-use crate::dispatch::dispatch;
-use crate::effect::{Effect, PeerLane};
-use crate::itself::connection_of;
-use crate::peers::{Purpose, Told};
-use crate::responses::forget_connection;
-use crate::state::Broker;
 use klar_base::ids::{BrokerId, Time};
-use klar_state::quorum::QuorumLane;
+use klar_state::quorum::QuorumChannel;
 
-/// Gives an answer to whoever asked; a late one is dropped.
-pub(crate) fn take_peer_frame(
+use crate::control_steps::forwarding::{on_forward_failed, on_forward_response};
+use crate::control_steps::producer_ids::on_producer_ids_response;
+use crate::control_steps::quorum_log::{on_quorum_request_failed, on_quorum_response};
+use crate::control_steps::registration::{on_registration_response, take_control_loss};
+use crate::dispatch::dispatch_request;
+use crate::effect::{BrokerEffect, PeerChannel};
+use crate::loopback::loopback_connection;
+use crate::peers::{PeerRequestPurpose, PeerResponse};
+use crate::responses::remove_connection;
+use crate::state::Broker;
+
+/// Passes a response to the module that sent the request. A late one is dropped.
+pub(crate) fn receive_peer_frame(
     broker: &mut Broker,
     now: Time,
     from: BrokerId,
-    lane: PeerLane,
+    lane: PeerChannel,
     frame: Bytes,
 ) {
-    if let Some(told) = broker.node.peers.answered(from, lane, &frame) {
-        take_answer(broker, now, from, told);
-        broker.changed += 1;
+    if let Some(told) = broker.node.peers.match_response(from, lane, &frame) {
+        route_peer_response(broker, now, from, told);
+        broker.change_count += 1;
     }
 }
 
-/// Gives up what takes too long.
-pub(crate) fn give_up_overdue(broker: &mut Broker, now: Time) {
-    for (to, lane) in broker.node.peers.overdue(now) {
+/// Fails the peer requests that have timed out.
+pub(crate) fn expire_peer_requests(broker: &mut Broker, now: Time) {
+    for (to, channel) in broker.node.peers.overdue_peer_requests(now) {
         if to == broker.node.config.id {
-            stop_asking_itself(broker, now, lane)
+            cancel_loopback_request(broker, now, channel)
         } else {
-            broker.node.effects.push(Effect::Hangup { to, lane })
+            broker
+                .node
+                .effects
+                .push(BrokerEffect::Disconnect { to, channel })
         }
-        lose_lane(broker, now, to, lane);
+        fail_peer_channel(broker, now, to, channel);
     }
 }
 
-/// Tells whoever asked on a lane that no answer will come.
-fn lose_lane(broker: &mut Broker, now: Time, peer: BrokerId, lane: PeerLane) {
-    if let Some(purpose) = broker.node.peers.forget(peer, lane) {
-        take_loss(broker, now, peer, purpose);
+/// Tells the sender of a channel's request that no response will come.
+fn fail_peer_channel(broker: &mut Broker, now: Time, peer: BrokerId, lane: PeerChannel) {
+    if let Some(purpose) = broker.node.peers.cancel_peer_request(peer, lane) {
+        route_peer_failure(broker, now, peer, purpose);
     }
 }
 
-fn take_answer(broker: &mut Broker, now: Time, from: BrokerId, told: Told) {
+fn route_peer_response(broker: &mut Broker, now: Time, from: BrokerId, told: PeerResponse) {
     match told.purpose {
-        Purpose::Vote | Purpose::Begin | Purpose::End | Purpose::Metadata | Purpose::Snapshot => {
-            on_quorum_answer(broker, now, from, told);
+        PeerRequestPurpose::Vote
+        | PeerRequestPurpose::BeginQuorumEpoch
+        | PeerRequestPurpose::EndQuorumEpoch
+        | PeerRequestPurpose::MetadataFetch
+        | PeerRequestPurpose::FetchSnapshot => {
+            on_quorum_response(broker, now, from, told);
         }
-        Purpose::Register => on_register_answer(broker, now, told),
-        Purpose::Heartbeat => broker
-            .control
-            .on_heartbeat_answer(&mut broker.node, now, told),
-        Purpose::Alter(proposals) => {
+        PeerRequestPurpose::Register => on_registration_response(broker, now, told),
+        PeerRequestPurpose::Heartbeat => {
+            broker
+                .control
+                .on_broker_heartbeat_response(&mut broker.node, now, told)
+        }
+        PeerRequestPurpose::AlterPartition(proposals) => {
             broker
                 .replicas
-                .on_alter_answer(now, &proposals, told.version, told.body);
+                .on_alter_partition_response(now, &proposals, told.version, told.body);
         }
-        Purpose::Lost(keys) => broker.replicas.on_lost_told(now, &keys),
-        Purpose::ProducerIds => on_producer_ids_answer(broker, now, told),
-        Purpose::Replicate => broker
-            .replicas
-            .on_replica_answer(&mut broker.node, now, from, told),
-        Purpose::Markers(markers) => {
+        PeerRequestPurpose::LostReplicas(keys) => {
+            broker.replicas.on_lost_replicas_reported(now, &keys)
+        }
+        PeerRequestPurpose::ProducerIds => on_producer_ids_response(broker, now, told),
+        PeerRequestPurpose::ReplicaFetch => {
+            broker
+                .replicas
+                .on_replica_fetch_response(&mut broker.node, now, from, told)
+        }
+        PeerRequestPurpose::TxnMarkers(markers) => {
             broker
                 .transactions
-                .on_markers_answer(now, &markers, told.version, told.body);
+                .on_txn_markers_response(now, &markers, told.version, told.body);
         }
-        Purpose::DescribeProducers => broker
+        PeerRequestPurpose::DescribeProducers => broker
             .transactions
             .on_producers_described(now, from, told.body),
-        Purpose::Join(connections) => {
-            broker
-                .joining
-                .on_join_answer(&broker.node, now, &connections, told.version, told.body);
+        PeerRequestPurpose::TxnVerification(connections) => {
+            broker.txn_verifications.on_verification_response(
+                &broker.node,
+                now,
+                &connections,
+                told.version,
+                told.body,
+            );
         }
-        Purpose::Forward(forward) => {
-            on_forward_answer(broker, now, *forward, told.version, told.body)
+        PeerRequestPurpose::Forward(forward) => {
+            on_forward_response(broker, now, *forward, told.version, told.body)
         }
     }
 }
 
-pub(crate) fn take_loss(broker: &mut Broker, now: Time, peer: BrokerId, purpose: Purpose) {
+pub(crate) fn route_peer_failure(
+    broker: &mut Broker,
+    now: Time,
+    peer: BrokerId,
+    purpose: PeerRequestPurpose,
+) {
     match purpose {
-        Purpose::Vote | Purpose::Begin | Purpose::End => {
-            on_quorum_lost(broker, now, peer, QuorumLane::Election);
+        PeerRequestPurpose::Vote
+        | PeerRequestPurpose::BeginQuorumEpoch
+        | PeerRequestPurpose::EndQuorumEpoch => {
+            on_quorum_request_failed(broker, now, peer, QuorumChannel::Election);
         }
-        Purpose::Metadata | Purpose::Snapshot => {
-            on_quorum_lost(broker, now, peer, QuorumLane::Fetch)
+        PeerRequestPurpose::MetadataFetch | PeerRequestPurpose::FetchSnapshot => {
+            on_quorum_request_failed(broker, now, peer, QuorumChannel::Fetch)
         }
-        Purpose::Register
-        | Purpose::Heartbeat
-        | Purpose::Alter(_)
-        | Purpose::Lost(_)
-        | Purpose::ProducerIds => {
+        PeerRequestPurpose::Register
+        | PeerRequestPurpose::Heartbeat
+        | PeerRequestPurpose::AlterPartition(_)
+        | PeerRequestPurpose::LostReplicas(_)
+        | PeerRequestPurpose::ProducerIds => {
             take_control_loss(&mut broker.control, &mut broker.replicas, now, purpose)
         }
-        Purpose::Replicate => broker.replicas.on_replica_lost(now, peer),
-        Purpose::Markers(markers) => broker.transactions.on_markers_lost(now, &markers),
-        Purpose::DescribeProducers => broker.transactions.markers_due = true,
-        Purpose::Join(connections) => broker.joining.on_join_lost(now, &connections),
-        Purpose::Forward(forward) => on_forward_lost(broker, now, *forward),
+        PeerRequestPurpose::ReplicaFetch => broker.replicas.on_replica_fetch_failed(now, peer),
+        PeerRequestPurpose::TxnMarkers(markers) => broker
+            .transactions
+            .on_txn_markers_request_failed(now, &markers),
+        PeerRequestPurpose::DescribeProducers => broker.transactions.markers_due = true,
+        PeerRequestPurpose::TxnVerification(connections) => broker
+            .txn_verifications
+            .on_verification_request_failed(now, &connections),
+        PeerRequestPurpose::Forward(forward) => on_forward_failed(broker, now, *forward),
     }
 }
 
-/// Answers what this broker asked itself, and takes its answers in. Returns whether there was anything.
-pub(crate) fn hear_itself(broker: &mut Broker, now: Time) -> bool {
-    let requests = std::mem::take(&mut broker.node.itself.requests);
+/// Handles the queued loopback requests and responses. Returns whether there were any.
+pub(crate) fn process_loopback(broker: &mut Broker, now: Time) -> bool {
+    let requests = std::mem::take(&mut broker.node.loopback.requests);
     let mut heard = !requests.is_empty();
     for (lane, frame) in requests {
-        dispatch(broker, now, connection_of(lane), frame);
+        dispatch_request(broker, now, loopback_connection(lane), frame);
     }
     let me = broker.node.config.id;
-    for (lane, answer) in std::mem::take(&mut broker.node.itself.answers) {
+    for (lane, answer) in std::mem::take(&mut broker.node.loopback.responses) {
         heard = true;
         match answer {
-            Some(frame) => take_peer_frame(broker, now, me, lane, frame),
-            None => lose_lane(broker, now, me, lane),
+            Some(frame) => receive_peer_frame(broker, now, me, lane, frame),
+            None => fail_peer_channel(broker, now, me, lane),
         }
     }
     if heard {
-        broker.changed += 1;
+        broker.change_count += 1;
     }
     heard
 }
 
-/// Forgets a request of this broker to itself that took too long.
-fn stop_asking_itself(broker: &mut Broker, now: Time, lane: PeerLane) {
-    broker.node.itself.forget(lane);
-    forget_connection(broker, now, connection_of(lane), "");
+/// Cancels a loopback request that timed out.
+fn cancel_loopback_request(broker: &mut Broker, now: Time, lane: PeerChannel) {
+    broker.node.loopback.forget(lane);
+    remove_connection(broker, now, loopback_connection(lane), "");
 }

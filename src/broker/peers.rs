@@ -1,237 +1,260 @@
-//! The requests to other brokers, and their answers.
+//! The requests to other brokers, and their responses.
 //!
-//! At most one request is in flight per peer and lane; its purpose says who gets the answer. A late answer to an earlier
-//! request is dropped. A request that takes too long times out: its connection is closed, and its owner is informed as if
-//! the connection were lost. The quorum times its own requests.
+//! At most one request is in flight per peer and channel; its purpose determines who gets the response. A late response
+//! to an earlier request is dropped. When a request times out, its connection is closed, and its owner is informed as
+//! if the connection were lost. The quorum times its own requests.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-
-use crate::effect::PeerLane;
-use crate::partition_key::PartitionKey;
-use crate::request::Asked;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
-use klar_replica::Attempt;
-use klar_state::txn::Marker;
+use klar_replica::IsrProposalId;
+use klar_state::txn::TxnMarker;
 use klar_wire::messages::envelope::EnvelopeRequest;
-use klar_wire::{ApiKey, Reader, response};
+use klar_wire::{ApiKey, WireReader, response};
 
-/// Milliseconds a request to the controller may take. On a busy disk it is slow without being dead, and to hang up on it
-/// would count as this broker's own death.
-const CONTROL_PATIENCE_MS: i64 = 2_000;
-/// Milliseconds a follower's fetch may take beyond the wait it allows.
-const REPLICA_PATIENCE_MS: i64 = 1_500;
-/// Milliseconds a client's request may take that was passed on.
-const FORWARD_PATIENCE_MS: i64 = 10_000;
+use crate::effect::PeerChannel;
+use crate::partition_key::PartitionKey;
+use crate::request::RequestContext;
 
-/// Milliseconds a request about a transaction may take: the one who is asked may wait for its replicas.
-const TRANSACTION_PATIENCE_MS: i64 = 2_000;
+/// The timeout of a request to the controller. On a busy disk the controller is slow without being dead, and
+/// disconnecting from it would look like this broker's own death.
+const CONTROL_TIMEOUT_MS: i64 = 2_000;
+/// How long a follower's fetch may take beyond its `max_wait_ms`.
+const REPLICA_FETCH_TIMEOUT_MS: i64 = 1_500;
+const FORWARD_REQUEST_TIMEOUT_MS: i64 = 10_000;
+
+/// The timeout of a request about a transaction, whose receiver may wait for its replicas.
+const TXN_REQUEST_TIMEOUT_MS: i64 = 2_000;
 
 /// What a request to another broker is for.
 #[derive(Debug)]
-pub(super) enum Purpose {
+pub(super) enum PeerRequestPurpose {
     Vote,
-    Begin,
-    End,
-    Metadata,
-    Snapshot,
+    BeginQuorumEpoch,
+    EndQuorumEpoch,
+    MetadataFetch,
+    FetchSnapshot,
     Register,
     Heartbeat,
-    /// Proposals of in-sync replicas, in the order of the request.
-    Alter(Vec<(PartitionKey, Attempt)>),
-    /// Replicas that are not to be relied on. The metadata shows the outcome.
-    Lost(Vec<PartitionKey>),
+    /// ISR proposals, in the order of the request.
+    AlterPartition(Vec<(PartitionKey, IsrProposalId)>),
+    /// Replicas that this broker has lost. The outcome arrives through the metadata.
+    LostReplicas(Vec<PartitionKey>),
     ProducerIds,
-    Replicate,
-    /// Ends of transactions, for the partitions this broker was asked to mark.
-    Markers(Vec<Marker>),
+    ReplicaFetch,
+    /// Transaction markers for partitions that the peer leads.
+    TxnMarkers(Vec<TxnMarker>),
     /// The producer epochs that a broker's replicas have seen.
     DescribeProducers,
-    /// Whether transactions may write here, for the connections that wait to.
-    Join(Vec<ConnectionId>),
-    /// A request that was passed on.
-    Forward(Box<Forward>),
+    /// Verification of transactional writes, for the connections that wait for it.
+    TxnVerification(Vec<ConnectionId>),
+    /// A forwarded client request.
+    Forward(Box<ForwardedRequest>),
 }
 
-/// A request that waits for its turn to be passed on.
+/// A request that is queued to be forwarded to the controller.
 #[derive(Debug)]
-pub(super) struct Forward {
+pub(super) struct ForwardedRequest {
     /// The API and version of the request inside the envelope.
     pub api: ApiKey,
     pub version: i16,
     pub envelope: EnvelopeRequest,
 
-    /// Who sent it; `None` if this broker itself asks for a topic.
-    pub origin: Option<Box<Asked>>,
-    /// It was passed on before, and goes to the next controller no earlier than this.
-    pub again: Option<Time>,
-    /// Given up at this moment.
-    pub until: Time,
+    /// The client's request; `None` if this broker itself requests a topic.
+    pub origin: Option<Box<RequestContext>>,
+    /// After a failed attempt, the earliest time for the next one.
+    pub retry_at: Option<Time>,
+    pub deadline: Time,
 }
 
-impl Purpose {
-    pub fn lane(&self) -> PeerLane {
+impl PeerRequestPurpose {
+    pub fn channel(&self) -> PeerChannel {
         match self {
-            Purpose::Vote | Purpose::Begin | Purpose::End => PeerLane::Quorum,
-            Purpose::Metadata | Purpose::Snapshot => PeerLane::Metadata,
-            Purpose::Register
-            | Purpose::Heartbeat
-            | Purpose::Alter(_)
-            | Purpose::Lost(_)
-            | Purpose::ProducerIds => PeerLane::Control,
-            Purpose::Replicate => PeerLane::Replica,
-            Purpose::Markers(_) | Purpose::DescribeProducers => PeerLane::Markers,
-            Purpose::Join(_) => PeerLane::Joining,
-            Purpose::Forward(..) => PeerLane::Forward,
+            PeerRequestPurpose::Vote
+            | PeerRequestPurpose::BeginQuorumEpoch
+            | PeerRequestPurpose::EndQuorumEpoch => PeerChannel::Quorum,
+            PeerRequestPurpose::MetadataFetch | PeerRequestPurpose::FetchSnapshot => {
+                PeerChannel::Metadata
+            }
+            PeerRequestPurpose::Register
+            | PeerRequestPurpose::Heartbeat
+            | PeerRequestPurpose::AlterPartition(_)
+            | PeerRequestPurpose::LostReplicas(_)
+            | PeerRequestPurpose::ProducerIds => PeerChannel::Control,
+            PeerRequestPurpose::ReplicaFetch => PeerChannel::Replica,
+            PeerRequestPurpose::TxnMarkers(_) | PeerRequestPurpose::DescribeProducers => {
+                PeerChannel::Markers
+            }
+            PeerRequestPurpose::TxnVerification(_) => PeerChannel::TxnVerification,
+            PeerRequestPurpose::Forward(..) => PeerChannel::Forward,
         }
     }
 
     pub fn api(&self) -> ApiKey {
         match self {
-            Purpose::Vote => ApiKey::Vote,
-            Purpose::Begin => ApiKey::BeginQuorumEpoch,
-            Purpose::End => ApiKey::EndQuorumEpoch,
-            Purpose::Metadata | Purpose::Replicate => ApiKey::Fetch,
-            Purpose::Snapshot => ApiKey::FetchSnapshot,
-            Purpose::Register => ApiKey::BrokerRegistration,
-            Purpose::Heartbeat => ApiKey::BrokerHeartbeat,
-            Purpose::Alter(_) => ApiKey::AlterPartition,
-            Purpose::Lost(_) => ApiKey::AssignReplicasToDirs,
-            Purpose::ProducerIds => ApiKey::AllocateProducerIds,
-            Purpose::Markers(_) => ApiKey::WriteTxnMarkers,
-            Purpose::DescribeProducers => ApiKey::DescribeProducers,
-            Purpose::Join(_) => ApiKey::AddPartitionsToTxn,
-            Purpose::Forward(_) => ApiKey::Envelope,
+            PeerRequestPurpose::Vote => ApiKey::Vote,
+            PeerRequestPurpose::BeginQuorumEpoch => ApiKey::BeginQuorumEpoch,
+            PeerRequestPurpose::EndQuorumEpoch => ApiKey::EndQuorumEpoch,
+            PeerRequestPurpose::MetadataFetch | PeerRequestPurpose::ReplicaFetch => ApiKey::Fetch,
+            PeerRequestPurpose::FetchSnapshot => ApiKey::FetchSnapshot,
+            PeerRequestPurpose::Register => ApiKey::BrokerRegistration,
+            PeerRequestPurpose::Heartbeat => ApiKey::BrokerHeartbeat,
+            PeerRequestPurpose::AlterPartition(_) => ApiKey::AlterPartition,
+            PeerRequestPurpose::LostReplicas(_) => ApiKey::AssignReplicasToDirs,
+            PeerRequestPurpose::ProducerIds => ApiKey::AllocateProducerIds,
+            PeerRequestPurpose::TxnMarkers(_) => ApiKey::WriteTxnMarkers,
+            PeerRequestPurpose::DescribeProducers => ApiKey::DescribeProducers,
+            PeerRequestPurpose::TxnVerification(_) => ApiKey::AddPartitionsToTxn,
+            PeerRequestPurpose::Forward(_) => ApiKey::Envelope,
         }
     }
 
-    /// How long it may take; `None` where the quorum keeps the time.
-    fn patience_ms(&self) -> Option<i64> {
-        match self.lane() {
-            PeerLane::Quorum | PeerLane::Metadata => None,
-            PeerLane::Control => Some(CONTROL_PATIENCE_MS),
-            PeerLane::Replica => Some(REPLICA_PATIENCE_MS),
-            PeerLane::Forward => Some(FORWARD_PATIENCE_MS),
-            PeerLane::Markers | PeerLane::Joining => Some(TRANSACTION_PATIENCE_MS),
+    /// The request's timeout; `None` where the quorum times it.
+    fn timeout_ms(&self) -> Option<i64> {
+        match self.channel() {
+            PeerChannel::Quorum | PeerChannel::Metadata => None,
+            PeerChannel::Control => Some(CONTROL_TIMEOUT_MS),
+            PeerChannel::Replica => Some(REPLICA_FETCH_TIMEOUT_MS),
+            PeerChannel::Forward => Some(FORWARD_REQUEST_TIMEOUT_MS),
+            PeerChannel::Markers | PeerChannel::TxnVerification => Some(TXN_REQUEST_TIMEOUT_MS),
         }
     }
 }
 
-/// A request on its way.
 #[derive(Debug)]
-struct InFlight {
+struct InFlightPeerRequest {
     correlation_id: i32,
     version: i16,
-    purpose: Purpose,
-    since: Time,
-    until: Option<Time>,
+    purpose: PeerRequestPurpose,
+    sent_at: Time,
+    deadline: Option<Time>,
 }
 
-/// A request on its way, as pictures show it.
-pub(super) struct OnItsWay {
+/// A request in flight, as snapshots show it.
+pub(super) struct PeerRequestSummary {
     pub to: BrokerId,
     pub api: ApiKey,
     pub version: i16,
-    pub since: Time,
-    /// It is a follower's fetch.
+    pub sent_at: Time,
+    /// Whether it is a follower's fetch.
     pub is_replication: bool,
 }
 
-/// An answer with the question it belongs to.
-pub(super) struct Told {
-    pub purpose: Purpose,
+/// A peer's response, with the purpose of its request.
+pub(super) struct PeerResponse {
+    pub purpose: PeerRequestPurpose,
     pub version: i16,
-    pub body: Reader,
+    pub body: WireReader,
 }
 
-/// Everything in flight.
+/// All requests in flight to other brokers.
 #[derive(Debug, Default)]
-pub(super) struct Peers {
+pub(super) struct PeerRequests {
     last_correlation_id: i32,
-    in_flight: BTreeMap<(BrokerId, PeerLane), InFlight>,
+    in_flight: BTreeMap<(BrokerId, PeerChannel), InFlightPeerRequest>,
 }
 
-impl Peers {
-    /// Whether the lane carries nothing now.
-    pub fn is_free(&self, to: BrokerId, lane: PeerLane) -> bool {
-        !self.in_flight.contains_key(&(to, lane))
+impl PeerRequests {
+    /// Whether the channel has no request in flight.
+    pub fn is_channel_free(&self, to: BrokerId, channel: PeerChannel) -> bool {
+        !self.in_flight.contains_key(&(to, channel))
     }
 
-    /// Forgets what is in flight on a lane; no answer to it is given back any more.
-    pub fn forget(&mut self, to: BrokerId, lane: PeerLane) -> Option<Purpose> {
-        Some(self.in_flight.remove(&(to, lane))?.purpose)
+    /// Cancels the request in flight on a channel, so that its response is dropped.
+    pub fn cancel_peer_request(
+        &mut self,
+        to: BrokerId,
+        channel: PeerChannel,
+    ) -> Option<PeerRequestPurpose> {
+        Some(self.in_flight.remove(&(to, channel))?.purpose)
     }
 
-    /// Peers that something is in flight to on this lane.
-    pub fn asked_on(&self, lane: PeerLane) -> Vec<BrokerId> {
-        let keys = self.in_flight.keys().filter(|(_, l)| *l == lane);
+    /// The peers with a request in flight on this channel.
+    pub fn peers_in_flight_on(&self, channel: PeerChannel) -> Vec<BrokerId> {
+        let keys = self.in_flight.keys().filter(|(_, l)| *l == channel);
         keys.map(|(peer, _)| *peer).collect()
     }
 
-    /// Every request on its way.
-    pub fn in_flight(&self) -> impl Iterator<Item = OnItsWay> {
-        self.in_flight.iter().map(|((to, lane), one)| {
-            let (api, version) = match &one.purpose {
-                Purpose::Forward(forward) => (forward.api, forward.version),
-                purpose => (purpose.api(), one.version),
+    pub fn in_flight(&self) -> impl Iterator<Item = PeerRequestSummary> {
+        self.in_flight.iter().map(|((to, channel), request)| {
+            let (api, version) = match &request.purpose {
+                PeerRequestPurpose::Forward(forward) => (forward.api, forward.version),
+                purpose => (purpose.api(), request.version),
             };
-            OnItsWay {
+            PeerRequestSummary {
                 to: *to,
                 api,
                 version,
-                since: one.since,
-                is_replication: *lane == PeerLane::Replica,
+                sent_at: request.sent_at,
+                is_replication: *channel == PeerChannel::Replica,
             }
         })
     }
 
-    /// When the next request takes too long.
-    pub fn next_deadline(&self) -> Option<Time> {
-        self.in_flight.values().filter_map(|one| one.until).min()
+    /// When the next request times out.
+    pub fn next_peer_deadline(&self) -> Option<Time> {
+        self.in_flight
+            .values()
+            .filter_map(|request| request.deadline)
+            .min()
     }
 
-    /// Gives every request in flight so much more time.
-    pub fn postpone_deadlines(&mut self, by_us: u64) {
+    /// Postpones the deadline of every request in flight.
+    pub fn postpone_peer_deadlines(&mut self, by_us: u64) {
         for request in self.in_flight.values_mut() {
-            request.until = request.until.map(|until| until.plus_us(by_us));
+            request.deadline = request.deadline.map(|deadline| deadline.plus_us(by_us));
         }
     }
 
-    pub fn overdue(&self, now: Time) -> Vec<(BrokerId, PeerLane)> {
-        let late = |one: &InFlight| one.until.is_some_and(|until| until <= now);
-        let late = self.in_flight.iter().filter(|(_, one)| late(one));
+    pub fn overdue_peer_requests(&self, now: Time) -> Vec<(BrokerId, PeerChannel)> {
+        let late = |request: &InFlightPeerRequest| {
+            request.deadline.is_some_and(|deadline| deadline <= now)
+        };
+        let late = self.in_flight.iter().filter(|(_, request)| late(request));
         late.map(|(key, _)| *key).collect()
     }
 
-    pub fn put(&mut self, now: Time, to: BrokerId, version: i16, purpose: Purpose) -> i32 {
+    pub fn register_peer_request(
+        &mut self,
+        now: Time,
+        to: BrokerId,
+        version: i16,
+        purpose: PeerRequestPurpose,
+    ) -> i32 {
         self.last_correlation_id = self.last_correlation_id.wrapping_add(1);
         let correlation_id = self.last_correlation_id;
-        let until = purpose.patience_ms().map(|ms| now.plus_ms(ms));
-        let one = InFlight {
+        let deadline = purpose.timeout_ms().map(|ms| now.plus_ms(ms));
+        let request = InFlightPeerRequest {
             correlation_id,
             version,
-            since: now,
-            until,
+            sent_at: now,
+            deadline,
             purpose,
         };
-        let lane = one.purpose.lane();
-        self.in_flight.insert((to, lane), one);
+        let channel = request.purpose.channel();
+        self.in_flight.insert((to, channel), request);
         correlation_id
     }
 
-    /// The question an answer belongs to; `None` if it is nobody's.
-    pub fn answered(&mut self, from: BrokerId, lane: PeerLane, frame: &Bytes) -> Option<Told> {
-        let one = self.in_flight.get(&(from, lane))?;
-        let mut body = Reader::new(frame.clone());
-        let found = response::decode_header(&mut body, one.purpose.api(), one.version).ok()?;
-        if found != one.correlation_id {
+    /// Matches a response to its request; `None` if there is no such request in flight.
+    pub fn match_response(
+        &mut self,
+        from: BrokerId,
+        channel: PeerChannel,
+        frame: &Bytes,
+    ) -> Option<PeerResponse> {
+        let request = self.in_flight.get(&(from, channel))?;
+        let mut body = WireReader::new(frame.clone());
+        let found =
+            response::decode_header(&mut body, request.purpose.api(), request.version).ok()?;
+        if found != request.correlation_id {
             return None;
         }
-        let one = self.in_flight.remove(&(from, lane))?;
-        Some(Told {
-            purpose: one.purpose,
-            version: one.version,
+        let request = self.in_flight.remove(&(from, channel))?;
+        Some(PeerResponse {
+            purpose: request.purpose,
+            version: request.version,
             body,
         })
     }

@@ -5,9 +5,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-
 use klar_wire::messages::default_principal_data::DefaultPrincipalData;
-use klar_wire::{Reader, Writer};
+use klar_wire::{WireReader, WireWriter};
 
 /// The version of `DefaultPrincipalData`, which precedes it on the wire.
 const VERSION: i16 = 0;
@@ -23,7 +22,7 @@ pub(crate) enum KafkaPrincipal {
 impl KafkaPrincipal {
     /// Serializes the principal for an Envelope, as Kafka's default principal builder does.
     pub fn encode(&self) -> Bytes {
-        let mut writer = Writer::new();
+        let mut writer = WireWriter::new();
         writer.i16(VERSION);
         let written = match self {
             KafkaPrincipal::Anonymous => anonymous().encode(&mut writer, VERSION),
@@ -35,7 +34,7 @@ impl KafkaPrincipal {
 
     /// Reads the principal of an Envelope. Returns `None` for malformed bytes or an unknown version.
     pub fn decode(bytes: Bytes) -> Option<KafkaPrincipal> {
-        let mut reader = Reader::new(bytes);
+        let mut reader = WireReader::new(bytes);
         reader.i16().ok().filter(|version| *version == VERSION)?;
         let principal = DefaultPrincipalData::decode(&mut reader, VERSION).ok()?;
         Some(if principal == anonymous() {

@@ -6,40 +6,42 @@ use std::cell::Cell;
 use std::net::IpAddr;
 
 use bytes::Bytes;
-
-use crate::principal::KafkaPrincipal;
 use klar_base::ids::{ConnectionId, Time};
 use klar_wire::messages::envelope::EnvelopeResponse;
 use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer, response};
+use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter, response};
 
-/// Topics, partitions, resources or keys one request may name. Answers are many times larger than what asks
-/// for them, so this bounds what a request can make us allocate.
+use crate::principal::KafkaPrincipal;
+
+/// How many topics, partitions, resources or keys one request may name. A response is many times larger than its
+/// request, so this bounds the memory that a request can cause to be allocated.
 const MAX_ENTRIES: usize = 100_000;
 
 /// The only version of Envelope.
 pub(crate) const ENVELOPE_VERSION: i16 = 0;
-/// Milliseconds a request waits for its coordinator to be there.
-const PATIENCE_MS: i64 = 1_000;
+/// How long a request waits for its coordinator to become available.
+const COORDINATOR_WAIT_MS: i64 = 1_000;
 
-/// Refuses a request that names more than the limit.
+/// Rejects a request with too many entries.
 ///
 /// # Errors
-/// It does: its connection is to be closed.
-pub(crate) fn check_entries(entries: usize) -> Result<(), NoAnswer> {
+/// The limit is exceeded; the connection must be closed.
+pub(crate) fn check_entry_count(entries: usize) -> Result<(), RequestError> {
     if entries > MAX_ENTRIES {
-        Err(NoAnswer::TooMany(entries))
+        Err(RequestError::TooManyEntries(entries))
     } else {
         Ok(())
     }
 }
 
-/// As [`check_entries`], for entries that name others: `lengths` is how many each names.
-pub(crate) fn check_lists(lengths: impl IntoIterator<Item = usize>) -> Result<(), NoAnswer> {
+/// Like [`check_entry_count`], for entries that contain lists. `lengths` has the length of each list.
+pub(crate) fn check_nested_entry_count(
+    lengths: impl IntoIterator<Item = usize>,
+) -> Result<(), RequestError> {
     let entries = lengths.into_iter().fold(0, |sum: usize, length| {
         sum.saturating_add(length.saturating_add(1))
     });
-    check_entries(entries)
+    check_entry_count(entries)
 }
 
 /// Which broker answers an API: a column of the API table.
@@ -77,9 +79,9 @@ pub(crate) struct EnvelopeContext {
     pub client_id: String,
 }
 
-/// One request on its way to an answer.
+/// Everything that a handler needs to know about a request besides its decoded body.
 #[derive(Debug, Clone)]
-pub(crate) struct Asked {
+pub(crate) struct RequestContext {
     pub now: Time,
     pub connection: ConnectionId,
     /// The listener that received the request, as an index into `BrokerConfig::listeners`.
@@ -95,51 +97,52 @@ pub(crate) struct Asked {
     pub version: i16,
     pub correlation_id: i32,
 
-    /// Deadline for waiting for its group's coordinator, or for this broker to join the cluster; `None` means answer now.
-    pub patience: Cell<Option<Time>>,
+    /// The deadline for waiting for a coordinator, or for this broker to join the cluster. `None` means that it must
+    /// get a response now.
+    pub wait_deadline: Cell<Option<Time>>,
     failed: Cell<bool>,
-    /// The last error in its answer; none where the answer was made elsewhere.
-    error: Cell<ErrorCode>,
-    /// The request itself, if it may be passed on or answered later.
+    /// The last error in its response; none if the response was built elsewhere.
+    last_error: Cell<ErrorCode>,
+    /// The encoded request body, if it may be forwarded or handled again later.
     pub body: Option<Bytes>,
 }
 
-/// What became of a request.
+/// What the broker does with a request after its handler has run.
 #[derive(Debug)]
-pub(crate) enum Answer {
+pub(crate) enum Disposition {
     Reply(Vec<Bytes>),
-    /// A reply about new metadata. It waits up to `timeout_ms` for all live brokers to know it; after that `late` is
-    /// sent.
-    Spread {
+    /// A reply about new metadata. It waits up to `timeout_ms` for all live brokers to apply it; after that
+    /// `timeout_parts` is sent instead.
+    AfterPropagation {
         parts: Vec<Bytes>,
-        late: Vec<Bytes>,
+        timeout_parts: Vec<Bytes>,
         timeout_ms: i32,
     },
-    /// A reply that leaves once all metadata written so far is synced, whatever the durability.
-    Synced(Vec<Bytes>),
-    /// Done, and nothing is sent (acks=0).
-    Silent,
-    /// It waits in `parked`.
+    /// A reply that is sent once all metadata written so far is synced, whatever the durability.
+    AfterMetadataSync(Vec<Bytes>),
+    /// The request is done and has no response (acks=0).
+    NoReply,
+    /// The request waits in `parked`.
     Parked,
-    /// It will be answered again once its group's coordinator may be available.
-    Later,
+    /// The request is handled again once its coordinator may be available.
+    RetryLater,
     Close(String),
 }
 
-/// Why a request has no answer.
+/// Why a request gets no response and its connection is closed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum NoAnswer {
+pub(crate) enum RequestError {
     #[error("a request that cannot be read: {0}")]
     Decode(#[from] DecodeError),
     #[error("an answer that cannot be written: {0}")]
     Encode(#[from] EncodeError),
     #[error("{0} entries in one request, more than {MAX_ENTRIES}")]
-    TooMany(usize),
+    TooManyEntries(usize),
 }
 
-pub(crate) type Answered = Result<Answer, NoAnswer>;
+pub(crate) type HandlerResult = Result<Disposition, RequestError>;
 
-impl Asked {
+impl RequestContext {
     /// The context of a request that has just arrived on a connection.
     pub fn new(
         now: Time,
@@ -147,8 +150,8 @@ impl Asked {
         (listener, client_address): (usize, IpAddr),
         header: &RequestHeader,
         route: ApiRoute,
-    ) -> Asked {
-        Asked {
+    ) -> RequestContext {
+        RequestContext {
             now,
             connection,
             listener,
@@ -159,9 +162,9 @@ impl Asked {
             route,
             version: header.api_version,
             correlation_id: header.correlation_id,
-            patience: Cell::new(Some(now.plus_ms(PATIENCE_MS))),
+            wait_deadline: Cell::new(Some(now.plus_ms(COORDINATOR_WAIT_MS))),
             failed: Cell::new(false),
-            error: Cell::new(ErrorCode::None),
+            last_error: Cell::new(ErrorCode::None),
             body: None,
         }
     }
@@ -173,45 +176,45 @@ impl Asked {
         route: ApiRoute,
         principal: KafkaPrincipal,
         client_address: IpAddr,
-    ) -> Asked {
+    ) -> RequestContext {
         let origin = (self.listener, client_address);
-        let inner = Asked::new(self.now, self.connection, origin, &header, route);
+        let inner = RequestContext::new(self.now, self.connection, origin, &header, route);
         let envelope = EnvelopeContext {
             correlation_id: self.correlation_id,
             client_id: header.client_id.unwrap_or_default(),
         };
-        Asked {
+        RequestContext {
             principal,
             envelope: Some(Box::new(envelope)),
             ..inner
         }
     }
 
-    /// An error's number on the wire, remembered for the counters.
-    pub fn code(&self, error: ErrorCode) -> i16 {
+    /// Returns an error's numeric code, and records the error for the statistics.
+    pub fn error_code(&self, error: ErrorCode) -> i16 {
         if error != ErrorCode::None {
             self.failed.set(true);
-            self.error.set(error);
+            self.last_error.set(error);
         }
         error.code()
     }
 
     /// Counts the request as failed.
-    pub fn note_failed(&self) {
+    pub fn mark_failed(&self) {
         self.failed.set(true);
     }
 
     /// The last error in the response if the request failed. A failure is returned only once.
     pub fn take_failure(&self) -> Option<ErrorCode> {
-        self.failed.take().then(|| self.error.get())
+        self.failed.take().then(|| self.last_error.get())
     }
 
     /// Frames a response body. The response to a forwarded request goes into an Envelope response.
-    pub fn reply(
+    pub fn encode_response(
         &self,
-        body: impl FnOnce(&mut Writer) -> Result<(), EncodeError>,
-    ) -> Result<Vec<Bytes>, NoAnswer> {
-        let mut writer = Writer::new();
+        body: impl FnOnce(&mut WireWriter) -> Result<(), EncodeError>,
+    ) -> Result<Vec<Bytes>, RequestError> {
+        let mut writer = WireWriter::new();
         response::encode_header(&mut writer, self.api, self.version, self.correlation_id);
         body(&mut writer)?;
         if let Some(envelope) = &self.envelope {
@@ -231,24 +234,24 @@ impl Asked {
         Ok(writer.finish_frame())
     }
 
-    /// Answers once every live broker knows of the change, or after `timeout_ms` with what `late` makes of the
-    /// response; without a timeout, once the change is committed.
-    pub fn reply_once_spread<R>(
+    /// Responds once every live broker has applied the change, or after `timeout_ms` with the response as modified by
+    /// `on_timeout`. Without a timeout it responds once the change is committed.
+    pub fn reply_after_propagation<R>(
         &self,
         timeout_ms: i32,
         mut response: R,
-        encode: impl Fn(&R, &mut Writer) -> Result<(), EncodeError>,
-        late: impl FnOnce(&mut R),
-    ) -> Answered {
-        let parts = self.reply(|writer| encode(&response, writer))?;
+        encode: impl Fn(&R, &mut WireWriter) -> Result<(), EncodeError>,
+        timeout_parts: impl FnOnce(&mut R),
+    ) -> HandlerResult {
+        let parts = self.encode_response(|writer| encode(&response, writer))?;
         if timeout_ms <= 0 {
-            return Ok(Answer::Reply(parts));
+            return Ok(Disposition::Reply(parts));
         }
-        late(&mut response);
-        let late = self.reply(|writer| encode(&response, writer))?;
-        Ok(Answer::Spread {
+        timeout_parts(&mut response);
+        let timeout_parts = self.encode_response(|writer| encode(&response, writer))?;
+        Ok(Disposition::AfterPropagation {
             parts,
-            late,
+            timeout_parts,
             timeout_ms,
         })
     }

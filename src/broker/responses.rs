@@ -5,146 +5,169 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-
-use crate::control::Control;
-use crate::parked::{Committed, Parked, Spreading, Waiting};
-use crate::request::{Answer, Answered, Asked};
-use crate::state::Broker;
 use klar_base::ids::{ConnectionId, Offset, Time};
 use klar_inspect::EventKind;
 
+use crate::control::ControlPlane;
+use crate::parked::{MetadataCommitWait, ParkedRequest, ParkedRequests, PropagationWait};
+use crate::request::{Disposition, HandlerResult, RequestContext};
+use crate::state::Broker;
+
 const NOT_SYNCED: &str = "the metadata log could not be synced, so the outcome is unknown";
 
-/// Carries an answer out and counts it.
-pub(crate) fn conclude(broker: &mut Broker, asked: &Asked, answered: Answered) {
-    if let Some(error) = asked.take_failure() {
+/// Executes a handler's result and counts its errors.
+pub(crate) fn finish_request(
+    broker: &mut Broker,
+    context: &RequestContext,
+    answered: HandlerResult,
+) {
+    if let Some(error) = context.take_failure() {
         broker.totals.errors += 1;
-        if let Some(connection) = broker.connections.get_mut(asked.connection) {
-            connection.on_error(asked.api, asked.version, error);
+        if let Some(connection) = broker.connections.get_mut(context.connection) {
+            connection.on_error(context.api, context.version, error);
         }
     }
-    let committed =
-        std::mem::take(&mut broker.committed) || broker.control.judged_ahead(asked.route);
+    let committed = std::mem::take(&mut broker.wrote_metadata)
+        || broker.control.reads_uncommitted_metadata(context.route);
     match answered {
-        Ok(Answer::Spread {
+        Ok(Disposition::AfterPropagation {
             parts,
-            late,
+            timeout_parts,
             timeout_ms,
-        }) if committed && !broker.control.is_lone => {
-            wait_for_spread(
+        }) if committed && !broker.control.is_standalone => {
+            respond_after_propagation(
                 &mut broker.control,
                 &mut broker.parked,
-                asked,
+                context,
                 parts,
-                late,
+                timeout_parts,
                 timeout_ms,
             );
         }
-        Ok(Answer::Spread { parts, .. }) => {
-            broker.committed = committed;
-            conclude(broker, asked, Ok(Answer::Reply(parts)));
+        Ok(Disposition::AfterPropagation { parts, .. }) => {
+            broker.wrote_metadata = committed;
+            finish_request(broker, context, Ok(Disposition::Reply(parts)));
         }
-        Ok(Answer::Reply(parts)) if committed => {
-            let synced = broker.replicas.flushes.holds_acks();
-            wait_for_commit(broker, asked, parts, synced);
+        Ok(Disposition::Reply(parts)) if committed => {
+            let synced = broker.replicas.flushes.acks_wait_for_sync();
+            respond_after_metadata_commit(broker, context, parts, synced);
         }
-        Ok(Answer::Synced(parts)) => {
-            wait_for_commit(broker, asked, parts, true);
+        Ok(Disposition::AfterMetadataSync(parts)) => {
+            respond_after_metadata_commit(broker, context, parts, true);
         }
-        Ok(Answer::Reply(parts)) => broker.node.reply(asked.connection, parts),
-        Ok(Answer::Silent) => {
-            let to = asked.connection;
+        Ok(Disposition::Reply(parts)) => broker.node.send_response(context.connection, parts),
+        Ok(Disposition::NoReply) => {
+            let to = context.connection;
             broker
                 .node
                 .effects
-                .push(crate::effect::Effect::NoReply { to });
+                .push(crate::effect::BrokerEffect::NoReply { to });
         }
-        Ok(Answer::Parked | Answer::Later) => {}
-        Ok(Answer::Close(why)) => close(broker, asked.now, asked.connection, why),
+        Ok(Disposition::Parked | Disposition::RetryLater) => {}
+        Ok(Disposition::Close(why)) => {
+            close_connection(broker, context.now, context.connection, why)
+        }
         Err(error) => {
-            let why = format!("{}: {error}", asked.api.name());
-            close(broker, asked.now, asked.connection, why);
+            let why = format!("{}: {error}", context.api.name());
+            close_connection(broker, context.now, context.connection, why);
         }
     }
 }
 
-/// Closes a connection and forgets it.
-pub(crate) fn close(broker: &mut Broker, now: Time, id: ConnectionId, why: String) {
+/// Closes a connection and removes its state.
+pub(crate) fn close_connection(broker: &mut Broker, now: Time, id: ConnectionId, why: String) {
     if let Some(connection) = broker.connections.get(id) {
-        let peer = connection.facts.peer.to_string();
-        if let Some(cause) = broker.connections.tell_closing(now, &why) {
+        let peer = connection.info.peer.to_string();
+        if let Some(cause) = broker.connections.admit_close_event(now, &why) {
             broker
                 .node
-                .note(EventKind::ConnectionRefused { peer, cause });
+                .emit_event(EventKind::ConnectionRefused { peer, cause });
         }
     }
-    forget_connection(broker, now, id, &why);
-    broker.node.close(id, why);
+    remove_connection(broker, now, id, &why);
+    broker.node.emit_close(id, why);
 }
 
-pub(crate) fn forget_connection(broker: &mut Broker, now: Time, id: ConnectionId, why: &str) {
+pub(crate) fn remove_connection(broker: &mut Broker, now: Time, id: ConnectionId, why: &str) {
     broker
         .connections
         .remove(now, broker.node.config.id, id, why);
-    broker.replicas.news.woken.remove(&id);
-    broker.waits.forget_connection(id);
-    broker.joining.forget_connection(id);
-    match broker.parked.take(id) {
-        Some(Waiting::Fetch(wait)) => broker.replicas.stop_watching(id, &wait.watched),
-        Some(Waiting::Produce(wait)) => broker.replicas.stop_waiting_for_acks(id, &wait.waits_at),
-        Some(Waiting::Markers(wait)) => broker.replicas.stop_waiting_for_acks(id, &wait.waits_at),
-        Some(Waiting::Deletion(wait)) => broker.replicas.stop_waiting_for_acks(id, &wait.waits_at),
-        Some(Waiting::Spreading(wait)) => broker.control.forget_spreading(id, wait.end),
-        Some(Waiting::Metadata(_)) => {
-            broker.control.polls.remove(&id);
+    broker.replicas.pending_wakeups.fetches.remove(&id);
+    broker.coordinator_waits.remove_coordinator_waiter(id);
+    broker.txn_verifications.cancel_verification(id);
+    match broker.parked.unpark(id) {
+        Some(ParkedRequest::Fetch(wait)) => {
+            broker.replicas.unwatch_fetch_partitions(id, &wait.watched)
+        }
+        Some(ParkedRequest::Produce(wait)) => broker.replicas.unwatch_produce(id, &wait.watched),
+        Some(ParkedRequest::TxnMarkers(wait)) => broker.replicas.unwatch_produce(id, &wait.watched),
+        Some(ParkedRequest::DeleteRecords(wait)) => {
+            broker.replicas.unwatch_produce(id, &wait.watched)
+        }
+        Some(ParkedRequest::Propagation(wait)) => {
+            broker.control.remove_propagation_waiter(id, wait.end)
+        }
+        Some(ParkedRequest::MetadataFetch(_)) => {
+            broker.control.delayed_metadata_fetches.remove(&id);
         }
         _ => {}
     }
 }
 
-/// Sends an answer once everything written so far is applied, and `synced` if it says so. With several voters, what
-/// is applied is always synced.
-fn wait_for_commit(broker: &mut Broker, asked: &Asked, parts: Vec<Bytes>, synced: bool) {
-    let (now, connection) = (asked.now, asked.connection);
+/// Sends a response once everything written so far is applied, and also synced if `synced` is set. With several voters,
+/// applied metadata is always synced.
+fn respond_after_metadata_commit(
+    broker: &mut Broker,
+    context: &RequestContext,
+    parts: Vec<Bytes>,
+    synced: bool,
+) {
+    let (now, connection) = (context.now, context.connection);
     let end = broker.control.metadata_log.log().log_end();
-    let waiting = Waiting::Committed(Box::new(Committed {
+    let waiting = ParkedRequest::MetadataCommit(Box::new(MetadataCommitWait {
         parts,
-        asked: asked.clone(),
+        context: context.clone(),
     }));
-    broker.parked.put(connection, None, waiting);
+    broker.parked.park(connection, None, waiting);
     if synced {
-        broker.control.syncing.insert((end, connection))
+        broker.control.awaiting_sync.insert((end, connection))
     } else {
-        broker.control.committing.insert((end, connection))
+        broker.control.awaiting_commit.insert((end, connection))
     };
-    answer_committed(broker);
+    send_responses_awaiting_commit(broker);
     if broker.control.metadata_log.log().sync_failed() {
-        leave_unsynced(broker, now);
+        close_commit_waiters(broker, now);
     }
 }
 
-/// Sends the answers that waited for metadata that is applied by now, and synced if they wait for that, too.
-pub(crate) fn answer_committed(broker: &mut Broker) {
-    let synced = broker.control.synced_metadata(&broker.node);
+/// Sends the responses whose metadata is now applied, and synced if they wait for that, too.
+pub(crate) fn send_responses_awaiting_commit(broker: &mut Broker) {
+    let synced = broker.control.synced_metadata_end(&broker.node);
     let synced = synced.min(broker.control.applied);
-    let mut ready = take_up_to(&mut broker.control.committing, broker.control.applied);
-    ready.extend(take_up_to(&mut broker.control.syncing, synced));
+    let mut ready = take_waiters_up_to(&mut broker.control.awaiting_commit, broker.control.applied);
+    ready.extend(take_waiters_up_to(
+        &mut broker.control.awaiting_sync,
+        synced,
+    ));
     for connection in ready {
-        if let Some(Waiting::Committed(waited)) = broker.parked.take(connection) {
-            broker.node.reply(connection, waited.parts);
+        if let Some(ParkedRequest::MetadataCommit(waited)) = broker.parked.unpark(connection) {
+            broker.node.send_response(connection, waited.parts);
         }
     }
 }
 
-/// The metadata log could not be synced: closes the connections that wait for it.
-pub(crate) fn leave_unsynced(broker: &mut Broker, now: Time) {
-    for (_, connection) in broker.control.take_committing() {
-        close(broker, now, connection, NOT_SYNCED.to_owned());
+/// Closes the connections that wait for the metadata log, after its sync has failed.
+pub(crate) fn close_commit_waiters(broker: &mut Broker, now: Time) {
+    for (_, connection) in broker.control.take_commit_waiters() {
+        close_connection(broker, now, connection, NOT_SYNCED.to_owned());
     }
 }
 
-/// Takes out who waits for an offset up to this one.
-fn take_up_to(waiting: &mut BTreeSet<(Offset, ConnectionId)>, upto: Offset) -> Vec<ConnectionId> {
+/// Removes and returns the waiters for offsets up to `upto`.
+fn take_waiters_up_to(
+    waiting: &mut BTreeSet<(Offset, ConnectionId)>,
+    upto: Offset,
+) -> Vec<ConnectionId> {
     let later = waiting.split_off(&(upto + 1, ConnectionId(0)));
     let ready = std::mem::replace(waiting, later);
     ready
@@ -153,54 +176,61 @@ fn take_up_to(waiting: &mut BTreeSet<(Offset, ConnectionId)>, upto: Offset) -> V
         .collect()
 }
 
-/// Sends an answer once every live broker has applied everything written so far.
-fn wait_for_spread(
-    control: &mut Control,
-    parked: &mut Parked,
-    asked: &Asked,
+/// Sends a response once every live broker has applied everything written so far.
+fn respond_after_propagation(
+    control: &mut ControlPlane,
+    parked: &mut ParkedRequests,
+    context: &RequestContext,
     parts: Vec<Bytes>,
-    late: Vec<Bytes>,
+    timeout_parts: Vec<Bytes>,
     timeout_ms: i32,
 ) {
-    let (connection, end) = (asked.connection, control.metadata_log.log().log_end());
-    control.spreading.insert((end, connection));
-    let deadline = asked.now.plus_ms(i64::from(timeout_ms));
-    let waiting = Waiting::Spreading(Box::new(Spreading {
+    let (connection, end) = (context.connection, control.metadata_log.log().log_end());
+    control.awaiting_propagation.insert((end, connection));
+    let deadline = context.now.plus_ms(i64::from(timeout_ms));
+    let waiting = ParkedRequest::Propagation(Box::new(PropagationWait {
         parts,
-        late,
+        timeout_parts,
         end,
-        asked: asked.clone(),
+        context: context.clone(),
     }));
-    parked.put(connection, Some(deadline), waiting);
+    parked.park(connection, Some(deadline), waiting);
 }
 
-/// Answers what every live broker has applied by now. Call at the end of every verb.
-pub(crate) fn answer_spread(broker: &mut Broker) {
-    while let Some(&(end, connection)) = broker.control.spreading.first() {
-        if !broker.control.all_know(&broker.node, end) {
+/// Sends the responses whose changes every live broker has now applied. Call it after every input.
+pub(crate) fn send_propagated_responses(broker: &mut Broker) {
+    while let Some(&(end, connection)) = broker.control.awaiting_propagation.first() {
+        if !broker
+            .control
+            .is_applied_on_all_live_brokers(&broker.node, end)
+        {
             return;
         }
-        if let Some(waited) = take_spreading(&mut broker.control, &mut broker.parked, connection) {
-            broker.node.reply(connection, waited.parts);
+        if let Some(waited) =
+            take_propagation_waiter(&mut broker.control, &mut broker.parked, connection)
+        {
+            broker.node.send_response(connection, waited.parts);
         }
     }
 }
 
-/// Not every live broker has applied it in time, and the answer says so, whatever the outcome.
-pub(crate) fn answer_late(broker: &mut Broker, connection: ConnectionId) {
-    if let Some(waited) = take_spreading(&mut broker.control, &mut broker.parked, connection) {
-        broker.node.reply(connection, waited.late);
+/// Sends the timeout response for a change that not every live broker applied in time, whatever its outcome.
+pub(crate) fn expire_propagation_wait(broker: &mut Broker, connection: ConnectionId) {
+    if let Some(waited) =
+        take_propagation_waiter(&mut broker.control, &mut broker.parked, connection)
+    {
+        broker.node.send_response(connection, waited.timeout_parts);
     }
 }
 
-pub(crate) fn take_spreading(
-    control: &mut Control,
-    parked: &mut Parked,
+pub(crate) fn take_propagation_waiter(
+    control: &mut ControlPlane,
+    parked: &mut ParkedRequests,
     connection: ConnectionId,
-) -> Option<Spreading> {
-    let Some(Waiting::Spreading(waited)) = parked.take(connection) else {
+) -> Option<PropagationWait> {
+    let Some(ParkedRequest::Propagation(waited)) = parked.unpark(connection) else {
         return None;
     };
-    control.forget_spreading(connection, waited.end);
+    control.remove_propagation_waiter(connection, waited.end);
     Some(*waited)
 }

@@ -1,99 +1,102 @@
 //! Runs the work that an input made due, in a fixed order, until the broker has no request left to itself.
 
-use crate::api::delete_records::retry_deletion;
-use crate::api::fetch_wakeups::{retry_fetch, wake_fetches};
-use crate::api::produce_acks::retry_produce;
-use crate::api::write_txn_markers::retry_markers;
-use crate::control::Control;
-use crate::control_steps::controller::drive_controller;
-use crate::control_steps::quorum_log::judge_metadata_polls;
-use crate::control_steps::registration::{drive_control, leave_quorum};
-use crate::control_steps::snapshots::snapshot_if_due;
-use crate::coordinator_steps::groups::drive_groups;
-use crate::coordinator_steps::waits::answer_gated;
-use crate::dispatch::{answer_all_later, drive_forwards, drive_joining};
-use crate::peer_responses::hear_itself;
-use crate::replicas::Replicas;
-use crate::responses::answer_spread;
-use crate::state::Broker;
-use crate::syncs::begin_due_syncs;
 use klar_base::ids::Time;
 
-/// What every verb ends with.
-pub(crate) fn after_verb(broker: &mut Broker, now: Time) {
-    settle(broker, now);
-    while hear_itself(broker, now) {
-        settle(broker, now);
+use crate::api::delete_records::try_complete_delete_records;
+use crate::api::fetch_wakeups::{complete_fetch, wake_fetches};
+use crate::api::produce_acks::try_complete_produce;
+use crate::api::write_txn_markers::try_complete_txn_markers;
+use crate::control::ControlPlane;
+use crate::control_steps::controller::drive_controller;
+use crate::control_steps::quorum_log::check_delayed_metadata_fetches;
+use crate::control_steps::registration::{resign_quorum_if_stopping, send_controller_requests};
+use crate::control_steps::snapshots::write_metadata_snapshot_if_due;
+use crate::coordinator_steps::groups::drive_groups;
+use crate::coordinator_steps::waits::send_committed_coordinator_responses;
+use crate::dispatch::{
+    drive_forwards, drive_txn_verifications, retry_requests_awaiting_coordinator,
+};
+use crate::peer_responses::process_loopback;
+use crate::replicas::ReplicaManager;
+use crate::responses::send_propagated_responses;
+use crate::state::Broker;
+use crate::syncs::begin_due_syncs;
+
+/// Runs the work that an input made due.
+pub(crate) fn after_input(broker: &mut Broker, now: Time) {
+    run_pending_work(broker, now);
+    while process_loopback(broker, now) {
+        run_pending_work(broker, now);
     }
     if cfg!(debug_assertions) {
-        check_cheap(&broker.control, &broker.replicas);
+        check_cheap_invariants(&broker.control, &broker.replicas);
     }
 }
 
-fn settle(broker: &mut Broker, now: Time) {
-    drive_joining(broker, now);
-    drive_member(broker, now);
+fn run_pending_work(broker: &mut Broker, now: Time) {
+    drive_txn_verifications(broker, now);
+    drive_cluster_work(broker, now);
     drive_coordinators(broker, now);
-    snapshot_if_due(broker, now);
+    write_metadata_snapshot_if_due(broker, now);
     begin_due_syncs(broker, now);
     broker.replicas.drive_cleaner(&mut broker.node, now);
-    while let Some(id) = broker.replicas.news.acks_due.pop_first() {
-        retry_produce(broker, id);
-        retry_markers(broker, id);
-        retry_deletion(broker, id);
+    while let Some(id) = broker.replicas.pending_wakeups.ack_waiters.pop_first() {
+        try_complete_produce(broker, id);
+        try_complete_txn_markers(broker, id);
+        try_complete_delete_records(broker, id);
     }
     wake_fetches(broker, now);
-    while let Some(id) = broker.replicas.news.woken.pop_first() {
-        retry_fetch(broker, now, id);
+    while let Some(id) = broker.replicas.pending_wakeups.fetches.pop_first() {
+        complete_fetch(broker, now, id);
     }
-    tell_coordinators(broker);
+    notify_coordinators_of_leadership(broker);
 }
 
-/// What each verb ends with for the quorum, the controller and other replicas.
-fn drive_member(broker: &mut Broker, now: Time) {
+/// Runs the pending work of the quorum, the controller and replication.
+fn drive_cluster_work(broker: &mut Broker, now: Time) {
     drive_controller(broker, now);
-    broker.replicas.drive(&mut broker.node, now);
-    drive_control(broker, now);
-    // A proposal that was answered at once is looked after in the same verb.
-    broker.replicas.drive(&mut broker.node, now);
+    broker.replicas.drive_replication(&mut broker.node, now);
+    send_controller_requests(broker, now);
+    // Handles, within the same input, an ISR proposal that got its response immediately.
+    broker.replicas.drive_replication(&mut broker.node, now);
     drive_forwards(broker, now);
-    leave_quorum(broker, now);
+    resign_quorum_if_stopping(broker, now);
     let metadata_log = broker.control.metadata_log.log_mut();
     broker
         .replicas
         .flushes
         .begin_metadata_sync(&mut broker.node, metadata_log);
-    judge_metadata_polls(broker);
-    answer_spread(broker);
+    check_delayed_metadata_fetches(broker);
+    send_propagated_responses(broker);
 }
 
-/// What every verb does for coordinators at its end.
+/// Runs the coordinators' pending work. Call it after every input.
 fn drive_coordinators(broker: &mut Broker, now: Time) {
-    tell_coordinators(broker);
+    notify_coordinators_of_leadership(broker);
     loop {
         drive_groups(broker, now);
         broker.transactions.drive_transactions(
             &mut broker.node,
             &mut broker.replicas,
-            &mut broker.waits,
+            &mut broker.coordinator_waits,
             now,
         );
-        if !answer_all_later(broker, now) {
+        if !retry_requests_awaiting_coordinator(broker, now) {
             break;
         }
     }
-    answer_gated(broker);
+    send_committed_coordinator_responses(broker);
 }
 
 /// Makes coordinators check which partitions they lead, if that may have changed.
-fn tell_coordinators(broker: &mut Broker) {
-    if std::mem::take(&mut broker.replicas.news.leaders) {
-        broker.groups.look_again();
-        broker.transactions.look_again();
+fn notify_coordinators_of_leadership(broker: &mut Broker) {
+    if std::mem::take(&mut broker.replicas.pending_wakeups.leadership_changed) {
+        broker.groups.recheck_group_leaderships();
+        broker.transactions.recheck_txn_leaderships();
     }
 }
 
-pub(crate) fn check_cheap(control: &Control, replicas: &Replicas) {
-    replicas.news.check();
+pub(crate) fn check_cheap_invariants(control: &ControlPlane, replicas: &ReplicaManager) {
+    replicas.pending_wakeups.assert_drained();
     assert!(control.producer_ids.start <= control.producer_ids.end);
 }

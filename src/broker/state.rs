@@ -3,40 +3,41 @@
 //! Only the modules that coordinate several parts import this one. The public methods are in `open`, `inputs`, `ticks` and
 //! `outputs`.
 
-use crate::connections::Connections;
-use crate::control::Control;
-use crate::coordinators::groups::Groups;
-use crate::coordinators::transactions::Transactions;
-use crate::coordinators::waits::Waits;
-use crate::fetch_sessions::FetchSessions;
-use crate::joining::Joining;
-use crate::node::Node;
-use crate::parked::Parked;
-use crate::picture;
-use crate::replicas::Replicas;
-use crate::timers::Timers;
-use klar_inspect::Totals;
+use klar_inspect::ClusterTotals;
+
+use crate::connections::ConnectionTable;
+use crate::control::ControlPlane;
+use crate::coordinators::groups::GroupCoordinator;
+use crate::coordinators::transactions::TxnCoordinator;
+use crate::coordinators::waits::CoordinatorWaits;
+use crate::fetch_sessions::FetchSessionCache;
+use crate::node::BrokerNode;
+use crate::parked::ParkedRequests;
+use crate::replicas::ReplicaManager;
+use crate::snapshot;
+use crate::timers::BrokerTimers;
+use crate::txn_verification::TxnVerifications;
 
 /// Everything one broker knows. See the crate for how to drive it.
 pub struct Broker {
-    pub(crate) node: Node,
-    pub(crate) control: Control,
-    pub(crate) replicas: Replicas,
-    pub(crate) connections: Connections,
-    pub(crate) parked: Parked,
-    pub(crate) sessions: FetchSessions,
-    pub(crate) groups: Groups,
-    pub(crate) transactions: Transactions,
-    pub(crate) waits: Waits,
-    pub(crate) joining: Joining,
-    pub(crate) timers: Timers,
-    /// It was reported that no more topics are created automatically.
-    pub(crate) told_no_room: bool,
-    /// The request being answered changed metadata.
-    pub(crate) committed: bool,
-    pub(crate) totals: Totals,
-    pub(crate) changed: u64,
-    pub(crate) shown: picture::Shown,
+    pub(crate) node: BrokerNode,
+    pub(crate) control: ControlPlane,
+    pub(crate) replicas: ReplicaManager,
+    pub(crate) connections: ConnectionTable,
+    pub(crate) parked: ParkedRequests,
+    pub(crate) sessions: FetchSessionCache,
+    pub(crate) groups: GroupCoordinator,
+    pub(crate) transactions: TxnCoordinator,
+    pub(crate) coordinator_waits: CoordinatorWaits,
+    pub(crate) txn_verifications: TxnVerifications,
+    pub(crate) timers: BrokerTimers,
+    /// Whether it has been reported that automatic topic creation has reached its limit.
+    pub(crate) reported_topic_limit: bool,
+    /// Whether the request being handled has changed metadata.
+    pub(crate) wrote_metadata: bool,
+    pub(crate) totals: ClusterTotals,
+    pub(crate) change_count: u64,
+    pub(crate) snapshot_cache: snapshot::SnapshotCache,
 }
 
 impl std::fmt::Debug for Broker {

@@ -1,19 +1,20 @@
 //! Starts the syncs that are due, and passes the result of each to the logs, snapshots and requests that wait for it.
 
-use crate::api::produce::answer_produce;
-use crate::control_steps::apply::on_metadata_synced;
-use crate::control_steps::quorum_log::take_metadata_notes;
-use crate::control_steps::snapshots::on_snapshot_synced;
-use crate::parked::Waiting;
-use crate::replicas::flush::place_checkpoint;
-use crate::replicas::partition::METADATA_LOG;
-use crate::state::Broker;
 use klar_base::ids::{ConnectionId, Time};
 
-/// Begins a sync if it is time. Call at the end of every verb.
+use crate::api::produce::complete_produce_after_sync;
+use crate::control_steps::apply::on_metadata_synced;
+use crate::control_steps::quorum_log::report_metadata_log_events;
+use crate::control_steps::snapshots::on_snapshot_synced;
+use crate::parked::ParkedRequest;
+use crate::replicas::flush::install_checkpoint;
+use crate::replicas::partition::METADATA_LOG;
+use crate::state::Broker;
+
+/// Begins a sync if one is due. Call it after every input.
 pub(crate) fn begin_due_syncs(broker: &mut Broker, now: Time) {
-    if let Some(token) = broker.replicas.begin_syncs(&mut broker.node, now) {
-        // What somebody waits for is safe already, or never will be.
+    if let Some(token) = broker.replicas.begin_log_sync(&mut broker.node, now) {
+        // The data that requests wait for is already durable, or never will be.
         finish_sync(broker, now, token, &Ok(()));
     }
 }
@@ -21,7 +22,7 @@ pub(crate) fn begin_due_syncs(broker: &mut Broker, now: Time) {
 pub(crate) fn finish_sync(broker: &mut Broker, now: Time, token: u64, result: &Result<(), String>) {
     on_snapshot_synced(broker, now, token, result);
     if broker.replicas.flushes.take_checkpoint(token) {
-        place_checkpoint(&mut broker.node, result);
+        install_checkpoint(&mut broker.node, result);
     }
     let Some(done) = broker.replicas.flushes.take_finished(token) else {
         return;
@@ -30,25 +31,29 @@ pub(crate) fn finish_sync(broker: &mut Broker, now: Time, token: u64, result: &R
         if *key == METADATA_LOG {
             let log = broker.control.metadata_log.log_mut();
             log.on_synced(ticket, result.clone());
-            take_metadata_notes(broker, now);
+            report_metadata_log_events(broker, now);
             on_metadata_synced(broker, now, result);
         } else {
             let node = &mut broker.node;
-            broker.replicas.on_synced(node, now, *key, ticket, result);
+            broker
+                .replicas
+                .on_partition_synced(node, now, *key, ticket, result);
         }
     }
-    broker.replicas.flushes.plan_next(now);
+    broker.replicas.flushes.schedule_next_sync(now);
     for connection in done.waiting {
-        answer_synced(broker, connection, result.is_ok() && !done.refused);
+        respond_after_sync(broker, connection, result.is_ok() && !done.has_failed_log);
     }
 }
 
-fn answer_synced(broker: &mut Broker, connection: ConnectionId, synced: bool) {
-    match broker.parked.take(connection) {
-        Some(Waiting::Produce(wait)) => answer_produce(broker, connection, *wait, synced),
+fn respond_after_sync(broker: &mut Broker, connection: ConnectionId, synced: bool) {
+    match broker.parked.unpark(connection) {
+        Some(ParkedRequest::Produce(wait)) => {
+            complete_produce_after_sync(broker, connection, *wait, synced)
+        }
         Some(other) => {
-            // The connection was closed and its id is never reused, so this cannot be.
-            unreachable!("this does not wait for a sync: {other:?}");
+            // A connection id is never reused, so no other kind of request can be parked under it.
+            unreachable!("only a produce can wait for a sync: {other:?}");
         }
         None => {}
     }

@@ -1,30 +1,30 @@
 //! When the broker's periodic work is due next. `ticks` does the work.
 
-use crate::replicas::upkeep::UPKEEP_INTERVAL_MS;
 use klar_base::ids::Time;
 
-/// Milliseconds between two looks for idle connections.
-pub(crate) const IDLE_INTERVAL_MS: i64 = 10_000;
+use crate::replicas::maintenance::MAINTENANCE_INTERVAL_MS;
 
-/// When the next of each is due.
+pub(crate) const IDLE_CHECK_INTERVAL_MS: i64 = 10_000;
+
+/// When each periodic task is next due.
 #[derive(Debug)]
-pub(crate) struct Timers {
-    pub upkeep: Time,
-    pub idle: Time,
+pub(crate) struct BrokerTimers {
+    pub maintenance: Time,
+    pub idle_check: Time,
     pub recovery_points: Time,
-    /// Bytes had been appended when recovery points were last written.
-    pub points_at_bytes: u64,
+    /// The total of appended bytes when the recovery points were last written.
+    pub bytes_at_last_checkpoint: u64,
 }
 
-impl Timers {
-    /// `number`: a broker configuration's value.
-    pub fn new(now: Time, number: impl Fn(&'static str) -> i64) -> Timers {
+impl BrokerTimers {
+    /// `number` returns a broker configuration's value.
+    pub fn new(now: Time, number: impl Fn(&'static str) -> i64) -> BrokerTimers {
         let checkpoint_ms = number("log.flush.offset.checkpoint.interval.ms");
-        Timers {
-            upkeep: now.plus_ms(UPKEEP_INTERVAL_MS),
-            idle: now.plus_ms(IDLE_INTERVAL_MS),
+        BrokerTimers {
+            maintenance: now.plus_ms(MAINTENANCE_INTERVAL_MS),
+            idle_check: now.plus_ms(IDLE_CHECK_INTERVAL_MS),
             recovery_points: now.plus_ms(checkpoint_ms),
-            points_at_bytes: 0,
+            bytes_at_last_checkpoint: 0,
         }
     }
 }

@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 use clap::{ArgGroup, Args, ValueEnum};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::typed_time::parse_time;
-use klar_cluster::control::{Ask, Heard};
-use klar_formats::{FileForm, file_form};
+use klar_cluster::control::{ControlRequest, ReceivedControlResponse};
+use klar_formats::{NamedFileFormat, parse_file_format};
 use klar_inspect::{Command, ExportEnd, ExportPlan, FileFormat, Isolation, one_line};
 
-use super::control::{CtlError, begin, next_line};
-use super::print::Plain;
-use super::produce::word;
+use super::control::{CtlError, next_line, send_request};
+use super::print::EscapingWriter;
+use super::produce::parse_enum;
 use super::start_files::absolute;
 use super::transfer;
 
-/// What a spreadsheet wants at the beginning of a file, and nobody else.
+/// Spreadsheets expect this at the start of a file; it is removed from printed output.
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
 #[derive(Debug, Args)]
@@ -25,21 +25,21 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 pub struct ConsumeArguments {
     topic: String,
     /// Only this partition
-    #[arg(long, value_name = "P", value_parser = partition_index)]
+    #[arg(long, value_name = "P", value_parser = parse_partition_index)]
     partition: Option<PartitionIndex>,
     /// Begin at this offset [default: the log start]
     #[arg(long, value_name = "OFFSET")]
     from_offset: Option<i64>,
     /// Begin with the first record of this time or later, such as 2026-01-31T12:00:00Z, "2026-01-31 12:00" or milliseconds since the Unix epoch
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     from_time: Option<i64>,
     /// End before this offset [default: the high watermark]
     #[arg(long, value_name = "OFFSET")]
     until_offset: Option<i64>,
     /// End before the first record of this time or later
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     until_time: Option<i64>,
-    /// Only records with this text, in upper or lower case
+    /// Only records that contain this text, ignoring case
     #[arg(
         long,
         value_name = "TEXT",
@@ -47,15 +47,15 @@ pub struct ConsumeArguments {
         hide_default_value = true
     )]
     find: String,
-    /// Look for the text only there; may be repeated
+    /// Search only in this part of a record; may be repeated
     #[arg(long = "in", value_name = "PART", value_enum, requires = "find")]
-    parts: Vec<Part>,
+    parts: Vec<RecordPart>,
     /// read_committed leaves out aborted records and ends before the first open transaction
-    #[arg(long, value_name = "LEVEL", default_value = "read_uncommitted", value_parser = isolation)]
+    #[arg(long, value_name = "LEVEL", default_value = "read_uncommitted", value_parser = parse_isolation)]
     isolation: Isolation,
-    /// csv, tsv, json, jsonl or lines (values only) [default: what the file's name says, or jsonl]
-    #[arg(long, value_parser = file_form)]
-    format: Option<FileForm>,
+    /// csv, tsv, json, jsonl or lines (values only) [default: from the file's extension, or jsonl]
+    #[arg(long, value_parser = parse_file_format)]
+    format: Option<NamedFileFormat>,
     /// Write to this file instead of printing
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
@@ -65,7 +65,7 @@ pub struct ConsumeArguments {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Part {
+enum RecordPart {
     Key,
     Value,
     Headers,
@@ -91,14 +91,14 @@ fn plan(arguments: ConsumeArguments, file: PathBuf) -> ExportPlan {
         (None, Some(ms)) => ExportEnd::TimeMs(ms),
         (None, None) => ExportEnd::Log,
     };
-    let looks_in = |part: Part| arguments.parts.contains(&part);
+    let looks_in = |part: RecordPart| arguments.parts.contains(&part);
     ExportPlan {
         partition: arguments.partition,
         from: end(arguments.from_offset, arguments.from_time),
         until: end(arguments.until_offset, arguments.until_time),
-        in_key: looks_in(Part::Key),
-        in_value: looks_in(Part::Value),
-        in_headers: looks_in(Part::Headers),
+        in_key: looks_in(RecordPart::Key),
+        in_value: looks_in(RecordPart::Value),
+        in_headers: looks_in(RecordPart::Headers),
         topic: arguments.topic,
         filter: arguments.find,
         file,
@@ -112,52 +112,52 @@ fn plan(arguments: ConsumeArguments, file: PathBuf) -> ExportPlan {
 fn print(dir: &Path, plan: ExportPlan, isolation: Isolation) -> Result<(), CtlError> {
     let stdout = io::stdout().lock();
     let is_json = !matches!(plan.format, Some(FileFormat::Table | FileFormat::Lines));
-    // A file or a program gets the very bytes.
+    // Redirected output gets the exact bytes, without escaping.
     let mut out: Box<dyn Write> = match (stdout.is_terminal(), is_json) {
         (false, _) => Box::new(stdout),
-        (true, true) => Box::new(Plain::json(stdout)),
-        (true, false) => Box::new(Plain::new(stdout)),
+        (true, true) => Box::new(EscapingWriter::json(stdout)),
+        (true, false) => Box::new(EscapingWriter::new(stdout)),
     };
-    let mut answer = begin(dir, &Ask::Read { plan, isolation })?;
+    let mut response = send_request(dir, &ControlRequest::Read { plan, isolation })?;
     loop {
-        let line = next_line(&mut answer)?;
-        match serde_json::from_str(&line).map_err(CtlError::Strange)? {
-            Heard::Text(text) => {
+        let line = next_line(&mut response)?;
+        match serde_json::from_str(&line).map_err(CtlError::InvalidResponse)? {
+            ReceivedControlResponse::Text(text) => {
                 let text = text.trim_start_matches(BYTE_ORDER_MARK);
                 let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
                 match written {
-                    // A reader that has seen enough (`| head`) is no error.
+                    // A closed pipe (`| head`) is not an error.
                     Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
-                    written => written.map_err(CtlError::Unprintable)?,
+                    written => written.map_err(CtlError::Output)?,
                 }
             }
-            Heard::Done(done) => {
+            ReceivedControlResponse::Done(done) => {
                 if io::stderr().is_terminal() {
                     eprintln!("{}", one_line(&done.sentence));
                 }
                 return Ok(());
             }
-            Heard::Failed(failure) => return Err(CtlError::Failed(failure)),
-            Heard::Files(_) => {
+            ReceivedControlResponse::Failed(failure) => return Err(CtlError::Failed(failure)),
+            ReceivedControlResponse::Files(_) => {
                 return Err(CtlError::Usage("the running klar sent files".into()));
             }
         }
     }
 }
 
-pub fn partition_index(text: &str) -> Result<PartitionIndex, String> {
+pub fn parse_partition_index(text: &str) -> Result<PartitionIndex, String> {
     let index = text.parse().ok().filter(|index| *index >= 0);
     let index = index.ok_or("partitions are numbered from 0")?;
     Ok(PartitionIndex(index))
 }
 
 /// An `isolation.level`.
-fn isolation(text: &str) -> Result<Isolation, String> {
-    word(text).map_err(|_| "write read_uncommitted or read_committed".to_owned())
+fn parse_isolation(text: &str) -> Result<Isolation, String> {
+    parse_enum(text).map_err(|_| "write read_uncommitted or read_committed".to_owned())
 }
 
-/// A moment in milliseconds since the Unix epoch. One without a time zone is meant in that of this machine.
-pub fn moment(text: &str) -> Result<i64, &'static str> {
+/// Parses a time into milliseconds since the Unix epoch. A time without a zone is taken as local time.
+pub fn parse_timestamp(text: &str) -> Result<i64, &'static str> {
     parse_time(text, &jiff::Zoned::now())
 }
 
@@ -167,8 +167,11 @@ mod tests {
 
     #[test]
     fn isolation_levels_are_named_as_kafka_names_them() {
-        assert_eq!(isolation("read_committed"), Ok(Isolation::ReadCommitted));
-        let refused = isolation("committed").unwrap_err();
+        assert_eq!(
+            parse_isolation("read_committed"),
+            Ok(Isolation::ReadCommitted)
+        );
+        let refused = parse_isolation("committed").unwrap_err();
         assert_eq!(refused, "write read_uncommitted or read_committed");
     }
 }

@@ -1,4 +1,4 @@
-//! `klar ctl`: asks the klar that runs on a data directory, over its local socket.
+//! `klar ctl`: sends requests over a local socket to the klar that is running on a data directory.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -6,52 +6,53 @@ use std::process::ExitCode;
 
 use clap::{Subcommand, ValueEnum};
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_cluster::control::{Ask, Heard, socket_of};
-use klar_inspect::{ClusterSnapshot, Command, Done, Failure, MAX_SLOWDOWN, one_line};
+use klar_cluster::control::{ControlRequest, ReceivedControlResponse, socket_path};
+use klar_inspect::{ClusterSnapshot, Command, CommandSuccess, Failure, MAX_SLOWDOWN, one_line};
 use klar_system::{LocalClient, connect};
 
 use super::consume::{self, ConsumeArguments};
 use super::doctor;
 use super::events::{self, EventsArguments};
 use super::files::{self, FilesArguments};
-use super::groups::{self, Groups};
-use super::options::{Options, setting};
+use super::groups::{self, GroupsCommand};
+use super::options::{GlobalOptions, parse_setting};
 use super::print::{print_json, print_line};
 use super::produce::{self, ProduceArguments};
-use super::start_files::{self, ExportArguments, ResetArguments};
-use super::transactions::{self, Transactions};
+use super::start_files::{self, ExportArguments, ResetClusterArguments};
+use super::transactions::{self, TransactionsCommand};
 
 /// What every snapshot line begins with; the rest of the line is the snapshot and one brace.
-const SNAPSHOT: &str = "{\"snapshot\":";
+const SNAPSHOT_PREFIX: &str = "{\"snapshot\":";
 
 #[derive(Debug, Subcommand)]
-pub enum Ctl {
+pub enum CtlCommand {
     /// Print everything the window shows, as JSON
     Snapshot,
     /// Print what happened, oldest first, with the cause of each event
     Events(EventsArguments),
-    /// Show for each client the address it dialed, those Metadata gave it, and which of them it reached
+    /// Diagnose connections: the address each client dialed, the addresses Metadata returned, and which of them it
+    /// reached
     Doctor {
         /// Only clients with this client id
         client_id: Option<String>,
     },
     /// List the files of a broker that is not running: path, kind, offsets, bytes
     Files(FilesArguments),
-    /// Make, change and remove topics
+    /// Create, change and delete topics
     #[command(subcommand)]
-    Topics(Topics),
-    /// List and describe consumer groups, move their offsets, delete them
+    Topics(TopicsCommand),
+    /// List, describe and delete consumer groups, and reset their offsets
     #[command(subcommand)]
-    Groups(Groups),
+    Groups(GroupsCommand),
     /// List, describe and abort transactions, and run producers that write them
     #[command(subcommand)]
-    Transactions(Transactions),
+    Transactions(TransactionsCommand),
     /// Create what a start file describes and the cluster lacks
     Apply { file: PathBuf },
     /// Write the cluster to a start file
     Export(ExportArguments),
     /// Reset the cluster to a start file, and delete everything else
-    Reset(ResetArguments),
+    Reset(ResetClusterArguments),
     /// Send one record, or the records of a file
     Produce(Box<ProduceArguments>),
     /// Print records of a topic, or write them to a file
@@ -60,10 +61,10 @@ pub enum Ctl {
     Run { json: String },
     /// Kill a broker as `kill -9` does: connections are reset, nothing is flushed
     Kill {
-        #[arg(value_parser = broker)]
+        #[arg(value_parser = parse_broker_id)]
         broker: BrokerId,
     },
-    /// Simulate a power loss: every broker ends, every file is cut to what was synced, and the cluster starts again
+    /// Simulate a power loss: every broker stops, every file is truncated to what was synced, and the cluster restarts
     PullPlug {
         /// Confirm that everything not synced may be lost
         #[arg(long)]
@@ -71,56 +72,56 @@ pub enum Ctl {
     },
     /// Start a broker that is not running, or stop a running one cleanly and start it again
     Restart {
-        #[arg(value_parser = broker)]
+        #[arg(value_parser = parse_broker_id)]
         broker: BrokerId,
     },
     /// Pause a broker, as SIGSTOP does
     Pause {
-        #[arg(value_parser = broker)]
+        #[arg(value_parser = parse_broker_id)]
         broker: BrokerId,
     },
     /// Resume a paused broker
     Resume {
-        #[arg(value_parser = broker)]
+        #[arg(value_parser = parse_broker_id)]
         broker: BrokerId,
     },
     /// Cut the link between two brokers (`cut 1 2`), or one direction of it (`cut "1>2"`)
     Cut { from: String, to: Option<i32> },
     /// Delay everything between two brokers by this many milliseconds, each way
     Slow {
-        #[arg(value_parser = broker)]
+        #[arg(value_parser = parse_broker_id)]
         a: BrokerId,
-        #[arg(value_parser = broker)]
+        #[arg(value_parser = parse_broker_id)]
         b: BrokerId,
         delay_ms: u32,
     },
     /// Slow time down for the brokers and klar's own clients: `speed 1/100`, `speed 1` is real time
     Speed {
-        #[arg(value_parser = speed)]
-        speed: Slowdown,
+        #[arg(value_parser = parse_speed)]
+        speed: SlowdownFactor,
     },
-    /// Pause time, resume it, or let one message between brokers through
+    /// Pause time, resume it, or release one message between brokers
     Time {
         #[arg(value_enum)]
-        what: TimeVerb,
+        what: TimeAction,
     },
     /// Stop replication by holding back the followers' fetches, or resume it
     Replication {
         #[arg(value_enum)]
-        what: ReplicationVerb,
+        what: ReplicationAction,
     },
     /// Undo every cut and delay of the link between two brokers (`heal 1 2`), or of all links
     Heal {
-        #[arg(value_parser = broker, requires = "b")]
+        #[arg(value_parser = parse_broker_id, requires = "b")]
         a: Option<BrokerId>,
-        #[arg(value_parser = broker)]
+        #[arg(value_parser = parse_broker_id)]
         b: Option<BrokerId>,
     },
     /// Start one more broker
     AddBroker,
-    /// Remove a broker that is stopped, holds no replicas and has no vote; its directory is set aside
+    /// Remove a broker that is stopped, holds no replicas and is not a voter; its directory is set aside
     RemoveBroker {
-        #[arg(value_parser = broker)]
+        #[arg(value_parser = parse_broker_id)]
         broker: BrokerId,
         /// Confirm that it cannot come back
         #[arg(long)]
@@ -128,54 +129,54 @@ pub enum Ctl {
     },
     /// Elect a broker as leader of a partition and make it the preferred one, such as `elect orders-0 2`
     Elect {
-        #[arg(value_name = "TOPIC-P", value_parser = partition)]
+        #[arg(value_name = "TOPIC-P", value_parser = parse_topic_partition)]
         partition: (String, PartitionIndex),
-        #[arg(value_parser = broker)]
+        #[arg(value_parser = parse_broker_id)]
         broker: BrokerId,
-        /// If no replica in sync can lead, elect this one and lose the records it lacks
+        /// If no in-sync replica can lead, elect this one and lose the records it lacks
         #[arg(long)]
         unclean: bool,
     },
-    /// Move a partition's replicas, such as `move orders-0 1,2,4`, the preferred leader first
+    /// Reassign a partition's replicas, such as `move orders-0 1,2,4`, the preferred leader first
     Move {
-        #[arg(value_name = "TOPIC-P", value_parser = partition)]
+        #[arg(value_name = "TOPIC-P", value_parser = parse_topic_partition)]
         partition: (String, PartitionIndex),
-        #[arg(value_name = "BROKERS", value_delimiter = ',', required = true, value_parser = broker)]
+        #[arg(value_name = "BROKERS", value_delimiter = ',', required = true, value_parser = parse_broker_id)]
         to: Vec<BrokerId>,
     },
-    /// Cancel a move that is under way
+    /// Cancel a reassignment that is in progress
     CancelMove {
-        #[arg(value_name = "TOPIC-P", value_parser = partition)]
+        #[arg(value_name = "TOPIC-P", value_parser = parse_topic_partition)]
         partition: (String, PartitionIndex),
     },
-    /// List the replicas that are being moved
+    /// List the reassignments in progress
     Moves,
     /// Stop one broker cleanly, or all of klar, and wait until it has stopped
     Stop {
-        #[arg(value_parser = broker)]
+        #[arg(value_parser = parse_broker_id)]
         broker: Option<BrokerId>,
     },
 }
 
-/// How many seconds a second of the cluster takes.
+/// The factor by which the cluster's time is slowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Slowdown(u32);
+pub struct SlowdownFactor(u32);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum TimeVerb {
+pub enum TimeAction {
     Pause,
     Resume,
     Step,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum ReplicationVerb {
+pub enum ReplicationAction {
     Freeze,
     Thaw,
 }
 
 #[derive(Debug, Subcommand)]
-pub enum Topics {
+pub enum TopicsCommand {
     /// Print each topic's name, partitions, id and records
     List,
     /// Create a topic
@@ -188,23 +189,23 @@ pub enum Topics {
         #[arg(long, default_value_t = -1, allow_negative_numbers = true)]
         replication_factor: i16,
         /// A topic configuration by Kafka's name; may be repeated
-        #[arg(long = "config", value_name = "KEY=VALUE", value_parser = setting)]
+        #[arg(long = "config", value_name = "KEY=VALUE", value_parser = parse_setting)]
         configs: Vec<(String, String)>,
     },
     /// Delete a topic
     Delete {
         name: String,
-        /// Delete after ten seconds; until then `undo-delete` takes it back
+        /// Delete after ten seconds; until then `undo-delete` cancels it
         #[arg(long)]
         undoable: bool,
     },
-    /// Take back a deletion that has not happened yet
+    /// Cancel a pending deletion
     UndoDelete { name: String },
     /// Delete all records of a topic and keep the topic
     Empty { name: String },
     /// Apply retention now instead of at its next check, to one topic or to all
     ApplyRetention { name: Option<String> },
-    /// Compact now instead of once enough is dirty, one topic or all compacted ones
+    /// Compact one topic, or all compacted topics, now and regardless of the dirty ratio
     Compact { name: Option<String> },
     /// Increase the number of partitions of a topic
     AddPartitions { name: String, total: i32 },
@@ -212,7 +213,7 @@ pub enum Topics {
     Alter {
         name: String,
         /// A topic configuration by Kafka's name; may be repeated
-        #[arg(long = "config", value_name = "KEY=VALUE", value_parser = setting)]
+        #[arg(long = "config", value_name = "KEY=VALUE", value_parser = parse_setting)]
         configs: Vec<(String, String)>,
         /// Remove a configuration of the topic, so that the broker's applies; may be repeated
         #[arg(long = "unset", value_name = "KEY")]
@@ -220,30 +221,30 @@ pub enum Topics {
     },
 }
 
-/// Why the question got no answer.
+/// Why a `klar ctl` command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CtlError {
     #[error("no klar runs on {dir} ({cause}); start one, or name its directory with --data-dir")]
-    NobodyThere { dir: String, cause: std::io::Error },
-    #[error("the running klar answered nothing: {0}")]
-    Silent(std::io::Error),
-    #[error("the answer cannot be printed: {0}")]
-    Unprintable(std::io::Error),
-    #[error("the running klar answered something else: {0}")]
-    Strange(serde_json::Error),
+    NotRunning { dir: String, cause: std::io::Error },
+    #[error("no response from the running klar: {0}")]
+    NoResponse(std::io::Error),
+    #[error("cannot print the response: {0}")]
+    Output(std::io::Error),
+    #[error("invalid response from the running klar: {0}")]
+    InvalidResponse(serde_json::Error),
     #[error("{}: {}", .0.name, .0.sentence())]
     Failed(Failure),
     #[error("{0}")]
     Usage(String),
 }
 
-/// Asks and prints the answer.
-pub fn run(options: &Options, ctl: Ctl) -> ExitCode {
-    let answered = options
+/// Runs a `klar ctl` command and prints its result.
+pub fn run(options: &GlobalOptions, ctl: CtlCommand) -> ExitCode {
+    let result = options
         .directory()
         .map_err(CtlError::Usage)
-        .and_then(|dir| ask(&dir, ctl));
-    match answered {
+        .and_then(|dir| dispatch(&dir, ctl));
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("klar: {}", one_line(&error.to_string()));
@@ -252,72 +253,74 @@ pub fn run(options: &Options, ctl: Ctl) -> ExitCode {
     }
 }
 
-fn ask(dir: &Path, ctl: Ctl) -> Result<(), CtlError> {
+fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
     match ctl {
-        Ctl::Snapshot => print_json(&snapshot_json(dir)?),
-        Ctl::Events(arguments) => events::print(&snapshot(dir)?, arguments),
-        Ctl::Doctor { client_id } => doctor::print(&snapshot(dir)?, client_id.as_deref()),
-        Ctl::Files(arguments) => list_files(dir, &arguments),
-        Ctl::Topics(Topics::List) => list(&snapshot(dir)?),
-        Ctl::Groups(groups) => groups::run(dir, groups),
-        Ctl::Transactions(transactions) => transactions::run(dir, transactions),
-        Ctl::Apply { file } => start_files::apply(dir, &file),
-        Ctl::Export(arguments) => start_files::export(dir, &arguments),
-        Ctl::Reset(arguments) => start_files::reset(dir, &arguments),
-        Ctl::Produce(arguments) => produce::run(dir, *arguments),
-        Ctl::Consume(arguments) => consume::run(dir, arguments),
-        Ctl::Stop { broker: None } => stop(dir),
-        other => order(dir, command(other)?),
+        CtlCommand::Snapshot => print_json(&snapshot_json(dir)?),
+        CtlCommand::Events(arguments) => events::print(&fetch_snapshot(dir)?, arguments),
+        CtlCommand::Doctor { client_id } => {
+            doctor::print(&fetch_snapshot(dir)?, client_id.as_deref())
+        }
+        CtlCommand::Files(arguments) => list_files(dir, &arguments),
+        CtlCommand::Topics(TopicsCommand::List) => list_topics(&fetch_snapshot(dir)?),
+        CtlCommand::Groups(groups) => groups::run(dir, groups),
+        CtlCommand::Transactions(transactions) => transactions::run(dir, transactions),
+        CtlCommand::Apply { file } => start_files::apply(dir, &file),
+        CtlCommand::Export(arguments) => start_files::export(dir, &arguments),
+        CtlCommand::Reset(arguments) => start_files::reset(dir, &arguments),
+        CtlCommand::Produce(arguments) => produce::run(dir, *arguments),
+        CtlCommand::Consume(arguments) => consume::run(dir, arguments),
+        CtlCommand::Stop { broker: None } => stop(dir),
+        other => execute_and_print(dir, to_command(other)?),
     }
 }
 
-/// What a verb has the cluster do.
-fn command(ctl: Ctl) -> Result<Command, CtlError> {
+/// The cluster command for a subcommand.
+fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
     Ok(match ctl {
-        Ctl::Snapshot
-        | Ctl::Events(_)
-        | Ctl::Doctor { .. }
-        | Ctl::Files(_)
-        | Ctl::Groups(_)
-        | Ctl::Transactions(_)
-        | Ctl::Apply { .. }
-        | Ctl::Export(_)
-        | Ctl::Reset(_)
-        | Ctl::Produce(_)
-        | Ctl::Consume(_)
-        | Ctl::Stop { broker: None } => unreachable!("answered otherwise"),
-        Ctl::Topics(topics) => topics_command(topics),
-        Ctl::Run { json } => serde_json::from_str(&json)
+        CtlCommand::Snapshot
+        | CtlCommand::Events(_)
+        | CtlCommand::Doctor { .. }
+        | CtlCommand::Files(_)
+        | CtlCommand::Groups(_)
+        | CtlCommand::Transactions(_)
+        | CtlCommand::Apply { .. }
+        | CtlCommand::Export(_)
+        | CtlCommand::Reset(_)
+        | CtlCommand::Produce(_)
+        | CtlCommand::Consume(_)
+        | CtlCommand::Stop { broker: None } => unreachable!("handled before a command is built"),
+        CtlCommand::Topics(topics) => topics_command(topics),
+        CtlCommand::Run { json } => serde_json::from_str(&json)
             .map_err(|error| CtlError::Usage(format!("not a command: {error}")))?,
-        Ctl::Kill { broker } => Command::KillBroker { broker },
-        Ctl::Restart { broker } => Command::RestartBroker { broker },
-        Ctl::Pause { broker } => Command::PauseBroker { broker },
-        Ctl::Resume { broker } => Command::ResumeBroker { broker },
-        Ctl::Cut { from, to } => cut_command(&from, to)?,
-        Ctl::Slow { a, b, delay_ms } => Command::SlowLink { a, b, delay_ms },
-        Ctl::Speed {
-            speed: Slowdown(times),
+        CtlCommand::Kill { broker } => Command::KillBroker { broker },
+        CtlCommand::Restart { broker } => Command::RestartBroker { broker },
+        CtlCommand::Pause { broker } => Command::PauseBroker { broker },
+        CtlCommand::Resume { broker } => Command::ResumeBroker { broker },
+        CtlCommand::Cut { from, to } => cut_command(&from, to)?,
+        CtlCommand::Slow { a, b, delay_ms } => Command::SlowLink { a, b, delay_ms },
+        CtlCommand::Speed {
+            speed: SlowdownFactor(times),
         } => Command::SlowTime { times },
-        Ctl::Time { what } => what.command(),
-        Ctl::Replication { what } => what.command(),
-        Ctl::Heal { a, b } => match a.zip(b) {
+        CtlCommand::Time { what } => what.command(),
+        CtlCommand::Replication { what } => what.command(),
+        CtlCommand::Heal { a, b } => match a.zip(b) {
             Some((a, b)) => Command::HealLink { a, b },
             None => Command::HealLinks,
         },
-        Ctl::PullPlug { yes: true } => Command::PullPlug,
-        Ctl::PullPlug { yes: false } => {
-            return Err(unsure(
-                "whatever is not on the disk yet would be lost for good",
+        CtlCommand::PullPlug { yes: true } => Command::PullPlug,
+        CtlCommand::PullPlug { yes: false } => {
+            return Err(needs_confirmation(
+                "everything that is not synced to disk would be lost",
             ));
         }
-        Ctl::AddBroker => Command::AddBroker,
-        Ctl::RemoveBroker { yes: false, broker } => {
-            return Err(unsure(&format!(
-                "broker {broker} would be forgotten for good"
+        CtlCommand::AddBroker => Command::AddBroker,
+        CtlCommand::RemoveBroker { yes: false, broker } => {
+            return Err(needs_confirmation(&format!(
+                "broker {broker} would be removed permanently"
             )));
         }
-        Ctl::RemoveBroker { broker, .. } => Command::RemoveBroker { broker },
-        Ctl::Elect {
+        CtlCommand::RemoveBroker { broker, .. } => Command::RemoveBroker { broker },
+        CtlCommand::Elect {
             partition: (topic, partition),
             broker,
             unclean,
@@ -327,7 +330,7 @@ fn command(ctl: Ctl) -> Result<Command, CtlError> {
             broker,
             unclean,
         },
-        Ctl::Move {
+        CtlCommand::Move {
             partition: (topic, partition),
             to,
         } => Command::MoveReplicas {
@@ -335,44 +338,44 @@ fn command(ctl: Ctl) -> Result<Command, CtlError> {
             partition,
             brokers: to,
         },
-        Ctl::CancelMove {
+        CtlCommand::CancelMove {
             partition: (topic, partition),
         } => Command::CancelMove { topic, partition },
-        Ctl::Moves => Command::ListMoves,
-        Ctl::Stop {
+        CtlCommand::Moves => Command::ListMoves,
+        CtlCommand::Stop {
             broker: Some(broker),
         } => Command::StopBroker { broker },
     })
 }
 
-impl TimeVerb {
+impl TimeAction {
     fn command(self) -> Command {
         match self {
-            TimeVerb::Pause => Command::PauseTime,
-            TimeVerb::Resume => Command::ResumeTime,
-            TimeVerb::Step => Command::Step,
+            TimeAction::Pause => Command::PauseTime,
+            TimeAction::Resume => Command::ResumeTime,
+            TimeAction::Step => Command::Step,
         }
     }
 }
 
-impl ReplicationVerb {
+impl ReplicationAction {
     fn command(self) -> Command {
         match self {
-            ReplicationVerb::Freeze => Command::FreezeReplication,
-            ReplicationVerb::Thaw => Command::ThawReplication,
+            ReplicationAction::Freeze => Command::FreezeReplication,
+            ReplicationAction::Thaw => Command::ThawReplication,
         }
     }
 }
 
 /// Refuses a command that destroys something and was not confirmed.
-pub fn unsure(what: &str) -> CtlError {
-    CtlError::Usage(format!("{what}; say --yes if you mean it"))
+pub fn needs_confirmation(what: &str) -> CtlError {
+    CtlError::Usage(format!("{what}; confirm with --yes"))
 }
 
-fn topics_command(topics: Topics) -> Command {
+fn topics_command(topics: TopicsCommand) -> Command {
     match topics {
-        Topics::List => unreachable!("answered from a snapshot"),
-        Topics::Create {
+        TopicsCommand::List => unreachable!("answered from a snapshot"),
+        TopicsCommand::Create {
             name,
             partitions,
             replication_factor,
@@ -383,16 +386,16 @@ fn topics_command(topics: Topics) -> Command {
             replication_factor,
             configs,
         },
-        Topics::Delete { name, undoable } => Command::DeleteTopic {
+        TopicsCommand::Delete { name, undoable } => Command::DeleteTopic {
             name,
             now: !undoable,
         },
-        Topics::UndoDelete { name } => Command::UndoDelete { name },
-        Topics::Empty { name } => Command::EmptyTopic { name },
-        Topics::ApplyRetention { name } => Command::ApplyRetention { name },
-        Topics::Compact { name } => Command::CompactNow { name },
-        Topics::AddPartitions { name, total } => Command::AddPartitions { name, total },
-        Topics::Alter {
+        TopicsCommand::UndoDelete { name } => Command::UndoDelete { name },
+        TopicsCommand::Empty { name } => Command::EmptyTopic { name },
+        TopicsCommand::ApplyRetention { name } => Command::ApplyRetention { name },
+        TopicsCommand::Compact { name } => Command::CompactNow { name },
+        TopicsCommand::AddPartitions { name, total } => Command::AddPartitions { name, total },
+        TopicsCommand::Alter {
             name,
             configs,
             unset,
@@ -408,26 +411,26 @@ fn topics_command(topics: Topics) -> Command {
 }
 
 /// Fetches a snapshot from the running klar.
-pub fn snapshot(dir: &Path) -> Result<ClusterSnapshot, CtlError> {
-    serde_json::from_str(&snapshot_json(dir)?).map_err(CtlError::Strange)
+pub fn fetch_snapshot(dir: &Path) -> Result<ClusterSnapshot, CtlError> {
+    serde_json::from_str(&snapshot_json(dir)?).map_err(CtlError::InvalidResponse)
 }
 
 /// Fetches a snapshot exactly as the running klar wrote it, including fields that this version does not know.
 fn snapshot_json(dir: &Path) -> Result<String, CtlError> {
-    let (line, _) = converse(dir, &Ask::Snapshot)?;
+    let (line, _) = round_trip(dir, &ControlRequest::Snapshot)?;
     let line = line.trim_end();
     match line
-        .strip_prefix(SNAPSHOT)
+        .strip_prefix(SNAPSHOT_PREFIX)
         .and_then(|rest| rest.strip_suffix('}'))
     {
         Some(snapshot) => Ok(snapshot.to_owned()),
-        None => Err(heard(line)
+        None => Err(response_text(line)
             .err()
             .unwrap_or_else(|| CtlError::Usage("the running klar sent no snapshot".into()))),
     }
 }
 
-fn list(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
+fn list_topics(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
     for topic in &snapshot.topics {
         let offsets: i64 = topic
             .partitions
@@ -448,56 +451,56 @@ fn list(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
 }
 
 fn list_files(dir: &Path, arguments: &FilesArguments) -> Result<(), CtlError> {
-    let ask = Ask::Files {
+    let request = ControlRequest::Files {
         broker: arguments.broker,
     };
-    let (line, _) = converse(dir, &ask)?;
-    match serde_json::from_str(&line).map_err(CtlError::Strange)? {
-        Heard::Files(found) => files::print(&found, arguments.json),
-        Heard::Text(text) => print_line(&text),
-        Heard::Done(done) => print_line(&done.sentence),
-        Heard::Failed(failure) => Err(CtlError::Failed(failure)),
+    let (line, _) = round_trip(dir, &request)?;
+    match serde_json::from_str(&line).map_err(CtlError::InvalidResponse)? {
+        ReceivedControlResponse::Files(found) => files::print(&found, arguments.json),
+        ReceivedControlResponse::Text(text) => print_line(&text),
+        ReceivedControlResponse::Done(done) => print_line(&done.sentence),
+        ReceivedControlResponse::Failed(failure) => Err(CtlError::Failed(failure)),
     }
 }
 
-pub fn order(dir: &Path, command: Command) -> Result<(), CtlError> {
-    let (line, _) = converse(dir, &Ask::Run { command })?;
-    print_line(&heard(&line)?)
+pub fn execute_and_print(dir: &Path, command: Command) -> Result<(), CtlError> {
+    let (line, _) = round_trip(dir, &ControlRequest::Run { command })?;
+    print_line(&response_text(&line)?)
 }
 
-/// Has a command carried out; what came of it.
-pub fn carry_out(dir: &Path, command: Command) -> Result<Done, CtlError> {
-    let (line, _) = converse(dir, &Ask::Run { command })?;
-    match serde_json::from_str(&line).map_err(CtlError::Strange)? {
-        Heard::Done(done) => Ok(done),
-        Heard::Files(_) | Heard::Text(_) => {
-            let why = "the running klar sent something else than an outcome";
+/// Executes a command in the running klar and returns its outcome.
+pub fn execute(dir: &Path, command: Command) -> Result<CommandSuccess, CtlError> {
+    let (line, _) = round_trip(dir, &ControlRequest::Run { command })?;
+    match serde_json::from_str(&line).map_err(CtlError::InvalidResponse)? {
+        ReceivedControlResponse::Done(done) => Ok(done),
+        ReceivedControlResponse::Files(_) | ReceivedControlResponse::Text(_) => {
+            let why = "the running klar sent an unexpected response";
             Err(CtlError::Usage(why.into()))
         }
-        Heard::Failed(failure) => Err(CtlError::Failed(failure)),
+        ReceivedControlResponse::Failed(failure) => Err(CtlError::Failed(failure)),
     }
 }
 
-pub fn broker(text: &str) -> Result<BrokerId, String> {
+pub fn parse_broker_id(text: &str) -> Result<BrokerId, String> {
     let number = text.trim().parse();
     number
         .map(BrokerId)
-        .map_err(|_| "not a broker's number".to_owned())
+        .map_err(|_| "not a broker id".to_owned())
 }
 
-/// A speed as the window names it: `1`, `1/20`.
-fn speed(text: &str) -> Result<Slowdown, String> {
+/// Parses a speed as the window shows it: `1`, `1/20`.
+fn parse_speed(text: &str) -> Result<SlowdownFactor, String> {
     let text = text.trim().trim_end_matches(['x', '×']);
     let times = text.strip_prefix("1/").unwrap_or(text).parse();
     let whole = text.starts_with("1/") || text == "1";
     match times {
-        Ok(times) if whole && (1..=MAX_SLOWDOWN).contains(&times) => Ok(Slowdown(times)),
+        Ok(times) if whole && (1..=MAX_SLOWDOWN).contains(&times) => Ok(SlowdownFactor(times)),
         _ => Err(format!("write 1 for real time, or 1/2 to 1/{MAX_SLOWDOWN}")),
     }
 }
 
-/// A partition as logs name it: `orders-0`.
-pub fn partition(text: &str) -> Result<(String, PartitionIndex), String> {
+/// Parses a topic partition: `orders-0`.
+pub fn parse_topic_partition(text: &str) -> Result<(String, PartitionIndex), String> {
     let parts = text.rsplit_once('-').filter(|(topic, _)| !topic.is_empty());
     let named = parts.and_then(|(topic, index)| Some((topic.to_owned(), index.parse().ok()?)));
     let (topic, index) = named.ok_or("write topic and partition as in orders-0")?;
@@ -523,49 +526,59 @@ fn cut_command(from: &str, to: Option<i32>) -> Result<Command, CtlError> {
 }
 
 fn stop(dir: &Path) -> Result<(), CtlError> {
-    let ask = Ask::Run {
+    let request = ControlRequest::Run {
         command: Command::Stop,
     };
-    let (line, mut rest) = converse(dir, &ask)?;
-    let sentence = heard(&line)?;
-    // The end of the program closes the socket.
-    let mut nothing = Vec::new();
-    let _ = rest.read_to_end(&mut nothing);
+    let (line, mut rest) = round_trip(dir, &request)?;
+    let sentence = response_text(&line)?;
+    // The socket closes when the running klar exits.
+    let mut discarded = Vec::new();
+    let _ = rest.read_to_end(&mut discarded);
     print_line(&sentence)
 }
 
-fn heard(line: &str) -> Result<String, CtlError> {
-    match serde_json::from_str(line).map_err(CtlError::Strange)? {
-        Heard::Done(done) => Ok(done.sentence),
-        Heard::Files(files) => Ok(format!("{} files", files.count())),
-        Heard::Text(text) => Ok(text),
-        Heard::Failed(failure) => Err(CtlError::Failed(failure)),
+fn response_text(line: &str) -> Result<String, CtlError> {
+    match serde_json::from_str(line).map_err(CtlError::InvalidResponse)? {
+        ReceivedControlResponse::Done(done) => Ok(done.sentence),
+        ReceivedControlResponse::Files(files) => Ok(format!("{} files", files.count())),
+        ReceivedControlResponse::Text(text) => Ok(text),
+        ReceivedControlResponse::Failed(failure) => Err(CtlError::Failed(failure)),
     }
 }
 
-fn converse(dir: &Path, ask: &Ask) -> Result<(String, BufReader<LocalClient>), CtlError> {
-    let mut answer = begin(dir, ask)?;
-    Ok((next_line(&mut answer)?, answer))
+fn round_trip(
+    dir: &Path,
+    request: &ControlRequest,
+) -> Result<(String, BufReader<LocalClient>), CtlError> {
+    let mut response = send_request(dir, request)?;
+    Ok((next_line(&mut response)?, response))
 }
 
-/// Asks; the answer comes line by line.
-pub fn begin(dir: &Path, ask: &Ask) -> Result<BufReader<LocalClient>, CtlError> {
-    let stream = connect(&socket_of(dir));
-    let mut stream = stream.map_err(|cause| CtlError::NobodyThere {
+/// Sends a request. The response is read line by line from the returned reader.
+pub fn send_request(
+    dir: &Path,
+    request: &ControlRequest,
+) -> Result<BufReader<LocalClient>, CtlError> {
+    let stream = connect(&socket_path(dir));
+    let mut stream = stream.map_err(|cause| CtlError::NotRunning {
         dir: dir.display().to_string(),
         cause,
     })?;
-    let mut text = serde_json::to_vec(ask).map_err(CtlError::Strange)?;
+    let mut text = serde_json::to_vec(request).map_err(CtlError::InvalidResponse)?;
     text.push(b'\n');
-    stream.write_all(&text).map_err(CtlError::Silent)?;
+    stream.write_all(&text).map_err(CtlError::NoResponse)?;
     Ok(BufReader::new(stream))
 }
 
-pub fn next_line(answer: &mut BufReader<LocalClient>) -> Result<String, CtlError> {
+pub fn next_line(response: &mut BufReader<LocalClient>) -> Result<String, CtlError> {
     let mut line = String::new();
-    answer.read_line(&mut line).map_err(CtlError::Silent)?;
+    response
+        .read_line(&mut line)
+        .map_err(CtlError::NoResponse)?;
     if line.is_empty() {
-        Err(CtlError::Silent(std::io::ErrorKind::UnexpectedEof.into()))
+        Err(CtlError::NoResponse(
+            std::io::ErrorKind::UnexpectedEof.into(),
+        ))
     } else {
         Ok(line)
     }

@@ -1,4 +1,5 @@
-//! `klar copy`: prints the plan, asks, copies, and prints the result of the check. Ctrl-C stops it resumably.
+//! `klar copy`: prints the plan, asks for confirmation, copies, and prints the result of the verification. After Ctrl-C
+//! it can be resumed.
 
 use std::io::{IsTerminal as _, stderr, stdin};
 use std::num::NonZeroU32;
@@ -9,33 +10,31 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args, value_parser};
-use klar_access::Access;
-use klar_cluster::copying::{CopyEnd, CopyOrder, Copying, plan_copy};
-use klar_inspect::amounts::counted;
+use klar_access::ClusterAccess;
+use klar_cluster::copying::{CopyEndpoint, CopyHandle, CopyRequest, plan_copy};
+use klar_inspect::amounts::pluralize;
 use klar_inspect::{
     Compression, CopyForecast, CopyGroups, CopyPlan, CopySlice, CopyState, CopyTopic, Failure,
-    Field, FieldChange, FieldRule, MAX_LAST_RECORDS, one_line,
+    FieldChange, FieldRule, MAX_LAST_RECORDS, RecordField, one_line,
 };
 
-use super::consume::moment;
-use super::control::{CtlError, snapshot};
+use super::consume::parse_timestamp;
+use super::control::{CtlError, fetch_snapshot};
 use super::interrupt;
-use super::options::Options;
+use super::options::GlobalOptions;
 use super::print::{print_json, print_line};
-use super::produce::word;
+use super::produce::parse_enum;
 
-/// Between two looks at the copy.
-const LOOKED_EVERY: Duration = Duration::from_millis(20);
-/// Between two lines of progress.
-const SHOWN_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// What shells report for Ctrl-C.
-const INTERRUPTED: u8 = 130;
+const EXIT_INTERRUPTED: u8 = 130;
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("which").args(["topics", "all_topics"]).required(true)))]
 pub struct CopyArguments {
     /// A topic to copy; NAME=NEW renames it
-    #[arg(value_name = "TOPIC", value_parser = topic)]
+    #[arg(value_name = "TOPIC", value_parser = parse_topic)]
     topics: Vec<CopyTopic>,
     /// Every topic that is not internal
     #[arg(long)]
@@ -59,12 +58,12 @@ pub struct CopyArguments {
     #[arg(long, conflicts_with = "groups")]
     all_groups: bool,
     /// Begin with the first record of this time or later, such as "2026-01-31 12:00"
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     from_time: Option<i64>,
     /// End before the first record of this time or later
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     until_time: Option<i64>,
-    /// Only records with this text, in upper or lower case
+    /// Only records that contain this text, ignoring case
     #[arg(long, value_name = "TEXT")]
     find: Option<String>,
     /// Only the newest N records of each topic; 0 copies the topics without records
@@ -72,13 +71,13 @@ pub struct CopyArguments {
     last: Option<u64>,
     /// Remove a field: key, value, header.NAME, or a JSON path such as value.customer.email; may be repeated
     #[arg(long, value_name = "FIELD")]
-    drop: Vec<Field>,
+    drop: Vec<RecordField>,
     /// Put this text in a field; may be repeated
-    #[arg(long, value_name = "FIELD=TEXT", value_parser = replacement)]
+    #[arg(long, value_name = "FIELD=TEXT", value_parser = parse_replacement)]
     replace: Vec<FieldRule>,
     /// Replace a field so that equal values stay equal; may be repeated
     #[arg(long, value_name = "FIELD")]
-    pseudonym: Vec<Field>,
+    pseudonym: Vec<RecordField>,
     /// Leave out records whose fields cannot be read, instead of stopping
     #[arg(long)]
     skip_unreadable: bool,
@@ -86,13 +85,13 @@ pub struct CopyArguments {
     #[arg(long)]
     append: bool,
     /// A setting for the created topics, such as retention.ms=-1; may be repeated
-    #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_key_value)]
     topic_config: Vec<(String, String)>,
     /// Replicas of the created topics [default: as on the source, at least the target's default]
     #[arg(long, value_name = "N", value_parser = value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// The codec of the batches that are written: none, gzip, snappy, lz4 or zstd. A record that stays above max.message.bytes gets zstd [default: lz4]
-    #[arg(long, value_name = "CODEC", value_parser = word::<Compression>)]
+    #[arg(long, value_name = "CODEC", value_parser = parse_enum::<Compression>)]
     compression: Option<Compression>,
     /// Write at most N records a second
     #[arg(long, value_name = "N")]
@@ -111,7 +110,7 @@ pub struct CopyArguments {
     json: bool,
 }
 
-pub fn run(options: &Options, arguments: &CopyArguments) -> ExitCode {
+pub fn run(options: &GlobalOptions, arguments: &CopyArguments) -> ExitCode {
     copy(options, arguments).unwrap_or_else(|error| {
         eprintln!("klar: {}", one_line(&error.to_string()));
         if arguments.json {
@@ -130,12 +129,12 @@ pub fn run(options: &Options, arguments: &CopyArguments) -> ExitCode {
     })
 }
 
-fn copy(options: &Options, arguments: &CopyArguments) -> Result<ExitCode, CtlError> {
+fn copy(options: &GlobalOptions, arguments: &CopyArguments) -> Result<ExitCode, CtlError> {
     let order = arguments.order(options.directory().map_err(CtlError::Usage)?)?;
     let copying = plan_copy(order.clone(), Box::new(|| {}));
-    // Until something is written, Ctrl-C may simply end the program.
+    // Until something is written, Ctrl-C may simply terminate the program.
     let is_planned = |state: &CopyState| !matches!(state, CopyState::Planning { .. });
-    let planned = follow(
+    let planned = wait_with_progress(
         &copying,
         arguments.json,
         &AtomicBool::new(false),
@@ -155,12 +154,12 @@ fn copy(options: &Options, arguments: &CopyArguments) -> Result<ExitCode, CtlErr
         return Ok(ExitCode::SUCCESS);
     }
     if !arguments.yes {
-        ask(&order.to.name)?;
+        confirm(&order.to.name)?;
     }
     let interrupted = interrupt::listen();
     let interrupted = interrupted.map_err(|error| CtlError::Usage(format!("Ctrl-C: {error}")))?;
     copying.confirm();
-    let ended = follow(&copying, arguments.json, &interrupted, CopyState::has_ended)?;
+    let ended = wait_with_progress(&copying, arguments.json, &interrupted, CopyState::has_ended)?;
     let CopyState::Complete(report) = &*ended else {
         let without = if arguments.start_over {
             " without --start-over"
@@ -168,7 +167,7 @@ fn copy(options: &Options, arguments: &CopyArguments) -> Result<ExitCode, CtlErr
             ""
         };
         eprintln!("klar: the copy is stopped. The same command{without} resumes it.");
-        return Ok(ExitCode::from(INTERRUPTED));
+        return Ok(ExitCode::from(EXIT_INTERRUPTED));
     };
     if !arguments.json {
         print_line(&one_line(&report.sentence()))?;
@@ -177,8 +176,8 @@ fn copy(options: &Options, arguments: &CopyArguments) -> Result<ExitCode, CtlErr
 }
 
 /// Shows progress until the copy reaches an awaited state.
-fn follow(
-    copying: &Copying,
+fn wait_with_progress(
+    copying: &CopyHandle,
     json: bool,
     interrupted: &AtomicBool,
     is_awaited: impl Fn(&CopyState) -> bool,
@@ -193,14 +192,14 @@ fn follow(
         if interrupted.load(Ordering::Relaxed) {
             copying.cancel();
         }
-        if let Some(line) = progress_line(&state).filter(|_| shown.elapsed() >= SHOWN_EVERY) {
+        if let Some(line) = progress_line(&state).filter(|_| shown.elapsed() >= PROGRESS_INTERVAL) {
             shown = Instant::now();
             overwrite(&line);
             if json {
                 print_state(&state)?;
             }
         }
-        std::thread::sleep(LOOKED_EVERY);
+        std::thread::sleep(POLL_INTERVAL);
         state = copying.state();
     }
     overwrite("");
@@ -213,14 +212,14 @@ fn follow(
 }
 
 fn print_state(state: &CopyState) -> Result<(), CtlError> {
-    print_json(&serde_json::to_string(state).expect("a state is plain data"))
+    print_json(&serde_json::to_string(state).expect("a copy state always serializes"))
 }
 
 fn progress_line(state: &CopyState) -> Option<String> {
     Some(match state {
         CopyState::Planning { looked_at: 0 } => "Planning".to_owned(),
         CopyState::Planning { looked_at } => {
-            format!("Planning: {} read", counted(*looked_at, "record"))
+            format!("Planning: {} read", pluralize(*looked_at, "record"))
         }
         CopyState::Copying(progress) => format!("Copying: {progress}"),
         CopyState::Checking(progress) => format!("Checking: {progress}"),
@@ -228,7 +227,7 @@ fn progress_line(state: &CopyState) -> Option<String> {
     })
 }
 
-fn plan_lines(order: &CopyOrder, forecast: &CopyForecast) -> Vec<String> {
+fn plan_lines(order: &CopyRequest, forecast: &CopyForecast) -> Vec<String> {
     let mut lines = vec![format!("From {} to {}:", order.from.name, order.to.name)];
     let warning = |warning: &String| format!("    warning: {warning}");
     for topic in &forecast.topics {
@@ -250,7 +249,7 @@ fn plan_lines(order: &CopyOrder, forecast: &CopyForecast) -> Vec<String> {
         lines.push(format!(
             "  group {}: {}",
             group.group,
-            counted(group.offsets, "offset")
+            pluralize(group.offsets, "offset")
         ));
         lines.extend(group.warnings.iter().map(warning));
     }
@@ -258,7 +257,7 @@ fn plan_lines(order: &CopyOrder, forecast: &CopyForecast) -> Vec<String> {
     lines
 }
 
-fn ask(target: &str) -> Result<(), CtlError> {
+fn confirm(target: &str) -> Result<(), CtlError> {
     if !stdin().is_terminal() {
         return Err(CtlError::Usage(
             "nothing was copied; confirm this plan with --yes".into(),
@@ -273,7 +272,7 @@ fn ask(target: &str) -> Result<(), CtlError> {
 }
 
 impl CopyArguments {
-    fn order(&self, data_dir: PathBuf) -> Result<CopyOrder, CtlError> {
+    fn order(&self, data_dir: PathBuf) -> Result<CopyRequest, CtlError> {
         if self
             .from_time
             .zip(self.until_time)
@@ -283,9 +282,9 @@ impl CopyArguments {
                 "--until-time must come after --from-time".into(),
             ));
         }
-        Ok(CopyOrder {
-            from: end(self.from.as_deref(), self.from_config.as_deref(), &data_dir)?,
-            to: end(self.to.as_deref(), self.to_config.as_deref(), &data_dir)?,
+        Ok(CopyRequest {
+            from: endpoint(self.from.as_deref(), self.from_config.as_deref(), &data_dir)?,
+            to: endpoint(self.to.as_deref(), self.to_config.as_deref(), &data_dir)?,
             plan: self.plan(),
             data_dir,
             start_over: self.start_over,
@@ -327,24 +326,28 @@ impl CopyArguments {
     }
 }
 
-fn end(connect: Option<&str>, config: Option<&Path>, dir: &Path) -> Result<CopyEnd, CtlError> {
+fn endpoint(
+    connect: Option<&str>,
+    config: Option<&Path>,
+    dir: &Path,
+) -> Result<CopyEndpoint, CtlError> {
     if connect.is_none() && config.is_none() {
-        return end(Some(&snapshot(dir)?.bootstrap), None, dir);
+        return endpoint(Some(&fetch_snapshot(dir)?.bootstrap), None, dir);
     }
     let access =
-        Access::open(connect, config).map_err(|error| CtlError::Usage(error.to_string()))?;
+        ClusterAccess::open(connect, config).map_err(|error| CtlError::Usage(error.to_string()))?;
     for ignored in access.ignored() {
         eprintln!("klar: {}", one_line(ignored));
     }
     let first = access.servers.first();
     let name = first.map(ToString::to_string);
-    Ok(CopyEnd {
+    Ok(CopyEndpoint {
         name: name.unwrap_or_default(),
         access,
     })
 }
 
-fn topic(text: &str) -> Result<CopyTopic, String> {
+fn parse_topic(text: &str) -> Result<CopyTopic, String> {
     match text.split_once('=').unwrap_or((text, text)) {
         ("", _) | (_, "") => Err("write NAME or NAME=NEW".into()),
         (from, to) => Ok(CopyTopic {
@@ -354,13 +357,13 @@ fn topic(text: &str) -> Result<CopyTopic, String> {
     }
 }
 
-fn pair(text: &str) -> Result<(String, String), String> {
-    let (name, value) = text.split_once('=').ok_or("an = is missing")?;
+fn parse_key_value(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
 }
 
-fn replacement(text: &str) -> Result<FieldRule, String> {
-    let (field, text) = pair(text)?;
+fn parse_replacement(text: &str) -> Result<FieldRule, String> {
+    let (field, text) = parse_key_value(text)?;
     Ok(FieldRule {
         field: field.parse()?,
         change: FieldChange::Replace(text),

@@ -1,24 +1,24 @@
-//! `klar ctl doctor`: where each client dialed, which addresses Metadata returned, whether it arrived there.
+//! `klar ctl doctor`: the address each client dialed, the addresses Metadata returned, and whether it reached them.
 
-use klar_inspect::{Arrival, AskedApi, Checkup, ClusterSnapshot, one_line};
+use klar_inspect::{AddressContact, ApiUsage, ClientDiagnosis, ClusterSnapshot, one_line};
 
 use super::control::CtlError;
 use super::print::print_line;
 
-/// Prints what the brokers recorded of every client, or of those with a client id, the worst off first.
+/// Prints the diagnosis of every client, or of those with the given client id, worst first.
 pub fn print(snapshot: &ClusterSnapshot, client_id: Option<&str>) -> Result<(), CtlError> {
-    let mut checkups = snapshot.checkups(snapshot.time);
+    let mut checkups = snapshot.client_diagnoses(snapshot.time);
     if let Some(client_id) = client_id {
         checkups.retain(|checkup| checkup.client_id == client_id);
         if checkups.is_empty() {
-            let why = format!("no client {client_id} is connected or was lately");
+            let why = format!("no client {client_id} is connected or was connected recently");
             return Err(CtlError::Usage(why));
         }
     }
-    checkups.iter().try_for_each(one)
+    checkups.iter().try_for_each(print_checkup)
 }
 
-fn one(checkup: &Checkup) -> Result<(), CtlError> {
+fn print_checkup(checkup: &ClientDiagnosis) -> Result<(), CtlError> {
     let or_dash = |text: &str| match text {
         "" => "-".to_owned(),
         text => one_line(text).into_owned(),
@@ -28,7 +28,7 @@ fn one(checkup: &Checkup) -> Result<(), CtlError> {
         or_dash(&checkup.client_id),
         checkup.host,
         or_dash(&checkup.software),
-        checkup.finding.words(),
+        checkup.finding.label(),
         checkup.open,
         checkup.gone
     ))?;
@@ -38,11 +38,11 @@ fn one(checkup: &Checkup) -> Result<(), CtlError> {
         since.iso(),
         or_dash(&checkup.listener)
     ))?;
-    for asked in &checkup.asked {
-        print_line(&asked_line(asked))?;
+    for api_usage in &checkup.asked {
+        print_line(&api_usage_line(api_usage))?;
     }
-    for told in &checkup.told {
-        print_line(&told_line(told))?;
+    for advertised in &checkup.told {
+        print_line(&advertised_address_line(advertised))?;
     }
     for (why, times) in &checkup.closed {
         print_line(&format!("closed\t{times} times\t{why}"))?;
@@ -54,22 +54,25 @@ fn one(checkup: &Checkup) -> Result<(), CtlError> {
     }
 }
 
-fn asked_line(asked: &AskedApi) -> String {
+fn api_usage_line(api_usage: &ApiUsage) -> String {
     format!(
         "asked\t{} v{}\t{} requests\t{} errors\t{}",
-        asked.api,
-        asked.version,
-        asked.requests,
-        asked.errors,
-        asked.last_error.as_deref().unwrap_or("-")
+        api_usage.api,
+        api_usage.version,
+        api_usage.requests,
+        api_usage.errors,
+        api_usage.last_error.as_deref().unwrap_or("-")
     )
 }
 
-fn told_line(told: &Arrival) -> String {
-    let arrived = match told.since {
+fn advertised_address_line(advertised: &AddressContact) -> String {
+    let arrived = match advertised.since {
         Some(since) => format!("arrived {}", since.iso()),
-        None if told.by_first_dial => "works by its first dial".to_owned(),
+        None if advertised.by_first_dial => "works by its first dial".to_owned(),
         None => "not dialed since".to_owned(),
     };
-    format!("told\t{}\tbroker {}\t{arrived}", told.address, told.broker)
+    format!(
+        "told\t{}\tbroker {}\t{arrived}",
+        advertised.address, advertised.broker
+    )
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-use klar_broker::{is_broker_config, without_effect};
+use klar_broker::{ignored_with_reasons, is_broker_config};
 use klar_cluster::LISTENER_SETTINGS;
 use klar_inspect::one_line;
 
@@ -14,8 +14,9 @@ use super::initial_topics::{self, CREATE_TOPICS, InitialTopic};
 
 const LISTENERS: &str = "listeners";
 const ADVERTISED: &str = "advertised.listeners";
-/// Settings of one broker or controller: whoever sets them describes a cluster's only broker, or one of many programs.
-const OF_ONE_BROKER: &[&str] = &["broker.id", "node.id", "process.roles"];
+/// Settings that identify a single node. An environment that sets one describes a cluster's only broker, or one of
+/// several processes.
+const SINGLE_NODE_SETTINGS: &[&str] = &["broker.id", "node.id", "process.roles"];
 const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 /// The first one that is set counts.
 const CLUSTER_ID_VARIABLES: [&str; 3] =
@@ -33,30 +34,30 @@ enum IgnoreReason {
     Overridden,
 }
 
-/// What the environment sets.
+/// The configuration read from environment variables.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Environment {
-    /// By Kafka's names.
+pub struct EnvironmentConfig {
+    /// Broker configs, by Kafka's names.
     pub settings: BTreeMap<String, String>,
     /// The variable that each setting comes from.
     pub origins: BTreeMap<String, String>,
     /// The variable and its value.
     pub cluster_id: Option<(String, String)>,
     pub topics: Vec<InitialTopic>,
-    /// The variables that nothing has taken yet.
+    /// The variables that have not been consumed yet.
     unread: BTreeMap<String, OsString>,
     ignored: BTreeMap<IgnoreReason, Vec<String>>,
 }
 
-impl Environment {
+impl EnvironmentConfig {
     /// Reads the variables. An empty one counts as unset.
     ///
     /// # Errors
     /// A value that cannot be read, under its variable's name. The values of settings are checked when the cluster starts.
     pub fn read(
         variables: impl IntoIterator<Item = (OsString, OsString)>,
-    ) -> Result<Environment, String> {
-        let mut environment = Environment::default();
+    ) -> Result<EnvironmentConfig, String> {
+        let mut environment = EnvironmentConfig::default();
         for (variable, value) in variables {
             let variable = variable.to_string_lossy().into_owned();
             if !variable.starts_with("KAFKA_") && !CLUSTER_ID_VARIABLES.contains(&&*variable) {
@@ -104,7 +105,7 @@ impl Environment {
         // Bitnami's image, too, prefers the shorter name.
         variables.sort_by_key(|variable| variable.starts_with(BITNAMI_PREFIX));
         for variable in variables {
-            let Some(name) = kafkas_name(&variable).filter(|name| is_broker_config(name)) else {
+            let Some(name) = config_name(&variable).filter(|name| is_broker_config(name)) else {
                 continue;
             };
             let value = self.take(&variable)?.unwrap_or_default();
@@ -206,8 +207,8 @@ impl Environment {
         Ok(())
     }
 
-    /// Drops a setting that the command line or the start file has, too.
-    pub fn forget(&mut self, name: &str) {
+    /// Drops a setting that the command line or the start file overrides.
+    pub fn drop_overridden(&mut self, name: &str) {
         self.settings.remove(name);
         if let Some(variable) = self.origins.remove(name)
             && !self.origins.values().any(|other| *other == variable)
@@ -216,23 +217,26 @@ impl Environment {
         }
     }
 
-    /// Drops what says where brokers listen, because somebody else says it.
-    pub fn forget_listeners(&mut self) {
-        LISTENER_SETTINGS.iter().for_each(|name| self.forget(name));
+    /// Drops all listener settings, because the command line or the start file sets the listeners.
+    pub fn drop_listener_settings(&mut self) {
+        LISTENER_SETTINGS
+            .iter()
+            .for_each(|name| self.drop_overridden(name));
     }
 
-    /// Whether it describes a single broker.
-    pub fn is_of_one_broker(&self) -> bool {
-        OF_ONE_BROKER
+    pub fn is_single_broker(&self) -> bool {
+        SINGLE_NODE_SETTINGS
             .iter()
             .any(|name| self.settings.contains_key(*name))
     }
 
-    /// Says which variables count, and which do not. The cluster names the settings that it takes and does not obey.
+    /// Logs which variables are used and which are ignored. The cluster itself logs the settings that it accepts
+    /// without effect.
     pub fn log(&self) {
         let origins = self.origins.iter();
-        let obeyed = origins.filter(|(name, _)| without_effect([name.as_str()]).is_empty());
-        let mut used: Vec<&str> = obeyed.map(|(_, variable)| variable.as_str()).collect();
+        let effective =
+            origins.filter(|(name, _)| ignored_with_reasons([name.as_str()]).is_empty());
+        let mut used: Vec<&str> = effective.map(|(_, variable)| variable.as_str()).collect();
         used.sort_unstable();
         used.dedup();
         if !used.is_empty() {
@@ -251,7 +255,7 @@ impl Environment {
     }
 }
 
-fn kafkas_name(variable: &str) -> Option<String> {
+fn config_name(variable: &str) -> Option<String> {
     let name = variable.strip_prefix(BITNAMI_PREFIX);
     let name = name.or(variable.strip_prefix("KAFKA_"))?.to_lowercase();
     let name = name.replace('_', ".").replace("...", "-");
@@ -272,9 +276,9 @@ fn on_all_addresses(endpoint: &str) -> String {
 mod tests {
     use super::*;
 
-    fn read(variables: &[(&str, &str)]) -> Environment {
+    fn read(variables: &[(&str, &str)]) -> EnvironmentConfig {
         let variables = variables.iter().map(|(n, v)| (n.into(), v.into()));
-        Environment::read(variables).unwrap()
+        EnvironmentConfig::read(variables).unwrap()
     }
 
     fn settings(variables: &[(&str, &str)]) -> Vec<String> {
@@ -359,9 +363,9 @@ mod tests {
 
     #[test]
     fn underscores_stand_for_dots_underscores_and_dashes() {
-        let name = kafkas_name("KAFKA_A_B__C___D");
+        let name = config_name("KAFKA_A_B__C___D");
         assert_eq!(name.as_deref(), Some("a.b_c-d"));
-        assert_eq!(kafkas_name("LOG_DIRS"), None);
+        assert_eq!(config_name("LOG_DIRS"), None);
     }
 
     #[test]
@@ -379,14 +383,14 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_forgotten_together() {
+    fn listener_settings_are_dropped_together() {
         let mut environment = read(&[
             ("KAFKA_ADVERTISED_LISTENERS", "A://kafka:9092"),
             ("KAFKA_INTER_BROKER_LISTENER_NAME", "A"),
             ("KAFKA_NODE_ID", "1"),
         ]);
-        assert!(environment.is_of_one_broker());
-        environment.forget_listeners();
+        assert!(environment.is_single_broker());
+        environment.drop_listener_settings();
         assert!(environment.settings.keys().eq(["node.id"]));
         assert!(environment.origins.values().eq(["KAFKA_NODE_ID"]));
         assert_eq!(environment.ignored[&IgnoreReason::Overridden].len(), 2);

@@ -2,9 +2,9 @@
 
 use clap::{ArgGroup, Args};
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{ClusterSnapshot, EventFilter, EventForm, EventGroup, EventSubject};
+use klar_inspect::{ClusterSnapshot, EventCategory, EventFilter, EventFormat, EventSubject};
 
-use super::control::{CtlError, broker, partition};
+use super::control::{CtlError, parse_broker_id, parse_topic_partition};
 use super::print::{print_json, print_line};
 
 #[derive(Debug, Args)]
@@ -16,36 +16,37 @@ pub struct EventsArguments {
     /// Print a JSON object for each event, with all its fields
     #[arg(long)]
     json: bool,
-    /// Only topics, elections, in-sync, moves, brokers, faults, logs, groups, transactions, clients or time; may be repeated
-    #[arg(long = "kind", value_name = "KIND", value_parser = group)]
-    kinds: Vec<EventGroup>,
+    /// Only events of this kind: topics, elections, in-sync, moves, brokers, faults, logs, groups, transactions,
+    /// clients or time; may be repeated
+    #[arg(long = "kind", value_name = "KIND", value_parser = parse_event_group)]
+    kinds: Vec<EventCategory>,
     /// Only events about this broker
-    #[arg(long, value_parser = broker)]
+    #[arg(long, value_parser = parse_broker_id)]
     broker: Option<BrokerId>,
     /// Only events about this topic or its partitions
     #[arg(long)]
     topic: Option<String>,
     /// Only events about this partition, such as orders-0
-    #[arg(long, value_name = "TOPIC-P", value_parser = partition)]
+    #[arg(long, value_name = "TOPIC-P", value_parser = parse_topic_partition)]
     partition: Option<(String, PartitionIndex)>,
-    /// Only events with this text in their sentence
+    /// Only events whose description contains this text
     #[arg(long, value_name = "TEXT")]
     find: Option<String>,
 }
 
-/// Prints the events of a snapshot that were asked for, oldest first.
+/// Prints the snapshot's matching events, oldest first.
 pub fn print(snapshot: &ClusterSnapshot, arguments: EventsArguments) -> Result<(), CtlError> {
     let form = if arguments.json {
-        EventForm::JsonLines
+        EventFormat::JsonLines
     } else {
-        EventForm::Text
+        EventFormat::Text
     };
     let filter = filter(arguments);
-    for event in snapshot.events.iter().filter(|event| filter.takes(event)) {
+    for event in snapshot.events.iter().filter(|event| filter.matches(event)) {
         let line = event.line(form);
         match form {
-            EventForm::JsonLines => print_json(&line)?,
-            EventForm::Text => print_line(&line)?,
+            EventFormat::JsonLines => print_json(&line)?,
+            EventFormat::Text => print_line(&line)?,
         }
     }
     Ok(())
@@ -63,10 +64,15 @@ fn filter(arguments: EventsArguments) -> EventFilter {
     }
 }
 
-fn group(word: &str) -> Result<EventGroup, String> {
-    let found = EventGroup::ALL.iter().find(|group| group.word() == word);
+fn parse_event_group(word: &str) -> Result<EventCategory, String> {
+    let found = EventCategory::ALL
+        .iter()
+        .find(|group| group.cli_name() == word);
     found.copied().ok_or_else(|| {
-        let words: Vec<&str> = EventGroup::ALL.iter().map(|group| group.word()).collect();
+        let words: Vec<&str> = EventCategory::ALL
+            .iter()
+            .map(|group| group.cli_name())
+            .collect();
         format!("the kinds are {}", words.join(", "))
     })
 }

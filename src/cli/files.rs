@@ -2,14 +2,14 @@
 
 use clap::Args;
 use klar_base::ids::BrokerId;
-use klar_inspect::{BrokerFiles, LeftFile, one_line};
+use klar_inspect::{BrokerFile, BrokerFiles, one_line};
 
-use super::control::{CtlError, broker};
+use super::control::{CtlError, parse_broker_id};
 use super::print::{print_json, print_line};
 
 #[derive(Debug, Args)]
 pub struct FilesArguments {
-    #[arg(value_parser = broker)]
+    #[arg(value_parser = parse_broker_id)]
     pub broker: BrokerId,
     /// Print one JSON object instead of a line for each file
     #[arg(long)]
@@ -19,7 +19,7 @@ pub struct FilesArguments {
 /// Prints the list: path, kind, offsets and bytes of each file.
 pub fn print(files: &BrokerFiles, json: bool) -> Result<(), CtlError> {
     if json {
-        let text = serde_json::to_string(files).map_err(CtlError::Strange)?;
+        let text = serde_json::to_string(files).map_err(CtlError::InvalidResponse)?;
         return print_json(&text);
     }
     if let Some(trouble) = &files.trouble {
@@ -50,18 +50,18 @@ pub fn print(files: &BrokerFiles, json: bool) -> Result<(), CtlError> {
     }
 }
 
-fn line(directory: &str, file: &LeftFile) -> String {
+fn line(directory: &str, file: &BrokerFile) -> String {
     let path = match directory {
         "" => file.name.clone(),
         directory => format!("{directory}/{}", file.name),
     };
     let path = one_line(&path);
-    let offsets = file.offsets_words(|number| number.to_string());
+    let offsets = file.format_offsets(|number| number.to_string());
     let offsets = match offsets.as_str() {
         "" => "-",
         words => words,
     };
-    let (kind, bytes) = (file.kind.word(), file.bytes);
+    let (kind, bytes) = (file.kind.label(), file.bytes);
     match &file.trouble {
         Some(trouble) => format!("{path}\t{kind}\t{offsets}\t{trouble}"),
         None => format!("{path}\t{kind}\t{offsets}\t{bytes} bytes"),

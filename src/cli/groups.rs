@@ -6,21 +6,21 @@ use std::path::Path;
 use clap::{Args, Subcommand};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_inspect::{
-    ClusterSnapshot, Command, GroupOffset, GroupSnapshot, GroupType, PartitionSnapshot, Place,
-    ResetRow, ResetTo, TopicSnapshot, one_line,
+    ClusterSnapshot, Command, GroupOffset, GroupSnapshot, GroupType, NamedPartition,
+    PartitionSnapshot, ResetRow, ResetTo, TopicSnapshot, one_line,
 };
 
-use super::control::{CtlError, carry_out, partition, snapshot};
+use super::control::{CtlError, execute, fetch_snapshot, parse_topic_partition};
 use super::print::print_line;
 
 #[derive(Debug, Subcommand)]
-pub enum Groups {
+pub enum GroupsCommand {
     /// Print each group's name, state, members, lag and coordinator
     List,
     /// Print a group's members, and each partition with committed offset, log end, lag, owner and the records still to receive
     Describe { group: String },
     /// Reset a group's committed offsets, and print them before and after
-    Reset(ResetArguments),
+    Reset(ResetOffsetsArguments),
     /// Delete a group with its offsets; refused while it has members
     Delete {
         group: String,
@@ -31,7 +31,7 @@ pub enum Groups {
     /// Delete a group's committed offsets of some partitions, such as `delete-offsets billing orders-0`
     DeleteOffsets {
         group: String,
-        #[arg(value_name = "TOPIC-P", required = true, value_parser = partition)]
+        #[arg(value_name = "TOPIC-P", required = true, value_parser = parse_topic_partition)]
         partitions: Vec<(String, PartitionIndex)>,
         /// Confirm that they are deleted
         #[arg(long)]
@@ -40,15 +40,15 @@ pub enum Groups {
 }
 
 #[derive(Debug, Args)]
-pub struct ResetArguments {
+pub struct ResetOffsetsArguments {
     group: String,
     #[command(flatten)]
-    to: To,
+    to: ResetTargetArguments,
     /// Only this topic
     #[arg(long)]
     topic: Option<String>,
     /// Only this partition, such as orders-0; may be repeated
-    #[arg(long = "partition", value_name = "TOPIC-P", value_parser = partition)]
+    #[arg(long = "partition", value_name = "TOPIC-P", value_parser = parse_topic_partition)]
     partitions: Vec<(String, PartitionIndex)>,
     /// Print what would change without changing it
     #[arg(long)]
@@ -57,7 +57,7 @@ pub struct ResetArguments {
 
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
-struct To {
+struct ResetTargetArguments {
     /// To the log start
     #[arg(long)]
     to_earliest: bool,
@@ -78,54 +78,59 @@ struct To {
     from_group: Option<String>,
 }
 
-/// Asks and prints.
-pub fn run(dir: &Path, groups: Groups) -> Result<(), CtlError> {
+/// Runs a `groups` subcommand and prints its result.
+pub fn run(dir: &Path, groups: GroupsCommand) -> Result<(), CtlError> {
     match groups {
-        Groups::List => list(&snapshot(dir)?),
-        Groups::Describe { group } => {
-            let picture = snapshot(dir)?;
-            describe(&picture, find_group(&picture, &group)?)
+        GroupsCommand::List => list(&fetch_snapshot(dir)?),
+        GroupsCommand::Describe { group } => {
+            let snapshot = fetch_snapshot(dir)?;
+            describe(&snapshot, find_group(&snapshot, &group)?)
         }
-        Groups::Reset(arguments) => reset(dir, &arguments),
-        Groups::Delete { group, yes: true } => tell(dir, Command::DeleteGroup { group }),
-        Groups::DeleteOffsets {
+        GroupsCommand::Reset(arguments) => reset(dir, &arguments),
+        GroupsCommand::Delete { group, yes: true } => {
+            execute_and_print_outcome(dir, Command::DeleteGroup { group })
+        }
+        GroupsCommand::DeleteOffsets {
             group,
             mut partitions,
             yes: true,
         } => {
             partitions.sort();
-            tell(dir, Command::DeleteOffsets { group, partitions })
+            execute_and_print_outcome(dir, Command::DeleteOffsets { group, partitions })
         }
-        Groups::Delete { group, .. } | Groups::DeleteOffsets { group, .. } => {
-            let what = format!("what group {group} has committed would be forgotten");
-            Err(CtlError::Usage(format!("{what}; say --yes if you mean it")))
+        GroupsCommand::Delete { group, .. } | GroupsCommand::DeleteOffsets { group, .. } => {
+            let what = format!("committed offsets of group {group} would be deleted");
+            Err(CtlError::Usage(format!("{what}; confirm with --yes")))
         }
     }
 }
 
-fn tell(dir: &Path, command: Command) -> Result<(), CtlError> {
-    print_line(&carry_out(dir, command)?.sentence)
+fn execute_and_print_outcome(dir: &Path, command: Command) -> Result<(), CtlError> {
+    print_line(&execute(dir, command)?.sentence)
 }
 
-fn find_group<'a>(picture: &'a ClusterSnapshot, name: &str) -> Result<&'a GroupSnapshot, CtlError> {
-    match picture.group(name) {
+fn find_group<'a>(
+    snapshot: &'a ClusterSnapshot,
+    name: &str,
+) -> Result<&'a GroupSnapshot, CtlError> {
+    match snapshot.group(name) {
         Some(group) => Ok(group),
         None => Err(CtlError::Usage(format!("there is no group {name}"))),
     }
 }
 
 /// Every partition that the group has committed, owns or subscribes to.
-fn group_partitions(picture: &ClusterSnapshot, group: &GroupSnapshot) -> BTreeSet<Place> {
+fn group_partitions(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> BTreeSet<NamedPartition> {
     let committed = group.offsets.iter().map(|o| (o.topic.clone(), o.partition));
     let assigned = group.members.iter().flat_map(|member| member.owned());
     let assigned = assigned.flat_map(|a| a.partitions.iter().map(|p| (a.topic.clone(), *p)));
     let subscribed = group.members.iter().flat_map(|member| &member.subscribed);
-    let topics = subscribed.filter_map(|name| picture.topic(name));
+    let topics = subscribed.filter_map(|name| snapshot.topic(name));
     let subscribed = topics.flat_map(|topic| topic_partitions(topic));
     committed.chain(assigned).chain(subscribed).collect()
 }
 
-fn topic_partitions(topic: &TopicSnapshot) -> impl Iterator<Item = Place> {
+fn topic_partitions(topic: &TopicSnapshot) -> impl Iterator<Item = NamedPartition> {
     let partitions = topic.partitions.iter();
     partitions.map(|partition| (topic.name.clone(), partition.index))
 }
@@ -141,11 +146,11 @@ fn protocol_name(protocol: GroupType) -> &'static str {
     }
 }
 
-fn list(picture: &ClusterSnapshot) -> Result<(), CtlError> {
-    for group in &picture.groups {
+fn list(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
+    for group in &snapshot.groups {
         let committed = group.offsets.iter();
         let lags = committed
-            .filter_map(|o| Some(lag(o.committed, picture.partition(&o.topic, o.partition)?)));
+            .filter_map(|o| Some(lag(o.committed, snapshot.partition(&o.topic, o.partition)?)));
         let line = format!(
             "{}\t{}\t{}\t{} members\tlag {}\tbroker {}",
             one_line(&group.group),
@@ -160,7 +165,7 @@ fn list(picture: &ClusterSnapshot) -> Result<(), CtlError> {
     Ok(())
 }
 
-fn describe(picture: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), CtlError> {
+fn describe(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), CtlError> {
     let assignor = match group.assignor.as_str() {
         "" => "-".into(),
         assignor => one_line(assignor),
@@ -185,8 +190,8 @@ fn describe(picture: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), CtlE
             protocol_name(member.protocol)
         ))?;
     }
-    for (topic, index) in group_partitions(picture, group) {
-        let Some(partition) = picture.partition(&topic, index) else {
+    for (topic, index) in group_partitions(snapshot, group) {
+        let Some(partition) = snapshot.partition(&topic, index) else {
             continue;
         };
         let owner = group.owner(&topic, index);
@@ -197,14 +202,14 @@ fn describe(picture: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), CtlE
             partition.high_watermark,
             or_dash(committed.map(|committed| lag(committed, partition))),
             one_line(owner.map_or("-", |member| &member.client_id)),
-            receives(committed, partition),
+            to_receive_text(committed, partition),
         ))?;
     }
     Ok(())
 }
 
-/// What a group is really given of a partition from here on.
-fn receives(committed: Option<Offset>, partition: &PartitionSnapshot) -> String {
+/// Describes how many records a group will receive from a partition.
+fn to_receive_text(committed: Option<Offset>, partition: &PartitionSnapshot) -> String {
     let (start, end) = (partition.log_start, partition.high_watermark);
     let Some(committed) = committed else {
         let all = (end - start).max(0);
@@ -219,10 +224,10 @@ fn receives(committed: Option<Offset>, partition: &PartitionSnapshot) -> String 
     }
 }
 
-fn reset(dir: &Path, arguments: &ResetArguments) -> Result<(), CtlError> {
-    let picture = snapshot(dir)?;
-    let rows = rows(&picture, arguments)?;
-    let to = to(dir, &picture, arguments, &rows)?;
+fn reset(dir: &Path, arguments: &ResetOffsetsArguments) -> Result<(), CtlError> {
+    let snapshot = fetch_snapshot(dir)?;
+    let rows = rows(&snapshot, arguments)?;
+    let to = reset_target(dir, &snapshot, arguments, &rows)?;
     let rows: Vec<ResetRow> = rows.into_iter().map(|row| row.to(&to)).collect();
     // A reset that is refused prints no table, which would read as if it had happened.
     let outcome = commit(dir, arguments, &rows)?;
@@ -244,7 +249,11 @@ fn reset(dir: &Path, arguments: &ResetArguments) -> Result<(), CtlError> {
 }
 
 /// Commits the offsets that move, unless this is a dry run. Returns the sentence that says so.
-fn commit(dir: &Path, arguments: &ResetArguments, rows: &[ResetRow]) -> Result<String, CtlError> {
+fn commit(
+    dir: &Path,
+    arguments: &ResetOffsetsArguments,
+    rows: &[ResetRow],
+) -> Result<String, CtlError> {
     let moved = rows.iter().filter(|row| row.moves());
     let offsets: Vec<_> = moved
         .filter_map(|row| Some((row.topic.clone(), row.partition, row.becomes?)))
@@ -256,34 +265,37 @@ fn commit(dir: &Path, arguments: &ResetArguments, rows: &[ResetRow]) -> Result<S
         return Ok("Nothing was changed: this was a dry run.".to_owned());
     }
     let group = arguments.group.clone();
-    Ok(carry_out(dir, Command::CommitOffsets { group, offsets })?.sentence)
+    Ok(execute(dir, Command::CommitOffsets { group, offsets })?.sentence)
 }
 
 fn or_dash(number: Option<impl ToString>) -> String {
     number.map_or("-".to_owned(), |number| number.to_string())
 }
 
-/// The chosen partitions as they are. A group that does not exist yet has those of the topics that are named, or of
-/// the group it is to go on from.
-fn rows(picture: &ClusterSnapshot, arguments: &ResetArguments) -> Result<Vec<ResetRow>, CtlError> {
-    let group = picture.group(&arguments.group);
+/// The chosen partitions with their current offsets. For a group that does not exist yet, these are the partitions of
+/// the named topic or of `--from-group`.
+fn rows(
+    snapshot: &ClusterSnapshot,
+    arguments: &ResetOffsetsArguments,
+) -> Result<Vec<ResetRow>, CtlError> {
+    let group = snapshot.group(&arguments.group);
     let mut places = match group {
-        Some(group) => group_partitions(picture, group),
+        Some(group) => group_partitions(snapshot, group),
         None => BTreeSet::new(),
     };
     if let Some(other) = &arguments.to.from_group {
-        places.extend(group_partitions(picture, find_group(picture, other)?));
+        places.extend(group_partitions(snapshot, find_group(snapshot, other)?));
     }
     if let Some(name) = &arguments.topic {
-        let found = picture.topic(name);
+        let found = snapshot.topic(name);
         let found = found.ok_or_else(|| CtlError::Usage(format!("there is no topic {name}")))?;
         places.extend(topic_partitions(found));
         places.retain(|(topic, _)| topic == name);
     }
-    let chosen: BTreeSet<Place> = arguments.partitions.iter().cloned().collect();
+    let chosen: BTreeSet<NamedPartition> = arguments.partitions.iter().cloned().collect();
     if let Some((topic, index)) = chosen
         .iter()
-        .find(|(t, p)| picture.partition(t, *p).is_none())
+        .find(|(t, p)| snapshot.partition(t, *p).is_none())
     {
         return Err(CtlError::Usage(format!(
             "there is no partition {topic}-{index}"
@@ -291,15 +303,15 @@ fn rows(picture: &ClusterSnapshot, arguments: &ResetArguments) -> Result<Vec<Res
     }
     if places.is_empty() && chosen.is_empty() {
         let name = &arguments.group;
-        let what = format!("group {name} has nothing to move; say which topic with --topic");
+        let what = format!("group {name} has no offsets to reset; name a topic with --topic");
         return Err(CtlError::Usage(what));
     }
     if !chosen.is_empty() {
         places.extend(chosen.iter().cloned());
         places.retain(|place| chosen.contains(place));
     }
-    let row = |place: Place| {
-        let partition = picture.partition(&place.0, place.1)?;
+    let row = |place: NamedPartition| {
+        let partition = snapshot.partition(&place.0, place.1)?;
         let now = group.and_then(|group| group.offset(&place.0, place.1));
         let now = now.map(|offset| offset.committed);
         let (start, end) = (partition.log_start, partition.high_watermark);
@@ -308,21 +320,21 @@ fn rows(picture: &ClusterSnapshot, arguments: &ResetArguments) -> Result<Vec<Res
     Ok(places.into_iter().filter_map(row).collect())
 }
 
-fn to(
+fn reset_target(
     dir: &Path,
-    picture: &ClusterSnapshot,
-    arguments: &ResetArguments,
+    snapshot: &ClusterSnapshot,
+    arguments: &ResetOffsetsArguments,
     rows: &[ResetRow],
 ) -> Result<ResetTo, CtlError> {
     let to = &arguments.to;
     Ok(match to {
-        To {
+        ResetTargetArguments {
             to_earliest: true, ..
         } => ResetTo::Earliest,
-        To {
+        ResetTargetArguments {
             to_latest: true, ..
         } => ResetTo::Latest,
-        To {
+        ResetTargetArguments {
             to_time_ms: Some(time_ms),
             ..
         } => {
@@ -331,25 +343,25 @@ fn to(
                 time_ms: *time_ms,
                 partitions: rows.iter().map(place).collect(),
             };
-            let found = carry_out(dir, command)?.offsets.into_iter();
+            let found = execute(dir, command)?.offsets.into_iter();
             ResetTo::Time(found.map(|(t, p, offset)| ((t, p), offset)).collect())
         }
-        To {
+        ResetTargetArguments {
             shift_by: Some(by), ..
         } => ResetTo::Shift(*by),
-        To {
+        ResetTargetArguments {
             to_offset: Some(offset),
             ..
         } => ResetTo::Exact(Offset(*offset)),
-        To {
+        ResetTargetArguments {
             from_group: Some(other),
             ..
-        } => ResetTo::As(committed(find_group(picture, other)?)),
-        _ => return Err(CtlError::Usage("say where to".into())),
+        } => ResetTo::As(committed(find_group(snapshot, other)?)),
+        _ => return Err(CtlError::Usage("no reset target was given".into())),
     })
 }
 
-fn committed(group: &GroupSnapshot) -> BTreeMap<Place, Offset> {
+fn committed(group: &GroupSnapshot) -> BTreeMap<NamedPartition, Offset> {
     let one = |offset: &GroupOffset| ((offset.topic.clone(), offset.partition), offset.committed);
     group.offsets.iter().map(one).collect()
 }
@@ -364,9 +376,9 @@ mod tests {
     use super::*;
 
     #[derive(Debug, clap::Parser)]
-    struct Line {
+    struct ResetCommandLine {
         #[command(flatten)]
-        reset: ResetArguments,
+        reset: ResetOffsetsArguments,
     }
 
     fn billing_group(members: &Value, offsets: &Value) -> GroupSnapshot {
@@ -409,12 +421,12 @@ mod tests {
                 "no commit: auto.offset.reset decides, earliest receives up to 1000",
             ),
         ] {
-            assert_eq!(receives(committed.map(Offset), &partition), said);
+            assert_eq!(to_receive_text(committed.map(Offset), &partition), said);
         }
     }
 
     /// One topic of two partitions, of which a group has committed the second.
-    fn picture() -> ClusterSnapshot {
+    fn snapshot() -> ClusterSnapshot {
         let partition = |index| PartitionSnapshot {
             index: PartitionIndex(index),
             high_watermark: Offset(9),
@@ -434,16 +446,17 @@ mod tests {
         }
     }
 
-    /// The partitions chosen and where they are now, or what is said instead.
+    /// The chosen partitions with their current offsets, or the error.
     fn chosen(line: &str) -> Result<Vec<(i32, Option<i64>)>, String> {
-        let line = Line::try_parse_from(["reset"].into_iter().chain(line.split(' '))).unwrap();
-        let rows = rows(&picture(), &line.reset).map_err(|error| error.to_string())?;
+        let line =
+            ResetCommandLine::try_parse_from(["reset"].into_iter().chain(line.split(' '))).unwrap();
+        let rows = rows(&snapshot(), &line.reset).map_err(|error| error.to_string())?;
         let one = |row: ResetRow| (row.partition.0, row.now.map(|now| now.0));
         Ok(rows.into_iter().map(one).collect())
     }
 
     #[test]
-    fn what_is_moved_is_what_the_group_has_or_what_is_named() {
+    fn a_reset_covers_the_partitions_of_the_group_or_the_named_ones() {
         let (first, second) = ((0, None), (1, Some(5)));
         for (line, rows) in [
             ("billing --to-offset -1", Ok(vec![second])),
@@ -464,7 +477,7 @@ mod tests {
             ),
             (
                 "new --to-latest",
-                Err("group new has nothing to move; say which topic with --topic"),
+                Err("group new has no offsets to reset; name a topic with --topic"),
             ),
         ] {
             assert_eq!(chosen(line), rows.map_err(str::to_owned), "{line}");

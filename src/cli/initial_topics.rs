@@ -1,6 +1,6 @@
 //! `KAFKA_CREATE_TOPICS` of the wurstmeister image: topics that exist when klar is ready.
 
-use klar_cluster::{Cluster, going_down};
+use klar_cluster::{Cluster, stopping_failure};
 use klar_inspect::{Command, one_line};
 use klar_wire::ErrorCode;
 
@@ -62,7 +62,7 @@ pub fn create(cluster: &Cluster, topics: Vec<InitialTopic>) -> Result<(), String
         let command = Command::CreateTopic {
             name: topic.name,
             partitions: topic.partitions,
-            // One klar replaces a container for each broker.
+            // One klar replaces several broker containers, so it may have fewer brokers than the entry asks for.
             replication_factor: topic.replication_factor.min(brokers),
             configs: topic.configs,
         };
@@ -74,7 +74,7 @@ pub fn create(cluster: &Cluster, topics: Vec<InitialTopic>) -> Result<(), String
             ),
             Ok(_) => tracing::info!("{CREATE_TOPICS}: created {name}"),
             Err(failure) if failure.name.starts_with(exists) => {}
-            Err(failure) if failure == going_down() => break,
+            Err(failure) if failure == stopping_failure() => break,
             Err(failure) => return Err(format!("{CREATE_TOPICS}: {name}: {}", failure.sentence())),
         }
     }

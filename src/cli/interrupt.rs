@@ -1,28 +1,28 @@
-//! Ctrl-C and SIGTERM for a verb that has something to print before it ends.
+//! Catches Ctrl-C and SIGTERM for subcommands that have something to print before they exit.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use klar_cluster::Signals;
+use klar_cluster::ShutdownSignals;
 
-/// Whether somebody asked this program to end, from now on. Whoever asks twice ends it at once.
+/// Returns a flag that is set by the first termination signal. A second one exits at once.
 pub(super) fn listen() -> std::io::Result<Arc<AtomicBool>> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
     let mut signals = {
         let _entered = runtime.enter();
-        Signals::listen()?
+        ShutdownSignals::listen()?
     };
-    let asked = Arc::new(AtomicBool::new(false));
-    let told = Arc::clone(&asked);
+    let interrupted = Arc::new(AtomicBool::new(false));
+    let flag = Arc::clone(&interrupted);
     std::thread::spawn(move || {
         runtime.block_on(async {
             signals.next().await;
-            told.store(true, Ordering::Relaxed);
+            flag.store(true, Ordering::Relaxed);
             signals.next_request().await;
             std::process::exit(130);
         });
     });
-    Ok(asked)
+    Ok(interrupted)
 }

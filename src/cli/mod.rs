@@ -1,7 +1,7 @@
 //! The command line: `klar`, `klar serve`, `klar ctl …`, `klar copy`, `klar dump FILE`, `klar sim`, and the tools of
-//! Kafka's images.
+//! Kafka's container images.
 //!
-//! Prints what was asked for on stdout and everything else on stderr. It decides nothing about Kafka.
+//! Results go to stdout and everything else to stderr. This module contains no Kafka logic.
 
 mod consume;
 mod control;
@@ -35,17 +35,17 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use klar_storage::DumpError;
-use options::Options;
-use print::Plain;
+use options::GlobalOptions;
+use print::EscapingWriter;
 use tracing_subscriber::EnvFilter;
 
 /// A Kafka cluster you can see through.
 #[derive(Debug, Parser)]
 #[command(name = "klar", version, about, max_term_width = 100)]
-struct Arguments {
+struct CliArguments {
     #[command(flatten)]
-    options: Options,
-    /// Begin with this experiment, by its name or its number
+    options: GlobalOptions,
+    /// Start with this experiment, given by name or number
     #[cfg(feature = "window")]
     #[arg(long, value_name = "NAME", conflicts_with_all = ["replay", "connect", "config"])]
     lesson: Option<String>,
@@ -55,20 +55,20 @@ struct Arguments {
     /// Open another cluster with this client.properties or kcat file, for TLS and SASL
     #[arg(long, value_name = "FILE", conflicts_with = "replay")]
     config: Option<PathBuf>,
-    /// Show the last minutes of another klar, as its window saved them; starts no broker
+    /// Replay a recording saved from klar's window; starts no broker
     #[arg(long, value_name = "FILE", conflicts_with_all = ["data_dir", "ephemeral", "brokers", "port", "listen", "advertise", "durability", "settings", "start"])]
     replay: Option<PathBuf>,
     #[command(subcommand)]
-    verb: Option<Verb>,
+    verb: Option<CliCommand>,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum CliCommand {
     /// Run without a window; prints one JSON line when clients can connect
     Serve,
-    /// Talk to the klar that runs on a data directory
+    /// Control the klar that is running on a data directory
     #[command(subcommand)]
-    Ctl(control::Ctl),
+    Ctl(control::CtlCommand),
     /// Copy topics, or a slice of their records, from one cluster to another
     Copy(Box<copy::CopyArguments>),
     /// Print a segment, index, snapshot or checkpoint file
@@ -76,13 +76,14 @@ enum Verb {
         /// The file, such as DATA_DIR/broker-1/orders-0/00000000000000000000.log
         file: PathBuf,
     },
-    /// Try seeds in the simulator, or run a kept schedule again
-    Sim(sim::Sim),
+    /// Run seeds in the simulator, or replay a saved schedule
+    Sim(sim::SimArguments),
     #[cfg(feature = "plants")]
-    Plant(plant::Plants),
+    Plant(plant::PlantArguments),
 }
 
-/// Options that are about starting klar. The rest, `--data-dir`, says which one is meant.
+/// The options that apply only when klar starts a cluster. The remaining global option, `--data-dir`, selects the
+/// cluster.
 const START_OPTIONS: &[&str] = &[
     "ephemeral",
     "brokers",
@@ -94,8 +95,8 @@ const START_OPTIONS: &[&str] = &[
     "start",
 ];
 
-/// What starts nothing, and whether `--data-dir` says something to it.
-const OTHER_VERBS: &[(&str, bool)] = &[
+/// The subcommands that start no cluster, each with whether it accepts `--data-dir`.
+const NON_STARTING_SUBCOMMANDS: &[(&str, bool)] = &[
     ("ctl", true),
     ("copy", true),
     ("dump", false),
@@ -103,52 +104,54 @@ const OTHER_VERBS: &[(&str, bool)] = &[
     ("plant", false),
 ];
 
-impl Arguments {
-    fn opens_another(&self) -> bool {
+impl CliArguments {
+    fn opens_remote_cluster(&self) -> bool {
         self.connect.is_some() || self.config.is_some()
     }
 
-    /// The command line with the help of each verb cut to the options that are about it.
-    fn told() -> Command {
-        let mut command = Arguments::command();
-        // Options of the whole program reach the verbs only then.
+    /// The clap command, with each subcommand's help limited to the options that apply to it.
+    fn command_with_filtered_help() -> Command {
+        let mut command = CliArguments::command();
+        // Global options are propagated to the subcommands only by `build`.
         command.build();
-        for (verb, has_directory) in OTHER_VERBS {
-            if command.find_subcommand(verb).is_some() {
+        for (subcommand, has_directory) in NON_STARTING_SUBCOMMANDS {
+            if command.find_subcommand(subcommand).is_some() {
                 let hidden = (!has_directory).then_some("data_dir");
                 let hidden: Vec<&str> = START_OPTIONS.iter().copied().chain(hidden).collect();
-                command = command.mut_subcommand(verb, |verb| without(verb, &hidden));
+                command = command
+                    .mut_subcommand(subcommand, |subcommand| hide_options(subcommand, &hidden));
             }
         }
         command
     }
 
-    /// Reads a command line. Options of the start are refused where nothing is started, rather than ignored.
-    fn read(
+    /// Parses a command line. Start options are rejected, not ignored, by subcommands that start no cluster.
+    fn parse_and_validate(
         line: impl IntoIterator<Item = impl Into<OsString> + Clone>,
-    ) -> Result<Arguments, clap::Error> {
-        let matches = Arguments::told().try_get_matches_from(line)?;
-        let arguments = Arguments::from_arg_matches(&matches)?;
+    ) -> Result<CliArguments, clap::Error> {
+        let matches = CliArguments::command_with_filtered_help().try_get_matches_from(line)?;
+        let arguments = CliArguments::from_arg_matches(&matches)?;
         if arguments.replay.is_some() && arguments.verb.is_some() {
-            let why = "--replay opens a window on a file, so no command goes with it";
-            return Err(Arguments::command().error(ErrorKind::ArgumentConflict, why));
+            let why = "--replay opens a window and cannot be used with a subcommand";
+            return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
         }
-        if arguments.opens_another() && arguments.verb.is_some() {
-            let why = "--connect and --config open a window, so no command goes with them";
-            return Err(Arguments::command().error(ErrorKind::ArgumentConflict, why));
+        if arguments.opens_remote_cluster() && arguments.verb.is_some() {
+            let why = "--connect and --config open a window and cannot be used with a subcommand";
+            return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
         }
-        let starts = matches!(arguments.verb, None | Some(Verb::Serve));
+        let starts = matches!(arguments.verb, None | Some(CliCommand::Serve));
         let given = |option: &&&str| matches.value_source(option) == Some(ValueSource::CommandLine);
         #[cfg(feature = "window")]
         if arguments.lesson.is_some() && arguments.verb.is_some() {
-            let why = "--lesson is for the window; this has none";
-            return Err(Arguments::command().error(ErrorKind::ArgumentConflict, why));
+            let why = "--lesson opens a window and cannot be used with a subcommand";
+            return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
         }
         match START_OPTIONS.iter().find(given) {
             Some(option) if !starts => {
                 let option = option.replace("settings", "set");
-                let why = format!("--{option} is for starting klar; this takes only --data-dir");
-                Err(Arguments::command().error(ErrorKind::ArgumentConflict, why))
+                let why =
+                    format!("--{option} applies only when starting klar, not to this subcommand");
+                Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why))
             }
             _ => Ok(arguments),
         }
@@ -157,17 +160,17 @@ impl Arguments {
 
 /// Every command and option of klar with its help. The manual's tables are written from it.
 pub fn grammar() -> Command {
-    Arguments::told()
+    CliArguments::command_with_filtered_help()
 }
 
-/// A command whose help leaves some options out, as does that of its subcommands.
-fn without(command: Command, hidden: &[&str]) -> Command {
+/// Hides these options from the help of a command and its subcommands.
+fn hide_options(command: Command, hidden: &[&str]) -> Command {
     let below: Vec<String> = command
         .get_subcommands()
         .map(|c| c.get_name().to_owned())
         .collect();
     let command = below.iter().fold(command, |command, name| {
-        command.mut_subcommand(name, |below| without(below, hidden))
+        command.mut_subcommand(name, |below| hide_options(below, hidden))
     });
     command.mut_args(|arg| {
         if hidden.contains(&arg.get_id().as_str()) {
@@ -184,16 +187,16 @@ pub fn main() -> ExitCode {
     if let Some(code) = tools::run(&line) {
         return code;
     }
-    let arguments = Arguments::read(line).unwrap_or_else(|error| error.exit());
+    let arguments = CliArguments::parse_and_validate(line).unwrap_or_else(|error| error.exit());
     write_logs_to_stderr();
     match arguments.verb {
-        Some(Verb::Serve) => serve::run(&arguments.options),
-        Some(Verb::Ctl(ctl)) => control::run(&arguments.options, ctl),
-        Some(Verb::Copy(copy)) => copy::run(&arguments.options, &copy),
-        Some(Verb::Dump { file }) => dump(&file),
-        Some(Verb::Sim(arguments)) => sim::run(&arguments),
+        Some(CliCommand::Serve) => serve::run(&arguments.options),
+        Some(CliCommand::Ctl(ctl)) => control::run(&arguments.options, ctl),
+        Some(CliCommand::Copy(copy)) => copy::run(&arguments.options, &copy),
+        Some(CliCommand::Dump { file }) => dump(&file),
+        Some(CliCommand::Sim(arguments)) => sim::run(&arguments),
         #[cfg(feature = "plants")]
-        Some(Verb::Plant(arguments)) => plant::run(&arguments),
+        Some(CliCommand::Plant(arguments)) => plant::run(&arguments),
         None => match &arguments.replay {
             Some(file) => replay(file),
             None => open_window(&arguments),
@@ -202,8 +205,8 @@ pub fn main() -> ExitCode {
 }
 
 #[cfg(feature = "window")]
-fn open_window(arguments: &Arguments) -> ExitCode {
-    if arguments.opens_another() {
+fn open_window(arguments: &CliArguments) -> ExitCode {
+    if arguments.opens_remote_cluster() {
         let (connect, config) = (arguments.connect.as_deref(), arguments.config.as_deref());
         return window::connect(&arguments.options, connect, config);
     }
@@ -222,8 +225,8 @@ fn replay(_: &std::path::Path) -> ExitCode {
 }
 
 #[cfg(not(feature = "window"))]
-fn open_window(arguments: &Arguments) -> ExitCode {
-    if arguments.opens_another() {
+fn open_window(arguments: &CliArguments) -> ExitCode {
+    if arguments.opens_remote_cluster() {
         eprintln!("klar: this build has no window, which --connect and --config need.");
         return ExitCode::FAILURE;
     }
@@ -232,12 +235,12 @@ fn open_window(arguments: &Arguments) -> ExitCode {
 }
 
 fn dump(file: &std::path::Path) -> ExitCode {
-    let mut stdout = Plain::new(std::io::BufWriter::new(std::io::stdout().lock()));
+    let mut stdout = EscapingWriter::new(std::io::BufWriter::new(std::io::stdout().lock()));
     let dumped = klar_storage::dump(file, &mut stdout);
     let dumped = dumped.and_then(|()| Ok(std::io::Write::flush(&mut stdout)?));
     match dumped {
         Ok(()) => ExitCode::SUCCESS,
-        // A reader that has seen enough (`| head`) is no error.
+        // A closed pipe (`| head`) is not an error.
         Err(DumpError::Print(error)) if error.kind() == std::io::ErrorKind::BrokenPipe => {
             ExitCode::SUCCESS
         }
@@ -267,25 +270,25 @@ mod tests {
 
     #[test]
     fn the_arguments_are_consistent() {
-        Arguments::command().debug_assert();
+        CliArguments::command().debug_assert();
     }
 
     #[test]
-    fn options_are_taken_before_and_after_the_verb() {
+    fn options_are_accepted_before_and_after_the_subcommand() {
         for line in [
             ["klar", "--port", "0", "serve"],
             ["klar", "serve", "--port", "0"],
         ] {
-            let arguments = Arguments::read(line).unwrap();
+            let arguments = CliArguments::parse_and_validate(line).unwrap();
             assert_eq!(arguments.options.port, Some(0));
         }
     }
 
     #[test]
-    fn replicas_are_moved_to_brokers_whose_number_is_no_option() {
+    fn the_brokers_argument_of_move_does_not_clash_with_the_brokers_option() {
         let line = ["klar", "ctl", "move", "a-b-0", "1,2,4"];
-        let Some(Verb::Ctl(control::Ctl::Move { partition, to })) =
-            Arguments::read(line).unwrap().verb
+        let Some(CliCommand::Ctl(control::CtlCommand::Move { partition, to })) =
+            CliArguments::parse_and_validate(line).unwrap().verb
         else {
             panic!("another verb");
         };
@@ -296,34 +299,40 @@ mod tests {
     #[cfg(feature = "window")]
     #[test]
     fn an_experiment_is_refused_where_there_is_no_window() {
-        assert!(Arguments::read(["klar", "--ephemeral", "--lesson", "5"]).is_ok());
-        let error = Arguments::read(["klar", "--lesson", "5", "serve"]).unwrap_err();
+        assert!(CliArguments::parse_and_validate(["klar", "--ephemeral", "--lesson", "5"]).is_ok());
+        let error =
+            CliArguments::parse_and_validate(["klar", "--lesson", "5", "serve"]).unwrap_err();
         assert!(error.to_string().contains("--lesson"), "{error}");
     }
 
     #[test]
-    fn options_of_the_start_are_refused_where_nothing_is_started() {
-        let error = Arguments::read(["klar", "ctl", "--ephemeral", "stop"]).unwrap_err();
+    fn start_options_are_rejected_by_other_subcommands() {
+        let error =
+            CliArguments::parse_and_validate(["klar", "ctl", "--ephemeral", "stop"]).unwrap_err();
         assert!(error.to_string().contains("--ephemeral"), "{error}");
-        Arguments::read(["klar", "ctl", "--data-dir", "/d", "stop"]).unwrap();
+        CliArguments::parse_and_validate(["klar", "ctl", "--data-dir", "/d", "stop"]).unwrap();
     }
 
     #[test]
     fn a_recording_is_shown_without_a_cluster_and_without_a_command() {
-        let arguments = Arguments::read(["klar", "--replay", "a.klar"]).unwrap();
+        let arguments = CliArguments::parse_and_validate(["klar", "--replay", "a.klar"]).unwrap();
         assert_eq!(arguments.replay, Some("a.klar".into()));
         for line in [
             &["klar", "--replay", "a.klar", "serve"][..],
             &["klar", "--replay", "a.klar", "--port", "0"],
         ] {
-            let error = Arguments::read(line).unwrap_err();
+            let error = CliArguments::parse_and_validate(line).unwrap_err();
             assert_eq!(error.kind(), ErrorKind::ArgumentConflict, "{error}");
         }
     }
 
     #[test]
-    fn help_tells_of_what_is_about_the_verb() {
-        let help = |line: &[&str]| Arguments::read(line).unwrap_err().to_string();
+    fn help_lists_only_the_options_of_the_subcommand() {
+        let help = |line: &[&str]| {
+            CliArguments::parse_and_validate(line)
+                .unwrap_err()
+                .to_string()
+        };
         let sim = help(&["klar", "sim", "--help"]);
         assert!(sim.contains("--seeds") && !sim.contains("--port"), "{sim}");
         assert!(!sim.contains("--data-dir"), "{sim}");
@@ -337,7 +346,7 @@ mod tests {
 
     #[test]
     fn too_many_brokers_are_refused_with_their_number() {
-        let error = Arguments::read(["klar", "--brokers", "11"]).unwrap_err();
+        let error = CliArguments::parse_and_validate(["klar", "--brokers", "11"]).unwrap_err();
         assert!(error.to_string().contains("1..=10"), "{error}");
     }
 }

@@ -4,42 +4,44 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use klar_cluster::{Advertise, ClusterConfig, MAX_BROKERS, StartExtras, StartFile};
+use klar_cluster::{ClusterConfig, ExternalListener, MAX_BROKERS, StartExtras, StartFile};
 use klar_inspect::{Command, Durability, StartFrom};
 
-use super::environment::Environment;
+use super::environment::EnvironmentConfig;
 use super::initial_topics::InitialTopic;
 
-/// The port clients try first, for a directory that had none.
+/// Kafka's default port, used for a data directory that has none stored.
 const DEFAULT_PORT: u16 = 9092;
 /// The first port of the listener that `--advertise` opens.
 const ADVERTISED_PORT: u16 = 19092;
 
 #[derive(Debug, Clone, Args)]
-pub struct Options {
+pub struct GlobalOptions {
     /// Directory for records and metadata [default: the platform's data directory]
     #[arg(long, value_name = "DIR", global = true)]
     pub data_dir: Option<PathBuf>,
-    /// Use a fresh directory and delete it at the end
+    /// Use a temporary directory and delete it on exit
     #[arg(long, global = true, conflicts_with = "data_dir")]
     pub ephemeral: bool,
-    /// Number of brokers, up to 10 [default: those the data directory belongs to, or 3]
+    /// Number of brokers, up to 10 [default: as stored in the data directory, or 3]
     #[arg(long, value_name = "N", global = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_BROKERS)))]
     pub brokers: Option<u32>,
-    /// First broker's port, or the next free one; 0 takes any free port. The other brokers take the ports after it [default: those the data directory had, or 9092]
+    /// First broker's port, or the next free one; 0 takes any free port. The other brokers take the ports after it
+    /// [default: as stored in the data directory, or 9092]
     #[arg(long, value_name = "P", global = true)]
     pub port: Option<u16>,
     /// Address to listen on; any but loopback lets other machines connect
-    #[arg(long, value_name = "ADDR", global = true, default_value = "127.0.0.1", value_parser = address)]
+    #[arg(long, value_name = "ADDR", global = true, default_value = "127.0.0.1", value_parser = parse_listen_address)]
     pub listen: IpAddr,
-    /// Open one more listener for containers and other machines, on all addresses; its clients are told HOST [default port: 19092, and the ones after it for the other brokers]
-    #[arg(long, value_name = "HOST[:PORT]", global = true, value_parser = advertise)]
-    pub advertise: Option<Advertise>,
-    /// What an acknowledged record survives
+    /// Open another listener on all addresses, for containers and other machines, and advertise it as HOST [default
+    /// port: 19092, and the ones after it for the other brokers]
+    #[arg(long, value_name = "HOST[:PORT]", global = true, value_parser = parse_advertise)]
+    pub advertise: Option<ExternalListener>,
+    /// When records are written and synced to disk
     #[arg(long, value_enum, global = true, default_value = "os")]
     pub durability: DurabilityChoice,
     /// A broker configuration by Kafka's name; may be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE", global = true, value_parser = setting)]
+    #[arg(long = "set", value_name = "KEY=VALUE", global = true, value_parser = parse_setting)]
     pub settings: Vec<(String, String)>,
     /// Start file with the brokers, topics, records, groups, producers and consumers to begin with
     #[arg(long, value_name = "FILE", global = true)]
@@ -50,7 +52,7 @@ pub struct Options {
 pub enum DurabilityChoice {
     /// written to the file before the ack, synced every second, when a segment is full and on a clean stop
     Os,
-    /// synced before the ack, many acks to a sync
+    /// synced before the ack; one sync covers many acks
     Batch,
     /// never written to a file
     Memory,
@@ -63,8 +65,8 @@ pub struct StartRequest {
     pub topics: Vec<InitialTopic>,
 }
 
-impl Options {
-    /// The directory these options name, whether or not a klar runs on it.
+impl GlobalOptions {
+    /// The data directory that these options name, whether or not klar is running on it.
     pub fn directory(&self) -> Result<PathBuf, String> {
         match &self.data_dir {
             Some(dir) => Ok(dir.clone()),
@@ -85,9 +87,9 @@ impl Options {
         Ok(Some(Command::ApplyStart { from }))
     }
 
-    /// What to start. The start file adds brokers and settings; applying it would undo what options say against it, so a
-    /// contradiction is refused.
-    pub fn cluster(&self) -> Result<StartRequest, String> {
+    /// The cluster to start. The start file adds brokers and settings. Applying it would override a conflicting
+    /// `--set`, so a conflict is an error.
+    pub fn start_request(&self) -> Result<StartRequest, String> {
         let file = match self.apply_start()? {
             Some(Command::ApplyStart { from }) => {
                 let file = StartFile::read(&from);
@@ -96,17 +98,17 @@ impl Options {
             _ => StartFile::default(),
         };
         let contradicts = |(name, value): &&(String, String)| {
-            let said = file.settings.get(name);
-            said.is_some_and(|said| said != value)
+            let in_start_file = file.settings.get(name);
+            in_start_file.is_some_and(|in_start_file| in_start_file != value)
         };
         if let Some((name, value)) = self.settings.iter().find(contradicts) {
-            let said = &file.settings[name];
+            let in_start_file = &file.settings[name];
             return Err(format!(
-                "--set {name}={value} contradicts the start file, which says {said}"
+                "--set {name}={value} contradicts the start file, which says {in_start_file}"
             ));
         }
         let environment = self.environment(&file)?;
-        let one = environment.is_of_one_broker().then_some(1);
+        let one = environment.is_single_broker().then_some(1);
         let mut origins = environment.origins;
         if let Some(path) = &self.start {
             let origin = |name: &String| (name.clone(), path.display().to_string());
@@ -143,24 +145,26 @@ impl Options {
         })
     }
 
-    /// What the environment sets. It is weaker than the command line and the start file: where one of these says where
-    /// brokers listen, no variable has a say in that.
-    fn environment(&self, file: &StartFile) -> Result<Environment, String> {
+    /// The configuration from the environment. The command line and the start file take precedence; if either sets
+    /// listeners, all listener variables are ignored.
+    fn environment(&self, file: &StartFile) -> Result<EnvironmentConfig, String> {
         let set = self.settings.iter().map(|(name, _)| name);
         let set: Vec<&String> = set.chain(file.settings.keys()).collect();
         let by_options = self.port.is_some() || self.listen != Ipv4Addr::LOCALHOST;
-        let mut environment = Environment::read(std::env::vars_os())?;
+        let mut environment = EnvironmentConfig::read(std::env::vars_os())?;
         if by_options || set.iter().any(|name| name.ends_with("listeners")) {
-            environment.forget_listeners();
+            environment.drop_listener_settings();
         }
         for name in &set {
-            environment.forget(name);
+            environment.drop_overridden(name);
         }
         let in_file = |name: &String| file.topics.iter().any(|topic| topic.name == *name);
         environment.topics.retain(|topic| !in_file(&topic.name));
-        // What is only advertised is still opened where the options say.
+        // A listener that is only advertised still binds where the options say.
         if by_options && set.iter().any(|name| *name == "listeners") {
-            tracing::warn!("--listen and --port count only for listeners that no setting names");
+            tracing::warn!(
+                "--listen and --port apply only to listeners that no setting configures"
+            );
         }
         environment.log();
         Ok(environment)
@@ -168,7 +172,7 @@ impl Options {
 }
 
 /// `HOST`, `HOST:PORT`, or either with an IPv6 address, which needs brackets before a port.
-fn advertise(text: &str) -> Result<Advertise, String> {
+fn parse_advertise(text: &str) -> Result<ExternalListener, String> {
     let wrong = || "write it as HOST or HOST:PORT, such as host.docker.internal".to_owned();
     let (host, port) = match text.rsplit_once(':') {
         _ if text.parse::<Ipv6Addr>().is_ok() => (text, None),
@@ -183,19 +187,19 @@ fn advertise(text: &str) -> Result<Advertise, String> {
     }
     if host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
         return Err(format!(
-            "nobody can connect to {host}; name what clients call this machine"
+            "nobody can connect to {host}; use the name by which clients reach this machine"
         ));
     }
     let port = port.map(str::parse).transpose().map_err(|_| wrong())?;
-    Ok(Advertise {
+    Ok(ExternalListener {
         host: host.to_owned(),
         port: port.unwrap_or(ADVERTISED_PORT),
     })
 }
 
-fn address(text: &str) -> Result<IpAddr, String> {
+fn parse_listen_address(text: &str) -> Result<IpAddr, String> {
     match text {
-        // Not resolved: `::1` may come first, and clients are told the address they must dial.
+        // `localhost` is not resolved, because `::1` may come first and this address is advertised to clients.
         "localhost" => Ok(Ipv4Addr::LOCALHOST.into()),
         other => other
             .parse()
@@ -203,7 +207,7 @@ fn address(text: &str) -> Result<IpAddr, String> {
     }
 }
 
-pub fn setting(text: &str) -> Result<(String, String), String> {
+pub fn parse_setting(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => {
             Ok((key.trim().to_owned(), value.to_owned()))
@@ -226,7 +230,11 @@ mod tests {
             ("[fe80::1]:7", "fe80::1", 7),
         ] {
             let host = host.to_owned();
-            assert_eq!(advertise(text), Ok(Advertise { host, port }), "{text}");
+            assert_eq!(
+                parse_advertise(text),
+                Ok(ExternalListener { host, port }),
+                "{text}"
+            );
         }
         for text in [
             "",
@@ -236,10 +244,13 @@ mod tests {
             "a b",
             "PLAINTEXT://kafka:9092",
         ] {
-            assert!(advertise(text).unwrap_err().contains("HOST:PORT"), "{text}");
+            assert!(
+                parse_advertise(text).unwrap_err().contains("HOST:PORT"),
+                "{text}"
+            );
         }
         assert!(
-            advertise("0.0.0.0")
+            parse_advertise("0.0.0.0")
                 .unwrap_err()
                 .contains("nobody can connect")
         );

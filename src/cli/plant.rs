@@ -8,18 +8,18 @@ use std::time::Instant;
 
 use clap::Args;
 use klar_base::plants;
-use klar_sim::{PLANTS, PlantRow, Profile, Watch};
+use klar_sim::{PLANTED_BUGS, PlantRow, SimProfile, TraceOptions};
 
-/// Plant bugs and look how soon the simulator catches them
+/// Plant bugs and measure how soon the simulator catches them
 #[derive(Debug, Args)]
-pub struct Plants {
-    /// Which ones [default: all]
-    #[arg(value_name = "BUG", value_parser = row)]
+pub struct PlantArguments {
+    /// The bugs to plant [default: all]
+    #[arg(value_name = "BUG", value_parser = parse_bug)]
     bugs: Vec<PlantRow>,
-    /// Runs of another kind than the table says
-    #[arg(long, value_name = "NAME", requires = "bugs", value_parser = super::sim::profile)]
-    profile: Option<Profile>,
-    /// As many seeds, whatever the budget
+    /// Use this profile instead of each bug's own
+    #[arg(long, value_name = "NAME", requires = "bugs", value_parser = super::sim::parse_profile)]
+    profile: Option<SimProfile>,
+    /// Try this many seeds instead of each bug's budget
     #[arg(long, value_name = "N", requires = "bugs")]
     seeds: Option<u64>,
     /// Threads [default: one per core]
@@ -30,36 +30,36 @@ pub struct Plants {
     trace: Option<u64>,
 }
 
-fn row(name: &str) -> Result<PlantRow, String> {
-    let found = PLANTS.iter().find(|row| row.name == name);
+fn parse_bug(name: &str) -> Result<PlantRow, String> {
+    let found = PLANTED_BUGS.iter().find(|row| row.name == name);
     found.copied().ok_or_else(|| {
-        let names: Vec<&str> = PLANTS.iter().map(|row| row.name).collect();
-        format!("there are these: {}", names.join(", "))
+        let names: Vec<&str> = PLANTED_BUGS.iter().map(|row| row.name).collect();
+        format!("possible values: {}", names.join(", "))
     })
 }
 
 /// Plants what the arguments ask for.
-pub fn run(arguments: &Plants) -> ExitCode {
-    // Panics are findings, told with their seed.
+pub fn run(arguments: &PlantArguments) -> ExitCode {
+    // Panics are findings, and are reported with their seed.
     std::panic::set_hook(Box::new(|_| {}));
     let rows = if arguments.bugs.is_empty() {
-        PLANTS.to_vec()
+        PLANTED_BUGS.to_vec()
     } else {
         arguments.bugs.clone()
     };
-    let asked = rows.into_iter().map(|row| PlantRow {
+    let requested = rows.into_iter().map(|row| PlantRow {
         profile: arguments
             .profile
             .map_or(row.profile, |profile| profile.name),
         budget: arguments.seeds.unwrap_or(row.budget),
         ..row
     });
-    let rows: Vec<PlantRow> = asked.collect();
-    let fine = match arguments.trace {
+    let rows: Vec<PlantRow> = requested.collect();
+    let passed = match arguments.trace {
         Some(seed) => trace(&rows[0], seed),
         None => catch_all(&rows, arguments.jobs),
     };
-    if fine {
+    if passed {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
@@ -67,22 +67,22 @@ pub fn run(arguments: &Plants) -> ExitCode {
 }
 
 fn trace(row: &PlantRow, seed: u64) -> bool {
-    let watch = Watch {
+    let watch = TraceOptions {
         until: None,
-        tell: Some(Box::new(|number, time, line| {
+        on_event: Some(Box::new(|number, time, line| {
             let ms = time.as_ms() % 1_000_000;
             println!("{number:>8} {ms:>6} ms  {line}");
         })),
     };
-    let _planted = plants::plant(row.plant);
+    let _planted = plants::plant_bug(row.plant);
     let report = klar_sim::run(&klar_sim::plan(seed, row.profile()), watch);
     for violation in &report.violations {
         println!("{violation}");
     }
-    !report.is_fine()
+    !report.passed()
 }
 
-/// Plants one bug after the other and prints how each was caught. Whether all were.
+/// Plants one bug after the other and prints how each was caught. Returns whether all were.
 fn catch_all(rows: &[PlantRow], jobs: Option<usize>) -> bool {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let jobs = jobs.unwrap_or(cores).max(1);
@@ -111,10 +111,10 @@ fn catch_all(rows: &[PlantRow], jobs: Option<usize>) -> bool {
     missed == 0
 }
 
-/// Tries seeds on several threads; the first one that catches the bug.
-fn catch(row: &PlantRow, jobs: usize) -> Option<klar_sim::Caught> {
+/// Tries seeds on several threads and returns the lowest one that catches the bug.
+fn catch(row: &PlantRow, jobs: usize) -> Option<klar_sim::CaughtBug> {
     let next = AtomicU64::new(1);
-    // Seeds behind one that caught it need not be tried.
+    // Seeds after one that caught the bug need not be tried.
     let last = AtomicU64::new(row.budget);
     let work = || {
         loop {

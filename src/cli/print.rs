@@ -7,7 +7,7 @@ use klar_inspect::{plain_json, plain_text};
 
 use super::control::CtlError;
 
-/// Prints a line in columns, which tabs part.
+/// Prints a line of tab-separated columns, with control characters escaped.
 pub fn print_line(line: &str) -> Result<(), CtlError> {
     print(&plain_text(line))
 }
@@ -17,24 +17,24 @@ pub fn print_json(json: &str) -> Result<(), CtlError> {
     print(&plain_json(json))
 }
 
-/// Prints a line as it is; a reader that has seen enough (`| head`) is no error.
+/// Prints a line as it is. A closed pipe (`| head`) is not an error.
 fn print(line: &str) -> Result<(), CtlError> {
     match writeln!(io::stdout().lock(), "{line}") {
-        Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(CtlError::Unprintable(error)),
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(CtlError::Output(error)),
         _ => Ok(()),
     }
 }
 
-/// Passes text on, line by line, as [`print_line`] or [`print_json`] prints it. Flush it at the end.
-pub struct Plain<W> {
+/// A writer that escapes each line as [`print_line`] or [`print_json`] does. Flush it at the end.
+pub struct EscapingWriter<W> {
     out: W,
     line: Vec<u8>,
     escape: fn(&str) -> Cow<'_, str>,
 }
 
-impl<W: Write> Plain<W> {
-    pub fn new(out: W) -> Plain<W> {
-        Plain {
+impl<W: Write> EscapingWriter<W> {
+    pub fn new(out: W) -> EscapingWriter<W> {
+        EscapingWriter {
             out,
             line: Vec::new(),
             escape: plain_text,
@@ -42,15 +42,15 @@ impl<W: Write> Plain<W> {
     }
 
     /// For lines of JSON.
-    pub fn json(out: W) -> Plain<W> {
-        Plain {
+    pub fn json(out: W) -> EscapingWriter<W> {
+        EscapingWriter {
             escape: plain_json,
-            ..Plain::new(out)
+            ..EscapingWriter::new(out)
         }
     }
 }
 
-impl<W: Write> Write for Plain<W> {
+impl<W: Write> Write for EscapingWriter<W> {
     fn write(&mut self, text: &[u8]) -> io::Result<usize> {
         for piece in text.split_inclusive(|byte| *byte == b'\n') {
             match piece.strip_suffix(b"\n") {
@@ -85,9 +85,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_comes_out_in_lines_and_columns_whatever_pieces_it_came_in() {
+    fn lines_and_columns_are_kept_however_writes_are_split() {
         let mut printed = Vec::new();
-        let mut plain = Plain::new(&mut printed);
+        let mut plain = EscapingWriter::new(&mut printed);
         for piece in ["a\tb", "\u{1b}[2J\nc", "\r", "\n\u{202e}d"] {
             plain.write_all(piece.as_bytes()).unwrap();
         }

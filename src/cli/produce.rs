@@ -10,19 +10,22 @@ use std::path::{Path, PathBuf};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use klar_base::ids::PartitionIndex;
-use klar_cluster::OpenFile;
-use klar_formats::{ColumnOptions, FileForm, ReadOptions, Sample, file_form, separator};
+use klar_cluster::SampledFile;
+use klar_formats::{
+    ColumnOptions, FileReadOptions, FormatSample, NamedFileFormat, parse_file_format,
+    parse_separator,
+};
 use klar_inspect::{
-    Acks, Command, Compression, DateOrder, EndTransaction, FileReading, ImportPlan, OneTransaction,
-    PartitionBy, ProduceOne, ProducerSettings, TRANSACTION_TIMEOUT_MS, one_line,
+    Acks, Command, Compression, DateOrder, EndTransaction, FileReadSettings, ImportPlan,
+    OneTransaction, PartitionBy, ProduceOne, ProducerSettings, TRANSACTION_TIMEOUT_MS, one_line,
 };
 use klar_system::make_private_dir;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::consume::partition_index;
-use super::control::{CtlError, order};
-use super::options::setting;
+use super::consume::parse_partition_index;
+use super::control::{CtlError, execute_and_print};
+use super::options::parse_setting;
 use super::start_files::absolute;
 use super::transfer;
 
@@ -39,9 +42,9 @@ pub struct ProduceArguments {
     #[arg(long, allow_negative_numbers = true)]
     timestamp: Option<i64>,
     /// A header of the record; may be repeated
-    #[arg(long = "header", value_name = "KEY=VALUE", value_parser = setting)]
+    #[arg(long = "header", value_name = "KEY=VALUE", value_parser = parse_setting)]
     headers: Vec<(String, String)>,
-    /// Write in a transaction of this transactional.id: a file as a whole, or nothing of it
+    /// Write in a transaction with this transactional.id; a file is written completely or not at all
     #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
     transactional_id: Option<String>,
     /// How the transaction ends
@@ -51,7 +54,7 @@ pub struct ProduceArguments {
         default_value = "commit",
         requires = "transactional_id"
     )]
-    end: End,
+    end: RecordTransactionEnd,
     /// transaction.timeout.ms: after this time the coordinator aborts an open transaction
     #[arg(long, value_name = "MS", default_value_t = TRANSACTION_TIMEOUT_MS, value_parser = clap::value_parser!(i32).range(1..), requires = "transactional_id")]
     transaction_timeout: i32,
@@ -59,20 +62,20 @@ pub struct ProduceArguments {
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
     #[command(flatten)]
-    reading: ReadingArguments,
-    /// To this partition, whatever the file says
-    #[arg(long, value_name = "P", value_parser = partition_index, requires = "file")]
+    reading: FileParsingArguments,
+    /// Send to this partition, whatever the file says
+    #[arg(long, value_name = "P", value_parser = parse_partition_index, requires = "file")]
     partition: Option<PartitionIndex>,
     /// none, gzip, snappy, lz4 or zstd
-    #[arg(long, value_name = "CODEC", default_value = "none", value_parser = word::<Compression>, requires = "file")]
+    #[arg(long, value_name = "CODEC", default_value = "none", value_parser = parse_enum::<Compression>, requires = "file")]
     compression: Compression,
     /// all, 1 or 0; with all, each record is written once and in order
-    #[arg(long, default_value = "all", value_parser = acks, requires = "file")]
+    #[arg(long, default_value = "all", value_parser = parse_acks, requires = "file")]
     acks: Acks,
-    /// Leave out the first N records of the file, to go on after an import that ended early
+    /// Skip the first N records of the file, to resume an import that ended early
     #[arg(long, value_name = "N", default_value_t = 0, requires = "file")]
     skip: u64,
-    /// Leave out what cannot become a record or what the topic would refuse, instead of writing nothing
+    /// Skip entries that are invalid or that the topic would reject, instead of writing nothing
     #[arg(long, requires = "file")]
     skip_wrong: bool,
     /// Print how the file would be read and its first records, check all of it, and send nothing
@@ -82,29 +85,29 @@ pub struct ProduceArguments {
 
 /// How the transaction of a record ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum End {
+enum RecordTransactionEnd {
     Commit,
     Abort,
-    /// it stays open until `transactions end` ends it or its timeout is over
+    /// it stays open until `transactions end` ends it or it times out
     Open,
-    /// its producer ends as `kill -9` ends a process, and the coordinator aborts it after its timeout
+    /// its producer dies as after `kill -9`, and the coordinator aborts it after its timeout
     Crash,
 }
 
-/// How the file is read. What is not given here is found out from its beginning.
+/// How the file is parsed. Whatever is not given here is detected from its beginning.
 #[derive(Debug, Args)]
-struct ReadingArguments {
-    /// csv, tsv, json, jsonl or lines (each line is a value) [default: found out]
-    #[arg(long, value_parser = file_form, requires = "file")]
-    format: Option<FileForm>,
-    /// The file's encoding, such as utf-8 or windows-1252 [default: found out]
+struct FileParsingArguments {
+    /// csv, tsv, json, jsonl or lines (each line is a value) [default: detected]
+    #[arg(long, value_parser = parse_file_format, requires = "file")]
+    format: Option<NamedFileFormat>,
+    /// The file's encoding, such as utf-8 or windows-1252 [default: detected]
     #[arg(long, requires = "file")]
     encoding: Option<String>,
-    /// What is between the fields of a table, such as ";" or tab [default: found out]
-    #[arg(long, value_name = "CHAR", value_parser = separator, requires = "file")]
+    /// The field separator of a table, such as ";" or tab [default: detected]
+    #[arg(long, value_name = "CHAR", value_parser = parse_separator, requires = "file")]
     separator: Option<char>,
-    /// Whether a row of the table names the columns: yes or no [default: found out]
-    #[arg(long, value_name = "YES|NO", value_parser = yes_or_no, requires = "file")]
+    /// Whether the table has a header row: yes or no [default: detected]
+    #[arg(long, value_name = "YES|NO", value_parser = parse_yes_or_no, requires = "file")]
     header_row: Option<bool>,
     /// The column that is the key
     #[arg(long, value_name = "COLUMN", requires = "file")]
@@ -130,16 +133,16 @@ struct ReadingArguments {
     /// A column that is left out; may be repeated
     #[arg(long = "ignore-column", value_name = "COLUMN", requires = "file")]
     ignored_columns: Vec<String>,
-    /// What comes first in dates such as 01/02/2024: day-first or month-first [default: found out]
-    #[arg(long, value_name = "ORDER", value_parser = word::<DateOrder>, requires = "file")]
+    /// What comes first in dates such as 01/02/2024: day-first or month-first [default: detected]
+    #[arg(long, value_name = "ORDER", value_parser = parse_enum::<DateOrder>, requires = "file")]
     date_order: Option<DateOrder>,
-    /// The time zone of times that name none, such as Europe/Berlin [default: UTC]
+    /// The time zone of timestamps that have none, such as Europe/Berlin [default: UTC]
     #[arg(long, value_name = "ZONE", requires = "file")]
     time_zone: Option<String>,
 }
 
 pub fn run(dir: &Path, arguments: ProduceArguments) -> Result<(), CtlError> {
-    // Were this said to clap, it would take options of a file beside --key without a file.
+    // This is checked by hand: with a conflict declared, clap would accept file options next to --key without a file.
     let has_record = arguments.key.is_some()
         || arguments.value.is_some()
         || arguments.timestamp.is_some()
@@ -149,14 +152,14 @@ pub fn run(dir: &Path, arguments: ProduceArguments) -> Result<(), CtlError> {
             let why = "--key, --value, --timestamp and --header are for one record, not for a file";
             Err(CtlError::Usage(why.into()))
         }
-        Some(_) if arguments.end != End::Commit => {
+        Some(_) if arguments.end != RecordTransactionEnd::Commit => {
             let why = "--end is for one record: the transaction of a file commits, or aborts if the import fails";
             Err(CtlError::Usage(why.into()))
         }
-        None => order(dir, of_one_record(arguments)),
+        None => execute_and_print(dir, single_record_command(arguments)),
         Some(file) if file.as_os_str() == "-" => {
-            let received = Received::new().map_err(|error| {
-                CtlError::Usage(format!("standard input could not be kept: {error}"))
+            let received = SpooledStdin::new().map_err(|error| {
+                CtlError::Usage(format!("cannot buffer standard input: {error}"))
             })?;
             import(dir, &received.file(), arguments)
         }
@@ -164,7 +167,7 @@ pub fn run(dir: &Path, arguments: ProduceArguments) -> Result<(), CtlError> {
     }
 }
 
-fn of_one_record(mut arguments: ProduceArguments) -> Command {
+fn single_record_command(mut arguments: ProduceArguments) -> Command {
     let Some(transactional_id) = arguments.transactional_id.take() else {
         return Command::Produce(one_record(arguments));
     };
@@ -172,10 +175,10 @@ fn of_one_record(mut arguments: ProduceArguments) -> Command {
         transactional_id,
         timeout_ms: arguments.transaction_timeout,
         end: match arguments.end {
-            End::Commit => Some(EndTransaction::Commit),
-            End::Abort => Some(EndTransaction::Abort),
-            End::Open => None,
-            End::Crash => Some(EndTransaction::Crash),
+            RecordTransactionEnd::Commit => Some(EndTransaction::Commit),
+            RecordTransactionEnd::Abort => Some(EndTransaction::Abort),
+            RecordTransactionEnd::Open => None,
+            RecordTransactionEnd::Crash => Some(EndTransaction::Crash),
         },
         records: vec![one_record(arguments)],
     }))
@@ -224,19 +227,20 @@ fn import(dir: &Path, file: &Path, arguments: ProduceArguments) -> Result<(), Ct
         None => Command::ImportRecords(plan),
     };
     transfer::run(dir, command)?;
-    // Such as a first line that was taken for the names of the columns. The outcome has what was left out below the records.
+    // Notes say, for example, that the first line was taken as a header row. The outcome already lists what was skipped
+    // after the records.
     for note in &sample.notes {
         eprintln!("{}", one_line(note));
     }
     Ok(())
 }
 
-impl ReadingArguments {
-    /// What the beginning of the file shows when it is read as asked.
-    fn sample(&self, file: &Path) -> Result<Sample, CtlError> {
+impl FileParsingArguments {
+    /// Parses the beginning of the file with these options.
+    fn sample(&self, file: &Path) -> Result<FormatSample, CtlError> {
         let shown = file.file_name().unwrap_or_default().to_string_lossy();
         let failed = |why: String| CtlError::Usage(format!("{shown}: {why}"));
-        let file = OpenFile::open(file).map_err(|error| failed(error.to_string()))?;
+        let file = SampledFile::open(file).map_err(|error| failed(error.to_string()))?;
         let sample = self
             .options()
             .sample(&shown, &file.beginning, file.is_whole);
@@ -245,16 +249,16 @@ impl ReadingArguments {
         Ok(sample)
     }
 
-    fn options(&self) -> ReadOptions {
-        ReadOptions {
+    fn options(&self) -> FileReadOptions {
+        FileReadOptions {
             form: self.format,
-            reading: FileReading {
+            reading: FileReadSettings {
                 encoding: self.encoding.clone(),
                 separator: self.separator,
                 has_header: self.header_row,
                 date_order: self.date_order,
                 time_zone: self.time_zone.clone(),
-                ..FileReading::default()
+                ..FileReadSettings::default()
             },
             columns: ColumnOptions {
                 key: self.key_column.as_slice(),
@@ -271,19 +275,19 @@ impl ReadingArguments {
     }
 }
 
-/// Standard input, kept where the running klar can read it twice. It goes when this is dropped.
-struct Received {
+/// Standard input, copied to a temporary file so that the running klar can read it twice. The file is deleted on drop.
+struct SpooledStdin {
     dir: PathBuf,
 }
 
-impl Received {
-    fn new() -> io::Result<Received> {
-        // Others may write to the system's temporary directory, so nobody must foresee the name.
+impl SpooledStdin {
+    fn new() -> io::Result<SpooledStdin> {
+        // Other users can write to the system's temporary directory, so the name must be unpredictable.
         let unique = RandomState::new().build_hasher().finish();
         let name = format!("klar-input-{}-{unique:016x}", std::process::id());
         let dir = std::env::temp_dir().join(name);
         make_private_dir(&dir)?;
-        let received = Received { dir };
+        let received = SpooledStdin { dir };
         let mut file = File::create_new(received.file())?;
         io::copy(&mut io::stdin().lock(), &mut file)?;
         Ok(received)
@@ -294,20 +298,20 @@ impl Received {
     }
 }
 
-impl Drop for Received {
+impl Drop for SpooledStdin {
     fn drop(&mut self) {
-        // The system clears its directory for such files from time to time.
+        // If this fails, the system cleans its temporary directory eventually.
         let _ = std::fs::remove_dir_all(&self.dir);
     }
 }
 
-/// A value by the word that klar's JSON has for it.
-pub fn word<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+/// Parses an enum value by its name in klar's JSON.
+pub fn parse_enum<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let value = Value::String(text.to_lowercase().replace('-', "_"));
     serde_json::from_value(value).map_err(|error| error.to_string().replace('_', "-"))
 }
 
-fn acks(text: &str) -> Result<Acks, String> {
+fn parse_acks(text: &str) -> Result<Acks, String> {
     match text {
         "all" | "-1" => Ok(Acks::All),
         "1" => Ok(Acks::Leader),
@@ -316,7 +320,7 @@ fn acks(text: &str) -> Result<Acks, String> {
     }
 }
 
-fn yes_or_no(text: &str) -> Result<bool, String> {
+fn parse_yes_or_no(text: &str) -> Result<bool, String> {
     match text {
         "yes" => Ok(true),
         "no" => Ok(false),
@@ -329,11 +333,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_taken_as_help_names_them() {
-        assert_eq!(word::<DateOrder>("day-first"), Ok(DateOrder::DayFirst));
-        assert_eq!(word::<Compression>("LZ4"), Ok(Compression::Lz4));
-        assert!(word::<Compression>("rar").unwrap_err().contains("snappy"));
-        assert_eq!((separator("tab"), separator(";")), (Ok('\t'), Ok(';')));
-        assert!(separator("ab").is_err());
+    fn enum_values_are_parsed_as_help_spells_them() {
+        assert_eq!(
+            parse_enum::<DateOrder>("day-first"),
+            Ok(DateOrder::DayFirst)
+        );
+        assert_eq!(parse_enum::<Compression>("LZ4"), Ok(Compression::Lz4));
+        assert!(
+            parse_enum::<Compression>("rar")
+                .unwrap_err()
+                .contains("snappy")
+        );
+        assert_eq!(
+            (parse_separator("tab"), parse_separator(";")),
+            (Ok('\t'), Ok(';'))
+        );
+        assert!(parse_separator("ab").is_err());
     }
 }

@@ -3,16 +3,16 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use klar_cluster::{Cluster, ClusterEnd, PortChoice, going_down};
+use klar_cluster::{Cluster, ClusterEnd, PortChoice, stopping_failure};
 use klar_inspect::{one_line, open_to_others};
 use klar_system::shows_colours;
 use serde::Serialize;
 
 use super::initial_topics;
-use super::options::Options;
+use super::options::GlobalOptions;
 
-/// Exit code when a broker crashed, as sysexits calls an internal error.
-const CRASHED: u8 = 70;
+/// The exit code after a broker crash: `EX_SOFTWARE` in sysexits.
+const EXIT_CRASHED: u8 = 70;
 
 /// The one line on stdout that says clients can connect.
 #[derive(Debug, Serialize)]
@@ -24,10 +24,10 @@ struct ReadyLine<'a> {
     pid: u32,
 }
 
-/// Serves until told to stop.
-pub fn run(options: &Options) -> ExitCode {
+/// Serves until it is stopped.
+pub fn run(options: &GlobalOptions) -> ExitCode {
     match start(options, false) {
-        Ok(cluster) => fill_and_finish(options, cluster),
+        Ok(cluster) => serve_until_stopped(options, cluster),
         Err(error) => fail(&error),
     }
 }
@@ -37,12 +37,12 @@ fn fail(error: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Applies the start file, prints the ready line, and waits for the end.
-pub fn fill_and_finish(options: &Options, cluster: Cluster) -> ExitCode {
-    match fill(options, &cluster) {
+/// Applies the start file, prints the ready line, and waits until the cluster stops.
+pub fn serve_until_stopped(options: &GlobalOptions, cluster: Cluster) -> ExitCode {
+    match apply_start_file(options, &cluster) {
         Ok(true) => {
             print_ready(&cluster);
-            log_as_kafka(&cluster);
+            log_kafka_startup_lines(&cluster);
         }
         Ok(false) => {}
         Err(error) => {
@@ -51,11 +51,11 @@ pub fn fill_and_finish(options: &Options, cluster: Cluster) -> ExitCode {
             return fail(&error);
         }
     }
-    finish(cluster)
+    wait_for_exit(cluster)
 }
 
 /// Applies the start file, if there is one. False if klar was stopped meanwhile.
-fn fill(options: &Options, cluster: &Cluster) -> Result<bool, String> {
+fn apply_start_file(options: &GlobalOptions, cluster: &Cluster) -> Result<bool, String> {
     let Some(command) = options.apply_start()? else {
         return Ok(true);
     };
@@ -64,24 +64,29 @@ fn fill(options: &Options, cluster: &Cluster) -> Result<bool, String> {
             tracing::info!("{}", one_line(&done.sentence));
             Ok(true)
         }
-        Err(failure) if failure == going_down() => Ok(false),
+        Err(failure) if failure == stopping_failure() => Ok(false),
         Err(failure) => Err(format!("{}: {}", failure.name, failure.sentence())),
     }
 }
 
-/// Starts the cluster the options describe. With a window a crashed broker stays to be looked at.
-pub fn start(options: &Options, has_window: bool) -> Result<Cluster, String> {
-    start_on(options, has_window, PortChoice::Last)
+/// Starts the cluster that the options describe. With a window, klar keeps running after a broker crash so that it can
+/// be inspected.
+pub fn start(options: &GlobalOptions, has_window: bool) -> Result<Cluster, String> {
+    start_on(options, has_window, PortChoice::LastUsed)
 }
 
-/// The same, with the ports to take unless `--port` names one.
-pub fn start_on(options: &Options, has_window: bool, ports: PortChoice) -> Result<Cluster, String> {
-    let mut request = options.cluster()?;
+/// Like [`start`], with the ports to use unless `--port` is given.
+pub fn start_on(
+    options: &GlobalOptions,
+    has_window: bool,
+    ports: PortChoice,
+) -> Result<Cluster, String> {
+    let mut request = options.start_request()?;
     request.config.stay_after_crash = has_window;
     let ports = options.port.map_or(ports, |_| PortChoice::Configured);
     let started = Cluster::start_with(request.config, ports, &request.extras);
     let cluster = started.map_err(|error| error.to_string())?;
-    // Who reads that klar is ready may stop it at once.
+    // Whoever reads the ready line may stop klar at once, so the signal handlers are installed first.
     cluster.stop_on_signals();
     if let Some(open) = open_to_others(&cluster.link.latest().listeners) {
         warn_in_red(&format!(
@@ -92,9 +97,9 @@ pub fn start_on(options: &Options, has_window: bool, ports: PortChoice) -> Resul
     Ok(cluster)
 }
 
-/// Says something on stderr, in red on a terminal.
+/// Prints a warning on stderr, in red on a terminal.
 fn warn_in_red(sentence: &str) {
-    // Listeners have the names that a start file gives them.
+    // Listener names come from a start file, so they must be escaped.
     let sentence = one_line(sentence);
     let plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     if shows_colours() && !plain {
@@ -104,13 +109,13 @@ fn warn_in_red(sentence: &str) {
     }
 }
 
-/// Waits for the end and says how it was.
-pub fn finish(cluster: Cluster) -> ExitCode {
+/// Waits until the cluster stops and returns the exit code.
+pub fn wait_for_exit(cluster: Cluster) -> ExitCode {
     match cluster.wait() {
         ClusterEnd::Stopped => ExitCode::SUCCESS,
         ClusterEnd::Crashed { message } => {
             eprintln!("klar: the broker crashed: {message}");
-            ExitCode::from(CRASHED)
+            ExitCode::from(EXIT_CRASHED)
         }
     }
 }
@@ -130,13 +135,13 @@ fn print_ready(cluster: &Cluster) {
         .and_then(|()| writeln!(stdout))
         .and_then(|()| stdout.flush());
     if let Err(error) = printed {
-        tracing::warn!("the ready line found no reader: {error}");
+        tracing::warn!("could not print the ready line: {error}");
     }
 }
 
-/// Logs what Kafka logs once it serves. Programs that start Kafka's container images wait for one of these lines, so
-/// klar's image has `KLAR_LOG` ask for `kafka`; elsewhere nobody sees them.
-fn log_as_kafka(cluster: &Cluster) {
+/// Logs the lines that Kafka logs once it is serving. Programs that start Kafka's container images wait for one of
+/// them, so klar's image enables the `kafka` target in `KLAR_LOG`; elsewhere they are hidden.
+fn log_kafka_startup_lines(cluster: &Cluster) {
     let snapshot = cluster.link.latest();
     let id = snapshot.brokers.first().map_or(1, |broker| broker.id.0);
     tracing::info!(target: "kafka", "[BrokerLifecycleManager id={id}] Transitioning from RECOVERY to RUNNING");

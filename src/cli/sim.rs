@@ -1,8 +1,8 @@
-//! `klar sim`: many seeds of the simulator on several threads, or one kept schedule again.
+//! `klar sim`: runs many simulator seeds on several threads, or replays one saved schedule.
 //!
-//! Prints what happened, what was checked, and for every kind of failure the one line that replays it, on a schedule shrunk
-//! as far as possible. Some seeds run twice: they must do the same both times. A run that is ended early prints what it
-//! found until then.
+//! Prints what happened and what was checked. For every kind of failure it prints the command that replays it, on a
+//! schedule shrunk as far as possible. Some seeds run twice to check determinism. An interrupted run prints what it has
+//! found so far.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -14,36 +14,37 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use klar_sim::{PROFILES, Profile, Report, SOMETIMES, Schedule, Tally, Watch};
+use klar_sim::{
+    COVERAGE_COUNTERS, PROFILES, SimCounters, SimProfile, SimReport, SimSchedule, TraceOptions,
+};
 
 use super::interrupt;
 
-/// Every so many seeds, one runs twice.
-const TWICE_EVERY: u64 = 100;
-/// Fewer runs than this prove nothing about what never happened.
-const ENOUGH_SEEDS: u64 = 300;
-/// Runs spent on making one schedule smaller.
+/// One in this many seeds runs twice, to check determinism.
+const DETERMINISM_CHECK_EVERY: u64 = 100;
+/// With fewer seeds, a counter that stayed at zero proves nothing.
+const MIN_SEEDS_FOR_COVERAGE: u64 = 300;
+/// The maximum number of runs spent on shrinking one schedule.
 const SHRINK_TRIES: u32 = 400;
-/// Pause between two lines of progress.
-const PROGRESS: Duration = Duration::from_secs(10);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Try seeds in the simulator: brokers and clients on virtual time, with faults
+/// Run seeds in the simulator: brokers and clients on virtual time, with faults
 #[derive(Debug, Args)]
-pub struct Sim {
+pub struct SimArguments {
     /// How many seeds to try
     #[arg(long, value_name = "N", default_value_t = 100)]
     seeds: u64,
     /// The first seed
     #[arg(long, value_name = "S", default_value_t = 1)]
     from: u64,
-    /// What kind of runs: cluster, rot, replicas, groups, compaction, transactions,
+    /// The workload: cluster, rot, replicas, groups, compaction, transactions,
     /// transactions-disk, swarm, calm, kills, disk, net
-    #[arg(long, value_name = "NAME", default_value = PROFILES[0].name, value_parser = profile)]
-    profile: Profile,
+    #[arg(long, value_name = "NAME", default_value = PROFILES[0].name, value_parser = parse_profile)]
+    profile: SimProfile,
     /// Threads [default: one per core]
     #[arg(long, value_name = "J")]
     jobs: Option<usize>,
-    /// Where schedules of failing seeds are kept; the folder is made if it is missing
+    /// Directory for the schedules of failing seeds; created if it is missing
     #[arg(long, value_name = "DIR", default_value = ".")]
     keep: PathBuf,
     /// Print the schedule of the first seed instead of running it
@@ -60,18 +61,18 @@ pub struct Sim {
     trace: bool,
 }
 
-pub(super) fn profile(name: &str) -> Result<Profile, String> {
+pub(super) fn parse_profile(name: &str) -> Result<SimProfile, String> {
     let found = PROFILES.iter().find(|profile| profile.name == name);
     found.copied().ok_or_else(|| {
         let lines = PROFILES
             .iter()
             .map(|p| format!("\n  {}: {}", p.name, p.about));
-        format!("there are these:{}", lines.collect::<String>())
+        format!("possible values:{}", lines.collect::<String>())
     })
 }
 
 /// Runs what the arguments ask for.
-pub fn run(arguments: &Sim) -> ExitCode {
+pub fn run(arguments: &SimArguments) -> ExitCode {
     if arguments.plan {
         println!(
             "{}",
@@ -79,19 +80,19 @@ pub fn run(arguments: &Sim) -> ExitCode {
         );
         return ExitCode::SUCCESS;
     }
-    let fine = match &arguments.replay {
+    let passed = match &arguments.replay {
         Some(file) => replay(file, arguments),
         None => {
-            // Panics are findings, told with their seed; a replay shows where they come from.
+            // Panics are findings, and are reported with their seed. A replay shows where they come from.
             std::panic::set_hook(Box::new(|_| {}));
             let failed = |error: std::io::Error| format!("{}: {error}", arguments.keep.display());
             std::fs::create_dir_all(&arguments.keep)
                 .map_err(failed)
                 .and_then(|()| interrupt::listen().map_err(|error| error.to_string()))
-                .map(|ended| try_seeds(arguments, &ended))
+                .map(|interrupted| try_seeds(arguments, &interrupted))
         }
     };
-    match fine {
+    match passed {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -101,16 +102,16 @@ pub fn run(arguments: &Sim) -> ExitCode {
     }
 }
 
-fn replay(file: &Path, arguments: &Sim) -> Result<bool, String> {
+fn replay(file: &Path, arguments: &SimArguments) -> Result<bool, String> {
     let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
     let text = std::fs::read_to_string(file).map_err(|e| failed(&e))?;
-    let schedule = Schedule::from_json(&text).map_err(|e| failed(&e))?;
-    let mut watch = Watch {
+    let schedule = SimSchedule::from_json(&text).map_err(|e| failed(&e))?;
+    let mut watch = TraceOptions {
         until: arguments.until,
-        tell: None,
+        on_event: None,
     };
     if arguments.trace {
-        watch.tell = Some(Box::new(|number, time, line| {
+        watch.on_event = Some(Box::new(|number, time, line| {
             let ms = time.as_ms() % 1_000_000;
             println!("{number:>8} {ms:>6} ms  {line}");
         }));
@@ -119,36 +120,36 @@ fn replay(file: &Path, arguments: &Sim) -> Result<bool, String> {
     for violation in &report.violations {
         println!("{violation}");
     }
-    print_counts(&report.tally);
+    print_counts(&report.counters);
     println!("{} events, hash {:016x}", report.events, report.hash);
-    Ok(report.is_fine())
+    Ok(report.passed())
 }
 
-/// What all runs so far came to.
+/// The totals of all runs so far.
 #[derive(Default)]
-struct Sum {
+struct SimRunTotals {
     seeds: u64,
-    twice: u64,
+    repeated_seeds: u64,
     events: u64,
-    tally: Tally,
-    /// By kind: how often, and the first seed.
-    failures: BTreeMap<String, (u64, Report)>,
+    tally: SimCounters,
+    /// For each kind of failure: its count, and the report of the lowest seed.
+    failures: BTreeMap<String, (u64, SimReport)>,
 }
 
-fn try_seeds(arguments: &Sim, ended: &AtomicBool) -> bool {
+fn try_seeds(arguments: &SimArguments, interrupted: &AtomicBool) -> bool {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let jobs = arguments.jobs.unwrap_or(cores).max(1);
     let next = AtomicU64::new(arguments.from);
     let end = arguments.from.saturating_add(arguments.seeds);
     let (reports, results) = mpsc::channel();
     let began = Instant::now();
-    let mut sum = Sum::default();
+    let mut totals = SimRunTotals::default();
     eprintln!("klar: {} seeds from {}", arguments.seeds, arguments.from);
     std::thread::scope(|scope| {
         for _ in 0..jobs {
             let (reports, next, profile) = (reports.clone(), &next, arguments.profile);
             scope.spawn(move || {
-                while !ended.load(Ordering::Relaxed) {
+                while !interrupted.load(Ordering::Relaxed) {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
                     if seed >= end || reports.send(try_seed(seed, &profile)).is_err() {
                         return;
@@ -157,49 +158,49 @@ fn try_seeds(arguments: &Sim, ended: &AtomicBool) -> bool {
             });
         }
         drop(reports);
-        sum.take(results, arguments.seeds);
+        totals.collect(results, arguments.seeds);
     });
-    sum.print(began.elapsed());
-    let all = sum.seeds == arguments.seeds;
+    totals.print(began.elapsed());
+    let all = totals.seeds == arguments.seeds;
     if !all {
         println!("ended early: {} seeds were asked for", arguments.seeds);
     }
-    for (count, report) in sum.failures.values() {
-        tell_failure(arguments, *count, report, ended);
+    for (count, report) in totals.failures.values() {
+        report_failure(arguments, *count, report, interrupted);
     }
-    all && sum.failures.is_empty() && sum.nothing_is_missing(arguments)
+    all && totals.failures.is_empty() && totals.has_full_coverage(arguments)
 }
 
 /// One seed, and whether it ran twice. A panic of whatever kind is a failure of this seed alone.
-fn try_seed(seed: u64, profile: &Profile) -> (Report, bool) {
+fn try_seed(seed: u64, profile: &SimProfile) -> (SimReport, bool) {
     let tried = catch_unwind(AssertUnwindSafe(|| try_planned(seed, profile)));
     tried.unwrap_or_else(|payload| (panicked(seed, payload.as_ref()), false))
 }
 
-fn panicked(seed: u64, payload: &(dyn Any + Send)) -> Report {
-    Report {
+fn panicked(seed: u64, payload: &(dyn Any + Send)) -> SimReport {
+    SimReport {
         seed,
-        violations: vec![klar_sim::Violation {
+        violations: vec![klar_sim::SimViolation {
             event: 0,
-            kind: "panic of the lab".to_owned(),
+            kind: "simulator panic".to_owned(),
             what: klar_sim::panic_message(payload),
         }],
         events: 0,
         hash: 0,
-        tally: Tally::default(),
+        counters: SimCounters::default(),
     }
 }
 
-fn try_planned(seed: u64, profile: &Profile) -> (Report, bool) {
+fn try_planned(seed: u64, profile: &SimProfile) -> (SimReport, bool) {
     let schedule = klar_sim::plan(seed, profile);
-    let mut report = klar_sim::run(&schedule, Watch::default());
-    let twice = seed.is_multiple_of(TWICE_EVERY);
+    let mut report = klar_sim::run(&schedule, TraceOptions::default());
+    let twice = seed.is_multiple_of(DETERMINISM_CHECK_EVERY);
     if twice {
-        let again = klar_sim::run(&schedule, Watch::default());
+        let again = klar_sim::run(&schedule, TraceOptions::default());
         if again.hash != report.hash {
-            report.violations.push(klar_sim::Violation {
+            report.violations.push(klar_sim::SimViolation {
                 event: report.events,
-                kind: "not the same twice".to_owned(),
+                kind: "nondeterministic run".to_owned(),
                 what: format!("hashes {:016x} and {:016x}", report.hash, again.hash),
             });
         }
@@ -207,17 +208,17 @@ fn try_planned(seed: u64, profile: &Profile) -> (Report, bool) {
     (report, twice)
 }
 
-impl Sum {
+impl SimRunTotals {
     /// Adds reports as they come, and prints failures and progress.
-    fn take(&mut self, results: mpsc::Receiver<(Report, bool)>, seeds: u64) {
-        let mut told = Instant::now();
+    fn collect(&mut self, results: mpsc::Receiver<(SimReport, bool)>, seeds: u64) {
+        let mut last_progress = Instant::now();
         for (report, twice) in results {
             if let Some(violation) = report.violations.first() {
                 eprintln!("klar: seed {} fails: {}", report.seed, violation.what);
             }
             self.add(report, twice);
-            if told.elapsed() > PROGRESS {
-                told = Instant::now();
+            if last_progress.elapsed() > PROGRESS_INTERVAL {
+                last_progress = Instant::now();
                 let (done, failing) = (self.seeds, self.failing());
                 eprintln!("klar: {done} of {seeds} seeds, {failing} with violations");
             }
@@ -228,11 +229,11 @@ impl Sum {
         self.failures.values().map(|(count, _)| count).sum()
     }
 
-    fn add(&mut self, report: Report, twice: bool) {
+    fn add(&mut self, report: SimReport, twice: bool) {
         self.seeds += 1;
-        self.twice += u64::from(twice);
+        self.repeated_seeds += u64::from(twice);
         self.events += report.events;
-        self.tally.merge(&report.tally);
+        self.tally.merge(&report.counters);
         let Some(kind) = report.kind().map(str::to_owned) else {
             return;
         };
@@ -256,19 +257,20 @@ impl Sum {
         println!(
             "{} seeds ({} of them twice), {} events, {} virtual seconds in {seconds:.1} s: {per_hour:.0} seeds per hour",
             self.seeds,
-            self.twice,
+            self.repeated_seeds,
             self.events,
             self.tally.get("simulated ms") / 1_000,
         );
         println!("{} seeds with violations", self.failing());
     }
 
-    /// Counters at zero after many runs mean that the generator is blind.
-    fn nothing_is_missing(&self, arguments: &Sim) -> bool {
-        if self.seeds < ENOUGH_SEEDS || arguments.profile.name != PROFILES[0].name {
+    /// Checks coverage: a counter that is still zero after many runs means that the generator never produces that
+    /// situation.
+    fn has_full_coverage(&self, arguments: &SimArguments) -> bool {
+        if self.seeds < MIN_SEEDS_FOR_COVERAGE || arguments.profile.name != PROFILES[0].name {
             return true;
         }
-        let never: Vec<&str> = SOMETIMES
+        let never: Vec<&str> = COVERAGE_COUNTERS
             .iter()
             .copied()
             .filter(|name| self.tally.get(name) == 0)
@@ -280,41 +282,47 @@ impl Sum {
     }
 }
 
-fn print_counts(tally: &Tally) {
+fn print_counts(tally: &SimCounters) {
     for (name, count) in tally.iter() {
         println!("{count:>12}  {name}");
     }
 }
 
-/// Makes a failing schedule small, keeps it, and prints the line that replays it. Once the program was asked to end, it
-/// stays as large as it is.
-fn tell_failure(arguments: &Sim, count: u64, report: &Report, ended: &AtomicBool) {
+/// Shrinks a failing schedule, saves it, and prints the command that replays it. After an interrupt it is not shrunk
+/// any further.
+fn report_failure(
+    arguments: &SimArguments,
+    count: u64,
+    report: &SimReport,
+    interrupted: &AtomicBool,
+) {
     let kind = report.kind().unwrap_or_default().to_owned();
     println!("\n{kind} in {count} seeds; seed {}:", report.seed);
     for violation in &report.violations {
         println!("  {violation}");
     }
     let Ok(schedule) = catch_unwind(|| klar_sim::plan(report.seed, &arguments.profile)) else {
-        println!("  its schedule cannot be made");
+        println!("  its schedule cannot be generated");
         return;
     };
-    let fails = |smaller: &Schedule| {
-        let ended = ended.load(Ordering::Relaxed);
-        !ended && klar_sim::run(smaller, Watch::default()).kind() == Some(kind.as_str())
+    let fails = |smaller: &SimSchedule| {
+        let interrupted = interrupted.load(Ordering::Relaxed);
+        !interrupted
+            && klar_sim::run(smaller, TraceOptions::default()).kind() == Some(kind.as_str())
     };
     let small = klar_sim::shrink(&schedule, SHRINK_TRIES, fails);
-    let again = klar_sim::run(&small, Watch::default());
+    let again = klar_sim::run(&small, TraceOptions::default());
     let name = format!("klar-sim-{}-{}.json", arguments.profile.name, report.seed);
     let path = arguments.keep.join(name);
     if let Err(error) = std::fs::write(&path, small.to_json()) {
         println!(
-            "  its schedule could not be kept in {}: {error}",
+            "  its schedule could not be saved to {}: {error}",
             path.display()
         );
         return;
     }
     for violation in &again.violations {
-        println!("  made smaller: {violation}");
+        println!("  after shrinking: {violation}");
     }
     println!(
         "  klar sim --replay {} --until {} --trace",
@@ -331,9 +339,9 @@ mod tests {
     fn a_panic_is_a_failure_of_its_seed() {
         let payload: Box<dyn Any + Send> = Box::new("out of luck");
         let report = panicked(7, payload.as_ref());
-        let mut sum = Sum::default();
-        sum.add(report, false);
-        let (count, first) = &sum.failures["panic of the lab"];
+        let mut totals = SimRunTotals::default();
+        totals.add(report, false);
+        let (count, first) = &totals.failures["simulator panic"];
         assert_eq!((*count, first.seed), (1, 7));
         assert_eq!(first.violations[0].what, "out of luck");
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use klar_inspect::{Command, StartFrom};
 
-use super::control::{CtlError, carry_out, unsure};
+use super::control::{CtlError, execute, needs_confirmation};
 use super::print::print_line;
 
 #[derive(Debug, Args)]
@@ -21,7 +21,7 @@ pub struct ExportArguments {
 }
 
 #[derive(Debug, Args)]
-pub struct ResetArguments {
+pub struct ResetClusterArguments {
     /// The start file [default: the one applied last, such as that of --start]
     file: Option<PathBuf>,
     /// Confirm that every other topic and group is deleted
@@ -30,19 +30,19 @@ pub struct ResetArguments {
 }
 
 /// The file by its absolute path: the running klar may have another working directory.
-pub fn named(file: &Path) -> Result<StartFrom, CtlError> {
+pub fn start_from_file(file: &Path) -> Result<StartFrom, CtlError> {
     Ok(StartFrom::File(absolute(file)?))
 }
 
-/// The file as the running klar finds it, which may have another working directory.
+/// Makes a path absolute, because the running klar may have another working directory.
 pub fn absolute(file: &Path) -> Result<PathBuf, CtlError> {
     let path = std::path::absolute(file);
     path.map_err(|error| CtlError::Usage(format!("{}: {error}", file.display())))
 }
 
 pub fn apply(dir: &Path, file: &Path) -> Result<(), CtlError> {
-    let from = named(file)?;
-    print_line(&carry_out(dir, Command::ApplyStart { from })?.sentence)
+    let from = start_from_file(file)?;
+    print_line(&execute(dir, Command::ApplyStart { from })?.sentence)
 }
 
 pub fn export(dir: &Path, arguments: &ExportArguments) -> Result<(), CtlError> {
@@ -52,15 +52,15 @@ pub fn export(dir: &Path, arguments: &ExportArguments) -> Result<(), CtlError> {
         records: arguments.records,
         replace: arguments.replace,
     };
-    let done = carry_out(dir, command)?;
+    let done = execute(dir, command)?;
     print_line(done.text.as_deref().unwrap_or(&done.sentence).trim_end())
 }
 
-pub fn reset(dir: &Path, arguments: &ResetArguments) -> Result<(), CtlError> {
+pub fn reset(dir: &Path, arguments: &ResetClusterArguments) -> Result<(), CtlError> {
     if !arguments.yes {
-        let what = "every topic and group that there is would be deleted with its records";
-        return Err(unsure(what));
+        let what = "all topics, records and groups would be deleted";
+        return Err(needs_confirmation(what));
     }
-    let from = arguments.file.as_deref().map(named).transpose()?;
-    print_line(&carry_out(dir, Command::ResetToStart { from })?.sentence)
+    let from = arguments.file.as_deref().map(start_from_file).transpose()?;
+    print_line(&execute(dir, Command::ResetToStart { from })?.sentence)
 }

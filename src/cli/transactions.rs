@@ -1,6 +1,7 @@
-//! `klar ctl transactions`: transactions as their coordinators and the partitions have them, and producers that write them.
+//! `klar ctl transactions`: shows transactions as their coordinators and partitions see them, and runs transactional
+//! producers.
 //!
-//! Verbs, options and columns have the names of `kafka-transactions.sh`.
+//! Subcommands, options and columns are named as in `kafka-transactions.sh`.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,11 +15,11 @@ use klar_inspect::{
 };
 use serde::Serialize;
 
-use super::control::{CtlError, order, partition, snapshot};
+use super::control::{CtlError, execute_and_print, fetch_snapshot, parse_topic_partition};
 use super::print::{print_json, print_line};
 
 #[derive(Debug, Subcommand)]
-pub enum Transactions {
+pub enum TransactionsCommand {
     /// List transactional ids with their coordinators, producer ids and states
     List {
         /// Only transactions that have been open for longer than this many milliseconds
@@ -60,24 +61,24 @@ pub enum Transactions {
         )]
         transactional_id: Option<String>,
         /// The partition where the transaction hangs, such as orders-0
-        #[arg(long, value_name = "TOPIC-P", value_parser = partition, requires = "start_offset")]
+        #[arg(long, value_name = "TOPIC-P", value_parser = parse_topic_partition, requires = "start_offset")]
         partition: Option<(String, PartitionIndex)>,
         /// The first offset of the hanging transaction, as find-hanging prints it
         #[arg(long, value_name = "OFFSET", requires = "partition")]
         start_offset: Option<i64>,
     },
-    /// Start a producer that writes in transactions until it is ended
-    Start(StartArguments),
-    /// End the open transaction of a producer that klar runs, by the producer's number
+    /// Start a transactional producer that runs until it is stopped
+    Start(StartProducerArguments),
+    /// End the open transaction of one of klar's own producers, given by its number
     End {
         producer: u64,
         #[arg(value_enum)]
-        how: How,
+        how: TransactionEndChoice,
     },
 }
 
 #[derive(Debug, Args)]
-pub struct StartArguments {
+pub struct StartProducerArguments {
     topic: String,
     #[command(flatten)]
     transaction: TransactionArguments,
@@ -90,13 +91,13 @@ pub struct StartArguments {
     /// Records per second
     #[arg(long, default_value_t = 10.0)]
     rate: f64,
-    /// Stop after so many records
+    /// Stop after this many records
     #[arg(long, value_name = "N")]
     count: Option<u64>,
     /// End each transaction after this many milliseconds; 0 leaves that to `transactions end`
     #[arg(long, value_name = "MS", default_value_t = 1_000)]
     every: u32,
-    /// Abort one of so many transactions; 0 aborts none
+    /// Abort one in N transactions; 0 aborts none
     #[arg(long, value_name = "N", default_value_t = 0)]
     abort_one_in: u32,
 }
@@ -114,26 +115,26 @@ pub struct TransactionArguments {
 
 /// How a transaction ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum How {
+pub enum TransactionEndChoice {
     Commit,
     Abort,
-    /// the producer ends as `kill -9` ends a process, and its transaction stays open until the coordinator aborts it
+    /// the producer dies as after `kill -9`, and its transaction stays open until the coordinator aborts it
     Crash,
 }
 
-impl From<How> for EndTransaction {
-    fn from(how: How) -> EndTransaction {
+impl From<TransactionEndChoice> for EndTransaction {
+    fn from(how: TransactionEndChoice) -> EndTransaction {
         match how {
-            How::Commit => EndTransaction::Commit,
-            How::Abort => EndTransaction::Abort,
-            How::Crash => EndTransaction::Crash,
+            TransactionEndChoice::Commit => EndTransaction::Commit,
+            TransactionEndChoice::Abort => EndTransaction::Abort,
+            TransactionEndChoice::Crash => EndTransaction::Crash,
         }
     }
 }
 
 /// An open transaction that nobody will end.
 #[derive(Debug, PartialEq, Serialize)]
-struct Hanging<'a> {
+struct HangingTransactionRow<'a> {
     topic: &'a str,
     partition: PartitionIndex,
     producer_id: ProducerId,
@@ -143,38 +144,38 @@ struct Hanging<'a> {
     last_timestamp: Time,
 }
 
-/// Asks and prints.
-pub fn run(dir: &Path, transactions: Transactions) -> Result<(), CtlError> {
+/// Runs a `transactions` subcommand and prints its result.
+pub fn run(dir: &Path, transactions: TransactionsCommand) -> Result<(), CtlError> {
     match transactions {
-        Transactions::List {
+        TransactionsCommand::List {
             duration_filter,
             json,
-        } => list(&snapshot(dir)?, duration_filter, json),
-        Transactions::Describe {
+        } => list(&fetch_snapshot(dir)?, duration_filter, json),
+        TransactionsCommand::Describe {
             transactional_id,
             json,
-        } => describe(&snapshot(dir)?, &transactional_id, json),
-        Transactions::FindHanging {
+        } => describe(&fetch_snapshot(dir)?, &transactional_id, json),
+        TransactionsCommand::FindHanging {
             topic,
             partition,
             max_transaction_timeout,
             json,
         } => {
-            let picture = snapshot(dir)?;
-            let mut hanging = find_hanging(&picture, max_transaction_timeout);
+            let snapshot = fetch_snapshot(dir)?;
+            let mut hanging = find_hanging(&snapshot, max_transaction_timeout);
             hanging.retain(|one| {
                 let in_topic = topic.as_ref().is_none_or(|topic| one.topic == topic);
                 in_topic && partition.is_none_or(|partition| one.partition.0 == partition)
             });
-            print_hanging(&picture, &hanging, json)
+            print_hanging(&snapshot, &hanging, json)
         }
-        Transactions::Abort {
+        TransactionsCommand::Abort {
             partition: Some((topic, partition)),
             start_offset,
             ..
         } => {
             let first = Offset(start_offset.unwrap_or_default());
-            order(
+            execute_and_print(
                 dir,
                 Command::AbortHanging {
                     topic,
@@ -183,24 +184,24 @@ pub fn run(dir: &Path, transactions: Transactions) -> Result<(), CtlError> {
                 },
             )
         }
-        Transactions::Abort {
+        TransactionsCommand::Abort {
             transactional_id, ..
         } => {
             let transactional_id = transactional_id.unwrap_or_default();
-            order(dir, Command::AbortTransaction { transactional_id })
+            execute_and_print(dir, Command::AbortTransaction { transactional_id })
         }
-        Transactions::Start(arguments) => {
+        TransactionsCommand::Start(arguments) => {
             let plan = Box::new(arguments.plan());
-            order(dir, Command::StartTransactions(plan))
+            execute_and_print(dir, Command::StartTransactions(plan))
         }
-        Transactions::End { producer, how } => {
+        TransactionsCommand::End { producer, how } => {
             let how = how.into();
-            order(dir, Command::EndTransaction { producer, how })
+            execute_and_print(dir, Command::EndTransaction { producer, how })
         }
     }
 }
 
-impl StartArguments {
+impl StartProducerArguments {
     fn plan(self) -> TransactionalPlan {
         TransactionalPlan {
             producer: ProducerPlan {
@@ -225,26 +226,26 @@ impl StartArguments {
 }
 
 fn json_line(value: &impl Serialize) -> Result<(), CtlError> {
-    print_json(&serde_json::to_string(value).map_err(CtlError::Strange)?)
+    print_json(&serde_json::to_string(value).map_err(CtlError::InvalidResponse)?)
 }
 
-fn duration_ms(picture: &ClusterSnapshot, transaction: &TransactionSnapshot) -> Option<i64> {
+fn duration_ms(snapshot: &ClusterSnapshot, transaction: &TransactionSnapshot) -> Option<i64> {
     let began = transaction.began?;
-    Some(picture.time.as_ms() - began.as_ms())
+    Some(snapshot.time.as_ms() - began.as_ms())
 }
 
 /// Open transactions that nobody has written to for so long, and that no coordinator will end there.
-fn find_hanging(picture: &ClusterSnapshot, minutes: i64) -> Vec<Hanging<'_>> {
+fn find_hanging(snapshot: &ClusterSnapshot, minutes: i64) -> Vec<HangingTransactionRow<'_>> {
     let limit_ms = minutes.saturating_mul(60_000);
     let mut found = Vec::new();
-    for topic in &picture.topics {
+    for topic in &snapshot.topics {
         for partition in &topic.partitions {
             for open in &partition.open_transactions {
-                let silent_ms = picture.time.as_ms() - open.last_written.as_ms();
-                if silent_ms > limit_ms
-                    && !is_coordinated(picture, &topic.name, partition.index, open)
+                let idle_ms = snapshot.time.as_ms() - open.last_written.as_ms();
+                if idle_ms > limit_ms
+                    && !is_coordinated(snapshot, &topic.name, partition.index, open)
                 {
-                    found.push(Hanging {
+                    found.push(HangingTransactionRow {
                         topic: &topic.name,
                         partition: partition.index,
                         producer_id: open.producer_id,
@@ -260,7 +261,7 @@ fn find_hanging(picture: &ClusterSnapshot, minutes: i64) -> Vec<Hanging<'_>> {
 }
 
 fn is_coordinated(
-    picture: &ClusterSnapshot,
+    snapshot: &ClusterSnapshot,
     topic: &str,
     partition: PartitionIndex,
     open: &OpenTransaction,
@@ -268,32 +269,32 @@ fn is_coordinated(
     let is_of = |one: &&TransactionSnapshot| {
         one.producer_id == open.producer_id && one.state.is_under_way()
     };
-    let mut transactions = picture.transactions.iter().map(Arc::as_ref).filter(is_of);
+    let mut transactions = snapshot.transactions.iter().map(Arc::as_ref).filter(is_of);
     transactions.any(|one| {
         let mut named = one.partitions.iter();
         let is_named = named.any(|(name, p)| name == topic && *p == partition);
-        // Of a large one the snapshot does not name all.
+        // The snapshot does not list all partitions of a large transaction.
         is_named || one.partition_count as usize > one.partitions.len()
     })
 }
 
 fn list(
-    picture: &ClusterSnapshot,
+    snapshot: &ClusterSnapshot,
     longer_than_ms: Option<i64>,
     json: bool,
 ) -> Result<(), CtlError> {
-    let is_asked_for = |one: &&TransactionSnapshot| match longer_than_ms {
-        Some(ms) if ms >= 0 => duration_ms(picture, one).is_some_and(|lasted| lasted > ms),
+    let matches_filter = |one: &&TransactionSnapshot| match longer_than_ms {
+        Some(ms) if ms >= 0 => duration_ms(snapshot, one).is_some_and(|lasted| lasted > ms),
         _ => true,
     };
     if !json {
         print_line("TransactionalId\tCoordinator\tProducerId\tTransactionState")?;
     }
-    for one in picture
+    for one in snapshot
         .transactions
         .iter()
         .map(Arc::as_ref)
-        .filter(is_asked_for)
+        .filter(matches_filter)
     {
         if json {
             json_line(one)?;
@@ -310,8 +311,8 @@ fn list(
     Ok(())
 }
 
-fn describe(picture: &ClusterSnapshot, id: &str, json: bool) -> Result<(), CtlError> {
-    let Some(one) = picture.transaction(id) else {
+fn describe(snapshot: &ClusterSnapshot, id: &str, json: bool) -> Result<(), CtlError> {
+    let Some(one) = snapshot.transaction(id) else {
         return Err(CtlError::Usage(format!(
             "no coordinator knows the transactional id {id}"
         )));
@@ -337,7 +338,7 @@ fn describe(picture: &ClusterSnapshot, id: &str, json: bool) -> Result<(), CtlEr
             "CurrentTransactionStartTimeMs",
             number(one.began.map(Time::as_ms)),
         ),
-        ("TransactionDurationMs", number(duration_ms(picture, one))),
+        ("TransactionDurationMs", number(duration_ms(snapshot, one))),
         ("TopicPartitions", partitions.join(",")),
     ] {
         print_line(&format!("{name}\t{value}"))?;
@@ -346,8 +347,8 @@ fn describe(picture: &ClusterSnapshot, id: &str, json: bool) -> Result<(), CtlEr
 }
 
 fn print_hanging(
-    picture: &ClusterSnapshot,
-    hanging: &[Hanging<'_>],
+    snapshot: &ClusterSnapshot,
+    hanging: &[HangingTransactionRow<'_>],
     json: bool,
 ) -> Result<(), CtlError> {
     if json {
@@ -357,7 +358,7 @@ fn print_hanging(
         "Topic\tPartition\tProducerId\tProducerEpoch\tStartOffset\tLastTimestamp\tDuration(min)",
     )?;
     for one in hanging {
-        let silent_ms = picture.time.as_ms() - one.last_timestamp.as_ms();
+        let idle_ms = snapshot.time.as_ms() - one.last_timestamp.as_ms();
         print_line(&format!(
             "{}\t{}\t{}\t{}\t{}\t{}\t{}",
             one.topic,
@@ -366,7 +367,7 @@ fn print_hanging(
             one.producer_epoch,
             one.start_offset,
             one.last_timestamp.as_ms(),
-            silent_ms / 60_000
+            idle_ms / 60_000
         ))?;
     }
     Ok(())
@@ -395,7 +396,7 @@ mod tests {
             open_transactions,
             ..PartitionSnapshot::default()
         };
-        let picture = ClusterSnapshot {
+        let snapshot = ClusterSnapshot {
             time: Time::from_ms(60_000 * 100),
             transactions: vec![Arc::new(TransactionSnapshot {
                 id: "pay".into(),
@@ -420,12 +421,12 @@ mod tests {
             })],
             ..ClusterSnapshot::default()
         };
-        let found = find_hanging(&picture, 15);
+        let found = find_hanging(&snapshot, 15);
         let found: Vec<_> = found
             .iter()
             .map(|h| (h.partition.0, h.producer_id.0))
             .collect();
         assert_eq!(found, [(1, 7), (1, 9)]);
-        assert_eq!(find_hanging(&picture, 0).len(), 3);
+        assert_eq!(find_hanging(&snapshot, 0).len(), 3);
     }
 }

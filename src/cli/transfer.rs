@@ -6,55 +6,54 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use klar_inspect::amounts::counted;
+use klar_inspect::amounts::pluralize;
 use klar_inspect::{Command, TransferSnapshot, TransferState};
 
-use super::control::{CtlError, carry_out, snapshot};
+use super::control::{CtlError, execute, fetch_snapshot};
 use super::interrupt;
 use super::print::print_line;
 
-/// Between two looks whether somebody pressed Ctrl-C.
-const LOOKED_EVERY: Duration = Duration::from_millis(50);
-/// Between two lines on the terminal.
-pub const SHOWN_EVERY: Duration = Duration::from_millis(500);
+/// How often Ctrl-C is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+pub const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Runs the command to its end and prints what came of it.
+/// Runs the command to completion and prints its outcome.
 pub fn run(dir: &Path, command: Command) -> Result<(), CtlError> {
-    let interrupted = interrupt::listen().map_err(CtlError::Silent)?;
-    let earlier = snapshot(dir)?.transfers;
+    let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
+    let earlier = fetch_snapshot(dir)?.transfers;
     let before = earlier.iter().map(|one| one.id).max().unwrap_or(0);
     let (sender, ended) = mpsc::channel();
-    let (asked, other) = (command.clone(), dir.to_owned());
+    let (request, data_dir) = (command.clone(), dir.to_owned());
     std::thread::spawn(move || {
-        // Somebody waits for it until it is there.
-        let _ = sender.send(carry_out(&other, asked));
+        // The receiver waits until the outcome arrives, so sending cannot fail.
+        let _ = sender.send(execute(&data_dir, request));
     });
     let is_terminal = std::io::stderr().is_terminal();
     let (mut shown, mut is_cancelled) = (Instant::now(), false);
     let outcome = loop {
-        match ended.recv_timeout(LOOKED_EVERY) {
+        match ended.recv_timeout(POLL_INTERVAL) {
             Ok(outcome) => break outcome,
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => {
                 return Err(CtlError::Usage(
-                    "nobody waits for the answer any more".into(),
+                    "the thread that waited for the response has exited".into(),
                 ));
             }
         }
         let cancels = interrupted.load(Ordering::Relaxed) && !is_cancelled;
-        let shows = is_terminal && shown.elapsed() >= SHOWN_EVERY;
+        let shows = is_terminal && shown.elapsed() >= PROGRESS_INTERVAL;
         if !cancels && !shows {
             continue;
         }
         shown = Instant::now();
-        // While klar stops it shows nothing more; what became of the transfer comes all the same.
-        let now = snapshot(dir).unwrap_or_default().transfers;
+        // A stopping klar serves no snapshots, but still sends the transfer's outcome.
+        let now = fetch_snapshot(dir).unwrap_or_default().transfers;
         let Some(transfer) = find(&now, &command, before) else {
             continue;
         };
         if cancels {
             // It may have ended meanwhile.
-            let _ = carry_out(dir, Command::CancelTransfer { id: transfer.id });
+            let _ = execute(dir, Command::CancelTransfer { id: transfer.id });
             is_cancelled = true;
         }
         if shows {
@@ -65,7 +64,7 @@ pub fn run(dir: &Path, command: Command) -> Result<(), CtlError> {
     print_line(&outcome?.sentence)
 }
 
-/// The transfer that this command began: the first one after those before it.
+/// The running transfer that this command started: the first matching one with an id above `before`.
 fn find(
     transfers: &[TransferSnapshot],
     command: &Command,
@@ -89,7 +88,7 @@ fn find(
 /// Overwrites the terminal's current line.
 pub fn show_progress(done: u64, of: u64, records: u64) {
     let percent = done.min(of) * 100 / of.max(1);
-    eprint!("\r{percent} %, {}\u{1b}[K", counted(records, "record"));
+    eprint!("\r{percent} %, {}\u{1b}[K", pluralize(records, "record"));
     let _ = std::io::stderr().flush();
 }
 

@@ -1,41 +1,43 @@
-//! `klar`: the cluster with its window, or without one where no window can open; a window on another cluster or a recording.
+//! `klar` without a subcommand: runs the cluster with its window, or headless if no window can open. Also opens a
+//! window on a remote cluster or a recording.
 
 use std::path::Path;
 use std::process::ExitCode;
 
-use klar_access::Profile;
-use klar_app::{RunError, Saved, WindowOptions};
+use klar_access::ConnectionProfile;
+use klar_app::{SavedClusters, WindowOpenError, WindowOptions};
 use klar_cluster::sources::{LiveSource, REMOTE_BACKEND};
 use klar_cluster::{Cluster, PortChoice};
 use klar_source::recorded::RecordedSource;
-use klar_source::recording::Recording;
+use klar_source::recording::SnapshotRecording;
 use klar_system::leave_own_console;
 
-use super::options::Options;
+use super::options::GlobalOptions;
 use super::serve;
 
-/// Where this program says why no window opened.
+/// Reports why no window opened: on stderr, and in a message box if nobody sees stderr.
 #[derive(Clone, Copy)]
-struct Complaints {
-    /// Nobody sees stderr: klar was clicked on.
-    unread: bool,
+struct StartupErrorReporter {
+    /// Nobody sees stderr, because klar was started by a click.
+    stderr_is_hidden: bool,
 }
 
-impl Complaints {
-    fn say(self, why: &str) {
+impl StartupErrorReporter {
+    fn report(self, why: &str) {
         eprintln!("klar: {why}");
-        if self.unread {
+        if self.stderr_is_hidden {
             klar_app::desktop::message::show(why);
         }
     }
 }
 
-/// Opens the window on what another one saved.
+/// Opens the window on a recording.
 pub fn replay(file: &Path) -> ExitCode {
-    let unread = leave_own_console();
-    let shown = Recording::open(file).map_err(|error| format!("{}: {error}", file.display()));
+    let stderr_is_hidden = leave_own_console();
+    let shown =
+        SnapshotRecording::open(file).map_err(|error| format!("{}: {error}", file.display()));
     let shown = shown.and_then(|recording| {
-        let last = recording.picture(recording.len().saturating_sub(1));
+        let last = recording.snapshot(recording.len().saturating_sub(1));
         let source = RecordedSource::new(last.unwrap_or_default());
         let options = WindowOptions {
             recording: Some(recording),
@@ -46,20 +48,21 @@ pub fn replay(file: &Path) -> ExitCode {
     match shown {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            Complaints { unread }.say(&error);
+            StartupErrorReporter { stderr_is_hidden }.report(&error);
             ExitCode::FAILURE
         }
     }
 }
 
-/// Opens the window; where none can open, says why and serves. An experiment needs a window, and without one fails.
-pub fn run(options: &Options, lesson: Option<&str>) -> ExitCode {
-    let unread = leave_own_console();
-    let complaints = Complaints { unread };
+/// Opens the window. If none can open, says why and serves without one, unless a lesson was requested, which then
+/// fails.
+pub fn run(options: &GlobalOptions, lesson: Option<&str>) -> ExitCode {
+    let stderr_is_hidden = leave_own_console();
+    let reporter = StartupErrorReporter { stderr_is_hidden };
     let lesson = match lesson.map(klar_app::state::lessons::find).transpose() {
         Ok(lesson) => lesson,
         Err(error) => {
-            complaints.say(&error);
+            reporter.report(&error);
             return ExitCode::FAILURE;
         }
     };
@@ -67,31 +70,34 @@ pub fn run(options: &Options, lesson: Option<&str>) -> ExitCode {
         if lesson.is_some() {
             eprintln!(
                 "klar: {}, and an experiment needs a window.",
-                RunError::NoDisplay
+                WindowOpenError::NoDisplay
             );
             return ExitCode::FAILURE;
         }
-        eprintln!("klar: {}. Serving without a window.", RunError::NoDisplay);
+        eprintln!(
+            "klar: {}. Serving without a window.",
+            WindowOpenError::NoDisplay
+        );
         return serve::run(options);
     }
     let cluster = match serve::start(options, true) {
         Ok(cluster) => cluster,
         Err(error) => {
-            complaints.say(&error);
+            reporter.report(&error);
             return ExitCode::FAILURE;
         }
     };
-    let options_of_window = WindowOptions {
+    let window_options = WindowOptions {
         lesson,
         ..WindowOptions::for_this_user()
     };
-    match show(&cluster, options, options_of_window) {
+    match show(&cluster, options, window_options) {
         Ok(()) => cluster.link.stop("the window was closed"),
-        // Nobody would know that it serves, nor how to stop it.
-        Err(error) if lesson.is_some() || unread => {
-            complaints.say(&error.to_string());
+        // Without a visible console, nobody would know that klar is serving or how to stop it.
+        Err(error) if lesson.is_some() || stderr_is_hidden => {
+            reporter.report(&error.to_string());
             cluster.link.stop("its window did not open");
-            serve::finish(cluster);
+            serve::wait_for_exit(cluster);
             return ExitCode::FAILURE;
         }
         Err(error) => {
@@ -99,51 +105,52 @@ pub fn run(options: &Options, lesson: Option<&str>) -> ExitCode {
                 "klar: {error}. Serving on {} without a window.",
                 cluster.facts.bootstrap
             );
-            return serve::fill_and_finish(options, cluster);
+            return serve::serve_until_stopped(options, cluster);
         }
     }
-    serve::finish(cluster)
+    serve::wait_for_exit(cluster)
 }
 
 /// Opens the window on another cluster, with klar's own beside it.
-pub fn connect(options: &Options, address: Option<&str>, config: Option<&Path>) -> ExitCode {
-    let unread = leave_own_console();
-    let profile = Profile {
+pub fn connect(options: &GlobalOptions, address: Option<&str>, config: Option<&Path>) -> ExitCode {
+    let stderr_is_hidden = leave_own_console();
+    let profile = ConnectionProfile {
         connect: address.unwrap_or_default().to_owned(),
         file: config.map(|file| std::path::absolute(file).unwrap_or_else(|_| file.to_owned())),
-        ..Profile::default()
+        ..ConnectionProfile::default()
     };
-    show_another(options, profile).unwrap_or_else(|error| {
-        Complaints { unread }.say(&error);
+    show_remote(options, profile).unwrap_or_else(|error| {
+        StartupErrorReporter { stderr_is_hidden }.report(&error);
         ExitCode::FAILURE
     })
 }
 
-fn show_another(options: &Options, profile: Profile) -> Result<ExitCode, String> {
+fn show_remote(options: &GlobalOptions, profile: ConnectionProfile) -> Result<ExitCode, String> {
     let mut window = WindowOptions::for_this_user();
-    let other = Saved::beside(window.settings.as_deref()).meant_by(profile);
+    let other = SavedClusters::load_beside(window.settings.as_deref()).resolve(profile);
     let access = match other.profile.access(&Default::default()) {
         Ok(access) => Some(access),
         // The window looks in the keyring, or asks.
-        Err(error) if error.wants.is_some() => None,
+        Err(error) if error.missing_password.is_some() => None,
         Err(error) => return Err(error.sentence),
     };
     if !klar_app::desktop::run::has_display() {
-        let why = RunError::NoDisplay;
+        let why = WindowOpenError::NoDisplay;
         return Err(format!("{why}, and --connect and --config need a window."));
     }
     window.connect = Some((other, access));
     window.remote_journal_dir = options.directory().ok().filter(|_| !options.ephemeral);
-    let cluster = start_aside(options)?;
+    let cluster = start_local_cluster(options)?;
     let shown = show(&cluster, options, window);
     cluster.link.stop("the window was closed");
-    let code = serve::finish(cluster);
+    let code = serve::wait_for_exit(cluster);
     shown.map(|()| code).map_err(|error| error.to_string())
 }
 
-/// Starts klar's own cluster where it is in nobody's way. It takes any free ports, because 9092 may belong to a Kafka that
-/// is restarting. Unless `--data-dir` names a directory it is temporary, so that another klar can start on the default one.
-fn start_aside(options: &Options) -> Result<Cluster, String> {
+/// Starts the local cluster so that it conflicts with nothing. It takes any free ports, because 9092 may belong to a
+/// Kafka that is restarting. Unless `--data-dir` names a directory it is temporary, so that another klar can start on
+/// the default one.
+fn start_local_cluster(options: &GlobalOptions) -> Result<Cluster, String> {
     let mut options = options.clone();
     if options.data_dir.is_none() && !options.ephemeral {
         options.ephemeral = true;
@@ -153,12 +160,16 @@ fn start_aside(options: &Options) -> Result<Cluster, String> {
 }
 
 /// Returns when the window is closed.
-fn show(cluster: &Cluster, options: &Options, mut window: WindowOptions) -> Result<(), RunError> {
+fn show(
+    cluster: &Cluster,
+    options: &GlobalOptions,
+    mut window: WindowOptions,
+) -> Result<(), WindowOpenError> {
     // A signal or `ctl stop` ends the program while this thread is inside the window's loop.
     cluster.exit_when_stopped();
-    // The window opens at once and shows how the start file gets on.
+    // The window opens at once and shows the start file's progress.
     let apply = options.apply_start().ok().flatten();
-    window.awaited = apply.and_then(|command| cluster.link.send(command));
+    window.pending_command = apply.and_then(|command| cluster.link.send(command));
     window.data_dir = Some(cluster.facts.dir.clone());
     let source = LiveSource::new(cluster.link.clone());
     klar_app::run(Box::new(source), REMOTE_BACKEND, window)

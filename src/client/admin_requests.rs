@@ -16,7 +16,7 @@ pub const TOPIC_RESOURCE: i8 = 2;
 /// Kafka's resource type for the configuration of a broker.
 pub const BROKER_RESOURCE: i8 = 4;
 /// Kafka's config source for a value that is set on the topic itself.
-pub const SET_FOR_TOPIC: i8 = 1;
+pub const SOURCE_TOPIC: i8 = 1;
 /// Kafka's config source for a value that nobody has set.
 pub const DEFAULT_CONFIG: i8 = 5;
 

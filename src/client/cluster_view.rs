@@ -1,27 +1,27 @@
-//! What a client knows of a cluster from Metadata answers: brokers, and who leads which partition.
+//! A client's metadata cache: the brokers, and the leader of each partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
 use klar_wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 
-use super::Address;
+use super::BrokerAddress;
 
-/// The newest Metadata answers, put together.
+/// The merged content of the newest Metadata responses.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ClusterView {
-    pub brokers: BTreeMap<BrokerId, Address>,
+    pub brokers: BTreeMap<BrokerId, BrokerAddress>,
     pub controller: Option<BrokerId>,
     pub topics: BTreeMap<String, TopicView>,
 }
 
-/// One topic as the last Metadata answer described it.
+/// One topic, as the last Metadata response described it.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct TopicView {
     pub id: TopicId,
     /// Kafka's error code for the whole topic; 0 is none.
     pub error: i16,
-    /// Kafka's own, as `__consumer_offsets` is.
+    /// Whether it is an internal topic, such as `__consumer_offsets`.
     pub internal: bool,
     /// By index.
     pub partitions: Vec<PartitionView>,
@@ -35,19 +35,20 @@ pub struct PartitionView {
 }
 
 impl ClusterView {
-    /// Takes in one answer. Topics it does not mention stay as they were, or are gone if it was asked for all.
-    pub(super) fn apply(&mut self, answer: &MetadataResponse, all: bool) {
-        self.brokers = answer
+    /// Merges in one response. Topics that it does not mention are kept, or removed if the request was for `all`
+    /// topics.
+    pub(super) fn apply(&mut self, response: &MetadataResponse, all: bool) {
+        self.brokers = response
             .brokers
             .iter()
             .filter_map(|broker| {
                 let port = u16::try_from(broker.port).ok()?;
                 let host = broker.host.clone();
-                Some((BrokerId(broker.node_id), Address { host, port }))
+                Some((BrokerId(broker.node_id), BrokerAddress { host, port }))
             })
             .collect();
-        self.controller = (answer.controller_id >= 0).then_some(BrokerId(answer.controller_id));
-        for topic in &answer.topics {
+        self.controller = (response.controller_id >= 0).then_some(BrokerId(response.controller_id));
+        for topic in &response.topics {
             if let Some(name) = &topic.name {
                 let mut view = TopicView::new(topic);
                 if let Some(known) = self.topics.get(name) {
@@ -57,13 +58,16 @@ impl ClusterView {
             }
         }
         if all {
-            let names = answer.topics.iter().filter_map(|topic| topic.name.as_ref());
+            let names = response
+                .topics
+                .iter()
+                .filter_map(|topic| topic.name.as_ref());
             let names: BTreeSet<&String> = names.collect();
             self.topics.retain(|name, _| names.contains(name));
         }
     }
 
-    /// The leader of a partition and its epoch, if one is known.
+    /// The leader of a partition, if one is known.
     pub fn leader(&self, topic: &str, partition: PartitionIndex) -> Option<BrokerId> {
         self.partition(topic, partition)?.leader
     }
@@ -92,7 +96,7 @@ impl TopicView {
     fn new(topic: &MetadataResponseTopic) -> TopicView {
         let mut partitions = Vec::new();
         for partition in &topic.partitions {
-            // Brokers number partitions 0..n in some order: an index beyond the count is no partition.
+            // Partitions are numbered 0..n in any order, so an index beyond the count is invalid.
             let index = usize::try_from(partition.partition_index).unwrap_or(usize::MAX);
             if index >= topic.partitions.len() {
                 continue;
@@ -133,7 +137,7 @@ mod tests {
 
     use super::*;
 
-    fn answer(id: u8, leader_id: i32, leader_epoch: i32) -> MetadataResponse {
+    fn metadata_response(id: u8, leader_id: i32, leader_epoch: i32) -> MetadataResponse {
         let partition = MetadataResponsePartition {
             leader_id,
             leader_epoch,
@@ -153,12 +157,13 @@ mod tests {
 
     #[test]
     fn kip_320_a_leader_of_an_earlier_epoch_is_ignored() {
-        // After broker 1 in epoch 5 of topic id 1: the next answer's topic id and epoch, and who leads then.
+        // Starting from broker 1 in epoch 5 of topic id 1: the next response's topic id and epoch, and the expected
+        // leader.
         for (id, epoch, leader) in [(1, 4, 1), (1, 5, 2), (1, 6, 2), (1, -1, 2), (2, 0, 2)] {
             for all in [false, true] {
                 let mut view = ClusterView::default();
-                view.apply(&answer(1, 1, 5), all);
-                view.apply(&answer(id, 2, epoch), all);
+                view.apply(&metadata_response(1, 1, 5), all);
+                view.apply(&metadata_response(id, 2, epoch), all);
                 let found = view.leader("t", PartitionIndex(0));
                 assert_eq!(found, Some(BrokerId(leader)), "id {id}, epoch {epoch}");
             }

@@ -1,4 +1,5 @@
-//! The machines against a broker that answers anything: no panic, no spin, an end to every request.
+//! Tests the clients against a broker that may respond with anything. They must not panic or spin, and every request
+//! must complete.
 
 use bytes::Bytes;
 use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
@@ -6,12 +7,12 @@ use klar_inspect::{Isolation, ProducerSettings};
 use klar_wire::ApiKey;
 use proptest::prelude::*;
 
-use super::tests::{Rig, START_MS, Scripted, links, record};
+use super::tests::{ClientRig, MockCluster, START_MS, client_config, record};
 use super::*;
 
 /// What a hostile broker does with one request.
 #[derive(Debug, Clone)]
-enum Move {
+enum BrokerBehavior {
     /// Answers as it should.
     Honest,
     /// Answers as it should, with one bit flipped.
@@ -30,16 +31,16 @@ enum Move {
     Silent,
 }
 
-fn any_move() -> impl Strategy<Value = Move> {
+fn any_behavior() -> impl Strategy<Value = BrokerBehavior> {
     prop_oneof![
-        4 => Just(Move::Honest),
-        4 => any::<usize>().prop_map(Move::Flipped),
-        1 => any::<usize>().prop_map(Move::Cut),
-        1 => proptest::collection::vec(any::<u8>(), 0..80).prop_map(Move::Bytes),
-        1 => Just(Move::Misnumbered),
-        1 => Just(Move::Twice),
-        1 => Just(Move::Closes),
-        1 => Just(Move::Silent),
+        4 => Just(BrokerBehavior::Honest),
+        4 => any::<usize>().prop_map(BrokerBehavior::Flipped),
+        1 => any::<usize>().prop_map(BrokerBehavior::Cut),
+        1 => proptest::collection::vec(any::<u8>(), 0..80).prop_map(BrokerBehavior::Bytes),
+        1 => Just(BrokerBehavior::Misnumbered),
+        1 => Just(BrokerBehavior::Twice),
+        1 => Just(BrokerBehavior::Closes),
+        1 => Just(BrokerBehavior::Silent),
     ]
 }
 
@@ -52,9 +53,9 @@ fn any_protocol() -> impl Strategy<Value = GroupProtocol> {
         assignor: None,
     };
     prop_oneof![
-        1 => Just(classic(Assignor::Range)),
-        1 => Just(classic(Assignor::Sticky)),
-        1 => Just(classic(Assignor::CooperativeSticky)),
+        1 => Just(classic(PartitionAssignor::Range)),
+        1 => Just(classic(PartitionAssignor::Sticky)),
+        1 => Just(classic(PartitionAssignor::CooperativeSticky)),
         3 => Just(modern),
     ]
 }
@@ -62,23 +63,27 @@ fn any_protocol() -> impl Strategy<Value = GroupProtocol> {
 /// Header of a response: the correlation id, and for most APIs an empty section of tags.
 const HEADER_BYTES: usize = 5;
 
-/// Steps a machine for so many requests of hostility, then honestly.
-fn play<M: Machine>(machine: &mut M, moves: &[Move], mut use_it: impl FnMut(&mut M, Time)) {
-    let mut rig = Rig::new(Scripted::new(2, "t", 3));
+/// Drives a client while the broker misbehaves as listed, and then while it behaves correctly.
+fn play<M: ClientMachine>(
+    machine: &mut M,
+    behaviors: &[BrokerBehavior],
+    mut use_it: impl FnMut(&mut M, Time),
+) {
+    let mut rig = ClientRig::new(MockCluster::new(2, "t", 3));
     rig.cluster.group.lone = true;
-    let mut moves = moves.iter();
+    let mut behaviors = behaviors.iter();
     let mut steps = 0;
     let end = rig.now.plus_ms(400_000);
     while rig.now < end {
         steps += 1;
         assert!(steps < 100_000, "the machine spins");
-        // Twice: what the last step brought is taken before going to sleep.
+        // Run twice, so that the results of the last step are taken before sleeping.
         let action = (0..2).find_map(|_| {
             use_it(machine, rig.now);
             machine.poll_action(rig.now)
         });
         if let Some(action) = action {
-            attack(&mut rig, machine, action, &mut moves);
+            misbehave(&mut rig, machine, action, &mut behaviors);
             continue;
         }
         let Some(wakeup) = machine.next_wakeup() else {
@@ -89,14 +94,14 @@ fn play<M: Machine>(machine: &mut M, moves: &[Move], mut use_it: impl FnMut(&mut
     }
 }
 
-fn attack<'a, M: Machine>(
-    rig: &mut Rig,
+fn misbehave<'a, M: ClientMachine>(
+    rig: &mut ClientRig,
     machine: &mut M,
-    action: Action,
-    moves: &mut impl Iterator<Item = &'a Move>,
+    action: ClientAction,
+    behaviors: &mut impl Iterator<Item = &'a BrokerBehavior>,
 ) {
-    let Action::Send { link, parts } = action else {
-        rig.carry_out(machine, action);
+    let ClientAction::Send { link, parts } = action else {
+        rig.execute(machine, action);
         return;
     };
     let Some(port) = rig.links.get(&link).copied() else {
@@ -104,31 +109,31 @@ fn attack<'a, M: Machine>(
     };
     let request = Bytes::from(parts.concat());
     if request[4..6] == (ApiKey::Fetch as i16).to_be_bytes() {
-        // A long poll; the time of others passes meanwhile.
+        // A long poll, during which time passes.
         rig.now = rig.now.plus_ms(250);
     }
     rig.cluster.group.now = rig.now;
-    let honest = rig.cluster.answer(port, request);
+    let honest = rig.cluster.handle(port, request);
     let Ok(Some(frame)) = honest else {
         return;
     };
     let mut bytes = frame.to_vec();
     let mut times = 1;
-    match moves.next().unwrap_or(&Move::Honest) {
-        Move::Honest => {}
-        Move::Flipped(bit) => {
+    match behaviors.next().unwrap_or(&BrokerBehavior::Honest) {
+        BrokerBehavior::Honest => {}
+        BrokerBehavior::Flipped(bit) => {
             let bit = bit % (bytes.len() * 8);
             bytes[bit / 8] ^= 1 << (bit % 8);
         }
-        Move::Cut(at) => bytes.truncate(at % bytes.len()),
-        Move::Bytes(body) => {
+        BrokerBehavior::Cut(at) => bytes.truncate(at % bytes.len()),
+        BrokerBehavior::Bytes(body) => {
             bytes.truncate(HEADER_BYTES);
             bytes.extend_from_slice(body);
         }
-        Move::Misnumbered => bytes[0] ^= 0x40,
-        Move::Twice => times = 2,
-        Move::Silent => times = 0,
-        Move::Closes => {
+        BrokerBehavior::Misnumbered => bytes[0] ^= 0x40,
+        BrokerBehavior::Twice => times = 2,
+        BrokerBehavior::Silent => times = 0,
+        BrokerBehavior::Closes => {
             rig.links.remove(&link);
             machine.on_disconnected(rig.now, link, "connection reset");
             return;
@@ -139,16 +144,16 @@ fn attack<'a, M: Machine>(
     }
 }
 
-/// Has a producer send to a broker that answers so, until it has nothing to do any more.
-fn every_record_ends_once(moves: &[Move], idempotence: bool) {
+/// Runs a producer against a broker with these behaviours until it is idle.
+fn every_record_ends_once(behaviors: &[BrokerBehavior], idempotence: bool) {
     let settings = ProducerSettings {
         idempotence,
         ..ProducerSettings::default()
     };
-    let mut producer = Producer::new(ProducerConfig::new(links(), &settings).unwrap());
+    let mut producer = Producer::new(ProducerConfig::new(client_config(), &settings).unwrap());
     let mut sent = 0;
     let mut ended = std::collections::BTreeSet::new();
-    play(&mut producer, moves, |producer, now| {
+    play(&mut producer, behaviors, |producer, now| {
         let early = now < Time::from_ms(START_MS + 100_000);
         if sent < 20 && early && producer.send(now, record("t", sent)).is_ok() {
             sent += 1;
@@ -163,44 +168,44 @@ fn every_record_ends_once(moves: &[Move], idempotence: bool) {
     assert!(producer.is_idle());
 }
 
-/// Found by the test below: metadata that named two leaders, of which the first answered no Produce, made the
-/// producer look for queues that had just been failed.
+/// Regression found by the test below: with two leaders in the metadata, the first of which did not support Produce,
+/// the producer looked for queues that had just been failed.
 #[test]
 fn a_leader_that_takes_no_records_fails_what_waits_for_another() {
     let bytes = [
         53, 50, 99, 20, 143, 114, 37, 172, 99, 155, 14, 238, 4, 147, 88, 58, 5, 229, 79, 95, 150,
         147, 74, 167, 183, 195, 100, 5, 183, 95,
     ];
-    let moves = [
-        Move::Honest,
-        Move::Twice,
-        Move::Honest,
-        Move::Cut(52),
-        Move::Honest,
-        Move::Flipped(18380431992448700461),
-        Move::Silent,
-        Move::Bytes(bytes.to_vec()),
-        Move::Flipped(4394597055730998411),
-        Move::Flipped(12440237787534308325),
-        Move::Cut(15193184711045395066),
-        Move::Flipped(16057517797910949660),
-        Move::Cut(17067294392325477736),
-        Move::Honest,
-        Move::Flipped(16220460434013798213),
+    let behaviors = [
+        BrokerBehavior::Honest,
+        BrokerBehavior::Twice,
+        BrokerBehavior::Honest,
+        BrokerBehavior::Cut(52),
+        BrokerBehavior::Honest,
+        BrokerBehavior::Flipped(18380431992448700461),
+        BrokerBehavior::Silent,
+        BrokerBehavior::Bytes(bytes.to_vec()),
+        BrokerBehavior::Flipped(4394597055730998411),
+        BrokerBehavior::Flipped(12440237787534308325),
+        BrokerBehavior::Cut(15193184711045395066),
+        BrokerBehavior::Flipped(16057517797910949660),
+        BrokerBehavior::Cut(17067294392325477736),
+        BrokerBehavior::Honest,
+        BrokerBehavior::Flipped(16220460434013798213),
     ];
-    every_record_ends_once(&moves, true);
+    every_record_ends_once(&behaviors, true);
 }
 
-/// Found by the simulator (seed 43000501): the question about the cluster that an answer out of order took the place
-/// of was waited for for ever.
+/// Regression found by the simulator (seed 43000501): a Metadata request whose response was displaced by an
+/// out-of-order one was awaited forever.
 #[test]
 fn metadata_that_is_answered_out_of_order_is_asked_for_again() {
-    let mut consumer = Consumer::new(ConsumerConfig::new(links()));
+    let mut consumer = Consumer::new(ConsumerConfig::new(client_config()));
     let (mut asked, mut is_known) = (false, false);
-    let moves = [Move::Honest, Move::Misnumbered];
-    play(&mut consumer, &moves, |consumer, now| {
+    let behaviors = [BrokerBehavior::Honest, BrokerBehavior::Misnumbered];
+    play(&mut consumer, &behaviors, |consumer, now| {
         if !std::mem::replace(&mut asked, true) {
-            consumer.assign(now, "t", PartitionIndex(0), Start::Earliest);
+            consumer.assign(now, "t", PartitionIndex(0), OffsetSpec::Earliest);
         }
         is_known = consumer.cluster().topic_id("t") != TopicId::ZERO;
     });
@@ -212,22 +217,22 @@ proptest! {
 
     #[test]
     fn a_producer_ends_every_record_once(
-        moves in proptest::collection::vec(any_move(), 0..30),
+        behaviors in proptest::collection::vec(any_behavior(), 0..30),
         idempotence: bool,
     ) {
-        every_record_ends_once(&moves, idempotence);
+        every_record_ends_once(&behaviors, idempotence);
     }
 
     #[test]
     fn a_transactional_producer_ends_every_record_once(
-        moves in proptest::collection::vec(any_move(), 0..60),
+        behaviors in proptest::collection::vec(any_behavior(), 0..60),
     ) {
         let settings = ProducerSettings { idempotence: true, ..ProducerSettings::default() };
-        let config = ProducerConfig::new(links(), &settings).unwrap();
+        let config = ProducerConfig::new(client_config(), &settings).unwrap();
         let mut producer = Producer::transactional(config, "pay", 60_000).unwrap();
         let (mut sent, mut begun) = (0, 0);
         let mut ended = std::collections::BTreeSet::new();
-        play(&mut producer, &moves, |producer, now| {
+        play(&mut producer, &behaviors, |producer, now| {
             match producer.transaction_phase() {
                 Some(TransactionPhase::Ready)
                     if begun < 10 && now < Time::from_ms(START_MS + 100_000) =>
@@ -238,7 +243,7 @@ proptest! {
                         producer.send(now, record("t", n)).unwrap();
                         sent += 1;
                     }
-                    let group = GroupMetadata::without_member("g");
+                    let group = ConsumerGroupMetadata::without_member("g");
                     let offset = ("t".to_owned(), PartitionIndex(0), Offset(begun));
                     producer.send_offsets(now, &group, [offset]).unwrap();
                     producer.commit().unwrap();
@@ -258,8 +263,8 @@ proptest! {
     }
 
     #[test]
-    fn a_consumer_answers_every_question(
-        moves in proptest::collection::vec(any_move(), 0..30),
+    fn consumer_completes_every_offset_lookup(
+        behaviors in proptest::collection::vec(any_behavior(), 0..30),
         committed: bool,
     ) {
         let isolation = if committed {
@@ -267,17 +272,17 @@ proptest! {
         } else {
             Isolation::ReadUncommitted
         };
-        let consumer = Consumer::new(ConsumerConfig::new(links()));
+        let consumer = Consumer::new(ConsumerConfig::new(client_config()));
         let mut consumer = consumer.with_isolation(isolation);
         let mut open = std::collections::BTreeSet::new();
         let mut asked = false;
-        play(&mut consumer, &moves, |consumer, now| {
+        play(&mut consumer, &behaviors, |consumer, now| {
             if !asked {
                 asked = true;
                 for partition in 0..3 {
                     let partition = PartitionIndex(partition);
-                    consumer.assign(now, "t", partition, Start::Earliest);
-                    open.insert(consumer.ask_offset(now, "t", partition, Start::Latest));
+                    consumer.assign(now, "t", partition, OffsetSpec::Earliest);
+                    open.insert(consumer.lookup_offset(now, "t", partition, OffsetSpec::Latest));
                 }
             }
             while let Some(event) = consumer.poll_event() {
@@ -296,16 +301,16 @@ proptest! {
     /// Whatever happens, the member neither panics nor spins; it reads each offset in order, once it has joined for
     /// good, and can be closed.
     #[test]
-    fn a_member_of_a_group_gets_on(
-        moves in proptest::collection::vec(any_move(), 0..60),
+    fn group_member_makes_progress(
+        behaviors in proptest::collection::vec(any_behavior(), 0..60),
         protocol in any_protocol(),
     ) {
-        let mut config = GroupConfig::new(links(), "g", &["t"]);
+        let mut config = GroupConsumerConfig::new(client_config(), "g", &["t"]);
         config.protocol = protocol;
         config.max_poll_interval_ms = 20_000;
         let mut member = GroupConsumer::new(config).unwrap();
         let closing = Time::from_ms(START_MS + 300_000);
-        play(&mut member, &moves, |member, now| {
+        play(&mut member, &behaviors, |member, now| {
             while member.poll_event().is_some() {}
             for piece in member.poll(now) {
                 let _ = piece.visit(1 << 20, |_| {});
@@ -320,12 +325,12 @@ proptest! {
 
     #[test]
     fn an_admin_of_transactions_answers_every_request(
-        moves in proptest::collection::vec(any_move(), 0..30),
+        behaviors in proptest::collection::vec(any_behavior(), 0..30),
     ) {
-        let mut admin = TransactionAdmin::new(links());
+        let mut admin = TransactionAdmin::new(client_config());
         let mut open = std::collections::BTreeSet::new();
         let mut asked = false;
-        play(&mut admin, &moves, |admin, now| {
+        play(&mut admin, &behaviors, |admin, now| {
             if !std::mem::replace(&mut asked, true) {
                 open.insert(admin.request(now, AbortRequest::OfId("pay".to_owned())));
                 open.insert(admin.request(now, AbortRequest::Hanging {
@@ -342,11 +347,11 @@ proptest! {
     }
 
     #[test]
-    fn an_admin_answers_every_request(moves in proptest::collection::vec(any_move(), 0..30)) {
-        let mut admin = Admin::new(links());
+    fn an_admin_answers_every_request(behaviors in proptest::collection::vec(any_behavior(), 0..30)) {
+        let mut admin = AdminClient::new(client_config());
         let mut open = std::collections::BTreeSet::new();
         let mut asked = false;
-        play(&mut admin, &moves, |admin, now| {
+        play(&mut admin, &behaviors, |admin, now| {
             if !asked {
                 asked = true;
                 open.insert(admin.request(now, AdminRequest::EmptyTopic { topic: "t".to_owned() }));
@@ -367,20 +372,20 @@ proptest! {
 
 #[test]
 fn an_http_server_is_not_taken_for_a_broker() {
-    let mut admin = Admin::new(links());
+    let mut admin = AdminClient::new(client_config());
     let name = "t".to_owned();
     admin.request(Time(0), AdminRequest::DeleteTopic { name });
-    let Some(Action::Connect { link, .. }) = admin.poll_action(Time(0)) else {
+    let Some(ClientAction::Connect { link, .. }) = admin.poll_action(Time(0)) else {
         panic!("it connects first");
     };
     admin.on_connected(Time(0), link);
     assert!(matches!(
         admin.poll_action(Time(0)),
-        Some(Action::Send { .. })
+        Some(ClientAction::Send { .. })
     ));
     admin.on_frame(Time(0), link, "HTTP/1.1 400 Bad Request".into());
     assert!(matches!(
         admin.poll_action(Time(0)),
-        Some(Action::Close { .. })
+        Some(ClientAction::Close { .. })
     ));
 }

@@ -1,60 +1,65 @@
-//! A small Kafka client as state machines: a producer, a consumer, a member of a consumer group, an admin. *Pure.*
+//! A small Kafka client made of state machines: a producer, a consumer, a group member and an admin client. *Pure.*
 //!
-//! Each is a [`Machine`]: frames and the time go in, [`Action`]s come out, and a driver with sockets and a clock carries
-//! them out (or the lab does, on virtual time). They speak Kafka's protocol to any broker, find leaders by Metadata, and
-//! work unchanged with several brokers. They have no threads, sockets, clocks or source of randomness.
+//! Each is a [`ClientMachine`]: frames and the current time go in, and [`ClientAction`]s come out. A driver with
+//! sockets and a clock executes them, or the simulator does on virtual time. The clients speak the Kafka protocol to
+//! any broker, find leaders through Metadata and work with any number of brokers. They have no threads, sockets, clocks
+//! or source of randomness.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod admin;
 #[doc(hidden)]
 pub mod admin_requests;
+mod aliases;
 mod cluster_view;
+mod config;
+mod connections;
 mod consumer;
-mod failure;
-mod finding;
+mod error;
+mod find_coordinator;
 mod group;
-mod links;
 mod machine;
 mod partitioner;
 mod producer;
-mod reach;
 mod template;
 mod throttle;
 
 pub use admin::{
-    AbortAnswer, AbortRequest, Admin, AdminAnswer, AdminRequest, ConfigEntry, OperationId, Placed,
-    Placement, TransactionAdmin,
+    AbortRequest, AbortResponse, AdminClient, AdminRequest, AdminResponse, ConfigEntry,
+    OperationId, PartitionPlacement, PlacementRequest, TransactionAdmin,
 };
 #[doc(hidden)]
-pub use admin::{Call, Caller, GroupChange};
+pub use admin::{GroupChange, RawClient, RawRequest};
+#[doc(hidden)]
+pub use aliases::*;
 pub use cluster_view::{ClusterView, PartitionView, TopicView};
+pub use config::{BrokerAddress, ClientConfig};
+pub use connections::{ClientAction, LinkId};
 #[doc(hidden)]
 pub use consumer::aborted;
 pub use consumer::{
-    Consumer, ConsumerConfig, ConsumerEvent, Fetched, OffsetQuery, Progress, Start, Visited,
+    Consumer, ConsumerConfig, ConsumerEvent, FetchProgress, FetchedRecords, OffsetQuery,
+    OffsetSpec, VisitCounts,
 };
-pub use failure::CallError;
+pub use error::ClientError;
 #[doc(hidden)]
-pub use failure::failure_name;
+pub use error::failure_name;
 pub use group::{
-    Assignor, CommitPolicy, GroupConfig, GroupConsumer, GroupEvent, GroupProtocol, MemberState,
-    OffsetReset, OwnedView, PartitionOffset, Subscription,
+    CommitPolicy, GroupConsumer, GroupConsumerConfig, GroupEvent, GroupProtocol, GroupSubscription,
+    MemberState, OffsetReset, OwnedPartitionView, PartitionAssignor, PartitionOffset,
 };
-/// What records are packed with, and what they are read as.
+/// The record, compression codec and batch error types that the clients use.
 #[doc(inline)]
-pub use klar_wire::records::{BatchError, Codec, Record};
-pub use links::{Action, LinkId};
-pub use machine::Machine;
+pub use klar_wire::records::{BatchError, CompressionCodec, RecordView};
+pub use machine::ClientMachine;
 pub use partitioner::Partitioner;
 pub use producer::{
-    Delivery, GroupMetadata, OutOfTurn, Producer, ProducerConfig, ProducerRecord, SendError,
-    SendId, TransactionEvent, TransactionPhase,
+    ConsumerGroupMetadata, DeliveryReport, InvalidTransactionState, Producer, ProducerConfig,
+    ProducerRecord, SendError, SendId, TransactionEvent, TransactionPhase,
 };
 #[doc(hidden)]
-pub use producer::{Stamp, codec_of, record_bytes};
-pub use reach::{Address, LinksConfig};
-pub use template::{Template, TemplateError};
+pub use producer::{SequenceStamp, codec_of, record_bytes};
+pub use template::{RecordTemplate, TemplateError};
 
 #[cfg(test)]
 mod hostile_tests;

@@ -25,7 +25,7 @@ impl Partitioner {
         }
     }
 
-    /// The partition for a record with this key, of `partitions` ones (at least 1).
+    /// Chooses the partition for a record with this key. `partitions` must be at least 1.
     pub fn choose(&mut self, topic: &str, key: Option<&[u8]>, partitions: i32) -> PartitionIndex {
         assert!(partitions > 0, "a topic has partitions");
         if let Some(key) = key {

@@ -1,7 +1,7 @@
-//! Text with placeholders that become fake data: what a producer of the window sends.
+//! Templates whose placeholders expand to fake data, for the records that the window's producers send.
 //!
-//! The placeholders are those of `inspect::ProducerPlan`. Braces that hold none of them stay as they are,
-//! so JSON can be written down plainly. Randomness and the time are given; the same seed gives the same text.
+//! The placeholders are listed at `inspect::ProducerPlan`. Other braces are left as they are, so JSON needs no
+//! escaping. The caller supplies the random source and the time, so the same seed gives the same text.
 
 use std::fmt::Write as _;
 
@@ -11,8 +11,8 @@ use thiserror::Error;
 
 /// A template, parsed.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Template {
-    parts: Vec<Part>,
+pub struct RecordTemplate {
+    parts: Vec<TemplatePart>,
 }
 
 /// What is wrong with a template.
@@ -25,7 +25,7 @@ pub struct TemplateError {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-enum Part {
+enum TemplatePart {
     Text(String),
     Counter,
     Uuid,
@@ -49,15 +49,15 @@ enum Part {
 }
 
 /// Placeholders without arguments.
-const PLAIN: &[(&str, Part)] = &[
-    ("n", Part::Counter),
-    ("uuid", Part::Uuid),
-    ("name", Part::Name),
-    ("email", Part::Email),
-    ("city", Part::City),
-    ("word", Part::Word),
-    ("now", Part::Now),
-    ("now_ms", Part::NowMs),
+const PLAIN: &[(&str, TemplatePart)] = &[
+    ("n", TemplatePart::Counter),
+    ("uuid", TemplatePart::Uuid),
+    ("name", TemplatePart::Name),
+    ("email", TemplatePart::Email),
+    ("city", TemplatePart::City),
+    ("word", TemplatePart::Word),
+    ("now", TemplatePart::Now),
+    ("now_ms", TemplatePart::NowMs),
 ];
 
 const FIRST_NAMES: &[&str] = &[
@@ -98,12 +98,12 @@ const WORDS: &[&str] = &[
     "river", "saffron", "timber", "umbra", "velvet", "willow", "zenith",
 ];
 
-impl Template {
-    /// Reads a template.
+impl RecordTemplate {
+    /// Parses a template.
     ///
     /// # Errors
-    /// A placeholder whose arguments make no sense.
-    pub fn parse(text: &str) -> Result<Template, TemplateError> {
+    /// A placeholder has invalid arguments.
+    pub fn parse(text: &str) -> Result<RecordTemplate, TemplateError> {
         let mut parts = Vec::new();
         let mut plain = String::new();
         let mut rest = text;
@@ -118,7 +118,7 @@ impl Template {
             match (placeholder, part) {
                 (Some(inside), Some(part)) => {
                     if !plain.is_empty() {
-                        parts.push(Part::Text(std::mem::take(&mut plain)));
+                        parts.push(TemplatePart::Text(std::mem::take(&mut plain)));
                     }
                     parts.push(part);
                     rest = &from_brace[inside.len() + 2..];
@@ -131,14 +131,16 @@ impl Template {
         }
         plain.push_str(rest);
         if !plain.is_empty() {
-            parts.push(Part::Text(plain));
+            parts.push(TemplatePart::Text(plain));
         }
-        Ok(Template { parts })
+        Ok(RecordTemplate { parts })
     }
 
-    /// It has no placeholder: every record is the same.
+    /// Whether the template has no placeholders, so that every record is the same.
     pub fn is_plain(&self) -> bool {
-        self.parts.iter().all(|part| matches!(part, Part::Text(_)))
+        self.parts
+            .iter()
+            .all(|part| matches!(part, TemplatePart::Text(_)))
     }
 
     /// The text for record number `n`.
@@ -151,8 +153,8 @@ impl Template {
     }
 }
 
-/// What stands between two braces; `None` if it is no placeholder.
-fn parse_placeholder(inside: &str) -> Result<Option<Part>, TemplateError> {
+/// Parses the text between two braces; `None` if it is not a placeholder.
+fn parse_placeholder(inside: &str) -> Result<Option<TemplatePart>, TemplateError> {
     if let Some((_, part)) = PLAIN.iter().find(|(name, _)| *name == inside) {
         return Ok(Some(part.clone()));
     }
@@ -170,7 +172,7 @@ fn parse_placeholder(inside: &str) -> Result<Option<Part>, TemplateError> {
             if low > high {
                 return Err(wrong("the first number is the larger one"));
             }
-            Part::Int { low, high }
+            TemplatePart::Int { low, high }
         }
         "float" => {
             let (low, high) = two_numbers::<f64>(arguments)
@@ -179,10 +181,10 @@ fn parse_placeholder(inside: &str) -> Result<Option<Part>, TemplateError> {
             if low > high {
                 return Err(wrong("the first number is the larger one"));
             }
-            Part::Float { low, high }
+            TemplatePart::Float { low, high }
         }
-        "pick" => Part::Pick(arguments.split('|').map(str::to_owned).collect()),
-        "cycle" => Part::Cycle(arguments.split('|').map(str::to_owned).collect()),
+        "pick" => TemplatePart::Pick(arguments.split('|').map(str::to_owned).collect()),
+        "cycle" => TemplatePart::Cycle(arguments.split('|').map(str::to_owned).collect()),
         _ => return Ok(None),
     };
     Ok(Some(part))
@@ -194,35 +196,39 @@ fn two_numbers<T: std::str::FromStr>(arguments: &str) -> Option<(T, T)> {
     numbers.next().is_none().then_some(both)
 }
 
-impl Part {
+impl TemplatePart {
     fn render(&self, random: &mut impl Rng, n: u64, now: Time, out: &mut String) {
         // Writing to a String cannot fail.
         let _ = match self {
-            Part::Text(text) => out.write_str(text),
-            Part::Counter => write!(out, "{n}"),
-            Part::Uuid => write_uuid(random.random(), out),
-            Part::Int { low, high } => write!(out, "{}", random.random_range(*low..=*high)),
-            Part::Float { low, high } => {
+            TemplatePart::Text(text) => out.write_str(text),
+            TemplatePart::Counter => write!(out, "{n}"),
+            TemplatePart::Uuid => write_uuid(random.random(), out),
+            TemplatePart::Int { low, high } => write!(out, "{}", random.random_range(*low..=*high)),
+            TemplatePart::Float { low, high } => {
                 let share: f64 = random.random();
                 write!(out, "{:.3}", low + (high - low) * share)
             }
-            Part::Pick(choices) => out.write_str(&choices[random.random_range(0..choices.len())]),
-            Part::Cycle(choices) => out.write_str(&choices[(n % choices.len() as u64) as usize]),
-            Part::Name => write!(
+            TemplatePart::Pick(choices) => {
+                out.write_str(&choices[random.random_range(0..choices.len())])
+            }
+            TemplatePart::Cycle(choices) => {
+                out.write_str(&choices[(n % choices.len() as u64) as usize])
+            }
+            TemplatePart::Name => write!(
                 out,
                 "{} {}",
                 one_of(FIRST_NAMES, random),
                 one_of(LAST_NAMES, random)
             ),
-            Part::Email => {
+            TemplatePart::Email => {
                 let first = one_of(FIRST_NAMES, random).to_lowercase();
                 let last = one_of(LAST_NAMES, random).to_lowercase();
                 write!(out, "{first}.{last}@example.com")
             }
-            Part::City => out.write_str(one_of(CITIES, random)),
-            Part::Word => out.write_str(one_of(WORDS, random)),
-            Part::Now => write!(out, "{}", now.iso()),
-            Part::NowMs => write!(out, "{}", now.as_ms()),
+            TemplatePart::City => out.write_str(one_of(CITIES, random)),
+            TemplatePart::Word => out.write_str(one_of(WORDS, random)),
+            TemplatePart::Now => write!(out, "{}", now.iso()),
+            TemplatePart::NowMs => write!(out, "{}", now.as_ms()),
         };
     }
 }
@@ -255,7 +261,9 @@ mod tests {
     fn render(text: &str) -> String {
         let mut random = SmallRng::seed_from_u64(7);
         let now = Time::from_ms(1_709_210_096_789);
-        Template::parse(text).unwrap().render(&mut random, 42, now)
+        RecordTemplate::parse(text)
+            .unwrap()
+            .render(&mut random, 42, now)
     }
 
     #[test]
@@ -296,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn senseless_arguments_are_named() {
+    fn invalid_arguments_are_reported() {
         for template in [
             "{int 1}",
             "{int a b}",
@@ -304,7 +312,7 @@ mod tests {
             "{float 0 inf}",
             "{int 1 2 3}",
         ] {
-            let error = Template::parse(template).unwrap_err();
+            let error = RecordTemplate::parse(template).unwrap_err();
             assert_eq!(error.placeholder, template);
         }
     }

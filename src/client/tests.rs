@@ -1,4 +1,4 @@
-//! The machines against a small scripted cluster, on virtual time and without sockets.
+//! Tests the clients against a small mock cluster, on virtual time and without sockets.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -7,13 +7,13 @@ use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
 use klar_inspect::{Acks, Compression, ProducerSettings};
 use klar_wire::messages::*;
 use klar_wire::records::{
-    BatchBuilder, BatchHeader, ProducedRules, batches, set_base, validate_produced,
+    BatchBuilder, BatchHeader, ValidationRules, batches, set_base, validate_produced,
 };
 use klar_wire::request::decode_header;
-use klar_wire::{ApiKey, ErrorCode, Reader, Writer, apis, response};
+use klar_wire::{ApiKey, ErrorCode, WireReader, WireWriter, apis, response};
 
-use super::group::tests::coordinator::{Group, Request};
-use super::transaction_tests::Coordinator;
+use super::group::tests::coordinator::{MockGroup, MockRequest};
+use super::transaction_tests::MockTxnCoordinator;
 use super::*;
 
 pub const FIRST_PORT: u16 = 9001;
@@ -21,14 +21,14 @@ pub const FIRST_PORT: u16 = 9001;
 /// When every test begins, milliseconds since the Unix epoch.
 pub const START_MS: i64 = 1_700_000_000_000;
 
-/// A cluster of scripted brokers: partition p is led by broker p mod n.
-pub struct Scripted {
+/// A cluster of mock brokers. Partition p is led by broker p mod n.
+pub struct MockCluster {
     brokers: u16,
     pub topics: BTreeMap<String, Vec<Vec<Vec<u8>>>>,
     /// Errors given to the next Produce partitions, then none.
     pub produce_errors: VecDeque<ErrorCode>,
-    /// Requests whose link breaks after they were carried out, before they are answered.
-    pub swallow: VecDeque<ApiKey>,
+    /// Requests whose connection breaks after they are executed and before they are answered.
+    pub drop_responses: VecDeque<ApiKey>,
     /// Ports that refuse connections.
     pub dead: BTreeSet<u16>,
     pub log_start: i64,
@@ -39,20 +39,20 @@ pub struct Scripted {
     remembered: BTreeMap<(String, i32, i64, i32), i64>,
     pub seen: Vec<ApiKey>,
     /// The coordinator of every group there is, on broker 1.
-    pub group: Group,
-    /// That of every transactional id, on the same one.
-    pub coordinator: Coordinator,
+    pub group: MockGroup,
+    /// The coordinator of every transactional id, also on broker 1.
+    pub coordinator: MockTxnCoordinator,
 }
 
-impl Scripted {
-    pub fn new(brokers: u16, topic: &str, partitions: usize) -> Scripted {
-        let mut group = Group::new(1, FIRST_PORT, Self::id_of(topic), topic);
+impl MockCluster {
+    pub fn new(brokers: u16, topic: &str, partitions: usize) -> MockCluster {
+        let mut group = MockGroup::new(1, FIRST_PORT, Self::id_of(topic), topic);
         group.partitions = partitions as i32;
-        Scripted {
+        MockCluster {
             brokers,
             topics: BTreeMap::from([(topic.to_owned(), vec![Vec::new(); partitions])]),
             produce_errors: VecDeque::new(),
-            swallow: VecDeque::new(),
+            drop_responses: VecDeque::new(),
             dead: BTreeSet::new(),
             log_start: 0,
             highest_produce: 13,
@@ -61,7 +61,7 @@ impl Scripted {
             remembered: BTreeMap::new(),
             seen: Vec::new(),
             group,
-            coordinator: Coordinator::default(),
+            coordinator: MockTxnCoordinator::default(),
         }
     }
 
@@ -108,36 +108,36 @@ impl Scripted {
         logs.extend((0..more).map(|_| Vec::new()));
     }
 
-    /// The answering frame without its length; `None` for no answer, `Err` for a broken link.
-    pub fn answer(&mut self, port: u16, frame: Bytes) -> Result<Option<Bytes>, ()> {
-        let answer = self.answer_on(0, port, frame)?;
+    /// Returns the response frame without its length, `None` for no response, or `Err` for a broken connection.
+    pub fn handle(&mut self, port: u16, frame: Bytes) -> Result<Option<Bytes>, ()> {
+        let answer = self.handle_on(0, port, frame)?;
         Ok(answer.or_else(|| self.group.out.pop_back().map(|(_, frame)| frame)))
     }
 
-    /// The same for the request of a connection; a group's answer comes through its queue.
-    pub fn answer_on(
+    /// Like `handle`, for a request on a given connection. Group responses come through the group's queue.
+    pub fn handle_on(
         &mut self,
         connection: u64,
         port: u16,
         frame: Bytes,
     ) -> Result<Option<Bytes>, ()> {
-        let mut reader = Reader::new(frame.slice(4..));
+        let mut reader = WireReader::new(frame.slice(4..));
         let header = decode_header(&mut reader).unwrap();
         let (key, version) = (header.api_key, header.api_version);
         self.seen.push(key);
         let me = i32::from(port - FIRST_PORT) + 1;
-        let mut writer = Writer::new();
+        let mut writer = WireWriter::new();
         response::encode_header(&mut writer, key, version, header.correlation_id);
         let (r, w) = (&mut reader, &mut writer);
-        if Group::answers(key) {
+        if MockGroup::handles(key) {
             let correlation_id = header.correlation_id;
-            let request = Request {
+            let request = MockRequest {
                 connection,
                 key,
                 version,
                 correlation_id,
             };
-            self.group.take(me, request, r);
+            self.group.handle(me, request, r);
             return Ok(None);
         }
         match key {
@@ -180,15 +180,15 @@ impl Scripted {
             ApiKey::OffsetDelete => self.delete_offsets(r, w, version),
             other => panic!("{other:?} is not scripted"),
         }
-        if self.swallow.front() == Some(&key) {
-            self.swallow.pop_front();
+        if self.drop_responses.front() == Some(&key) {
+            self.drop_responses.pop_front();
             return Err(());
         }
         let whole = writer.finish_frame().concat();
         Ok(Some(Bytes::from(whole).slice(4..)))
     }
 
-    fn metadata(&self, r: &mut Reader, w: &mut Writer, version: i16) {
+    fn metadata(&self, r: &mut WireReader, w: &mut WireWriter, version: i16) {
         let request = metadata::MetadataRequest::decode(r, version).unwrap();
         let broker = |n: u16| metadata::MetadataResponseBroker {
             node_id: i32::from(n) + 1,
@@ -236,7 +236,7 @@ impl Scripted {
         answer.encode(w, version).unwrap();
     }
 
-    fn produce(&mut self, me: i32, r: &mut Reader, w: &mut Writer, version: i16) -> bool {
+    fn produce(&mut self, me: i32, r: &mut WireReader, w: &mut WireWriter, version: i16) -> bool {
         let request = produce::ProduceRequest::decode(r, version).unwrap();
         let mut answer = produce::ProduceResponse {
             throttle_time_ms: self.throttle_ms,
@@ -270,7 +270,7 @@ impl Scripted {
     }
 
     fn append(&mut self, me: i32, topic: &str, index: i32, records: &[u8]) -> (ErrorCode, i64) {
-        let rules = ProducedRules {
+        let rules = ValidationRules {
             max_batch_bytes: 100_000,
             keys_required: false,
             timestamps_ms: None,
@@ -283,7 +283,7 @@ impl Scripted {
         }
         let header = match validate_produced(records, &rules) {
             Ok(header) => header,
-            Err(klar_wire::records::Refusal::TooLarge { .. }) => {
+            Err(klar_wire::records::BatchValidationError::TooLarge { .. }) => {
                 return (ErrorCode::MessageTooLarge, -1);
             }
             Err(_) => return (ErrorCode::CorruptMessage, -1),
@@ -320,7 +320,7 @@ impl Scripted {
         (ErrorCode::None, end)
     }
 
-    fn fetch(&self, r: &mut Reader, w: &mut Writer, version: i16) {
+    fn fetch(&self, r: &mut WireReader, w: &mut WireWriter, version: i16) {
         let request = fetch::FetchRequest::decode(r, version).unwrap();
         let mut answer = fetch::FetchResponse {
             throttle_time_ms: self.throttle_ms,
@@ -377,7 +377,7 @@ impl Scripted {
         answer.encode(w, version).unwrap();
     }
 
-    fn list_offsets(&self, r: &mut Reader, w: &mut Writer, version: i16) {
+    fn list_offsets(&self, r: &mut WireReader, w: &mut WireWriter, version: i16) {
         let request = list_offsets::ListOffsetsRequest::decode(r, version).unwrap();
         let mut answer = list_offsets::ListOffsetsResponse::default();
         for topic in request.topics {
@@ -403,7 +403,7 @@ impl Scripted {
         answer.encode(w, version).unwrap();
     }
 
-    fn create_topics(&mut self, r: &mut Reader, w: &mut Writer, version: i16) {
+    fn create_topics(&mut self, r: &mut WireReader, w: &mut WireWriter, version: i16) {
         let request = create_topics::CreateTopicsRequest::decode(r, version).unwrap();
         let mut answer = create_topics::CreateTopicsResponse::default();
         for topic in request.topics {
@@ -420,7 +420,7 @@ impl Scripted {
         answer.encode(w, version).unwrap();
     }
 
-    fn delete_offsets(&self, r: &mut Reader, w: &mut Writer, version: i16) {
+    fn delete_offsets(&self, r: &mut WireReader, w: &mut WireWriter, version: i16) {
         let request = offset_delete::OffsetDeleteRequest::decode(r, version).unwrap();
         let mut answer = offset_delete::OffsetDeleteResponse::default();
         for topic in request.topics {
@@ -441,7 +441,7 @@ impl Scripted {
         answer.encode(w, version).unwrap();
     }
 
-    fn delete_records(&mut self, me: i32, r: &mut Reader, w: &mut Writer, version: i16) {
+    fn delete_records(&mut self, me: i32, r: &mut WireReader, w: &mut WireWriter, version: i16) {
         let request = delete_records::DeleteRecordsRequest::decode(r, version).unwrap();
         let mut answer = delete_records::DeleteRecordsResponse::default();
         for topic in request.topics {
@@ -465,7 +465,7 @@ impl Scripted {
 }
 
 /// Adds so many records to each of a topic's first partitions.
-pub fn fill(cluster: &mut Scripted, topic: &str, partitions: i32, records: i64) {
+pub fn fill(cluster: &mut MockCluster, topic: &str, partitions: i32, records: i64) {
     for partition in 0..partitions {
         let end = cluster.log_end(topic, partition);
         let mut batch = BatchBuilder::new().base(Offset(end), LeaderEpoch(0));
@@ -478,16 +478,16 @@ pub fn fill(cluster: &mut Scripted, topic: &str, partitions: i32, records: i64) 
     }
 }
 
-/// Carries a machine's actions out on virtual time.
-pub struct Rig {
-    pub cluster: Scripted,
+/// Executes a client's actions on virtual time.
+pub struct ClientRig {
+    pub cluster: MockCluster,
     pub now: Time,
     pub links: BTreeMap<LinkId, u16>,
 }
 
-impl Rig {
-    pub fn new(cluster: Scripted) -> Rig {
-        Rig {
+impl ClientRig {
+    pub fn new(cluster: MockCluster) -> ClientRig {
+        ClientRig {
             cluster,
             now: Time::from_ms(START_MS),
             links: BTreeMap::new(),
@@ -495,19 +495,19 @@ impl Rig {
     }
 
     /// Runs until `done` says so; panics when virtual minutes pass without it.
-    pub fn run<M: Machine, T>(
+    pub fn run<M: ClientMachine, T>(
         &mut self,
         machine: &mut M,
         mut done: impl FnMut(&mut M) -> Option<T>,
     ) -> T {
         let deadline = self.now.plus_ms(300_000);
         for _ in 0..100_000 {
-            self.carry_all_out(machine);
+            self.execute_all(machine);
             if let Some(found) = done(machine) {
                 return found;
             }
             // `done` may have taken something, which lets the machine go on.
-            if self.carry_all_out(machine) {
+            if self.execute_all(machine) {
                 continue;
             }
             let wakeup = machine.next_wakeup().expect("an unfinished machine waits");
@@ -517,18 +517,18 @@ impl Rig {
         panic!("the machine spins");
     }
 
-    pub fn carry_all_out<M: Machine>(&mut self, machine: &mut M) -> bool {
+    pub fn execute_all<M: ClientMachine>(&mut self, machine: &mut M) -> bool {
         let mut any = false;
         while let Some(action) = machine.poll_action(self.now) {
-            self.carry_out(machine, action);
+            self.execute(machine, action);
             any = true;
         }
         any
     }
 
-    pub fn carry_out<M: Machine>(&mut self, machine: &mut M, action: Action) {
+    pub fn execute<M: ClientMachine>(&mut self, machine: &mut M, action: ClientAction) {
         match action {
-            Action::Connect { link, to } => {
+            ClientAction::Connect { link, to } => {
                 let unknown = !(FIRST_PORT..FIRST_PORT + self.cluster.brokers).contains(&to.port);
                 if unknown || self.cluster.dead.contains(&to.port) {
                     machine.on_disconnected(self.now, link, "connection refused");
@@ -537,11 +537,11 @@ impl Rig {
                     machine.on_connected(self.now, link);
                 }
             }
-            Action::Send { link, parts } => {
+            ClientAction::Send { link, parts } => {
                 let Some(port) = self.links.get(&link).copied() else {
                     return;
                 };
-                match self.cluster.answer(port, parts.concat().into()) {
+                match self.cluster.handle(port, parts.concat().into()) {
                     Ok(Some(frame)) => machine.on_frame(self.now, link, frame),
                     Ok(None) => {}
                     Err(()) => {
@@ -550,19 +550,19 @@ impl Rig {
                     }
                 }
             }
-            Action::Close { link } => {
+            ClientAction::Close { link } => {
                 self.links.remove(&link);
             }
         }
     }
 }
 
-pub fn links() -> LinksConfig {
-    LinksConfig::new("fake", FIRST_PORT, "test")
+pub fn client_config() -> ClientConfig {
+    ClientConfig::new("fake", FIRST_PORT, "test")
 }
 
 fn producer(settings: ProducerSettings) -> Producer {
-    Producer::new(ProducerConfig::new(links(), &settings).unwrap())
+    Producer::new(ProducerConfig::new(client_config(), &settings).unwrap())
 }
 
 pub fn record(topic: &str, n: u64) -> ProducerRecord {
@@ -576,7 +576,12 @@ pub fn record(topic: &str, n: u64) -> ProducerRecord {
 }
 
 /// Sends `count` records and returns every delivery.
-fn deliver(rig: &mut Rig, producer: &mut Producer, topic: &str, count: u64) -> Vec<Delivery> {
+fn deliver(
+    rig: &mut ClientRig,
+    producer: &mut Producer,
+    topic: &str,
+    count: u64,
+) -> Vec<DeliveryReport> {
     for n in 0..count {
         producer.send(rig.now, record(topic, n)).unwrap();
     }
@@ -585,7 +590,7 @@ fn deliver(rig: &mut Rig, producer: &mut Producer, topic: &str, count: u64) -> V
 }
 
 /// Everything in the scripted logs, in order of partition and offset.
-fn stored(cluster: &Scripted, topic: &str) -> Vec<(i32, i64, Vec<u8>)> {
+fn stored(cluster: &MockCluster, topic: &str) -> Vec<(i32, i64, Vec<u8>)> {
     let mut all = Vec::new();
     for (partition, log) in cluster.topics[topic].iter().enumerate() {
         for batch in log.iter().flat_map(|bytes| batches(bytes)) {
@@ -599,7 +604,7 @@ fn stored(cluster: &Scripted, topic: &str) -> Vec<(i32, i64, Vec<u8>)> {
     all
 }
 
-fn assert_each_once(cluster: &Scripted, topic: &str, count: u64) {
+fn assert_each_once(cluster: &MockCluster, topic: &str, count: u64) {
     let mut values: Vec<_> = stored(cluster, topic).into_iter().map(|r| r.2).collect();
     values.sort();
     let mut wanted: Vec<_> = (0..count)
@@ -619,7 +624,7 @@ fn records_reach_the_partition_of_their_key_on_its_leader_in_every_codec_and_ack
         Compression::Zstd,
     ] {
         for acks in [Acks::None, Acks::Leader, Acks::All] {
-            let mut rig = Rig::new(Scripted::new(3, "t", 5));
+            let mut rig = ClientRig::new(MockCluster::new(3, "t", 5));
             let mut producer = producer(ProducerSettings {
                 compression,
                 acks,
@@ -642,7 +647,7 @@ fn records_reach_the_partition_of_their_key_on_its_leader_in_every_codec_and_ack
 
 #[test]
 fn delivered_offsets_are_where_the_records_are() {
-    let mut rig = Rig::new(Scripted::new(2, "t", 3));
+    let mut rig = ClientRig::new(MockCluster::new(2, "t", 3));
     let mut producer = producer(ProducerSettings::default());
     let stored_at: BTreeMap<_, _> = {
         let deliveries = deliver(&mut rig, &mut producer, "t", 50);
@@ -667,14 +672,15 @@ fn delivered_offsets_are_where_the_records_are() {
 /// KIP-98: sending again after a lost answer or a refusal never doubles or reorders a record.
 #[test]
 fn an_idempotent_producer_survives_lost_answers_and_retriable_errors() {
-    let mut cluster = Scripted::new(2, "t", 2);
-    cluster.swallow = VecDeque::from([ApiKey::Produce, ApiKey::InitProducerId, ApiKey::Produce]);
+    let mut cluster = MockCluster::new(2, "t", 2);
+    cluster.drop_responses =
+        VecDeque::from([ApiKey::Produce, ApiKey::InitProducerId, ApiKey::Produce]);
     cluster.produce_errors = VecDeque::from([
         ErrorCode::None,
         ErrorCode::NotEnoughReplicas,
         ErrorCode::NotLeaderOrFollower,
     ]);
-    let mut rig = Rig::new(cluster);
+    let mut rig = ClientRig::new(cluster);
     let mut producer = producer(ProducerSettings {
         idempotence: true,
         ..ProducerSettings::default()
@@ -691,7 +697,7 @@ fn an_idempotent_producer_survives_lost_answers_and_retriable_errors() {
             .topics
             .insert("u".to_owned(), std::mem::take(&mut all));
         assert_each_once(cluster, "u", 20);
-        // The logs go on at the same offsets' sequence numbers: forget only what was checked.
+        // The logs continue with the same sequence numbers, so forget only what was checked.
         let emptied = vec![Vec::new(); 2];
         cluster.topics.insert("t".to_owned(), emptied);
         cluster.topics.remove("u");
@@ -700,7 +706,7 @@ fn an_idempotent_producer_survives_lost_answers_and_retriable_errors() {
 
 #[test]
 fn a_producer_id_the_broker_forgot_is_replaced() {
-    let mut rig = Rig::new(Scripted::new(1, "t", 1));
+    let mut rig = ClientRig::new(MockCluster::new(1, "t", 1));
     let mut producer = producer(ProducerSettings {
         idempotence: true,
         ..ProducerSettings::default()
@@ -713,16 +719,16 @@ fn a_producer_id_the_broker_forgot_is_replaced() {
     assert_ne!(producer.producer_id(), first);
 }
 
-/// P1: the first attempt is in the log, its answer is lost, and a leader that is over does not know what came before.
+/// P1: the first attempt is in the log, its response is lost, and a deposed leader lacks the earlier batches.
 #[test]
 fn a_batch_that_may_be_stored_keeps_its_stamp() {
-    let mut rig = Rig::new(Scripted::new(1, "t", 1));
+    let mut rig = ClientRig::new(MockCluster::new(1, "t", 1));
     let mut producer = producer(ProducerSettings {
         idempotence: true,
         ..ProducerSettings::default()
     });
     deliver(&mut rig, &mut producer, "t", 1);
-    rig.cluster.swallow.push_back(ApiKey::Produce);
+    rig.cluster.drop_responses.push_back(ApiKey::Produce);
     let errors = [ErrorCode::None, ErrorCode::OutOfOrderSequenceNumber];
     rig.cluster.produce_errors = VecDeque::from(errors);
     let deliveries = deliver(&mut rig, &mut producer, "t", 1);
@@ -730,10 +736,10 @@ fn a_batch_that_may_be_stored_keeps_its_stamp() {
     assert_eq!(stored(&rig.cluster, "t").len(), 2);
 }
 
-/// A power loss takes acknowledged batches and the answer to the next one.
+/// A power loss destroys acknowledged batches and the response to the next one.
 #[test]
-fn a_producer_goes_on_soon_after_the_leader_lost_its_batches() {
-    let mut rig = Rig::new(Scripted::new(1, "t", 1));
+fn producer_recovers_soon_after_the_leader_lost_its_batches() {
+    let mut rig = ClientRig::new(MockCluster::new(1, "t", 1));
     let mut producer = producer(ProducerSettings {
         idempotence: true,
         ..ProducerSettings::default()
@@ -741,9 +747,9 @@ fn a_producer_goes_on_soon_after_the_leader_lost_its_batches() {
     deliver(&mut rig, &mut producer, "t", 1);
     let (first_id, lost_at) = (producer.producer_id(), rig.now);
     rig.cluster.remembered.clear();
-    rig.cluster.swallow.push_back(ApiKey::Produce);
+    rig.cluster.drop_responses.push_back(ApiKey::Produce);
     let in_flight = deliver(&mut rig, &mut producer, "t", 1);
-    let Err(CallError::TimedOut { last, .. }) = &in_flight[0].outcome else {
+    let Err(ClientError::TimedOut { last, .. }) = &in_flight[0].outcome else {
         panic!("its outcome is unknown: {in_flight:?}");
     };
     assert_eq!(last, "OUT_OF_ORDER_SEQUENCE_NUMBER");
@@ -757,12 +763,12 @@ fn a_producer_goes_on_soon_after_the_leader_lost_its_batches() {
 
 #[test]
 fn a_batch_the_broker_finds_too_large_is_split() {
-    let mut rig = Rig::new(Scripted::new(1, "t", 1));
+    let mut rig = ClientRig::new(MockCluster::new(1, "t", 1));
     let settings = ProducerSettings {
         idempotence: true,
         ..ProducerSettings::default()
     };
-    let mut config = ProducerConfig::new(links(), &settings).unwrap();
+    let mut config = ProducerConfig::new(client_config(), &settings).unwrap();
     config.batch_bytes = 500_000;
     let mut producer = Producer::new(config);
     for n in 0..10 {
@@ -785,18 +791,18 @@ fn a_batch_the_broker_finds_too_large_is_split() {
         .unwrap();
     assert!(matches!(
         last.outcome,
-        Err(CallError::Broker { code: 10, .. })
+        Err(ClientError::Broker { code: 10, .. })
     ));
 }
 
 #[test]
 fn a_producer_says_why_it_cannot_send() {
-    let mut rig = Rig::new(Scripted::new(1, "t", 1));
+    let mut rig = ClientRig::new(MockCluster::new(1, "t", 1));
     let mut producer = producer(ProducerSettings::default());
     let missing = deliver(&mut rig, &mut producer, "missing", 1);
     assert!(matches!(
         missing[0].outcome,
-        Err(CallError::Broker { code: 3, .. })
+        Err(ClientError::Broker { code: 3, .. })
     ));
 
     let beyond = ProducerRecord {
@@ -807,20 +813,20 @@ fn a_producer_says_why_it_cannot_send() {
     let failed = rig.run(&mut producer, Producer::poll_delivery);
     assert!(matches!(
         failed.outcome,
-        Err(CallError::Broker { code: 3, .. })
+        Err(ClientError::Broker { code: 3, .. })
     ));
 
     rig.cluster.produce_errors = VecDeque::from([ErrorCode::InvalidRecord]);
     let refused = deliver(&mut rig, &mut producer, "t", 1);
     assert!(matches!(
         refused[0].outcome,
-        Err(CallError::Broker { code: 87, .. })
+        Err(ClientError::Broker { code: 87, .. })
     ));
 
     rig.cluster.dead.insert(FIRST_PORT);
-    rig.cluster.swallow.push_back(ApiKey::Produce);
+    rig.cluster.drop_responses.push_back(ApiKey::Produce);
     let lost = deliver(&mut rig, &mut producer, "t", 1);
-    let Err(CallError::TimedOut { waited_ms, last }) = &lost[0].outcome else {
+    let Err(ClientError::TimedOut { waited_ms, last }) = &lost[0].outcome else {
         panic!("{lost:?}");
     };
     assert_eq!(*waited_ms, 120_000);
@@ -831,22 +837,22 @@ fn a_producer_says_why_it_cannot_send() {
         acks: Acks::Leader,
         ..ProducerSettings::default()
     };
-    assert!(ProducerConfig::new(links(), &refused).is_err());
+    assert!(ProducerConfig::new(client_config(), &refused).is_err());
 }
 
 #[test]
 fn an_older_broker_is_spoken_to_in_its_versions() {
-    let mut cluster = Scripted::new(1, "t", 1);
+    let mut cluster = MockCluster::new(1, "t", 1);
     cluster.highest_produce = 7;
-    let mut rig = Rig::new(cluster);
+    let mut rig = ClientRig::new(cluster);
     let mut producer = producer(ProducerSettings::default());
     assert!(deliver(&mut rig, &mut producer, "t", 3)[0].outcome.is_ok());
 }
 
 #[test]
 fn a_full_buffer_takes_no_more_until_something_is_delivered() {
-    let mut rig = Rig::new(Scripted::new(1, "t", 1));
-    let mut config = ProducerConfig::new(links(), &ProducerSettings::default()).unwrap();
+    let mut rig = ClientRig::new(MockCluster::new(1, "t", 1));
+    let mut config = ProducerConfig::new(client_config(), &ProducerSettings::default()).unwrap();
     config.buffer_bytes = 1_000;
     let mut producer = Producer::new(config);
     while producer.send(rig.now, record("t", 0)).is_ok() {}
@@ -859,8 +865,8 @@ fn a_full_buffer_takes_no_more_until_something_is_delivered() {
 }
 
 /// Reads a partition until its high watermark; the values by offset.
-fn read(rig: &mut Rig, start: Start, count: usize) -> Vec<(i64, Vec<u8>)> {
-    let mut consumer = Consumer::new(ConsumerConfig::new(links()));
+fn read(rig: &mut ClientRig, start: OffsetSpec, count: usize) -> Vec<(i64, Vec<u8>)> {
+    let mut consumer = Consumer::new(ConsumerConfig::new(client_config()));
     consumer.assign(rig.now, "t", PartitionIndex(0), start);
     let mut read = Vec::new();
     rig.run(&mut consumer, |consumer| {
@@ -868,7 +874,7 @@ fn read(rig: &mut Rig, start: Start, count: usize) -> Vec<(i64, Vec<u8>)> {
             let ConsumerEvent::Records(fetched) = event else {
                 continue;
             };
-            let keep = |record: &klar_wire::records::Record<'_>| {
+            let keep = |record: &klar_wire::records::RecordView<'_>| {
                 read.push((record.offset.0, record.value.unwrap().to_vec()));
             };
             fetched.visit(1 << 20, keep).unwrap();
@@ -880,32 +886,36 @@ fn read(rig: &mut Rig, start: Start, count: usize) -> Vec<(i64, Vec<u8>)> {
 
 #[test]
 fn a_consumer_reads_from_offsets_ends_and_where_the_log_starts_now() {
-    let mut rig = Rig::new(Scripted::new(2, "t", 1));
+    let mut rig = ClientRig::new(MockCluster::new(2, "t", 1));
     let mut producer = producer(ProducerSettings::default());
     for _ in 0..4 {
         deliver(&mut rig, &mut producer, "t", 10);
     }
-    let all = read(&mut rig, Start::Earliest, 40);
+    let all = read(&mut rig, OffsetSpec::Earliest, 40);
     assert!(all.iter().enumerate().all(|(at, r)| r.0 == at as i64));
     assert_eq!(all[15].1, b"value 5");
-    let later = read(&mut rig, Start::Offset(Offset(25)), 15);
+    let later = read(&mut rig, OffsetSpec::Offset(Offset(25)), 15);
     assert_eq!(later[0], (25, b"value 5".to_vec()));
     rig.cluster.log_start = 20;
-    let moved = read(&mut rig, Start::Offset(Offset(3)), 20);
+    let moved = read(&mut rig, OffsetSpec::Offset(Offset(3)), 20);
     assert_eq!(moved[0].0, 20);
 }
 
 #[test]
 fn a_consumer_answers_for_offsets_and_reports_what_it_cannot_read() {
-    let mut rig = Rig::new(Scripted::new(3, "t", 2));
+    let mut rig = ClientRig::new(MockCluster::new(3, "t", 2));
     let mut producer = producer(ProducerSettings::default());
     deliver(&mut rig, &mut producer, "t", 10);
     let ends: i64 = (0..2).map(|p| rig.cluster.log_end("t", p)).sum();
-    let mut consumer = Consumer::new(ConsumerConfig::new(links()));
+    let mut consumer = Consumer::new(ConsumerConfig::new(client_config()));
     let mut asked = BTreeSet::new();
     for partition in 0..2 {
-        for at in [Start::Earliest, Start::Latest, Start::TimeMs(5)] {
-            asked.insert(consumer.ask_offset(rig.now, "t", PartitionIndex(partition), at));
+        for at in [
+            OffsetSpec::Earliest,
+            OffsetSpec::Latest,
+            OffsetSpec::TimeMs(5),
+        ] {
+            asked.insert(consumer.lookup_offset(rig.now, "t", PartitionIndex(partition), at));
         }
     }
     let mut sum = 0;
@@ -925,26 +935,26 @@ fn a_consumer_answers_for_offsets_and_reports_what_it_cannot_read() {
         "latest, and no record is later than the time"
     );
 
-    consumer.assign(rig.now, "nowhere", PartitionIndex(0), Start::Earliest);
+    consumer.assign(rig.now, "nowhere", PartitionIndex(0), OffsetSpec::Earliest);
     let event = rig.run(&mut consumer, Consumer::poll_event);
     assert!(matches!(
         event,
         ConsumerEvent::Failed {
-            error: CallError::Broker { code: 3, .. },
+            error: ClientError::Broker { code: 3, .. },
             ..
         }
     ));
 }
 
 #[test]
-fn a_slow_reader_holds_one_piece_per_partition() {
-    let mut rig = Rig::new(Scripted::new(1, "t", 1));
+fn slow_consumer_buffers_one_chunk_per_partition() {
+    let mut rig = ClientRig::new(MockCluster::new(1, "t", 1));
     let mut producer = producer(ProducerSettings::default());
     for _ in 0..20 {
         deliver(&mut rig, &mut producer, "t", 5);
     }
-    let mut consumer = Consumer::new(ConsumerConfig::new(links()));
-    consumer.assign(rig.now, "t", PartitionIndex(0), Start::Earliest);
+    let mut consumer = Consumer::new(ConsumerConfig::new(client_config()));
+    consumer.assign(rig.now, "t", PartitionIndex(0), OffsetSpec::Earliest);
     rig.run(&mut consumer, |c| c.progress("t", PartitionIndex(0)));
     let before = rig.cluster.seen.len();
     for _ in 0..100 {
@@ -956,10 +966,10 @@ fn a_slow_reader_holds_one_piece_per_partition() {
 
 #[test]
 fn the_admin_creates_empties_and_reports() {
-    let mut rig = Rig::new(Scripted::new(3, "t", 6));
+    let mut rig = ClientRig::new(MockCluster::new(3, "t", 6));
     let mut producer = producer(ProducerSettings::default());
     deliver(&mut rig, &mut producer, "t", 60);
-    let mut admin = Admin::new(links());
+    let mut admin = AdminClient::new(client_config());
     let create = |name: &str| AdminRequest::CreateTopic {
         name: name.to_owned(),
         partitions: 2,
@@ -968,18 +978,18 @@ fn the_admin_creates_empties_and_reports() {
     };
     let first = admin.request(rig.now, create("new"));
     assert_eq!(
-        rig.run(&mut admin, Admin::poll_answer),
-        (first, Ok(AdminAnswer::Done))
+        rig.run(&mut admin, AdminClient::poll_answer),
+        (first, Ok(AdminResponse::Done))
     );
     admin.request(rig.now, create("new"));
-    let (_, answer) = rig.run(&mut admin, Admin::poll_answer);
+    let (_, answer) = rig.run(&mut admin, AdminClient::poll_answer);
     let failure = answer.unwrap_err().to_failure();
     assert_eq!(failure.name, "TOPIC_ALREADY_EXISTS (36)");
 
     let topic = "t".to_owned();
     admin.request(rig.now, AdminRequest::EmptyTopic { topic });
-    let (_, answer) = rig.run(&mut admin, Admin::poll_answer);
-    let Ok(AdminAnswer::LogStarts(starts)) = answer else {
+    let (_, answer) = rig.run(&mut admin, AdminClient::poll_answer);
+    let Ok(AdminResponse::LogStarts(starts)) = answer else {
         panic!("{answer:?}");
     };
     assert_eq!(starts.len(), 6);
@@ -989,22 +999,22 @@ fn the_admin_creates_empties_and_reports() {
 
     let topic = "nowhere".to_owned();
     admin.request(rig.now, AdminRequest::EmptyTopic { topic });
-    let (_, answer) = rig.run(&mut admin, Admin::poll_answer);
-    assert_eq!(answer, Err(CallError::broker(3, None)));
+    let (_, answer) = rig.run(&mut admin, AdminClient::poll_answer);
+    assert_eq!(answer, Err(ClientError::broker(3, None)));
 }
 
 #[test]
 fn an_admin_that_reaches_nobody_says_so_in_time() {
-    let mut cluster = Scripted::new(1, "t", 1);
+    let mut cluster = MockCluster::new(1, "t", 1);
     cluster.dead.insert(FIRST_PORT);
-    let mut rig = Rig::new(cluster);
-    let mut admin = Admin::new(links());
+    let mut rig = ClientRig::new(cluster);
+    let mut admin = AdminClient::new(client_config());
     let name = "t".to_owned();
     admin.request(rig.now, AdminRequest::DeleteTopic { name });
-    let (_, answer) = rig.run(&mut admin, Admin::poll_answer);
+    let (_, answer) = rig.run(&mut admin, AdminClient::poll_answer);
     assert!(matches!(
         answer,
-        Err(CallError::TimedOut {
+        Err(ClientError::TimedOut {
             waited_ms: 15_000,
             ..
         })
@@ -1013,14 +1023,14 @@ fn an_admin_that_reaches_nobody_says_so_in_time() {
 
 #[test]
 fn a_topic_that_is_not_there_is_not_asked_for_once_nothing_waits_for_it() {
-    let mut rig = Rig::new(Scripted::new(1, "t", 1));
+    let mut rig = ClientRig::new(MockCluster::new(1, "t", 1));
     let mut producer = producer(ProducerSettings::default());
     let failed = deliver(&mut rig, &mut producer, "typo", 1);
     assert!(failed[0].outcome.is_err());
     rig.cluster.seen.clear();
     for _ in 0..60 {
         rig.now = rig.now.plus_ms(1_000);
-        rig.carry_all_out(&mut producer);
+        rig.execute_all(&mut producer);
     }
     let asked = rig
         .cluster
@@ -1041,7 +1051,7 @@ fn a_topic_that_is_not_there_is_not_asked_for_once_nothing_waits_for_it() {
 /// Found by a seed: the broker that was asked for metadata had not heard yet that the topic had grown.
 #[test]
 fn a_record_waits_for_a_partition_that_was_just_added() {
-    let mut rig = Rig::new(Scripted::new(1, "t", 1));
+    let mut rig = ClientRig::new(MockCluster::new(1, "t", 1));
     let mut producer = producer(ProducerSettings::default());
     deliver(&mut rig, &mut producer, "t", 1);
     let added = ProducerRecord {
@@ -1049,7 +1059,7 @@ fn a_record_waits_for_a_partition_that_was_just_added() {
         ..record("t", 1)
     };
     producer.send(rig.now, added).unwrap();
-    rig.carry_all_out(&mut producer);
+    rig.execute_all(&mut producer);
     assert!(producer.poll_delivery().is_none());
     let partitions = rig.cluster.topics.get_mut("t").unwrap();
     partitions.push(Vec::new());
@@ -1059,8 +1069,8 @@ fn a_record_waits_for_a_partition_that_was_just_added() {
 }
 
 #[test]
-fn a_record_for_a_partition_that_is_gone_fails_soon_unless_the_producer_looks_again() {
-    let mut rig = Rig::new(Scripted::new(1, "t", 3));
+fn record_for_a_removed_partition_fails_unless_metadata_is_invalidated() {
+    let mut rig = ClientRig::new(MockCluster::new(1, "t", 3));
     let mut producer = producer(ProducerSettings::default());
     deliver(&mut rig, &mut producer, "t", 1);
     // Deleted and made again.
@@ -1076,7 +1086,7 @@ fn a_record_for_a_partition_that_is_gone_fails_soon_unless_the_producer_looks_ag
     assert_eq!(error, "topic t has no partition 2, only 1");
     assert!(rig.now.since_us(begun) < 5_000_000, "not the whole timeout");
     rig.cluster.topics.insert("t".into(), vec![Vec::new(); 3]);
-    producer.look_again("t");
+    producer.invalidate_metadata("t");
     producer.send(rig.now, last()).unwrap();
     let delivered = rig.run(&mut producer, Producer::poll_delivery);
     assert!(delivered.outcome.is_ok(), "{delivered:?}");
@@ -1084,15 +1094,15 @@ fn a_record_for_a_partition_that_is_gone_fails_soon_unless_the_producer_looks_ag
 
 #[test]
 fn producer_and_consumer_wait_as_long_as_a_quota_asks_kip_219() {
-    let mut rig = Rig::new(Scripted::new(1, "t", 1));
+    let mut rig = ClientRig::new(MockCluster::new(1, "t", 1));
     rig.cluster.throttle_ms = 7_000;
     let mut producer = producer(ProducerSettings::default());
     let written = [(); 2].map(|()| {
         deliver(&mut rig, &mut producer, "t", 1);
         rig.now
     });
-    let mut consumer = Consumer::new(ConsumerConfig::new(links()));
-    consumer.assign(rig.now, "t", PartitionIndex(0), Start::Earliest);
+    let mut consumer = Consumer::new(ConsumerConfig::new(client_config()));
+    consumer.assign(rig.now, "t", PartitionIndex(0), OffsetSpec::Earliest);
     let read = [(); 2].map(|()| {
         rig.run(&mut consumer, Consumer::poll_event);
         rig.now

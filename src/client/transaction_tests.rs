@@ -6,22 +6,22 @@ use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, Produce
 use klar_inspect::{Isolation, ProducerSettings};
 use klar_wire::messages::*;
 use klar_wire::records::BatchBuilder;
-use klar_wire::{ApiKey, ErrorCode, Reader, Writer};
+use klar_wire::{ApiKey, ErrorCode, WireReader, WireWriter};
 
-use super::tests::{Rig, Scripted, links, record};
+use super::tests::{ClientRig, MockCluster, client_config, record};
 use super::*;
 
 const PRODUCER_ID: i64 = 500;
 
 /// A coordinator with one transactional id, which writes markers by itself.
 #[derive(Debug, Default)]
-pub struct Coordinator {
+pub struct MockTxnCoordinator {
     pub epoch: i16,
     /// Errors for the next requests of an API.
     errors: BTreeMap<ApiKey, VecDeque<ErrorCode>>,
     /// How transactions ended: true is a commit.
     ends: Vec<bool>,
-    spans: Vec<Span>,
+    spans: Vec<MockTxnSpan>,
     offsets: Vec<((String, i32), i64)>,
     /// Fetch answers go beyond the last stable offset, which no broker may do.
     pub leaks: bool,
@@ -29,14 +29,14 @@ pub struct Coordinator {
 
 /// What one transaction has in one partition.
 #[derive(Debug)]
-struct Span {
+struct MockTxnSpan {
     topic: String,
     partition: i32,
     first: i64,
     marker: Option<(i64, bool)>,
 }
 
-impl Coordinator {
+impl MockTxnCoordinator {
     fn error(&mut self, key: ApiKey) -> Option<ErrorCode> {
         self.errors.get_mut(&key)?.pop_front()
     }
@@ -46,9 +46,10 @@ impl Coordinator {
     }
 
     pub fn wrote(&mut self, topic: &str, partition: i32, at: i64) {
-        let same = |s: &Span| s.topic == topic && s.partition == partition && s.marker.is_none();
+        let same =
+            |s: &MockTxnSpan| s.topic == topic && s.partition == partition && s.marker.is_none();
         if !self.spans.iter().any(same) {
-            self.spans.push(Span {
+            self.spans.push(MockTxnSpan {
                 topic: topic.to_owned(),
                 partition,
                 first: at,
@@ -57,7 +58,7 @@ impl Coordinator {
         }
     }
 
-    fn of<'a>(&'a self, topic: &'a str, partition: i32) -> impl Iterator<Item = &'a Span> {
+    fn of<'a>(&'a self, topic: &'a str, partition: i32) -> impl Iterator<Item = &'a MockTxnSpan> {
         let spans = self.spans.iter();
         spans.filter(move |s| s.topic == topic && s.partition == partition)
     }
@@ -73,19 +74,19 @@ impl Coordinator {
         partition: i32,
         from: i64,
     ) -> Vec<fetch::AbortedTransaction> {
-        let aborted = |s: &&Span| matches!(s.marker, Some((at, false)) if at >= from);
-        let listed = |s: &Span| fetch::AbortedTransaction {
+        let aborted = |s: &&MockTxnSpan| matches!(s.marker, Some((at, false)) if at >= from);
+        let listed = |s: &MockTxnSpan| fetch::AbortedTransaction {
             producer_id: PRODUCER_ID,
             first_offset: s.first,
         };
-        // In no order: that is the reader's business.
+        // Unsorted, because sorting is the consumer's job.
         let mut all: Vec<_> = self.of(topic, partition).filter(aborted).collect();
         all.reverse();
         all.into_iter().map(listed).collect()
     }
 }
 
-impl Scripted {
+impl MockCluster {
     pub fn begin_producer(&mut self) -> init_producer_id::InitProducerIdResponse {
         if let Some(error) = self.coordinator.error(ApiKey::InitProducerId) {
             return init_producer_id::InitProducerIdResponse {
@@ -124,7 +125,7 @@ impl Scripted {
         }
     }
 
-    pub fn end_transaction(&mut self, r: &mut Reader, w: &mut Writer, version: i16) {
+    pub fn end_transaction(&mut self, r: &mut WireReader, w: &mut WireWriter, version: i16) {
         let asked = end_txn::EndTxnRequest::decode(r, version).unwrap();
         let last = self.coordinator.ends.last().copied();
         let error = if let Some(error) = self.coordinator.error(ApiKey::EndTxn) {
@@ -151,7 +152,7 @@ impl Scripted {
         answer.encode(w, version).unwrap();
     }
 
-    pub fn commit_in_transaction(&mut self, r: &mut Reader, w: &mut Writer, version: i16) {
+    pub fn commit_in_transaction(&mut self, r: &mut WireReader, w: &mut WireWriter, version: i16) {
         let asked = txn_offset_commit::TxnOffsetCommitRequest::decode(r, version).unwrap();
         let error = self.coordinator.error(ApiKey::TxnOffsetCommit);
         let mut answer = txn_offset_commit::TxnOffsetCommitResponse::default();
@@ -180,8 +181,8 @@ impl Scripted {
 }
 
 /// What admins ask.
-impl Scripted {
-    pub fn describe_transactions(&mut self, r: &mut Reader, w: &mut Writer, version: i16) {
+impl MockCluster {
+    pub fn describe_transactions(&mut self, r: &mut WireReader, w: &mut WireWriter, version: i16) {
         let asked = describe_transactions::DescribeTransactionsRequest::decode(r, version);
         let is_open = self.coordinator.spans.iter().any(|s| s.marker.is_none());
         let state = |id: String| describe_transactions::TransactionState {
@@ -201,14 +202,14 @@ impl Scripted {
         answer.encode(w, version).unwrap();
     }
 
-    pub fn describe_producers(&mut self, r: &mut Reader, w: &mut Writer, version: i16) {
+    pub fn describe_producers(&mut self, r: &mut WireReader, w: &mut WireWriter, version: i16) {
         let asked = describe_producers::DescribeProducersRequest::decode(r, version).unwrap();
         let topic = &asked.topics[0];
         let index = topic.partition_indexes[0];
         let error = self.coordinator.error(ApiKey::DescribeProducers);
         let open = self.coordinator.of(&topic.name, index);
         let open = open.filter(|s| s.marker.is_none());
-        let producer = |s: &Span| describe_producers::ProducerState {
+        let producer = |s: &MockTxnSpan| describe_producers::ProducerState {
             producer_id: PRODUCER_ID,
             producer_epoch: self.coordinator.epoch.into(),
             current_txn_start_offset: s.first,
@@ -230,7 +231,7 @@ impl Scripted {
         answer.encode(w, version).unwrap();
     }
 
-    pub fn write_markers(&mut self, r: &mut Reader, w: &mut Writer, version: i16) {
+    pub fn write_markers(&mut self, r: &mut WireReader, w: &mut WireWriter, version: i16) {
         let asked = write_txn_markers::WriteTxnMarkersRequest::decode(r, version).unwrap();
         let marker = &asked.markers[0];
         self.end_spans(marker.transaction_result);
@@ -257,13 +258,13 @@ fn transactional() -> Producer {
         idempotence: true,
         ..ProducerSettings::default()
     };
-    let config = ProducerConfig::new(links(), &settings).unwrap();
+    let config = ProducerConfig::new(client_config(), &settings).unwrap();
     Producer::transactional(config, "pay", 60_000).unwrap()
 }
 
 /// A cluster, and a producer that may begin.
-fn ready() -> (Rig, Producer) {
-    let mut rig = Rig::new(Scripted::new(2, "t", 2));
+fn ready() -> (ClientRig, Producer) {
+    let mut rig = ClientRig::new(MockCluster::new(2, "t", 2));
     let mut producer = transactional();
     let first = rig.run(&mut producer, Producer::poll_transaction);
     assert_eq!(first, TransactionEvent::Ready);
@@ -271,7 +272,7 @@ fn ready() -> (Rig, Producer) {
 }
 
 /// Writes these records to partition 0 in a transaction that stays open.
-fn write(rig: &mut Rig, producer: &mut Producer, numbers: std::ops::Range<u64>) {
+fn write(rig: &mut ClientRig, producer: &mut Producer, numbers: std::ops::Range<u64>) {
     producer.begin().unwrap();
     for n in numbers {
         let record = ProducerRecord {
@@ -283,22 +284,22 @@ fn write(rig: &mut Rig, producer: &mut Producer, numbers: std::ops::Range<u64>) 
     rig.run(producer, |producer| producer.is_idle().then_some(()));
 }
 
-fn end(rig: &mut Rig, producer: &mut Producer) -> TransactionEvent {
+fn end(rig: &mut ClientRig, producer: &mut Producer) -> TransactionEvent {
     rig.run(producer, Producer::poll_transaction)
 }
 
-/// What a consumer is shown of partition 0 until it has come so far, and so often finds nothing new.
-fn shown_in(rig: &mut Rig, isolation: Isolation, until: i64, mut idle: u32) -> Vec<String> {
-    let consumer = Consumer::new(ConsumerConfig::new(links()));
+/// The records that a consumer sees in partition 0 until it reaches `until` and `idle` more polls find nothing.
+fn shown_in(rig: &mut ClientRig, isolation: Isolation, until: i64, mut idle: u32) -> Vec<String> {
+    let consumer = Consumer::new(ConsumerConfig::new(client_config()));
     let mut consumer = consumer.with_isolation(isolation);
-    consumer.assign(rig.now, "t", PartitionIndex(0), Start::Earliest);
+    consumer.assign(rig.now, "t", PartitionIndex(0), OffsetSpec::Earliest);
     let mut values = Vec::new();
     rig.run(&mut consumer, |consumer| {
         while let Some(event) = consumer.poll_event() {
             let ConsumerEvent::Records(fetched) = event else {
                 panic!("{event:?}");
             };
-            let show = |record: &Record<'_>| {
+            let show = |record: &RecordView<'_>| {
                 let value = record.value.unwrap().to_vec();
                 values.push(String::from_utf8(value).unwrap());
             };
@@ -313,7 +314,7 @@ fn shown_in(rig: &mut Rig, isolation: Isolation, until: i64, mut idle: u32) -> V
     values
 }
 
-fn shown(rig: &mut Rig, isolation: Isolation, until: i64) -> Vec<String> {
+fn shown(rig: &mut ClientRig, isolation: Isolation, until: i64) -> Vec<String> {
     shown_in(rig, isolation, until, 1)
 }
 
@@ -323,7 +324,7 @@ fn values(numbers: impl IntoIterator<Item = u64>) -> Vec<String> {
 }
 
 #[test]
-fn who_reads_committed_records_sees_nothing_aborted_or_open() {
+fn read_committed_sees_nothing_aborted_or_open() {
     let (mut rig, mut producer) = ready();
     write(&mut rig, &mut producer, 0..3);
     producer.commit().unwrap();
@@ -355,9 +356,9 @@ fn a_reader_that_begins_within_an_aborted_transaction_sees_nothing_of_it() {
     write(&mut rig, &mut producer, 0..2);
     producer.abort().unwrap();
     end(&mut rig, &mut producer);
-    let consumer = Consumer::new(ConsumerConfig::new(links()));
+    let consumer = Consumer::new(ConsumerConfig::new(client_config()));
     let mut consumer = consumer.with_isolation(Isolation::ReadCommitted);
-    let start = Start::Offset(Offset(1));
+    let start = OffsetSpec::Offset(Offset(1));
     consumer.assign(rig.now, "t", PartitionIndex(0), start);
     let mut seen = 0;
     rig.run(&mut consumer, |consumer| {
@@ -371,9 +372,9 @@ fn a_reader_that_begins_within_an_aborted_transaction_sees_nothing_of_it() {
 }
 
 #[test]
-fn a_group_goes_on_from_the_offsets_of_committed_transactions_alone() {
+fn group_resumes_only_from_offsets_of_committed_transactions() {
     let (mut rig, mut producer) = ready();
-    let group = GroupMetadata::without_member("g");
+    let group = ConsumerGroupMetadata::without_member("g");
     let offset = |offset| [("t".to_owned(), PartitionIndex(1), Offset(offset))];
     let errors = [
         ErrorCode::NotCoordinator,
@@ -387,8 +388,8 @@ fn a_group_goes_on_from_the_offsets_of_committed_transactions_alone() {
         if commits {
             producer.commit().unwrap()
         } else {
-            let sent = |p: &mut Producer| p.coordinator_trouble().is_empty().then_some(());
-            rig.carry_all_out(&mut producer);
+            let sent = |p: &mut Producer| p.last_coordinator_error().is_empty().then_some(());
+            rig.execute_all(&mut producer);
             rig.run(&mut producer, sent);
             producer.abort().unwrap();
         }
@@ -402,14 +403,14 @@ fn a_group_goes_on_from_the_offsets_of_committed_transactions_alone() {
     producer.begin().unwrap();
     producer.send_offsets(rig.now, &group, offset(11)).unwrap();
     producer.commit().unwrap();
-    let failed = TransactionEvent::Failed(CallError::broker(22, None));
+    let failed = TransactionEvent::Failed(ClientError::broker(22, None));
     assert_eq!(end(&mut rig, &mut producer), failed);
     producer.abort().unwrap();
     assert_eq!(end(&mut rig, &mut producer), TransactionEvent::Aborted);
 }
 
 #[test]
-fn an_end_without_an_answer_is_asked_for_again_and_happens_once() {
+fn unanswered_end_txn_is_retried_and_applied_once() {
     let (mut rig, mut producer) = ready();
     write(&mut rig, &mut producer, 0..2);
     let errors = [
@@ -420,7 +421,7 @@ fn an_end_without_an_answer_is_asked_for_again_and_happens_once() {
     let coordinator = &mut rig.cluster.coordinator;
     coordinator.fail_next(ApiKey::EndTxn, &errors);
     let lost = [ApiKey::EndTxn; 5];
-    rig.cluster.swallow.extend(lost);
+    rig.cluster.drop_responses.extend(lost);
     producer.commit().unwrap();
     assert_eq!(end(&mut rig, &mut producer), TransactionEvent::Committed);
     assert_eq!(rig.cluster.coordinator.ends, [true]);
@@ -432,7 +433,7 @@ fn an_end_without_an_answer_is_asked_for_again_and_happens_once() {
 }
 
 #[test]
-fn a_transaction_that_nobody_heard_of_ends_without_its_coordinator() {
+fn empty_transaction_ends_without_its_coordinator() {
     let (mut rig, mut producer) = ready();
     for commits in [true, false] {
         producer.begin().unwrap();
@@ -457,11 +458,14 @@ fn a_record_that_fails_has_the_transaction_aborted_and_the_next_one_works() {
     };
     producer.send(rig.now, to(0)).unwrap();
     let failed = end(&mut rig, &mut producer);
-    let error = CallError::broker(87, None);
+    let error = ClientError::broker(87, None);
     assert_eq!(failed, TransactionEvent::Failed(error));
     assert_eq!(producer.send(rig.now, to(0)), Err(SendError::NoTransaction));
     let out_of_turn = producer.commit().unwrap_err();
-    assert_eq!(out_of_turn, OutOfTurn(Some(TransactionPhase::Failed)));
+    assert_eq!(
+        out_of_turn,
+        InvalidTransactionState(Some(TransactionPhase::Failed))
+    );
     producer.abort().unwrap();
     assert_eq!(end(&mut rig, &mut producer), TransactionEvent::Aborted);
     write(&mut rig, &mut producer, 5..6);
@@ -485,7 +489,7 @@ fn records_that_were_not_sent_fail_when_their_transaction_aborts() {
     assert!(
         deliveries
             .iter()
-            .all(|d| d.outcome == Err(CallError::Aborted))
+            .all(|d| d.outcome == Err(ClientError::Aborted))
     );
     assert_eq!(rig.cluster.log_end("t", 0), 0);
 }
@@ -498,11 +502,11 @@ fn a_second_producer_with_the_same_id_fences_the_first() {
     let mut second = transactional();
     assert_eq!(end(&mut rig, &mut second), TransactionEvent::Ready);
     first.send(rig.now, record("t", 2)).unwrap();
-    let stale = TransactionEvent::Failed(CallError::broker(47, None));
+    let stale = TransactionEvent::Failed(ClientError::broker(47, None));
     assert_eq!(end(&mut rig, &mut first), stale);
     first.abort().unwrap();
     let over = TransactionEvent::Over {
-        error: CallError::broker(90, None),
+        error: ClientError::broker(90, None),
         may_be_committed: false,
     };
     assert_eq!(end(&mut rig, &mut first), over);
@@ -514,7 +518,7 @@ fn a_second_producer_with_the_same_id_fences_the_first() {
 }
 
 #[test]
-fn a_coordinator_that_refuses_ends_the_producer_and_says_what_is_unknown() {
+fn fatal_coordinator_error_reports_whether_the_commit_is_in_doubt() {
     for (lost, error, may_be_committed) in [
         (false, ErrorCode::InvalidTxnState, false),
         (true, ErrorCode::ProducerFenced, true),
@@ -530,12 +534,12 @@ fn a_coordinator_that_refuses_ends_the_producer_and_says_what_is_unknown() {
         coordinator.fail_next(ApiKey::EndTxn, &errors);
         producer.commit().unwrap();
         let over = TransactionEvent::Over {
-            error: CallError::broker(error.code(), None),
+            error: ClientError::broker(error.code(), None),
             may_be_committed,
         };
         assert_eq!(end(&mut rig, &mut producer), over);
     }
-    // One that has the transaction aborted leaves the producer as it is.
+    // An abortable error leaves the producer usable.
     let (mut rig, mut producer) = ready();
     write(&mut rig, &mut producer, 0..1);
     let coordinator = &mut rig.cluster.coordinator;
@@ -547,8 +551,8 @@ fn a_coordinator_that_refuses_ends_the_producer_and_says_what_is_unknown() {
     assert_eq!(end(&mut rig, &mut producer), TransactionEvent::Aborted);
 }
 
-fn aborted(rig: &mut Rig, request: AbortRequest) -> Result<AbortAnswer, CallError> {
-    let mut admin = TransactionAdmin::new(links());
+fn aborted(rig: &mut ClientRig, request: AbortRequest) -> Result<AbortResponse, ClientError> {
+    let mut admin = TransactionAdmin::new(client_config());
     let asked = admin.request(rig.now, request);
     let (id, answer) = rig.run(&mut admin, TransactionAdmin::poll_answer);
     assert_eq!(id, asked);
@@ -560,7 +564,7 @@ fn an_admin_aborts_the_transaction_of_a_name_that_a_coordinator_knows() {
     let (mut rig, mut producer) = ready();
     write(&mut rig, &mut producer, 0..2);
     let unknown = aborted(&mut rig, AbortRequest::OfId("pya".into()));
-    assert_eq!(unknown, Err(CallError::broker(105, None)));
+    assert_eq!(unknown, Err(ClientError::broker(105, None)));
     // The abort is under way for a while, and its coordinator may move meanwhile.
     let errors = [ErrorCode::ConcurrentTransactions, ErrorCode::NotCoordinator];
     let coordinator = &mut rig.cluster.coordinator;
@@ -590,7 +594,7 @@ fn an_admin_ends_a_hanging_transaction_where_it_begins_and_nowhere_else() {
     };
     let error = aborted(&mut rig, hanging(1)).unwrap_err();
     let why = "no open transaction begins at offset 1";
-    assert_eq!(error, CallError::broker(48, Some(why.into())));
+    assert_eq!(error, ClientError::broker(48, Some(why.into())));
     let nowhere = AbortRequest::Hanging {
         topic: "t".into(),
         partition: PartitionIndex(70),
@@ -598,7 +602,7 @@ fn an_admin_ends_a_hanging_transaction_where_it_begins_and_nowhere_else() {
     };
     let error = aborted(&mut rig, nowhere).unwrap_err();
     let why = "topic t has no partition 70";
-    assert_eq!(error, CallError::broker(3, Some(why.into())));
+    assert_eq!(error, ClientError::broker(3, Some(why.into())));
     assert!(aborted(&mut rig, hanging(0)).unwrap().was_open);
     assert_eq!(shown(&mut rig, Isolation::ReadCommitted, 3), values(0..0));
 }
@@ -623,7 +627,7 @@ fn aborting_a_hanging_transaction_retries_after_a_coordinator_error_from_the_lea
 }
 
 #[test]
-fn verbs_out_of_turn_say_why() {
+fn calls_in_the_wrong_phase_explain_the_error() {
     let mut producer = transactional();
     let starting = producer.begin().unwrap_err().to_string();
     assert_eq!(starting, "the producer has no producer id yet");
@@ -632,9 +636,9 @@ fn verbs_out_of_turn_say_why() {
     assert_eq!(nothing, "no transaction is open");
     producer.begin().unwrap();
     assert!(producer.begin().is_err());
-    let config = ProducerConfig::new(links(), &ProducerSettings::default()).unwrap();
+    let config = ProducerConfig::new(client_config(), &ProducerSettings::default()).unwrap();
     let mut plain = Producer::new(config.clone());
-    assert_eq!(plain.begin(), Err(OutOfTurn(None)));
+    assert_eq!(plain.begin(), Err(InvalidTransactionState(None)));
     let refused = Producer::transactional(config, "pay", 60_000);
-    assert!(matches!(refused, Err(CallError::Settings(_))));
+    assert!(matches!(refused, Err(ClientError::Settings(_))));
 }

@@ -1,5 +1,5 @@
-//! Blocks a thread until other threads have done their work. It enters no runtime, so it works inside an asynchronous test,
-//! too.
+//! Blocks a thread on a future that other threads complete. It enters no runtime, so it also works inside an
+//! asynchronous test.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use std::time::Instant;
 
 use tokio::task::coop::unconstrained;
 
-/// Wakes a thread that waits.
-struct Unpark(Thread);
+/// A waker that unparks the blocked thread.
+struct ThreadWaker(Thread);
 
-impl Wake for Unpark {
+impl Wake for ThreadWaker {
     fn wake(self: Arc<Self>) {
         self.0.unpark();
     }
@@ -20,14 +20,15 @@ impl Wake for Unpark {
 
 /// Waits for a future that other threads complete.
 pub fn wait<F: Future>(future: F) -> F::Output {
-    wait_until(None, future).expect("nothing ends the wait but the future")
+    wait_until(None, future).expect("a wait without a deadline cannot time out")
 }
 
-/// As [`wait`]; `None` if the future is not complete by the deadline.
+/// Like [`wait`], but returns `None` if the future is not complete by the deadline.
 pub fn wait_until<F: Future>(deadline: Option<Instant>, future: F) -> Option<F::Output> {
-    // A runtime on this thread would wake a task that has used up its share only when it runs again.
+    // Opts out of Tokio's cooperative budget. A task that has used up its budget is woken only when the runtime on this
+    // thread runs again.
     let mut future = pin!(unconstrained(future));
-    let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
+    let waker = Waker::from(Arc::new(ThreadWaker(std::thread::current())));
     let mut context = Context::from_waker(&waker);
     loop {
         if let Poll::Ready(output) = future.as_mut().poll(&mut context) {
@@ -52,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thread_waits_for_another_but_not_beyond_the_deadline() {
+    fn waits_for_another_thread_until_the_deadline() {
         let (sender, receiver) = oneshot::channel();
         let other = std::thread::spawn(move || {
             std::thread::sleep(Duration::from_millis(5));

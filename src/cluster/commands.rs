@@ -1,27 +1,29 @@
-//! Runs commands with klar's own clients: gives each command to its client, and drives the clients.
+//! Executes commands with klar's own clients: routes each command to its client and drives the clients.
 //!
-//! Every command has at least one outcome. Clients are state machines: this gives them the time and the bytes of their
-//! connections, and does what they ask for.
+//! Every command has at least one result. The clients are state machines: this module feeds them the time and the bytes
+//! from their connections, and executes the actions they request.
 
 use std::net::SocketAddr;
 
 use klar_base::ids::Time;
-use klar_client::{AbortRequest, Address, LinkId, Machine};
+use klar_client::{AbortRequest, BrokerAddress, ClientMachine, LinkId};
 use klar_inspect::{
     BrowseQuery, CommandId, ConsumerPlan, EndTransaction, Failure, IsolatedPlan, OneTransaction,
     ProduceOne, ProducerPlan, TransactionalPlan,
 };
 use tokio::sync::mpsc;
 
-use super::admin::groups::{GroupCommand, Groups};
-use super::admin::topics::{TopicCommand, Topics};
-use super::admin::transactions::Transactions;
-use super::browse::Browser;
-use super::concluded::Concluded;
-use super::consuming::Consuming;
-use super::picture::fuse::Panels;
-use super::producing::Producing;
-use super::wires::{Client, Happened, WireEvent, Wires, links};
+use super::admin::groups::{GroupCommand, GroupCommands};
+use super::admin::topics::{TopicCommand, TopicCommands};
+use super::admin::transactions::TransactionCommands;
+use super::browse::RecordBrowser;
+use super::command_result::CommandResult;
+use super::connections::{
+    ClientConnections, ConnectionEvent, LinkEvent, OwnClientId, links_config,
+};
+use super::consumers::ConsumerManager;
+use super::producers::ProducerManager;
+use super::snapshot::merge::SnapshotExtras;
 
 /// A command that one of klar's own Kafka clients runs.
 pub enum ClientCommand {
@@ -75,80 +77,80 @@ impl ClientCommand {
     }
 }
 
-/// Everything that runs commands.
-pub struct Commands {
-    wires: Wires,
+/// Owns klar's own clients and runs commands on them.
+pub struct CommandRunner {
+    connections: ClientConnections,
     /// Where the brokers listen.
-    bootstrap: Vec<Address>,
-    /// Made by the first topic command.
-    topics: Option<Topics>,
-    /// Made by the first command about groups.
-    groups: Option<Groups>,
-    /// Made by the first command that aborts a transaction of others.
-    transactions: Option<Transactions>,
-    producing: Producing,
-    consuming: Consuming,
-    browser: Option<Browser>,
-    browses: u64,
-    concluded: Vec<Concluded>,
-    news: bool,
+    bootstrap: Vec<BrokerAddress>,
+    /// Created by the first topic command.
+    topics: Option<TopicCommands>,
+    /// Created by the first group command.
+    groups: Option<GroupCommands>,
+    /// Created by the first command that aborts another producer's transaction.
+    transactions: Option<TransactionCommands>,
+    producers: ProducerManager,
+    consumers: ConsumerManager,
+    browser: Option<RecordBrowser>,
+    browse_id: u64,
+    results: Vec<CommandResult>,
+    changed: bool,
 }
 
-impl Commands {
-    pub fn new(bootstrap: Vec<Address>, wires: Wires) -> Commands {
-        Commands {
-            wires,
+impl CommandRunner {
+    pub fn new(bootstrap: Vec<BrokerAddress>, connections: ClientConnections) -> CommandRunner {
+        CommandRunner {
+            connections,
             topics: None,
             groups: None,
             transactions: None,
-            producing: Producing::new(bootstrap.clone()),
-            consuming: Consuming::new(bootstrap.clone()),
+            producers: ProducerManager::new(bootstrap.clone()),
+            consumers: ConsumerManager::new(bootstrap.clone()),
             bootstrap,
             browser: None,
-            browses: 0,
-            concluded: Vec::new(),
-            news: false,
+            browse_id: 0,
+            results: Vec::new(),
+            changed: false,
         }
     }
 
-    /// Brokers that clients begin with from now on.
-    pub fn know_brokers(&mut self, bootstrap: Vec<Address>) {
-        self.producing.know_brokers(bootstrap.clone());
-        self.consuming.know_brokers(bootstrap.clone());
+    /// Replaces the clients' bootstrap brokers.
+    pub fn set_bootstrap(&mut self, bootstrap: Vec<BrokerAddress>) {
+        self.producers.set_bootstrap(bootstrap.clone());
+        self.consumers.set_bootstrap(bootstrap.clone());
         if let Some(groups) = &mut self.groups {
             groups.admin.set_bootstrap(bootstrap.clone());
         }
         self.bootstrap = bootstrap;
     }
 
-    /// From now on the broker on this port is told here which connections are klar's own.
-    pub fn know_own(&mut self, port: u16, own: mpsc::Sender<SocketAddr>) {
-        self.wires.know_own(port, own);
+    /// Registers the channel that informs the broker on `port` which connections belong to klar's own clients.
+    pub fn register_broker(&mut self, port: u16, own: mpsc::Sender<SocketAddr>) {
+        self.connections.register_broker(port, own);
     }
 
     /// Starts a command.
     pub fn run(&mut self, now: Time, id: CommandId, command: ClientCommand) {
-        self.news = true;
+        self.changed = true;
         match command {
             ClientCommand::Topic(command) => {
-                let links = links(&self.bootstrap, "klar-admin");
-                let topics = self.topics.get_or_insert_with(|| Topics::new(links));
-                self.concluded.extend(topics.run(now, id, command));
-                self.pump(now, Client::Admin);
+                let links = links_config(&self.bootstrap, "klar-admin");
+                let topics = self.topics.get_or_insert_with(|| TopicCommands::new(links));
+                self.results.extend(topics.run(now, id, command));
+                self.pump(now, OwnClientId::Admin);
             }
             ClientCommand::Group(command) => {
-                let links = links(&self.bootstrap, "klar-groups");
-                let groups = self.groups.get_or_insert_with(|| Groups::new(links));
+                let links = links_config(&self.bootstrap, "klar-groups");
+                let groups = self.groups.get_or_insert_with(|| GroupCommands::new(links));
                 let client = groups.run(now, id, command);
                 self.pump(now, client);
             }
             ClientCommand::Abort(request) => {
-                let links = links(&self.bootstrap, "klar-admin");
+                let links = links_config(&self.bootstrap, "klar-admin");
                 let transactions = self
                     .transactions
-                    .get_or_insert_with(|| Transactions::new(links));
+                    .get_or_insert_with(|| TransactionCommands::new(links));
                 transactions.run(now, id, request);
-                self.pump(now, Client::Transactions);
+                self.pump(now, OwnClientId::Transactions);
             }
             ClientCommand::Producer(command) => self.run_on_producers(now, id, command),
             ClientCommand::Consumer(command) => self.run_on_consumers(now, id, command),
@@ -159,44 +161,47 @@ impl Commands {
     fn run_on_browser(&mut self, now: Time, id: CommandId, command: BrowseCommand) {
         match command {
             BrowseCommand::Start(query) => self.browse(now, id, query),
-            BrowseCommand::More => self.steer_browser(now, id, "Reading on.", Browser::more),
-            BrowseCommand::Pause => self.steer_browser(now, id, "Paused.", |browser, _| {
+            BrowseCommand::More => {
+                self.control_browser(now, id, "Reading on.", RecordBrowser::resume)
+            }
+            BrowseCommand::Pause => self.control_browser(now, id, "Paused.", |browser, _| {
                 browser.pause();
             }),
             BrowseCommand::Stop => {
                 self.drop_browser();
                 self.browser = None;
-                self.concluded.push(Concluded::done(id, "Stopped reading."));
+                self.results
+                    .push(CommandResult::done(id, "Stopped reading."));
             }
         }
     }
 
     fn run_on_producers(&mut self, now: Time, id: CommandId, command: ProducerCommand) {
         use ProducerCommand as C;
-        let producing = &mut self.producing;
+        let producers = &mut self.producers;
         let started = match command {
-            C::Produce(record) => producing.produce(now, id, record),
-            C::ProduceTransaction(one) => producing.produce_transaction(now, id, *one),
-            C::Start(plan) => producing.start(now, id, plan),
-            C::StartTransactional(plan) => producing.start_transactions(now, id, *plan),
-            C::EndTransaction(producer, how) => producing.end_transaction(now, id, producer, how),
-            C::Stop(producer) => producing.stop(now, id, producer),
+            C::Produce(record) => producers.produce(now, id, record),
+            C::ProduceTransaction(one) => producers.produce_transaction(now, id, *one),
+            C::Start(plan) => producers.start(now, id, plan),
+            C::StartTransactional(plan) => producers.start_transactions(now, id, *plan),
+            C::EndTransaction(producer, how) => producers.end_transaction(now, id, producer, how),
+            C::Stop(producer) => producers.stop(now, id, producer),
         };
         self.pump_started(now, started);
     }
 
     fn run_on_consumers(&mut self, now: Time, id: CommandId, command: ConsumerCommand) {
         use ConsumerCommand as C;
-        let consuming = &mut self.consuming;
-        let clients: Vec<Client> = match command {
-            C::Start(plan, members) => consuming.start(now, id, plan, members),
-            C::StartIsolated(plan, members) => consuming.start_isolated(now, id, &plan, members),
-            C::Pause(consumer) => Vec::from_iter(consuming.pause(now, id, consumer)),
-            C::Resume(consumer) => Vec::from_iter(consuming.resume(now, id, consumer)),
-            C::Crash(consumer) => Vec::from_iter(consuming.crash(now, id, consumer)),
-            C::Stop(consumer) => Vec::from_iter(consuming.stop(now, id, consumer)),
+        let consumers = &mut self.consumers;
+        let clients: Vec<OwnClientId> = match command {
+            C::Start(plan, members) => consumers.start(now, id, plan, members),
+            C::StartIsolated(plan, members) => consumers.start_isolated(now, id, &plan, members),
+            C::Pause(consumer) => Vec::from_iter(consumers.pause(now, id, consumer)),
+            C::Resume(consumer) => Vec::from_iter(consumers.resume(now, id, consumer)),
+            C::Crash(consumer) => Vec::from_iter(consumers.crash(now, id, consumer)),
+            C::Stop(consumer) => Vec::from_iter(consumers.stop(now, id, consumer)),
         };
-        self.concluded.append(&mut self.consuming.concluded);
+        self.results.append(&mut self.consumers.results);
         for client in clients {
             self.pump(now, client);
         }
@@ -204,239 +209,246 @@ impl Commands {
 
     fn browse(&mut self, now: Time, id: CommandId, query: BrowseQuery) {
         self.drop_browser();
-        self.browses += 1;
-        let sentence = format!("Reading topic {}.", query.topic);
-        let links = links(&self.bootstrap, "klar-browse");
-        self.browser = Some(Browser::new(now, query, links));
-        self.concluded.push(Concluded::done(id, sentence));
-        self.pump(now, Client::Browse(self.browses));
+        self.browse_id += 1;
+        let message = format!("Reading topic {}.", query.topic);
+        let links = links_config(&self.bootstrap, "klar-browse");
+        self.browser = Some(RecordBrowser::new(now, query, links));
+        self.results.push(CommandResult::done(id, message));
+        self.pump(now, OwnClientId::Browse(self.browse_id));
     }
 
-    /// Takes what happened on a connection.
-    pub fn on_event(&mut self, now: Time, happened: Happened) {
-        if !self.wires.is_open(&happened) {
+    /// Passes a connection event to its client.
+    pub fn on_event(&mut self, now: Time, client_event: ConnectionEvent) {
+        if !self.connections.accept_event(&client_event) {
             return;
         }
-        let (client, link, event) = happened;
+        let (client, link, event) = client_event;
         if let Some(machine) = self.machine(client) {
-            tell(machine, now, link, event);
+            deliver_event(machine, now, link, event);
         }
         self.pump(now, client);
     }
 
-    /// Does what is due.
+    /// Runs the work that is due.
     pub fn on_time(&mut self, now: Time) {
         if let Some(topics) = &mut self.topics {
-            self.news |= topics.on_time(now);
+            self.changed |= topics.on_time(now);
         }
-        let due = self.consuming.due(now);
+        let due = self.consumers.due(now);
         for client in self.clients().into_iter().chain(due) {
             self.pump(now, client);
         }
     }
 
-    /// When to call [`Commands::on_time`] next.
+    /// When to call [`CommandRunner::on_time`] next.
     pub fn next_wakeup(&self) -> Option<Time> {
         let topics = self.topics.as_ref().map(|topics| {
             let machine = topics.admin.next_wakeup();
             machine.into_iter().chain(topics.next_due()).min()
         });
-        let browser = self.browser.as_ref().map(Browser::next_wakeup);
-        let groups = self.groups.as_ref().map(Groups::next_wakeup);
+        let browser = self.browser.as_ref().map(RecordBrowser::next_wakeup);
+        let groups = self.groups.as_ref().map(GroupCommands::next_wakeup);
         let transactions = self.transactions.as_ref();
         let transactions = transactions.map(|transactions| transactions.admin.next_wakeup());
-        let producing = Some(self.producing.next_wakeup());
-        let consuming = Some(self.consuming.next_wakeup());
-        let all = [topics, groups, transactions, browser, producing, consuming];
+        let producers = Some(self.producers.next_wakeup());
+        let consumers = Some(self.consumers.next_wakeup());
+        let all = [topics, groups, transactions, browser, producers, consumers];
         all.into_iter().flatten().flatten().min()
     }
 
-    /// Sends off the deletions that wait and has members leave their groups, because the program ends.
-    pub fn finish(&mut self, now: Time) {
-        for client in self.consuming.stop_all(now) {
+    /// Starts the scheduled deletions and makes consumers leave their groups, because the program is exiting.
+    pub fn begin_shutdown(&mut self, now: Time) {
+        for client in self.consumers.stop_all(now) {
             self.pump(now, client);
         }
         if let Some(topics) = &mut self.topics {
             topics.delete_all_now(now);
-            self.pump(now, Client::Admin);
+            self.pump(now, OwnClientId::Admin);
         }
     }
 
-    /// Stops all producers and consumers. Records that were handed over are still delivered, and members leave.
-    pub fn stop_writers(&mut self, now: Time) {
-        self.producing.stop_all(now);
-        let consumers = self.consuming.stop_all(now);
-        for client in self.producing.clients().into_iter().chain(consumers) {
+    /// Stops all producers and consumers. Records already submitted are still delivered, and group members leave their
+    /// groups.
+    pub fn stop_clients(&mut self, now: Time) {
+        self.producers.stop_all(now);
+        let consumers = self.consumers.stop_all(now);
+        for client in self.producers.clients().into_iter().chain(consumers) {
             self.pump(now, client);
         }
     }
 
     /// True while a producer runs, or is still ending its transaction.
     pub fn is_producing(&self) -> bool {
-        self.producing.any_run()
+        self.producers.any_running()
     }
 
-    /// True while the admin still works, or a member is about to leave.
+    /// Whether an admin request is outstanding or a consumer is still leaving its group.
     pub fn is_finishing(&self) -> bool {
-        self.consuming.is_leaving() || self.topics.as_ref().is_some_and(Topics::is_busy)
+        self.consumers.is_leaving() || self.topics.as_ref().is_some_and(TopicCommands::is_busy)
     }
 
-    /// True once after something changed that pictures show.
-    pub fn take_news(&mut self) -> bool {
-        std::mem::take(&mut self.news)
+    /// Returns true once after a change that affects the snapshot.
+    pub fn take_changed(&mut self) -> bool {
+        std::mem::take(&mut self.changed)
     }
 
-    /// Commands that ended since the last call.
-    pub fn take_concluded(&mut self) -> Vec<Concluded> {
-        std::mem::take(&mut self.concluded)
+    /// Returns the results of the commands that finished since the last call.
+    pub fn take_results(&mut self) -> Vec<CommandResult> {
+        std::mem::take(&mut self.results)
     }
 
-    /// What pictures show of the clients.
-    pub fn panels(&self) -> Panels {
-        Panels {
-            browse: self.browser.as_ref().map(Browser::picture),
-            producers: self.producing.pictures(),
-            consumers: self.consuming.pictures(),
-            deleting: self.topics.as_ref().map_or_else(Vec::new, Topics::deleting),
-            ..Panels::default()
+    /// Returns the clients' part of the snapshot.
+    pub fn snapshot_extras(&self) -> SnapshotExtras {
+        SnapshotExtras {
+            browse: self.browser.as_ref().map(RecordBrowser::snapshot),
+            producers: self.producers.snapshots(),
+            consumers: self.consumers.snapshots(),
+            deleting: self
+                .topics
+                .as_ref()
+                .map_or_else(Vec::new, TopicCommands::scheduled_deletions),
+            ..SnapshotExtras::default()
         }
     }
 
-    fn clients(&self) -> Vec<Client> {
-        let mut clients = self.producing.clients();
+    fn clients(&self) -> Vec<OwnClientId> {
+        let mut clients = self.producers.clients();
         if self.topics.is_some() {
-            clients.push(Client::Admin);
+            clients.push(OwnClientId::Admin);
         }
         if self.groups.is_some() {
-            clients.extend([Client::Groups, Client::Offsets]);
+            clients.extend([OwnClientId::Groups, OwnClientId::Offsets]);
         }
         if self.transactions.is_some() {
-            clients.push(Client::Transactions);
+            clients.push(OwnClientId::Transactions);
         }
         if self.browser.is_some() {
-            clients.push(Client::Browse(self.browses));
+            clients.push(OwnClientId::Browse(self.browse_id));
         }
         clients
     }
 
-    fn machine(&mut self, client: Client) -> Option<&mut dyn Machine> {
+    fn machine(&mut self, client: OwnClientId) -> Option<&mut dyn ClientMachine> {
         match client {
-            Client::Admin => self
+            OwnClientId::Admin => self
                 .topics
                 .as_mut()
-                .map(|t| &mut t.admin as &mut dyn Machine),
-            Client::Groups => self
+                .map(|t| &mut t.admin as &mut dyn ClientMachine),
+            OwnClientId::Groups => self
                 .groups
                 .as_mut()
-                .map(|g| &mut g.admin as &mut dyn Machine),
-            Client::Offsets => self
+                .map(|g| &mut g.admin as &mut dyn ClientMachine),
+            OwnClientId::Offsets => self
                 .groups
                 .as_mut()
-                .map(|g| &mut g.finder as &mut dyn Machine),
-            Client::Transactions => self
+                .map(|g| &mut g.offset_consumer as &mut dyn ClientMachine),
+            OwnClientId::Transactions => self
                 .transactions
                 .as_mut()
-                .map(|t| &mut t.admin as &mut dyn Machine),
-            Client::Browse(number) if number == self.browses => self
+                .map(|t| &mut t.admin as &mut dyn ClientMachine),
+            OwnClientId::Browse(number) if number == self.browse_id => self
                 .browser
                 .as_mut()
-                .map(|b| &mut b.reader.consumer as &mut dyn Machine),
-            Client::Browse(_) | Client::Survey => None,
-            Client::Single(_) | Client::Producer(_) => self.producing.machine(client),
-            Client::Consumer(number) => self.consuming.machine(number),
+                .map(|b| &mut b.reader.consumer as &mut dyn ClientMachine),
+            OwnClientId::Browse(_) | OwnClientId::Survey => None,
+            OwnClientId::Single(_) | OwnClientId::Producer(_) => self.producers.machine(client),
+            OwnClientId::Consumer(number) => self.consumers.machine(number),
         }
     }
 
-    /// Lets a client do everything it can do now.
-    fn pump(&mut self, now: Time, client: Client) {
+    /// Drives a client until it has nothing more to do.
+    fn pump(&mut self, now: Time, client: OwnClientId) {
         self.step(now, client);
-        self.carry_out(now, client);
+        self.execute_actions(now, client);
         self.step(now, client);
-        if let Client::Consumer(_) = client {
-            // What was taken just now lets more be fetched and committed.
-            self.carry_out(now, client);
+        if let OwnClientId::Consumer(_) = client {
+            // Taking records may have made further fetches and commits possible.
+            self.execute_actions(now, client);
         }
-        let unsent = self.topics.as_mut().is_some_and(Topics::take_unsent);
-        if unsent && client == Client::Admin {
+        let unsent = self.topics.as_mut().is_some_and(TopicCommands::take_unsent);
+        if unsent && client == OwnClientId::Admin {
             return self.pump(now, client);
         }
-        let gone = self.producing.take_gone();
-        for gone in gone.into_iter().chain(self.consuming.take_gone()) {
-            self.wires.forget(gone);
+        let closed = self.producers.take_closed_clients();
+        for closed in closed
+            .into_iter()
+            .chain(self.consumers.take_closed_clients())
+        {
+            self.connections.close_client(closed);
         }
     }
 
-    /// Does everything a client wants done.
-    fn carry_out(&mut self, now: Time, client: Client) {
+    /// Executes all actions that a client has queued.
+    fn execute_actions(&mut self, now: Time, client: OwnClientId) {
         loop {
             let Some(machine) = self.machine(client) else {
-                return self.wires.forget(client);
+                return self.connections.close_client(client);
             };
             let Some(action) = machine.poll_action(now) else {
                 return;
             };
-            self.wires.carry_out(client, action);
+            self.connections.execute(client, action);
         }
     }
 
-    /// What a client's machine has come to, taken to whoever asked for it.
-    fn step(&mut self, now: Time, client: Client) {
+    /// Collects a client's progress and the results of its commands.
+    fn step(&mut self, now: Time, client: OwnClientId) {
         match client {
-            Client::Admin => {
+            OwnClientId::Admin => {
                 let Some(topics) = &mut self.topics else {
                     return;
                 };
-                while let Some(concluded) = topics.poll_concluded(now) {
-                    self.concluded.push(concluded);
-                    self.news = true;
+                while let Some(result) = topics.poll_result(now) {
+                    self.results.push(result);
+                    self.changed = true;
                 }
             }
-            Client::Groups | Client::Offsets => {
-                let ended = self.groups.as_mut().and_then(Groups::take_concluded);
-                if let Some(ended) = ended {
-                    self.concluded.extend(ended);
-                    self.news = true;
+            OwnClientId::Groups | OwnClientId::Offsets => {
+                let finished = self.groups.as_mut().and_then(GroupCommands::take_results);
+                if let Some(finished) = finished {
+                    self.results.extend(finished);
+                    self.changed = true;
                 }
             }
-            Client::Transactions => {
+            OwnClientId::Transactions => {
                 let transactions = self.transactions.as_mut();
-                let ended = transactions.and_then(Transactions::poll_concluded);
-                self.news |= ended.is_some();
-                self.concluded.extend(ended);
+                let finished = transactions.and_then(TransactionCommands::poll_result);
+                self.changed |= finished.is_some();
+                self.results.extend(finished);
             }
-            Client::Browse(_) => {
+            OwnClientId::Browse(_) => {
                 if let Some(browser) = &mut self.browser {
-                    self.news |= browser.step(now);
+                    self.changed |= browser.step(now);
                 }
             }
-            Client::Single(_) | Client::Producer(_) => {
-                self.news |= self.producing.step(now, client);
-                self.concluded.append(&mut self.producing.concluded);
+            OwnClientId::Single(_) | OwnClientId::Producer(_) => {
+                self.changed |= self.producers.step(now, client);
+                self.results.append(&mut self.producers.results);
             }
-            Client::Consumer(number) => self.news |= self.consuming.step(now, number),
-            Client::Survey => {}
+            OwnClientId::Consumer(number) => self.changed |= self.consumers.step(now, number),
+            OwnClientId::Survey => {}
         }
     }
 
-    fn pump_started(&mut self, now: Time, started: Option<Client>) {
-        self.concluded.append(&mut self.producing.concluded);
+    fn pump_started(&mut self, now: Time, started: Option<OwnClientId>) {
+        self.results.append(&mut self.producers.results);
         if let Some(client) = started {
             self.pump(now, client);
         }
     }
 
-    fn steer_browser(
+    fn control_browser(
         &mut self,
         now: Time,
         id: CommandId,
-        sentence: &str,
-        steer: impl FnOnce(&mut Browser, Time),
+        message: &str,
+        control: impl FnOnce(&mut RecordBrowser, Time),
     ) {
         match &mut self.browser {
             Some(browser) => {
-                steer(browser, now);
-                self.concluded.push(Concluded::done(id, sentence));
-                self.pump(now, Client::Browse(self.browses));
+                control(browser, now);
+                self.results.push(CommandResult::done(id, message));
+                self.pump(now, OwnClientId::Browse(self.browse_id));
             }
             None => {
                 let failure = Failure {
@@ -444,21 +456,22 @@ impl Commands {
                     what: "no topic is being read".into(),
                     what_to_do: "Open a topic's records first.".into(),
                 };
-                self.concluded.push(Concluded::failed(id, failure));
+                self.results.push(CommandResult::failed(id, failure));
             }
         }
     }
 
     fn drop_browser(&mut self) {
-        self.wires.forget(Client::Browse(self.browses));
+        self.connections
+            .close_client(OwnClientId::Browse(self.browse_id));
     }
 }
 
-/// Has a client know what happened on one of its connections.
-pub fn tell(machine: &mut dyn Machine, now: Time, link: LinkId, event: WireEvent) {
+/// Delivers a connection event to a client's state machine.
+pub fn deliver_event(machine: &mut dyn ClientMachine, now: Time, link: LinkId, event: LinkEvent) {
     match event {
-        WireEvent::Connected => machine.on_connected(now, link),
-        WireEvent::Frame(frame) => machine.on_frame(now, link, frame),
-        WireEvent::Disconnected { why, .. } => machine.on_disconnected(now, link, &why),
+        LinkEvent::Connected => machine.on_connected(now, link),
+        LinkEvent::Frame(frame) => machine.on_frame(now, link, frame),
+        LinkEvent::Disconnected { reason, .. } => machine.on_disconnected(now, link, &reason),
     }
 }

@@ -1,14 +1,17 @@
-//! The local socket that `klar ctl` talks to: one JSON line in, one JSON line out; many where records are read.
+//! The local socket that `klar ctl` connects to. A request is one JSON line; so is the response, except that reading
+//! records yields many lines.
 //!
-//! It lies in the data directory, and only its owner may open it. A slow or hostile line costs at most [`LINE_BYTES`].
-//! Commands run exactly as the window's do.
+//! The socket is in the data directory, and only its owner may open it. A slow or hostile request costs at most
+//! [`MAX_REQUEST_BYTES`] of memory. Commands run exactly as the window's do.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{BrokerFiles, ClusterSnapshot, Command, Done, ExportPlan, Failure, Isolation};
+use klar_inspect::{
+    BrokerFiles, ClusterSnapshot, Command, CommandSuccess, ExportPlan, Failure, Isolation,
+};
 use klar_system::{LocalAcceptor, LocalListener, LocalStream, local_path};
 use serde::{Deserialize, Serialize};
 use tokio::io::{
@@ -17,33 +20,37 @@ use tokio::io::{
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::spawn_local;
 
-use super::{Request, link};
+// These earlier names stay for programs that were written against a release.
+#[doc(hidden)]
+pub use self::{
+    ControlRequest as Ask, ControlServer as Control, ReceivedControlResponse as Heard,
+    SOCKET_PATH_FILE as SOCKET_ELSEWHERE, socket_path as socket_of,
+};
+use super::{ClusterRequest, link};
 
 /// The socket's name in the data directory.
 pub const SOCKET: &str = "ctl.sock";
-/// Where the socket is when it cannot be in the data directory: a file with its path. Its path may be too long, and on
-/// Windows a socket is no file.
-pub const SOCKET_ELSEWHERE: &str = "ctl.path";
-/// Longest line one question may have, bytes.
-const LINE_BYTES: u64 = 1024 * 1024;
-/// How long an asker may take for its line.
-const LINE_WAIT: std::time::Duration = std::time::Duration::from_secs(5);
-/// Pieces of text that wait to be written.
-const TEXTS_QUEUED: usize = 4;
-/// Conversations at a time.
-const CONVERSATIONS: usize = 16;
+/// The file that holds the socket's path when the socket cannot be in the data directory: the path may be too long, and
+/// on Windows the socket is not a file.
+pub const SOCKET_PATH_FILE: &str = "ctl.path";
+const MAX_REQUEST_BYTES: u64 = 1024 * 1024;
+/// How long a client may take to send its request line.
+const REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
+/// How many chunks of record text may wait to be written.
+const TEXT_QUEUE_CAPACITY: usize = 4;
+/// The maximum number of concurrent control connections.
+const MAX_CONNECTIONS: usize = 16;
 
-/// What can be asked.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
-pub enum Ask {
-    /// The picture the window draws.
+pub enum ControlRequest {
+    /// Returns the snapshot that the window draws.
     Snapshot,
-    /// The files of a broker that does not run.
+    /// Lists the files of a broker that is down.
     Files { broker: BrokerId },
-    /// Run a command and tell how it ended.
+    /// Runs a command and returns its result.
     Run { command: Command },
-    /// Records as an export writes them, but into the answer: any number of [`Told::Text`] before the end.
+    /// Streams records in an export format: any number of [`ControlResponse::Text`] lines precede the result.
     Read {
         plan: ExportPlan,
         #[serde(default)]
@@ -51,66 +58,72 @@ pub enum Ask {
     },
 }
 
-/// What comes back.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
-enum Told {
+enum ControlResponse {
     Snapshot(Arc<ClusterSnapshot>),
     Files(BrokerFiles),
     Text(String),
-    Done(Done),
+    Done(CommandSuccess),
     Failed(Failure),
 }
 
-/// What comes back, as the asker reads it.
+/// A `ControlResponse` as the client deserializes it.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Heard {
+pub enum ReceivedControlResponse {
     Files(BrokerFiles),
     Text(String),
-    Done(Done),
+    Done(CommandSuccess),
     Failed(Failure),
 }
 
-/// The open socket; it goes when this is dropped.
+/// The open control socket. Dropping it removes the socket.
 #[derive(Debug)]
-pub struct Control {
+pub struct ControlServer {
     listener: LocalListener,
-    /// The file that says where it is, if it is elsewhere.
-    pointer: Option<PathBuf>,
+    /// The file that holds the socket's path, if the socket is not in the data directory.
+    path_file: Option<PathBuf>,
 }
 
-impl Control {
-    /// Opens the socket for `dir`. The directory's lock is ours, so a socket found there is a dead one's.
+impl ControlServer {
+    /// Opens the socket for `dir`. This process holds the directory's lock, so an existing socket is stale.
     ///
     /// # Errors
-    /// The directory cannot be written.
-    pub fn open(dir: &Path) -> io::Result<Control> {
-        let wished = dir.join(SOCKET);
-        let path = local_path(&wished);
+    /// The directory is not writable.
+    pub fn open(dir: &Path) -> io::Result<ControlServer> {
+        let preferred = dir.join(SOCKET);
+        let path = local_path(&preferred);
         let listener = LocalListener::bind(&path)?;
-        let pointer = dir.join(SOCKET_ELSEWHERE);
-        if path == wished {
-            // One that a klar left which was killed on another system.
-            let _ = std::fs::remove_file(pointer);
-            let pointer = None;
-            return Ok(Control { listener, pointer });
+        let path_file = dir.join(SOCKET_PATH_FILE);
+        if path == preferred {
+            // Removes a stale path file, which a klar that was killed on another system may have left.
+            let _ = std::fs::remove_file(path_file);
+            let path_file = None;
+            return Ok(ControlServer {
+                listener,
+                path_file,
+            });
         }
-        std::fs::write(&pointer, path.as_os_str().as_encoded_bytes())?;
-        let pointer = Some(pointer);
-        Ok(Control { listener, pointer })
+        std::fs::write(&path_file, path.as_os_str().as_encoded_bytes())?;
+        let path_file = Some(path_file);
+        Ok(ControlServer {
+            listener,
+            path_file,
+        })
     }
 
-    /// Whoever asks from now on waits for [`Control::converse`]. Within the runtime that this is called in.
+    /// Starts listening; clients then wait until [`ControlServer::serve`] runs. The acceptor belongs to the current
+    /// runtime.
     pub fn listen(&self) -> io::Result<LocalAcceptor> {
         self.listener.acceptor()
     }
 
-    /// Answers whoever asks, until dropped.
-    pub async fn converse(
+    /// Serves clients until the future is dropped.
+    pub async fn serve(
         &self,
         acceptor: io::Result<LocalAcceptor>,
-        requests: mpsc::Sender<Request>,
+        requests: mpsc::Sender<ClusterRequest>,
     ) {
         let mut acceptor = match acceptor {
             Ok(acceptor) => acceptor,
@@ -119,9 +132,9 @@ impl Control {
                 return std::future::pending().await;
             }
         };
-        let turns = Arc::new(Semaphore::new(CONVERSATIONS));
+        let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         loop {
-            let Ok(turn) = Arc::clone(&turns).acquire_owned().await else {
+            let Ok(permit) = Arc::clone(&permits).acquire_owned().await else {
                 return;
             };
             let Ok(stream) = acceptor.accept().await else {
@@ -130,130 +143,142 @@ impl Control {
             };
             let requests = requests.clone();
             spawn_local(async move {
-                if let Err(error) = answer(stream, requests).await {
+                if let Err(error) = handle_connection(stream, requests).await {
                     tracing::debug!("ctl: {error}");
                 }
-                drop(turn);
+                drop(permit);
             });
         }
     }
 }
 
-impl Drop for Control {
+impl Drop for ControlServer {
     fn drop(&mut self) {
-        if let Some(pointer) = &self.pointer {
-            // Gone already is what we want.
-            let _ = std::fs::remove_file(pointer);
+        if let Some(path_file) = &self.path_file {
+            // The file may already have been removed.
+            let _ = std::fs::remove_file(path_file);
         }
     }
 }
 
-/// The socket of the klar that runs on `dir`.
-pub fn socket_of(dir: &Path) -> PathBuf {
-    match std::fs::read_to_string(dir.join(SOCKET_ELSEWHERE)) {
+/// Returns the socket path of the klar that runs on `dir`.
+pub fn socket_path(dir: &Path) -> PathBuf {
+    match std::fs::read_to_string(dir.join(SOCKET_PATH_FILE)) {
         Ok(path) => PathBuf::from(path),
         Err(_) => dir.join(SOCKET),
     }
 }
 
-async fn answer(stream: LocalStream, requests: mpsc::Sender<Request>) -> io::Result<()> {
+async fn handle_connection(
+    stream: LocalStream,
+    requests: mpsc::Sender<ClusterRequest>,
+) -> io::Result<()> {
     let (reader, mut writer) = tokio::io::split(stream);
-    let mut lines = BufReader::new(reader.take(LINE_BYTES));
+    let mut lines = BufReader::new(reader.take(MAX_REQUEST_BYTES));
     let mut line = String::new();
-    tokio::time::timeout(LINE_WAIT, lines.read_line(&mut line)).await??;
-    let mut asker = lines.into_inner().into_inner();
-    let (told, stopping) = match serde_json::from_str::<Ask>(&line) {
-        Ok(ask) => {
+    tokio::time::timeout(REQUEST_TIMEOUT, lines.read_line(&mut line)).await??;
+    let mut client = lines.into_inner().into_inner();
+    let (response, stopping) = match serde_json::from_str::<ControlRequest>(&line) {
+        Ok(control_request) => {
             let stopping = matches!(
-                ask,
-                Ask::Run {
+                control_request,
+                ControlRequest::Run {
                     command: Command::Stop
                 }
             );
-            let told = tokio::select! {
-                told = ask_cluster(ask, &requests, &mut writer) => told?,
-                // Nobody waits any more for what may take as long as time stands still.
-                () = hung_up(&mut asker) => return Ok(()),
+            let response = tokio::select! {
+                response = forward_request(control_request, &requests, &mut writer) => response?,
+                // Stop waiting if the client disconnects: a command may block for as long as time is paused.
+                () = wait_for_disconnect(&mut client) => return Ok(()),
             };
-            (told, stopping)
+            (response, stopping)
         }
-        Err(error) => (not_understood(&error), false),
+        Err(error) => (invalid_request(&error), false),
     };
-    write_line(&mut writer, &told).await?;
+    write_line(&mut writer, &response).await?;
     if stopping {
-        // The asker waits for the end of the program, which closes this for us.
+        // The client waits for the process to exit, which closes this connection.
         std::future::pending::<()>().await;
     }
     Ok(())
 }
 
-async fn write_line(writer: &mut (impl AsyncWrite + Unpin), told: &Told) -> io::Result<()> {
-    let mut text = serde_json::to_vec(told).map_err(io::Error::other)?;
+async fn write_line(
+    writer: &mut (impl AsyncWrite + Unpin),
+    response: &ControlResponse,
+) -> io::Result<()> {
+    let mut text = serde_json::to_vec(response).map_err(io::Error::other)?;
     text.push(b'\n');
     writer.write_all(&text).await
 }
 
-/// Waits until the asker is gone; what else it says is nothing we know.
-async fn hung_up(asker: &mut (impl AsyncRead + Unpin)) {
+/// Waits until the client disconnects, discarding any further input.
+async fn wait_for_disconnect(client: &mut (impl AsyncRead + Unpin)) {
     let mut more = [0; 64];
-    while matches!(asker.read(&mut more).await, Ok(bytes) if bytes > 0) {}
+    while matches!(client.read(&mut more).await, Ok(bytes) if bytes > 0) {}
 }
 
-/// The end of the answer. What comes before it is written at once.
-async fn ask_cluster(
-    ask: Ask,
-    requests: &mpsc::Sender<Request>,
+/// Forwards a request to the cluster and returns the final response. Earlier lines are written immediately.
+async fn forward_request(
+    control_request: ControlRequest,
+    requests: &mpsc::Sender<ClusterRequest>,
     writer: &mut (impl AsyncWrite + Unpin),
-) -> io::Result<Told> {
+) -> io::Result<ControlResponse> {
     let (reply, outcome) = oneshot::channel();
-    let request = match ask {
-        Ask::Snapshot => {
-            let (reply, picture) = oneshot::channel();
-            // A cluster that is gone drops the reply, too.
-            let _ = requests.send(Request::Snapshot(reply)).await;
-            return Ok(picture.await.map_or_else(|_| going_down(), Told::Snapshot));
+    let request = match control_request {
+        ControlRequest::Snapshot => {
+            let (reply, snapshot) = oneshot::channel();
+            // A cluster that has stopped drops the reply sender.
+            let _ = requests.send(ClusterRequest::Snapshot(reply)).await;
+            return Ok(snapshot
+                .await
+                .map_or_else(|_| shutting_down(), ControlResponse::Snapshot));
         }
-        Ask::Files { broker } => {
+        ControlRequest::Files { broker } => {
             let (reply, files) = oneshot::channel();
-            let _ = requests.send(Request::Files(broker, reply)).await;
+            let _ = requests.send(ClusterRequest::Files(broker, reply)).await;
             return Ok(match files.await {
-                Ok(Ok(files)) => files.await.map_or_else(|_| going_down(), Told::Files),
-                Ok(Err(failure)) => Told::Failed(failure),
-                Err(_) => going_down(),
+                Ok(Ok(files)) => files
+                    .await
+                    .map_or_else(|_| shutting_down(), ControlResponse::Files),
+                Ok(Err(failure)) => ControlResponse::Failed(failure),
+                Err(_) => shutting_down(),
             });
         }
-        Ask::Run { command } => Request::Run(command, reply),
-        Ask::Read { plan, isolation } => {
-            let (texts, mut written) = mpsc::channel(TEXTS_QUEUED);
-            let read = Request::Read((plan, isolation), texts, reply);
+        ControlRequest::Run { command } => ClusterRequest::Run(command, reply),
+        ControlRequest::Read { plan, isolation } => {
+            let (texts, mut written) = mpsc::channel(TEXT_QUEUE_CAPACITY);
+            let read = ClusterRequest::Read((plan, isolation), texts, reply);
             let _ = requests.send(read).await;
             while let Some(text) = written.recv().await {
                 let text = String::from_utf8_lossy(&text).into_owned();
-                write_line(writer, &Told::Text(text)).await?;
+                write_line(writer, &ControlResponse::Text(text)).await?;
             }
-            return Ok(told(outcome.await));
+            return Ok(to_response(outcome.await));
         }
     };
     let _ = requests.send(request).await;
-    Ok(told(outcome.await))
+    Ok(to_response(outcome.await))
 }
 
-fn told(outcome: Result<Result<Done, Failure>, oneshot::error::RecvError>) -> Told {
+fn to_response(
+    outcome: Result<Result<CommandSuccess, Failure>, oneshot::error::RecvError>,
+) -> ControlResponse {
     match outcome {
-        Ok(Ok(done)) => Told::Done(done),
-        Ok(Err(failure)) => Told::Failed(failure),
-        Err(_) => going_down(),
+        Ok(Ok(done)) => ControlResponse::Done(done),
+        Ok(Err(failure)) => ControlResponse::Failed(failure),
+        Err(_) => shutting_down(),
     }
 }
 
-fn going_down() -> Told {
-    Told::Failed(link::going_down())
+fn shutting_down() -> ControlResponse {
+    ControlResponse::Failed(link::stopping_failure())
 }
 
-fn not_understood(error: &serde_json::Error) -> Told {
-    Told::Failed(Failure {
+fn invalid_request(error: &serde_json::Error) -> ControlResponse {
+    ControlResponse::Failed(Failure {
         name: "NOT_UNDERSTOOD".into(),
-        what: format!("the question is no JSON this version knows: {error}"),
-        what_to_do: "Use the ctl of the same klar.".into(),
+        what: format!("unknown command or invalid JSON: {error}"),
+        what_to_do: "Use `klar ctl` from the same klar version.".into(),
     })
 }

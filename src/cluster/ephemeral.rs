@@ -9,62 +9,62 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use klar_storage::DirLock;
-use klar_system::{exact, owner, patiently};
+use klar_system::{owner, retry_if_busy, verbatim_path};
 
-use super::chance;
+use super::entropy;
 
-/// Says that a directory goes with its cluster.
-const MARK: &str = ".ephemeral";
+/// The file that marks a directory as ephemeral.
+const MARKER_FILE: &str = ".ephemeral";
 
-/// Where a new one will be.
+/// Returns the path for a new ephemeral directory.
 pub fn new_dir() -> PathBuf {
-    let unique = chance::number();
+    let unique = entropy::random_u64();
     let name = format!("klar-{}-{unique:016x}", std::process::id());
     std::env::temp_dir().join(name)
 }
 
-/// Says that a locked directory is ephemeral.
+/// Marks a locked directory as ephemeral.
 pub fn mark(dir: &Path) -> io::Result<()> {
-    fs::write(dir.join(MARK), b"")
+    fs::write(dir.join(MARKER_FILE), b"")
 }
 
-/// Has a directory stay that somebody opens by its name: whatever it was, it is theirs.
-pub fn keep(dir: &Path) -> io::Result<()> {
-    match fs::remove_file(dir.join(MARK)) {
+/// Removes the marker from a directory that a user opened by name, so that it is never deleted.
+pub fn unmark(dir: &Path) -> io::Result<()> {
+    match fs::remove_file(dir.join(MARKER_FILE)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
 }
 
-/// Removes one. Its hidden files go last, because the next cluster knows by them what it may remove if this is
-/// interrupted.
+/// Deletes an ephemeral directory. Its hidden files go last, so that if this is interrupted the next cluster still
+/// recognises the directory.
 pub fn remove(dir: &Path) {
-    // What cannot be removed is in the system's temporary directory anyway.
+    // Errors are ignored: whatever remains is in the system's temporary directory anyway.
     for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         if entry.file_name().as_encoded_bytes().starts_with(b".") {
             continue;
         }
         let path = entry.path();
         let _ = if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-            patiently(|| fs::remove_dir_all(exact(&path)))
+            retry_if_busy(|| fs::remove_dir_all(verbatim_path(&path)))
         } else {
-            patiently(|| fs::remove_file(exact(&path)))
+            retry_if_busy(|| fs::remove_file(verbatim_path(&path)))
         };
     }
-    let _ = patiently(|| fs::remove_dir_all(exact(dir)));
+    let _ = retry_if_busy(|| fs::remove_dir_all(verbatim_path(dir)));
 }
 
-/// Removes those beside `own` whose clusters were killed.
-pub fn remove_left_behind(own: &Path) {
-    let Some(beside) = own.parent() else {
+/// Deletes the sibling directories of `own` that killed clusters left behind.
+pub fn remove_abandoned(own: &Path) {
+    let Some(parent) = own.parent() else {
         return;
     };
-    for entry in fs::read_dir(beside).into_iter().flatten().flatten() {
+    for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
         let path = entry.path();
-        let is_named = entry.file_name().to_str().is_some_and(is_name);
-        if is_named && path != own && is_ours(&path, own) {
-            // Held while it is removed, so that nobody else begins to.
-            let lock = DirLock::of_the_dead(&path);
+        let is_named = entry.file_name().to_str().is_some_and(is_ephemeral_name);
+        if is_named && path != own && is_removable(&path, own) {
+            // The lock is held during the removal, so that no other process starts removing it too.
+            let lock = DirLock::acquire_abandoned(&path);
             if lock.is_some() {
                 remove(&path);
             }
@@ -72,8 +72,8 @@ pub fn remove_left_behind(own: &Path) {
     }
 }
 
-/// Whether [`new_dir`] could have called it so.
-fn is_name(name: &str) -> bool {
+/// Whether `name` has the format that [`new_dir`] generates.
+fn is_ephemeral_name(name: &str) -> bool {
     let numbers = name.strip_prefix("klar-").and_then(|n| n.split_once('-'));
     numbers.is_some_and(|(process, unique)| {
         process.parse::<u32>().is_ok()
@@ -82,12 +82,16 @@ fn is_name(name: &str) -> bool {
     })
 }
 
-/// Whether it is a directory of the same user, no link to one, and marked.
-fn is_ours(dir: &Path, own: &Path) -> bool {
-    let (Ok(its), Ok(owns)) = (fs::symlink_metadata(dir), fs::symlink_metadata(own)) else {
+/// Whether `dir` is a marked directory, not a symbolic link, and has the same owner as `own`.
+fn is_removable(dir: &Path, own: &Path) -> bool {
+    let (Ok(dir_metadata), Ok(own_metadata)) =
+        (fs::symlink_metadata(dir), fs::symlink_metadata(own))
+    else {
         return false;
     };
-    its.is_dir() && owner(&its) == owner(&owns) && dir.join(MARK).is_file()
+    dir_metadata.is_dir()
+        && owner(&dir_metadata) == owner(&own_metadata)
+        && dir.join(MARKER_FILE).is_file()
 }
 
 #[cfg(test)]
@@ -110,16 +114,18 @@ mod tests {
             mark(dir).unwrap();
         }
         for dir in [&own, &dead, &kept, &other] {
-            drop(DirLock::take(dir).unwrap());
+            drop(DirLock::acquire(dir).unwrap());
         }
-        keep(&kept).unwrap();
-        keep(&kept).unwrap();
-        let _lock = DirLock::take(&living).unwrap();
-        remove_left_behind(&own);
+        unmark(&kept).unwrap();
+        unmark(&kept).unwrap();
+        let _lock = DirLock::acquire(&living).unwrap();
+        remove_abandoned(&own);
         assert!(!dead.exists());
         for dir in [&own, &living, &kept, &never_locked, &other] {
             assert!(dir.join("broker-1/t-0").exists(), "{}", dir.display());
         }
-        assert!(is_name(new_dir().file_name().unwrap().to_str().unwrap()));
+        assert!(is_ephemeral_name(
+            new_dir().file_name().unwrap().to_str().unwrap()
+        ));
     }
 }

@@ -7,35 +7,36 @@
 //! Reading order: `start`, `core`, `routing`, `brokers`, `picture`, `commands` with klar's own clients.
 
 mod admin;
+mod aliases;
 mod blocking;
 mod brokers;
 mod browse;
-mod callers;
-mod chance;
+mod command_result;
 mod commands;
-mod concluded;
-mod consuming;
+mod connections;
+mod consumers;
 pub mod control;
 #[doc(hidden)]
 pub mod copying;
-mod core;
 mod embedded;
+mod entropy;
 mod ephemeral;
+mod event_loop;
+mod job;
 mod link;
 mod listeners;
-mod picture;
-mod producing;
+mod producers;
 mod range_reader;
 mod remote;
 mod routing;
 mod signals;
+mod snapshot;
 #[doc(hidden)]
 pub mod sources;
 mod start;
 mod start_file;
 mod transfers;
-mod way;
-mod wires;
+mod waiters;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -50,41 +51,43 @@ pub use admin::connection::{AdminConnection, CallTimeout};
 pub use embedded::{ClusterError, TIME_LIMIT, TopicRecord};
 use klar_inspect::Durability;
 pub use link::ClusterLink;
-use link::Request;
+use link::ClusterRequest;
 #[doc(hidden)]
-pub use link::going_down;
+pub use link::stopping_failure;
 #[doc(hidden)]
 pub use listeners::SETTINGS as LISTENER_SETTINGS;
 #[doc(hidden)]
-pub use signals::Signals;
+pub use signals::ShutdownSignals;
 pub use start::StartError;
 #[doc(hidden)]
 pub use start_file::StartFile;
 #[doc(hidden)]
-pub use transfers::{FileCheck, OpenFile, TopicLimits};
+pub use transfers::{FileCheck, SampledFile, TopicLimits};
 
-/// Brokers one cluster may have.
+/// The maximum number of brokers in a cluster.
 pub const MAX_BROKERS: u32 = 10;
 
-/// What to start.
+/// The configuration of a cluster to start.
 #[derive(Debug, Clone)]
 pub struct ClusterConfig {
-    /// `None` keeps nothing beyond the cluster's end.
+    /// Where data is stored. With `None`, all data is discarded when the cluster stops.
     pub data_dir: Option<PathBuf>,
     pub listen: IpAddr,
-    /// 0 is any free port; otherwise the next free one is taken. Further brokers take the ports behind it.
+    /// The first broker's port; further brokers take the ports after it. 0 means any free port. If the port is in use,
+    /// the next free one is taken.
     pub port: u16,
-    /// How many brokers; `None` is as many as the directory belongs to. Never fewer than that.
+    /// The number of brokers. `None` means as many as the data directory was used with; there are never fewer than
+    /// that.
     pub brokers: Option<u32>,
     pub durability: Durability,
-    /// Broker configurations by Kafka's names. Listeners that they name outweigh `listen` and `port`.
+    /// Broker configs under Kafka's names. Listeners configured here take precedence over `listen` and `port`.
     pub settings: Vec<(String, String)>,
-    /// Keep showing brokers that crashed, instead of ending when the last one did.
+    /// Keeps the cluster up and shows crashed brokers, instead of stopping when the last broker has crashed.
     pub stay_after_crash: bool,
 }
 
 impl Default for ClusterConfig {
-    /// Three brokers on free ports of 127.0.0.1 that keep nothing beyond their end.
+    /// Three brokers on free ports of 127.0.0.1, whose data is discarded when they stop.
     fn default() -> ClusterConfig {
         ClusterConfig {
             data_dir: None,
@@ -101,10 +104,10 @@ impl Default for ClusterConfig {
 /// One more listener, open on all addresses of this machine, for clients in containers or on other machines.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[doc(hidden)]
-pub struct Advertise {
-    /// The host those clients are told.
+pub struct ExternalListener {
+    /// The host name advertised to those clients.
     pub host: String,
-    /// The port of broker 1, open and told; broker n has the one n − 1 above.
+    /// The port that broker 1 binds and advertises; broker n uses this port plus n − 1.
     pub port: u16,
 }
 
@@ -112,15 +115,15 @@ pub struct Advertise {
 #[derive(Debug, Clone, Default)]
 #[doc(hidden)]
 pub struct StartExtras {
-    pub advertise: Option<Advertise>,
-    /// A variable and its value, which a new directory takes as its cluster id.
+    pub advertise: Option<ExternalListener>,
+    /// The name and value of an environment variable that gives a new data directory its cluster id.
     pub cluster_id: Option<(String, String)>,
     /// The variable or file that a setting comes from, for messages about that setting.
     pub origins: BTreeMap<String, String>,
 }
 
 impl StartExtras {
-    /// A message about a setting, after the setting's origin.
+    /// Prefixes a message about a setting with the setting's origin.
     fn with_origin(&self, setting: &str, message: impl std::fmt::Display) -> String {
         match self.origins.get(setting) {
             Some(origin) => format!("{origin}: {message}"),
@@ -129,23 +132,23 @@ impl StartExtras {
     }
 }
 
-/// What stays the same while a cluster runs.
+/// The properties of a cluster that do not change while it runs.
 #[derive(Debug, Clone)]
 pub struct ClusterFacts {
     pub cluster_id: String,
-    /// What clients on this machine connect to: every broker the cluster started with.
+    /// The bootstrap servers for clients on this machine: every broker the cluster started with.
     pub bootstrap: String,
     /// Where the first broker listens.
     pub listen: SocketAddr,
     pub beyond_loopback: bool,
     /// Where the lock and the control socket are.
     pub dir: PathBuf,
-    /// The directory records are kept in beyond the cluster's end, if any.
+    /// The directory where records remain after the cluster stops, if any.
     pub kept_dir: Option<String>,
     pub durability: Durability,
 }
 
-/// How a cluster ended.
+/// Why a cluster stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClusterEnd {
     Stopped,
@@ -155,59 +158,60 @@ pub enum ClusterEnd {
     },
 }
 
-/// A running cluster. When it is dropped, its brokers end, and an ephemeral one's directory is gone.
+/// A running cluster. Dropping it stops its brokers and, if the cluster is ephemeral, deletes its directory.
 ///
-/// [`ClusterConfig::default`] and [`Cluster::with_brokers`] say what a test gets. Every method that changes something waits
-/// until that is done, for at most [`TIME_LIMIT`], and works on the thread of an asynchronous test, too.
+/// See [`ClusterConfig::default`] and [`Cluster::with_brokers`] for the defaults that a test gets. Every method that
+/// changes something blocks until the change is done, for at most [`TIME_LIMIT`], and may also be called from an
+/// asynchronous test.
 #[derive(Debug)]
 pub struct Cluster {
     pub facts: ClusterFacts,
-    /// What the window uses: commands and pictures without waiting.
+    /// The non-blocking handle for commands and snapshots, which the window uses.
     pub link: ClusterLink,
-    running: Running,
+    thread: ClusterThread,
     time_limit: Duration,
 }
 
-/// The thread of a cluster. Dropping it ends the brokers.
+/// The cluster's thread. Dropping it stops the brokers.
 #[derive(Debug)]
-struct Running {
+struct ClusterThread {
     link: ClusterLink,
-    /// End the whole program when the cluster has ended.
-    exit: Arc<AtomicBool>,
-    /// `None` once it was waited for.
+    /// Whether the process exits when the cluster has stopped.
+    exit_on_stop: Arc<AtomicBool>,
+    /// `None` once the thread has been joined.
     thread: Option<JoinHandle<ClusterEnd>>,
 }
 
-/// Which ports a start takes.
+/// Which ports the brokers bind at startup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[doc(hidden)]
 pub enum PortChoice {
     Configured,
-    /// Those that the directory had, if it had any.
-    Last,
-    /// Any free ones. The directory keeps its last ports for the next start.
+    /// The ports saved in the data directory, if there are any.
+    LastUsed,
+    /// Any free ports. The data directory keeps its saved ports for the next start.
     Temporary,
 }
 
 impl Cluster {
-    /// Starts everything and returns when clients can connect.
+    /// Starts the cluster and returns when clients can connect.
     ///
     /// # Errors
-    /// The directory is in use or cannot be opened, or no port can.
+    /// The data directory is in use or cannot be opened, or no port can be bound.
     pub fn start(config: ClusterConfig) -> Result<Cluster, StartError> {
         start::start(config, PortChoice::Configured, &StartExtras::default())
     }
 
-    /// As [`Cluster::start`], but brokers listen where they did when the directory was last used, as far as those
-    /// ports are free; the wished port counts for a directory that was not.
+    /// Like [`Cluster::start`], but the brokers listen on the ports they had when the data directory was last used, if
+    /// those are free. The configured port applies only to a directory that was never used.
     ///
     /// # Errors
-    /// As [`Cluster::start`].
+    /// Same as [`Cluster::start`].
     pub fn start_again(config: ClusterConfig) -> Result<Cluster, StartError> {
-        start::start(config, PortChoice::Last, &StartExtras::default())
+        start::start(config, PortChoice::LastUsed, &StartExtras::default())
     }
 
-    /// As one of the two above, with what only the command line can ask for.
+    /// Like [`Cluster::start`] or [`Cluster::start_again`], with the options that only the command line offers.
     #[doc(hidden)]
     pub fn start_with(
         config: ClusterConfig,
@@ -217,37 +221,41 @@ impl Cluster {
         start::start(config, ports, extras)
     }
 
-    /// From now on the program exits when the cluster has ended, whatever its main thread does.
+    /// Makes the process exit when the cluster has stopped, whatever its main thread is doing.
     pub fn exit_when_stopped(&self) {
-        self.running.exit.store(true, Ordering::Release);
+        self.thread.exit_on_stop.store(true, Ordering::Release);
     }
 
-    /// Takes [`Cluster::exit_when_stopped`] back, so that the caller chooses the exit code.
+    /// Undoes [`Cluster::exit_when_stopped`], so that the caller chooses the exit code.
     #[doc(hidden)]
     pub fn return_when_stopped(&self) {
-        self.running.exit.store(false, Ordering::Release);
+        self.thread.exit_on_stop.store(false, Ordering::Release);
     }
 
-    /// From now on SIGTERM, SIGHUP and Ctrl-C stop the cluster cleanly; a second one ends the program at once. Without
-    /// this, and until [`Cluster::wait`], signals do what they do to any program.
+    /// Makes SIGTERM, SIGHUP and Ctrl-C stop the cluster cleanly; a second signal ends the process at once. Until this
+    /// or [`Cluster::wait`] is called, signals have their default effect.
     pub fn stop_on_signals(&self) {
         let requests = self.link.requests();
-        let heed = |heard| Request::HeedSignals { requests, heard };
-        blocking::wait(self.link.ask(heed));
+        let make_request = |ack| ClusterRequest::HandleSignals { requests, ack };
+        blocking::wait(self.link.call(make_request));
     }
 
-    /// Waits for the end: a signal, a command to stop, or a crash of the last broker.
+    /// Blocks until the cluster stops because of a signal, a stop command or a crash of the last broker.
     pub fn wait(mut self) -> ClusterEnd {
         self.stop_on_signals();
-        self.running.join()
+        self.thread.join()
     }
 }
 
-impl Running {
-    fn new(link: ClusterLink, exit: Arc<AtomicBool>, thread: JoinHandle<ClusterEnd>) -> Running {
-        Running {
+impl ClusterThread {
+    fn new(
+        link: ClusterLink,
+        exit_on_stop: Arc<AtomicBool>,
+        thread: JoinHandle<ClusterEnd>,
+    ) -> ClusterThread {
+        ClusterThread {
             link,
-            exit,
+            exit_on_stop,
             thread: Some(thread),
         }
     }
@@ -262,12 +270,12 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for ClusterThread {
     fn drop(&mut self) {
         if self.thread.is_some() {
             let cause = "the program has dropped it".to_owned();
-            // A cluster that has ended needs no stop.
-            let _ = blocking::wait(self.link.requests().send(Request::Stop { cause }));
+            // This fails only if the cluster has already stopped.
+            let _ = blocking::wait(self.link.requests().send(ClusterRequest::Stop { cause }));
             self.join();
         }
     }

@@ -1,93 +1,94 @@
-//! How other threads reach the cluster: a watch for pictures, a bounded queue for everything else.
+//! How other threads communicate with the cluster: a watch channel for snapshots, and a bounded queue for everything
+//! else.
 //!
-//! No call here blocks but [`ClusterLink::run`].
+//! Only [`ClusterLink::run`] blocks.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use klar_access::Access;
+use klar_access::ClusterAccess;
 use klar_base::ids::BrokerId;
-use klar_client::Address;
+use klar_client::BrokerAddress;
 use klar_inspect::{
-    BrokerFiles, ClusterSnapshot, Command, CommandId, Done, ExportPlan, Failure, Focus, Isolation,
-    Made, Sight, StartFrom,
+    BrokerFiles, ClusterSnapshot, Command, CommandId, CommandSuccess, CreatedResources, ExportPlan,
+    Failure, Isolation, SnapshotFocus, StartFrom, VisibleRows,
 };
-use klar_runtime::{Clock, Course};
+use klar_runtime::{ClusterClock, TimeScale};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::blocking;
 
-/// Requests not yet taken by the cluster's thread.
-pub const REQUESTS_QUEUED: usize = 1_024;
+/// The capacity of the request queue to the cluster's thread.
+pub const REQUEST_QUEUE_CAPACITY: usize = 1_024;
 
-/// What becomes of a command somebody waits for.
-pub type Reply = oneshot::Sender<Result<Done, Failure>>;
+/// Sends a command's result to the caller that waits for it.
+pub type CommandReply = oneshot::Sender<Result<CommandSuccess, Failure>>;
 
-/// Where the files of a broker go, or why there are none to list.
+/// Sends either a receiver for a broker's file listing, or the reason why there is none.
 pub type FilesReply = oneshot::Sender<Result<oneshot::Receiver<BrokerFiles>, Failure>>;
 
-/// Where the brokers listen, where each takes in which connections are klar's own, and how their time passes.
+/// What a client on another thread needs to connect: the brokers' addresses, the channels that announce klar's own
+/// connections, and the time scale.
 #[derive(Debug)]
-pub struct Reach {
-    pub addresses: Vec<Address>,
-    pub own: Vec<(u16, mpsc::Sender<SocketAddr>)>,
-    pub courses: watch::Receiver<Course>,
-    /// How to get into a remote cluster; `None` for klar's own.
-    pub access: Option<Access>,
+pub struct ConnectInfo {
+    pub addresses: Vec<BrokerAddress>,
+    pub own_connection_senders: Vec<(u16, mpsc::Sender<SocketAddr>)>,
+    pub time_scale: watch::Receiver<TimeScale>,
+    /// The connection settings of a remote cluster; `None` for klar's own.
+    pub access: Option<ClusterAccess>,
 }
 
-impl Reach {
-    /// Any cluster, as a foreign client reaches it.
-    pub fn of(access: Access) -> Reach {
-        Reach {
+impl ConnectInfo {
+    /// Connects to any cluster as an ordinary external client.
+    pub fn from_access(access: ClusterAccess) -> ConnectInfo {
+        ConnectInfo {
             addresses: access.servers.clone(),
-            own: Vec::new(),
-            courses: Clock::new().courses(),
+            own_connection_senders: Vec::new(),
+            time_scale: ClusterClock::new().time_scales(),
             access: Some(access),
         }
     }
 }
 
-/// What an errand about a start file came to.
-pub struct ErrandEnd {
-    pub result: Result<Done, Failure>,
-    /// What it made, also if it failed.
-    pub made: Made,
+/// The result of a start-file job.
+pub struct StartFileJobResult {
+    pub result: Result<CommandSuccess, Failure>,
+    /// The resources that the job created, even if it failed.
+    pub created: CreatedResources,
     /// The file that counts as applied from now on.
     pub applied: Option<StartFrom>,
-    /// All that was made before is gone.
+    /// All previously created resources were removed.
     pub cleared: bool,
-    /// What the file of this name made is gone.
+    /// The name of the start file whose resources were removed.
     pub removed: Option<String>,
 }
 
-/// What a transfer of records reports.
-pub enum TransferNews {
-    Moved(Progress),
-    Ended(TransferEnd),
+/// A report from a record transfer.
+pub enum TransferUpdate {
+    Progress(TransferProgress),
+    Finished(TransferResult),
 }
 
-/// How far a transfer is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Progress {
-    /// Records that arrived.
+pub struct TransferProgress {
+    /// The number of records transferred.
     pub records: u64,
-    /// Of a file its bytes, of a topic its offsets.
+    /// Progress: bytes for an import, offsets for an export.
     pub done: u64,
-    pub of: u64,
+    pub total: u64,
 }
 
-/// What a transfer came to.
-pub enum TransferEnd {
-    Complete(Done),
-    /// Somebody ended it. This says how far it came.
+/// How a transfer finished.
+pub enum TransferResult {
+    Complete(CommandSuccess),
+    /// The transfer was cancelled. The failure states how far it got.
     Cancelled(Failure),
     Failed(Failure),
 }
 
-/// The cluster ends while somebody waits for it.
-pub fn going_down() -> Failure {
+/// The failure for a request that the cluster cannot serve because it is stopping.
+pub fn stopping_failure() -> Failure {
     Failure {
         name: "STOPPING".into(),
         what: "klar stops and takes no more commands".into(),
@@ -95,132 +96,135 @@ pub fn going_down() -> Failure {
     }
 }
 
-/// What the cluster's thread is asked.
-pub enum Request {
-    /// Run a command; its outcome appears in a later picture.
+/// A request to the cluster's thread.
+pub enum ClusterRequest {
+    /// Runs a command; its outcome appears in a later snapshot.
     Command(CommandId, Command),
-    /// Run a command for one who waits.
-    Run(Command, Reply),
-    /// The same for a step of a larger command. Pictures have the outcome of that one alone.
-    Step(Command, Reply),
-    Focus(Focus),
-    Sight(Sight),
-    /// The newest picture was read: another is wanted when there is news.
-    Look,
-    /// Call this after each new picture.
-    OnNews(Box<dyn Fn() + Send + Sync>),
-    /// The files of a broker that does not run.
+    /// Runs a command and replies with its result.
+    Run(Command, CommandReply),
+    /// Like `Run`, for one step of a larger command. Only the larger command's outcome appears in snapshots.
+    RunStep(Command, CommandReply),
+    Focus(SnapshotFocus),
+    VisibleRows(VisibleRows),
+    /// The latest snapshot was read; publish another when something changes.
+    NextSnapshot,
+    /// Registers a callback to run after each new snapshot.
+    OnUpdate(Box<dyn Fn() + Send + Sync>),
+    /// Lists the files of a broker that is down.
     Files(BrokerId, FilesReply),
-    /// How clients that are driven elsewhere reach the brokers.
-    Reach(oneshot::Sender<Reach>),
-    /// What was asked about a start file has ended.
-    ErrandEnded(CommandId, ErrandEnd),
-    /// Send the text of records, piece by piece, to one who also waits for the end.
-    Read((ExportPlan, Isolation), mpsc::Sender<Vec<u8>>, Reply),
-    /// What happened to the transfer with this number.
-    Transfer(u64, TransferNews),
-    /// A fresh picture.
+    /// Returns what a client on another thread needs to connect.
+    ConnectInfo(oneshot::Sender<ConnectInfo>),
+    /// A start-file job has finished.
+    StartFileJobFinished(CommandId, StartFileJobResult),
+    /// Streams records as text, chunk by chunk, and then replies with the result.
+    Read((ExportPlan, Isolation), mpsc::Sender<Vec<u8>>, CommandReply),
+    /// An update from the transfer with this id.
+    Transfer(u64, TransferUpdate),
+    /// Returns a fresh snapshot.
     Snapshot(oneshot::Sender<Arc<ClusterSnapshot>>),
-    /// From now on signals that stop programs are passed to `requests` as a wish to stop. `heard` is dropped then.
-    HeedSignals {
-        requests: mpsc::Sender<Request>,
-        heard: oneshot::Sender<()>,
+    /// Installs handlers that forward stop signals to `requests`. `ack` is dropped once that is done.
+    HandleSignals {
+        requests: mpsc::Sender<ClusterRequest>,
+        ack: oneshot::Sender<()>,
     },
     Stop {
         cause: String,
     },
 }
 
-/// A cloneable way to the cluster.
+/// A cloneable handle to the cluster.
 #[derive(Debug, Clone)]
 pub struct ClusterLink {
-    requests: mpsc::Sender<Request>,
-    shown: watch::Receiver<Arc<ClusterSnapshot>>,
-    looking: Arc<AtomicBool>,
+    requests: mpsc::Sender<ClusterRequest>,
+    snapshots: watch::Receiver<Arc<ClusterSnapshot>>,
+    snapshot_requested: Arc<AtomicBool>,
     next_command: Arc<AtomicU64>,
 }
 
 impl ClusterLink {
     pub(super) fn new(
-        requests: mpsc::Sender<Request>,
-        shown: watch::Receiver<Arc<ClusterSnapshot>>,
-        looking: Arc<AtomicBool>,
+        requests: mpsc::Sender<ClusterRequest>,
+        snapshots: watch::Receiver<Arc<ClusterSnapshot>>,
+        snapshot_requested: Arc<AtomicBool>,
         next_command: Arc<AtomicU64>,
     ) -> ClusterLink {
         ClusterLink {
             requests,
-            shown,
-            looking,
+            snapshots,
+            snapshot_requested,
             next_command,
         }
     }
 
-    /// The newest picture; asks for the next.
+    /// Returns the latest snapshot and requests the next one.
     pub fn latest(&self) -> Arc<ClusterSnapshot> {
-        if !self.looking.swap(true, Ordering::AcqRel) && !self.try_send(Request::Look) {
-            self.looking.store(false, Ordering::Release);
+        if !self.snapshot_requested.swap(true, Ordering::AcqRel)
+            && !self.try_send(ClusterRequest::NextSnapshot)
+        {
+            self.snapshot_requested.store(false, Ordering::Release);
         }
         self.peek()
     }
 
-    /// The newest picture, without asking for the next.
+    /// Returns the latest snapshot without requesting the next one.
     pub(crate) fn peek(&self) -> Arc<ClusterSnapshot> {
-        Arc::clone(&self.shown.borrow())
+        Arc::clone(&self.snapshots.borrow())
     }
 
-    /// What pictures contain from now on.
-    pub fn set_focus(&self, focus: Focus) {
-        self.try_send(Request::Focus(focus));
+    /// Selects the details that later snapshots contain.
+    pub fn set_focus(&self, focus: SnapshotFocus) {
+        self.try_send(ClusterRequest::Focus(focus));
     }
 
-    pub(crate) fn set_sight(&self, sight: Sight) {
-        self.try_send(Request::Sight(sight));
+    pub(crate) fn set_visible_rows(&self, visible_rows: VisibleRows) {
+        self.try_send(ClusterRequest::VisibleRows(visible_rows));
     }
 
-    /// Queues a command; `None` when the queue is full or the cluster is gone.
+    /// Queues a command. Returns `None` if the queue is full or the cluster has stopped.
     pub fn send(&self, command: Command) -> Option<CommandId> {
         let id = CommandId(self.next_command.fetch_add(1, Ordering::Relaxed));
-        self.try_send(Request::Command(id, command)).then_some(id)
+        self.try_send(ClusterRequest::Command(id, command))
+            .then_some(id)
     }
 
-    /// Runs a command and waits for its end. Not for threads that must go on meanwhile, such as an event loop's.
+    /// Runs a command and blocks until it has finished. Do not call it from a thread that must stay responsive, such as
+    /// an event loop's.
     ///
     /// # Errors
-    /// Why the command failed, or that the cluster is gone.
-    pub fn run(&self, command: Command) -> Result<Done, Failure> {
-        let ended = blocking::wait(self.ask(|reply| Request::Run(command, reply)));
-        ended.unwrap_or_else(|| Err(going_down()))
+    /// The command failed, or the cluster has stopped.
+    pub fn run(&self, command: Command) -> Result<CommandSuccess, Failure> {
+        let result = blocking::wait(self.call(|reply| ClusterRequest::Run(command, reply)));
+        result.unwrap_or_else(|| Err(stopping_failure()))
     }
 
-    /// Asks the cluster's thread for something, however many others do. `None` once the cluster is gone.
-    pub(super) async fn ask<T>(
+    /// Sends a request, waiting for room in the queue, and awaits the reply. Returns `None` if the cluster has stopped.
+    pub(super) async fn call<T>(
         &self,
-        request: impl FnOnce(oneshot::Sender<T>) -> Request,
+        request: impl FnOnce(oneshot::Sender<T>) -> ClusterRequest,
     ) -> Option<T> {
-        let (reply, answer) = oneshot::channel();
-        // A cluster that is gone drops the reply, too.
+        let (reply, response) = oneshot::channel();
+        // A cluster that has stopped drops the reply sender.
         let _ = self.requests.send(request(reply)).await;
-        answer.await.ok()
+        response.await.ok()
     }
 
-    /// The queue to the cluster's thread.
-    pub(super) fn requests(&self) -> mpsc::Sender<Request> {
+    pub(super) fn requests(&self) -> mpsc::Sender<ClusterRequest> {
         self.requests.clone()
     }
 
-    /// Calls `wake` after each new picture, from the cluster's thread.
+    /// Calls `wake` on the cluster's thread after each new snapshot.
     pub fn on_news(&self, wake: Box<dyn Fn() + Send + Sync>) {
-        self.try_send(Request::OnNews(wake));
+        self.try_send(ClusterRequest::OnUpdate(wake));
     }
 
     /// Stops the cluster cleanly.
     pub fn stop(&self, cause: &str) {
-        self.try_send(Request::Stop {
+        self.try_send(ClusterRequest::Stop {
             cause: cause.to_owned(),
         });
     }
 
-    fn try_send(&self, request: Request) -> bool {
+    fn try_send(&self, request: ClusterRequest) -> bool {
         self.requests.try_send(request).is_ok()
     }
 }

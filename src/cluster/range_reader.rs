@@ -7,16 +7,16 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_client::{CallError, Consumer, ConsumerEvent, Fetched, OffsetQuery, Start};
-use klar_inspect::Place;
+use klar_client::{ClientError, Consumer, ConsumerEvent, FetchedRecords, OffsetQuery, OffsetSpec};
+use klar_inspect::NamedPartition;
 
-use super::way::Driver;
+use super::job::ClientDriver;
 
 pub struct RangeReader {
     pub consumer: Consumer,
     /// The offsets that are still to be fetched. A partition is removed at the end of its range.
-    remaining: BTreeMap<Place, Range<Offset>>,
-    lookups: BTreeMap<Place, RangeLookup>,
+    remaining: BTreeMap<NamedPartition, Range<Offset>>,
+    lookups: BTreeMap<NamedPartition, RangeLookup>,
 }
 
 /// The two ListOffsets queries for one partition.
@@ -31,15 +31,15 @@ pub enum RangeEvent {
     Found(PartitionIndex, Range<Offset>),
     Chunk(RangeChunk),
     /// A lookup or a fetch has failed for good.
-    Failed(PartitionIndex, CallError),
+    Failed(PartitionIndex, ClientError),
 }
 
 /// The next part of a partition's range. The chunks of a range follow each other without gaps.
 pub struct RangeChunk {
-    pub place: Place,
+    pub place: NamedPartition,
     pub offsets: Range<Offset>,
     /// The batches, limited to `offsets`. `None` means that the records were deleted before they could be read.
-    pub records: Option<Fetched>,
+    pub records: Option<FetchedRecords>,
     pub is_last: bool,
 }
 
@@ -53,24 +53,24 @@ impl RangeReader {
     }
 
     /// Asks the partition's leader for the offsets of two positions.
-    pub fn look_up(&mut self, now: Time, place: Place, positions: Range<Start>) {
+    pub fn look_up(&mut self, now: Time, place: NamedPartition, positions: Range<OffsetSpec>) {
         let (topic, partition) = (&place.0, place.1);
         let lookup = RangeLookup {
             start_query: self
                 .consumer
-                .ask_offset(now, topic, partition, positions.start),
+                .lookup_offset(now, topic, partition, positions.start),
             start: None,
             end: None,
         };
         self.consumer
-            .ask_offset(now, topic, partition, positions.end);
+            .lookup_offset(now, topic, partition, positions.end);
         self.lookups.insert(place, lookup);
     }
 
     /// Starts to read a range, in place of any earlier range of that partition. An empty range is ignored.
-    pub fn read(&mut self, now: Time, place: Place, offsets: Range<Offset>) {
+    pub fn handle_response(&mut self, now: Time, place: NamedPartition, offsets: Range<Offset>) {
         if !offsets.is_empty() {
-            let start = Start::Offset(offsets.start);
+            let start = OffsetSpec::Offset(offsets.start);
             self.consumer.assign(now, &place.0, place.1, start);
             self.remaining.insert(place, offsets);
         }
@@ -122,7 +122,7 @@ impl RangeReader {
     }
 
     /// Drives the consumer until there is an event. The reader must not be idle.
-    pub async fn next_event(&mut self, driver: &mut Driver) -> RangeEvent {
+    pub async fn next_event(&mut self, driver: &mut ClientDriver) -> RangeEvent {
         loop {
             if let Some(event) = self.poll() {
                 return event;
@@ -133,7 +133,7 @@ impl RangeReader {
 
     fn on_offset(
         &mut self,
-        place: Place,
+        place: NamedPartition,
         query: OffsetQuery,
         offset: Offset,
     ) -> Option<RangeEvent> {
@@ -150,9 +150,9 @@ impl RangeReader {
 
     fn advance(
         &mut self,
-        place: Place,
+        place: NamedPartition,
         to: Offset,
-        mut records: Option<Fetched>,
+        mut records: Option<FetchedRecords>,
     ) -> Option<RangeEvent> {
         let remaining = self.remaining.get_mut(&place)?;
         // After a truncation the consumer starts again at the log start, below what was already returned.
@@ -178,18 +178,18 @@ impl RangeReader {
 
 #[cfg(test)]
 mod tests {
-    use klar_client::{ConsumerConfig, LinksConfig};
+    use klar_client::{ClientConfig, ConsumerConfig};
 
     use super::*;
 
     #[test]
     fn chunks_cover_a_range_once_wherever_the_consumer_moves() {
-        let links = LinksConfig::new("127.0.0.1", 9092, "test");
+        let links = ClientConfig::new("127.0.0.1", 9092, "test");
         let mut reader = RangeReader::new(Consumer::new(ConsumerConfig::new(links)));
         let place = ("orders".to_owned(), PartitionIndex(0));
-        reader.read(Time(0), place.clone(), Offset(10)..Offset(10));
+        reader.handle_response(Time(0), place.clone(), Offset(10)..Offset(10));
         assert!(reader.is_idle());
-        reader.read(Time(0), place.clone(), Offset(10)..Offset(20));
+        reader.handle_response(Time(0), place.clone(), Offset(10)..Offset(20));
         for (to, start, end, is_last) in
             [(14, 10, 14, false), (3, 14, 14, false), (25, 14, 20, true)]
         {

@@ -8,13 +8,13 @@ use klar_client::{AbortRequest, AdminRequest, GroupChange};
 use klar_inspect::{Command, Isolation};
 
 use super::admin::groups::GroupCommand;
-use super::admin::placing::Placing;
+use super::admin::placement::PlacementStep;
 use super::admin::topics::TopicCommand;
 use super::brokers::BrokerCommand;
-use super::brokers::pace::PaceCommand;
+use super::brokers::time_control::TimeCommand;
 use super::commands::{BrowseCommand, ClientCommand, ConsumerCommand, ProducerCommand};
 use super::start_file::StartFileCommand;
-use super::transfers::{InTransaction, TransferCommand};
+use super::transfers::{ImportTransactionConfig, TransferCommand};
 
 /// A command in the terms of the part that runs it.
 pub enum RoutedCommand {
@@ -32,7 +32,7 @@ pub enum RoutedCommand {
 pub enum LocalCommand {
     Broker(BrokerCommand),
     RemoveBroker(BrokerId),
-    Pace(PaceCommand),
+    Pace(TimeCommand),
     ApplyRetention { topic: Option<String> },
     CompactNow { topic: Option<String> },
     StartFile(StartFileCommand),
@@ -68,14 +68,14 @@ pub fn route(command: Command) -> RoutedCommand {
         C::AlterTopic { name, configs } => admin(AdminRequest::AlterTopic { topic: name, configs }),
         C::AlterBrokers { configs } => admin(AdminRequest::AlterBrokers { configs }),
 
-        C::ElectLeader { topic, partition, broker, unclean } => placement(Placing::elect(topic, partition, broker, unclean)),
-        C::MoveReplicas { topic, partition, brokers } => placement(Placing::reassign(topic, partition, brokers)),
-        C::CancelMove { topic, partition } => placement(Placing::cancel(topic, partition)),
-        C::ListMoves => placement(Placing::ListMoves),
+        C::ElectLeader { topic, partition, broker, unclean } => placement(PlacementStep::elect(topic, partition, broker, unclean)),
+        C::MoveReplicas { topic, partition, brokers } => placement(PlacementStep::reassign(topic, partition, brokers)),
+        C::CancelMove { topic, partition } => placement(PlacementStep::cancel(topic, partition)),
+        C::ListMoves => placement(PlacementStep::ListReassignments),
 
-        C::CommitOffsets { group, offsets } => groups(GroupCommand::Change(group, GroupChange::CommitOffsets(offsets))),
-        C::DeleteOffsets { group, partitions } => groups(GroupCommand::Change(group, GroupChange::DeleteOffsets(partitions))),
-        C::DeleteGroup { group } => groups(GroupCommand::Change(group, GroupChange::DeleteGroup)),
+        C::CommitOffsets { group, offsets } => groups(GroupCommand::GroupChange(group, GroupChange::CommitOffsets(offsets))),
+        C::DeleteOffsets { group, partitions } => groups(GroupCommand::GroupChange(group, GroupChange::DeleteOffsets(partitions))),
+        C::DeleteGroup { group } => groups(GroupCommand::GroupChange(group, GroupChange::DeleteGroup)),
         C::FindOffsets { time_ms, partitions } => groups(GroupCommand::FindOffsets { time_ms, partitions }),
 
         C::AbortTransaction { transactional_id } => abort(AbortRequest::OfId(transactional_id)),
@@ -102,7 +102,7 @@ pub fn route(command: Command) -> RoutedCommand {
 
         C::ImportRecords(plan) => Transfer(TransferCommand::Import(plan, None)),
         C::ImportTransaction { plan, transactional_id, timeout_ms } =>
-            Transfer(TransferCommand::Import(*plan, Some(InTransaction { transactional_id, timeout_ms }))),
+            Transfer(TransferCommand::Import(*plan, Some(ImportTransactionConfig { transactional_id, timeout_ms }))),
         C::ExportRecords(plan) => Transfer(TransferCommand::Export(plan, Isolation::default())),
         C::ExportIsolated { plan, isolation } => Transfer(TransferCommand::Export(*plan, isolation)),
         C::CancelTransfer { id } => Transfer(TransferCommand::Cancel(id)),
@@ -115,17 +115,17 @@ pub fn route(command: Command) -> RoutedCommand {
         C::CutLink { from, to, both_ways } => brokers(BrokerCommand::Cut { from, to, both_ways }),
         C::SlowLink { a, b, delay_ms } => brokers(BrokerCommand::Slow { a, b, delay_ms }),
         C::HealLink { a, b } => brokers(BrokerCommand::HealOne { a, b }),
-        C::HealLinks => brokers(BrokerCommand::Heal),
-        C::PullPlug => brokers(BrokerCommand::PullPlug),
+        C::HealLinks => brokers(BrokerCommand::HealAll),
+        C::PullPlug => brokers(BrokerCommand::PowerLoss),
         C::AddBroker => brokers(BrokerCommand::Add),
         C::RemoveBroker { broker } => Local(LocalCommand::RemoveBroker(broker)),
 
-        C::SlowTime { times } => pace(PaceCommand::Slow(times)),
-        C::PauseTime => pace(PaceCommand::Pause),
-        C::ResumeTime => pace(PaceCommand::Resume),
-        C::Step => pace(PaceCommand::Step),
-        C::FreezeReplication => pace(PaceCommand::Freeze),
-        C::ThawReplication => pace(PaceCommand::Thaw),
+        C::SlowTime { times } => pace(TimeCommand::Slow(times)),
+        C::PauseTime => pace(TimeCommand::Pause),
+        C::ResumeTime => pace(TimeCommand::Resume),
+        C::Step => pace(TimeCommand::Step),
+        C::FreezeReplication => pace(TimeCommand::FreezeReplication),
+        C::ThawReplication => pace(TimeCommand::ThawReplication),
 
         C::ApplyStart { from } => start_files(StartFileCommand::Apply(from)),
         C::ResetToStart { from } => start_files(StartFileCommand::Reset(from)),

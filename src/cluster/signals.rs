@@ -6,29 +6,29 @@ use klar_system::StopSignals;
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 
-use super::link::Request;
+use super::link::ClusterRequest;
 
-/// Signals this close together are one request: `timeout` sends its signal to the program and to its whole group.
-const ONE_REQUEST: Duration = Duration::from_secs(1);
+/// Signals this close together count as one request, because `timeout` signals both the program and its process group.
+const DEBOUNCE: Duration = Duration::from_secs(1);
 
-/// The signals that stop klar, heard from the moment this is made.
-pub struct Signals(StopSignals);
+/// Receives the signals that stop klar, from the moment it is created.
+pub struct ShutdownSignals(StopSignals);
 
-impl Signals {
-    pub fn listen() -> std::io::Result<Signals> {
-        StopSignals::listen().map(Signals)
+impl ShutdownSignals {
+    pub fn listen() -> std::io::Result<ShutdownSignals> {
+        StopSignals::listen().map(ShutdownSignals)
     }
 
-    /// The next one's name.
+    /// Waits for the next signal and returns its name.
     pub async fn next(&mut self) -> &'static str {
         self.0.next().await
     }
 
-    /// Waits for another request, after [`Signals::next`] has returned.
+    /// Waits for another request, after [`ShutdownSignals::next`] has returned.
     pub async fn next_request(&mut self) {
-        tokio::time::sleep(ONE_REQUEST).await;
-        // New listeners do not hear the signals of the last second.
-        if let Ok(fresh) = Signals::listen() {
+        tokio::time::sleep(DEBOUNCE).await;
+        // A new listener does not receive the signals of the last second.
+        if let Ok(fresh) = ShutdownSignals::listen() {
             *self = fresh;
         }
         self.next().await;
@@ -36,18 +36,20 @@ impl Signals {
 }
 
 /// Listens for signals from now on, on the cluster's thread.
-pub(super) fn heed(requests: mpsc::Sender<Request>) {
-    match Signals::listen() {
-        Ok(signals) => drop(spawn_local(pass_signals(signals, requests))),
-        Err(error) => tracing::warn!("signals end klar without a clean stop: {error}"),
+pub(super) fn install_handlers(requests: mpsc::Sender<ClusterRequest>) {
+    match ShutdownSignals::listen() {
+        Ok(signals) => drop(spawn_local(forward_signals(signals, requests))),
+        Err(error) => tracing::warn!(
+            "cannot install signal handlers, so a signal will end klar without a clean stop: {error}"
+        ),
     }
 }
 
-/// Passes the first request to stop on; the second one ends the program at once. So does the first one while a cluster
-/// that has ended removes its directory.
-async fn pass_signals(mut signals: Signals, requests: mpsc::Sender<Request>) {
+/// Forwards the first signal as a stop request; the second one exits the process at once. So does the first one while a
+/// stopped cluster is removing its directory.
+async fn forward_signals(mut signals: ShutdownSignals, requests: mpsc::Sender<ClusterRequest>) {
     let cause = signals.next().await.to_owned();
-    if requests.send(Request::Stop { cause }).await.is_ok() {
+    if requests.send(ClusterRequest::Stop { cause }).await.is_ok() {
         signals.next_request().await;
     }
     std::process::exit(130);

@@ -1,6 +1,6 @@
-//! Starts a cluster: directory, lock, identity, roster, ports, threads.
+//! Starts a cluster: its directory, lock, cluster id, membership, ports and threads.
 //!
-//! A start that fails leaves nothing behind, except a directory that it made.
+//! A failed start leaves nothing behind, except a directory that it created.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -8,40 +8,40 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use klar_base::ids::{BrokerId, Time, TopicId};
-use klar_broker::{BrokerSettings, without_effect};
-use klar_inspect::{Durability, EventKind, Focus, one_line, shell_word};
-use klar_runtime::{BindError, Clock, Ended, Told, connections_allowed, raise_limit};
-use klar_storage::{DirLock, Identity, Ports, RealDisk, Roster, StorageError};
+use klar_broker::{BrokerSettings, ignored_with_reasons};
+use klar_inspect::{Durability, EventKind, SnapshotFocus, one_line, shell_word};
+use klar_runtime::{
+    BindError, BrokerExit, BrokerReport, ClusterClock, connections_allowed, raise_limit,
+};
+use klar_storage::{BrokerRoster, ClusterIdentity, DirLock, RealDisk, SavedPorts, StorageError};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{mpsc, watch};
 
 use super::blocking::wait;
 use super::brokers::member::bootstrap;
-use super::brokers::remains::{Found, REMAINS_QUEUED};
-use super::brokers::{Brokers, News, Recipe, ports};
-use super::control::Control;
-use super::core::{Core, Queues};
-use super::link::{REQUESTS_QUEUED, Request};
-use super::listeners::{Plan, Refused};
-use super::picture::fuse::{Chronicle, Panels, fuse};
-use super::picture::fuse_topics::FusedTopics;
-use super::picture::show::Show;
-use super::wires::EVENTS_QUEUED;
+use super::brokers::offline_logs::{BACKGROUND_QUEUE_CAPACITY, BackgroundResult};
+use super::brokers::{BrokerSupervisor, BrokerUpdate, SharedBrokerConfig, ports};
+use super::connections::EVENT_QUEUE_CAPACITY;
+use super::control::ControlServer;
+use super::event_loop::{ClusterLoop, LoopChannels};
+use super::link::{ClusterRequest, REQUEST_QUEUE_CAPACITY};
+use super::listeners::{ListenerConfigError, ListenerPlan};
+use super::snapshot::merge::{EventLog, SnapshotExtras, merge_snapshots};
+use super::snapshot::merge_topics::MergedTopics;
+use super::snapshot::publisher::SnapshotPublisher;
 use super::{
-    Cluster, ClusterConfig, ClusterEnd, ClusterFacts, ClusterLink, MAX_BROKERS, PortChoice,
-    Running, StartExtras, TIME_LIMIT, chance, ephemeral,
+    Cluster, ClusterConfig, ClusterEnd, ClusterFacts, ClusterLink, ClusterThread, MAX_BROKERS,
+    PortChoice, StartExtras, TIME_LIMIT, entropy, ephemeral,
 };
 
-/// Brokers that vote for the controller; those beyond only follow.
+/// The maximum number of voters in the controller quorum; further brokers are observers.
 const MAX_VOTERS: u32 = 5;
-/// Brokers of a new cluster when nobody says how many.
+/// The number of brokers in a new cluster, unless one is configured.
 const DEFAULT_BROKERS: u32 = 3;
-/// Reports the cluster has not taken yet.
-const REPORTS_QUEUED: usize = 4_096;
-/// The cluster thread's stack, bytes.
+const REPORT_QUEUE_CAPACITY: usize = 4_096;
 const STACK_BYTES: usize = 2 * 1024 * 1024;
 
-/// Why a cluster does not start. `Debug` prints the same sentence, because `unwrap` and `expect` show that.
+/// Why a cluster failed to start. `Debug` prints the same as `Display`, because `unwrap` and `expect` use `Debug`.
 #[derive(thiserror::Error)]
 pub enum StartError {
     #[error(
@@ -57,7 +57,7 @@ pub enum StartError {
     Broker(String),
     #[error("{dir} cannot be the data directory: {cause}")]
     Directory { dir: String, cause: std::io::Error },
-    #[error("the system refuses: {0}")]
+    #[error("operating system error: {0}")]
     System(#[from] std::io::Error),
 }
 
@@ -78,14 +78,14 @@ impl From<StorageError> for StartError {
     }
 }
 
-/// A directory that is ours while this lives; an ephemeral one goes with it.
-struct Home {
+/// The locked data directory. An ephemeral one is deleted on drop.
+struct LockedDataDir {
     dir: PathBuf,
     ephemeral: bool,
     lock: Option<DirLock>,
 }
 
-impl Drop for Home {
+impl Drop for LockedDataDir {
     fn drop(&mut self) {
         self.lock = None;
         if self.ephemeral {
@@ -94,15 +94,15 @@ impl Drop for Home {
     }
 }
 
-/// Names each setting that klar takes without obeying it.
-fn tell_ignored(settings: &[(String, String)], extras: &StartExtras) {
-    for (name, why) in without_effect(settings.iter().map(|(name, _)| name.as_str())) {
+/// Warns about each setting that klar accepts but ignores.
+fn warn_ignored_settings(settings: &[(String, String)], extras: &StartExtras) {
+    for (name, why) in ignored_with_reasons(settings.iter().map(|(name, _)| name.as_str())) {
         let message = extras.with_origin(name, format!("{name} has no effect: {why}"));
         tracing::warn!("{}", one_line(&message));
     }
 }
 
-/// Refuses a bad value under the name of its variable or file. The brokers would report it as one of `--set`.
+/// Rejects an invalid value under the name of its variable or file. The brokers would attribute it to `--set`.
 fn check_values(settings: &[(String, String)], extras: &StartExtras) -> Result<(), StartError> {
     let settings = settings.iter().map(|(name, value)| (&**name, &**value));
     let settings = settings.filter(|(name, _)| extras.origins.contains_key(*name));
@@ -112,11 +112,11 @@ fn check_values(settings: &[(String, String)], extras: &StartExtras) -> Result<(
     }
 }
 
-/// A directory keeps its cluster id, whichever one is asked for.
-fn identity(dir: &Path, extras: &StartExtras) -> Result<Identity, StartError> {
+/// Loads or creates the cluster id. An existing directory keeps its id, whichever one is requested.
+fn load_identity(dir: &Path, extras: &StartExtras) -> Result<ClusterIdentity, StartError> {
     let wanted = extras.cluster_id.as_ref();
     let new_id = || wanted.map_or_else(new_cluster_id, |(_, id)| id.clone());
-    let identity = Identity::load_or_create(&mut RealDisk::default(), dir, new_id)?;
+    let identity = ClusterIdentity::load_or_create(&mut RealDisk::default(), dir, new_id)?;
     match wanted {
         Some((variable, id)) if *id == identity.cluster_id => {
             tracing::info!("the cluster id is that of {variable}");
@@ -130,118 +130,121 @@ fn identity(dir: &Path, extras: &StartExtras) -> Result<Identity, StartError> {
     Ok(identity)
 }
 
-/// Starts a cluster.
 pub fn start(
     config: ClusterConfig,
     choice: PortChoice,
     extras: &StartExtras,
 ) -> Result<Cluster, StartError> {
-    let refused = |why: Refused| StartError::Broker(extras.with_origin(why.setting, &why));
-    let mut plan = Plan::new(&config, extras.advertise.as_ref()).map_err(refused)?;
+    let config_error =
+        |why: ListenerConfigError| StartError::Broker(extras.with_origin(why.setting, &why));
+    let mut plan = ListenerPlan::new(&config, extras.advertise.as_ref()).map_err(config_error)?;
     check_values(&config.settings, extras)?;
     if choice == PortChoice::Temporary {
         plan.take_any_ports();
     }
     let connections = connections_allowed(raise_limit());
-    let home = Home::open(config.data_dir.as_deref())?;
-    let identity = identity(&home.dir, extras)?;
-    let roster = roster(&home.dir, &config)?;
+    let locked_dir = LockedDataDir::open(config.data_dir.as_deref())?;
+    let identity = load_identity(&locked_dir.dir, extras)?;
+    let roster = load_membership(&locked_dir.dir, &config)?;
     let count = u16::try_from(roster.brokers.len()).unwrap_or(u16::MAX);
-    let had = if choice == PortChoice::Last {
-        Ports::load(&mut RealDisk::default(), &home.dir)?
+    let previous_ports = if choice == PortChoice::LastUsed {
+        SavedPorts::load(&mut RealDisk::default(), &locked_dir.dir)?
     } else {
-        Ports::default()
+        SavedPorts::default()
     };
-    plan.check_ports(&roster.brokers).map_err(refused)?;
-    let opened = ports::open(&plan, &roster.brokers, &had)?;
+    plan.check_ports(&roster.brokers).map_err(config_error)?;
+    let opened = ports::open(&plan, &roster.brokers, &previous_ports)?;
     let beyond_loopback = plan.is_beyond_loopback();
-    let keeps = config.durability != Durability::Memory && !home.ephemeral;
+    let is_persistent = config.durability != Durability::Memory && !locked_dir.ephemeral;
     let settings = config.settings;
-    let recipe = Recipe {
+    let shared_config = SharedBrokerConfig {
         cluster_id: identity.cluster_id.clone(),
-        dir: home.dir.clone(),
+        dir: locked_dir.dir.clone(),
         durability: config.durability,
         settings: settings.clone(),
         roster: roster.clone(),
         listeners: plan,
-        connections_allowed: (connections / usize::from(count)).max(1),
+        max_connections: (connections / usize::from(count)).max(1),
     };
-    let (reports, queued_reports) = mpsc::channel(REPORTS_QUEUED);
-    let (finders, found) = mpsc::channel(REMAINS_QUEUED);
-    let mut brokers = Brokers::new(recipe, reports, finders);
+    let (reports, queued_reports) = mpsc::channel(REPORT_QUEUE_CAPACITY);
+    let (background_sender, background_results) = mpsc::channel(BACKGROUND_QUEUE_CAPACITY);
+    let mut brokers = BrokerSupervisor::new(shared_config, reports, background_sender);
     let mut listeners = Vec::new();
     for (id, (ports, listening)) in roster.brokers.into_iter().zip(opened.brokers) {
         brokers.add(id, ports);
         listeners.push((id, listening));
     }
-    brokers.settle_ports(opened.taken);
-    let seen = brokers.seen();
+    brokers.save_ports(opened.taken);
+    let views = brokers.views();
     let facts = ClusterFacts {
         cluster_id: identity.cluster_id,
-        bootstrap: bootstrap(&seen),
-        listen: seen[0].listen,
+        bootstrap: bootstrap(&views),
+        listen: views[0].listen,
         beyond_loopback,
-        kept_dir: keeps.then(|| home.dir.display().to_string()),
-        dir: home.dir.clone(),
+        kept_dir: is_persistent.then(|| locked_dir.dir.display().to_string()),
+        dir: locked_dir.dir.clone(),
         durability: config.durability,
     };
     for (id, listening) in listeners {
         brokers.launch(id, listening, usize::from(count))?;
     }
-    let (brokers, early, reports) = wait_until_ready(brokers, queued_reports)?;
-    tell_ignored(&settings, extras);
-    let started = Started {
+    let (brokers, startup_events, reports) = wait_until_ready(brokers, queued_reports)?;
+    warn_ignored_settings(&settings, extras);
+    let started = StartedBrokers {
         brokers,
-        early,
+        startup_events,
         reports,
-        found,
+        background_results,
     };
-    launch(facts, home, started, config.stay_after_crash)
+    launch(facts, locked_dir, started, config.stay_after_crash)
 }
 
-/// Who belongs to the cluster: who did before, and as many more as are asked for.
-fn roster(dir: &Path, config: &ClusterConfig) -> Result<Roster, StartError> {
+/// Loads the cluster's membership, and adds brokers if more are requested.
+fn load_membership(dir: &Path, config: &ClusterConfig) -> Result<BrokerRoster, StartError> {
     let mut disk = RealDisk::default();
-    // Without files nothing of earlier runs is left, so neither need their votes be.
+    // In memory nothing remains of earlier runs, so their membership need not either.
     let before = match config.durability {
         Durability::Memory => None,
-        Durability::Os | Durability::Batch => Roster::load(&mut disk, dir)?,
+        Durability::Os | Durability::Batch => BrokerRoster::load(&mut disk, dir)?,
     };
-    let asked = config.brokers.map(|count| count.clamp(1, MAX_BROKERS));
+    let requested = config.brokers.map(|count| count.clamp(1, MAX_BROKERS));
     let Some(mut roster) = before else {
-        let roster = Roster::new(asked.unwrap_or(DEFAULT_BROKERS), MAX_VOTERS);
+        let roster = BrokerRoster::new(requested.unwrap_or(DEFAULT_BROKERS), MAX_VOTERS);
         if config.durability != Durability::Memory {
             roster.save(&mut disk, dir)?;
         }
         return Ok(roster);
     };
-    let asked = usize::try_from(asked.unwrap_or(0)).unwrap_or(0);
-    if asked > 0 && asked < roster.brokers.len() {
+    let requested = usize::try_from(requested.unwrap_or(0)).unwrap_or(0);
+    if requested > 0 && requested < roster.brokers.len() {
         let count = roster.brokers.len();
         tracing::warn!("this directory belongs to {count} brokers, and all of them start");
     }
-    while roster.brokers.len() < asked {
+    while roster.brokers.len() < requested {
         roster.brokers.push(roster.next_broker());
     }
     roster.save(&mut disk, dir)?;
     Ok(roster)
 }
 
-type Reports = mpsc::Receiver<Told>;
+type ReportReceiver = mpsc::Receiver<BrokerReport>;
 
-/// Waits until clients can connect to every broker and all brokers count on each other; returns what was told
-/// besides. Where no controller is found it does not wait for ever.
+/// Waits until clients can connect to every broker and all brokers have joined the cluster. Returns the events emitted
+/// meanwhile. If no controller is elected, the wait times out.
 fn wait_until_ready(
-    mut brokers: Brokers,
-    mut reports: Reports,
-) -> Result<(Brokers, Vec<Note>, Reports), StartError> {
-    let mut notes = Vec::new();
+    mut brokers: BrokerSupervisor,
+    mut reports: ReportReceiver,
+) -> Result<(BrokerSupervisor, Vec<StartupEvent>, ReportReceiver), StartError> {
+    let mut events = Vec::new();
     let mut failed: Option<String> = None;
-    while let Some(told) = wait(reports.recv()) {
-        match brokers.on_told(told) {
-            News::Note(broker, time, kind) => notes.push((broker, time, kind)),
-            News::Ended(_, Ended::Failed { message } | Ended::Crashed { message }) => {
-                // The others leave their directories as they found them.
+    while let Some(report) = wait(reports.recv()) {
+        match brokers.on_report(report) {
+            BrokerUpdate::Event(broker, time, kind) => events.push((broker, time, kind)),
+            BrokerUpdate::Stopped(
+                _,
+                BrokerExit::Failed { message } | BrokerExit::Crashed { message },
+            ) => {
+                // The other brokers stop cleanly, so that their directories stay as they were.
                 brokers.stop_all("another broker did not start");
                 failed.get_or_insert(message);
             }
@@ -250,52 +253,54 @@ fn wait_until_ready(
         match failed {
             Some(message) if !brokers.any_alive() => return Err(StartError::Broker(message)),
             None if brokers.all_joined() => {
-                return Ok((brokers, notes, reports));
+                return Ok((brokers, events, reports));
             }
             _ => {}
         }
     }
-    Err(StartError::Broker("the brokers ended unheard".into()))
+    Err(StartError::Broker(
+        "the brokers stopped without reporting a reason".into(),
+    ))
 }
 
 /// Starts the cluster's own thread.
 fn launch(
     facts: ClusterFacts,
-    home: Home,
-    started: Started,
+    locked_dir: LockedDataDir,
+    started: StartedBrokers,
     stay_after_crash: bool,
 ) -> Result<Cluster, StartError> {
-    let control = Control::open(&facts.dir)?;
-    let (requests, queued_requests) = mpsc::channel(REQUESTS_QUEUED);
-    let first = fuse(
+    let control = ControlServer::open(&facts.dir)?;
+    let (requests, queued_requests) = mpsc::channel(REQUEST_QUEUE_CAPACITY);
+    let first = merge_snapshots(
         &facts,
-        Clock::new().now(),
-        &started.brokers.seen(),
-        &Focus::default(),
-        &mut FusedTopics::default(),
-        &Chronicle::default(),
-        Panels {
+        ClusterClock::new().now(),
+        &started.brokers.views(),
+        &SnapshotFocus::default(),
+        &mut MergedTopics::default(),
+        &EventLog::default(),
+        SnapshotExtras {
             listeners: started.brokers.listeners(),
-            ..Panels::default()
+            ..SnapshotExtras::default()
         },
     );
-    let (shown, pictures) = watch::channel(Arc::new(first));
-    let looking = Arc::new(AtomicBool::new(false));
+    let (snapshot_sender, snapshots) = watch::channel(Arc::new(first));
+    let snapshot_requested = Arc::new(AtomicBool::new(false));
     let next_command = Arc::new(AtomicU64::new(1));
     let exit = Arc::new(AtomicBool::new(false));
-    let (listening, listened) = std::sync::mpsc::channel();
+    let (listening, listening_receiver) = std::sync::mpsc::channel();
     let link = ClusterLink::new(
         requests.clone(),
-        pictures,
-        Arc::clone(&looking),
+        snapshots,
+        Arc::clone(&snapshot_requested),
         Arc::clone(&next_command),
     );
-    let thread = ClusterThread {
+    let thread = ClusterThreadContext {
         facts: facts.clone(),
-        home,
+        data_dir: locked_dir,
         started,
         control,
-        show: Show::new(shown, looking),
+        publisher: SnapshotPublisher::new(snapshot_sender, snapshot_requested),
         next_command,
         requests,
         queued_requests,
@@ -307,53 +312,53 @@ fn launch(
         .name("cluster".into())
         .stack_size(STACK_BYTES)
         .spawn(move || thread.run())?;
-    // Who is told that klar is ready may ask it at once. A thread that ended says so when joined.
-    let _ = listened.recv();
-    let running = Running::new(link.clone(), exit, thread);
+    // Wait for the control socket, so that `klar ctl` works as soon as klar reports that it is ready. If the thread has
+    // exited, joining it reports why.
+    let _ = listening_receiver.recv();
+    let running = ClusterThread::new(link.clone(), exit, thread);
     Ok(Cluster {
         facts,
         link,
-        running,
+        thread: running,
         time_limit: TIME_LIMIT,
     })
 }
 
-/// Brokers that serve, and the ends of their queues.
-struct Started {
-    brokers: Brokers,
-    /// What they noted while they started.
-    early: Vec<Note>,
-    reports: Reports,
-    found: mpsc::Receiver<Found>,
+/// The running brokers, and the receivers for their reports.
+struct StartedBrokers {
+    brokers: BrokerSupervisor,
+    /// The events that the brokers emitted during startup.
+    startup_events: Vec<StartupEvent>,
+    reports: ReportReceiver,
+    background_results: mpsc::Receiver<BackgroundResult>,
 }
 
-/// Something a broker noted: whose it is, when, and what.
-type Note = (BrokerId, Time, EventKind);
+type StartupEvent = (BrokerId, Time, EventKind);
 
-/// What the cluster's thread is made of.
-struct ClusterThread {
+/// Everything that moves to the cluster's thread.
+struct ClusterThreadContext {
     facts: ClusterFacts,
-    home: Home,
-    started: Started,
-    control: Control,
-    show: Show,
+    data_dir: LockedDataDir,
+    started: StartedBrokers,
+    control: ControlServer,
+    publisher: SnapshotPublisher,
     next_command: Arc<AtomicU64>,
-    requests: mpsc::Sender<Request>,
-    queued_requests: mpsc::Receiver<Request>,
+    requests: mpsc::Sender<ClusterRequest>,
+    queued_requests: mpsc::Receiver<ClusterRequest>,
     stay_after_crash: bool,
     exit: Arc<AtomicBool>,
-    /// Told when the control socket takes questions.
+    /// Signalled when the control socket accepts connections.
     listening: std::sync::mpsc::Sender<()>,
 }
 
-impl ClusterThread {
+impl ClusterThreadContext {
     fn run(self) -> ClusterEnd {
         let exit = Arc::clone(&self.exit);
         let end = match Builder::new_current_thread()
             .enable_all()
             .build_local(LocalOptions::default())
         {
-            Ok(runtime) => runtime.block_on(self.live()),
+            Ok(runtime) => runtime.block_on(self.run_event_loop()),
             Err(error) => ClusterEnd::Crashed {
                 message: format!("no event loop: {error}"),
             },
@@ -364,85 +369,86 @@ impl ClusterThread {
         end
     }
 
-    async fn live(self) -> ClusterEnd {
-        let ClusterThread {
+    async fn run_event_loop(self) -> ClusterEnd {
+        let ClusterThreadContext {
             facts,
-            home,
+            data_dir: locked_dir,
             started,
             control,
-            show,
+            publisher,
             ..
         } = self;
-        let (events, queued_events) = mpsc::channel(EVENTS_QUEUED);
-        let mut core = Core::new(
+        let (events, queued_events) = mpsc::channel(EVENT_QUEUE_CAPACITY);
+        let mut event_loop = ClusterLoop::new(
             facts,
             started.brokers,
-            show,
+            publisher,
             events,
             self.next_command,
             self.requests.clone(),
         );
-        core.stay_after_crash(self.stay_after_crash);
-        for (broker, time, kind) in started.early {
-            core.note(Some(broker), time, kind);
+        event_loop.stay_after_crash(self.stay_after_crash);
+        for (broker, time, kind) in started.startup_events {
+            event_loop.record_event(Some(broker), time, kind);
         }
         let acceptor = control.listen();
-        // Nobody waits when the start was given up.
+        // The receiver is closed if the start was abandoned.
         let _ = self.listening.send(());
-        let queues = Queues {
+        let channels = LoopChannels {
             reports: started.reports,
-            found: started.found,
+            background_results: started.background_results,
             requests: self.queued_requests,
             events: queued_events,
         };
         let end = tokio::select! {
-            end = core.run(queues) => end,
-            () = control.converse(acceptor, self.requests) => unreachable!("it ends with its task"),
+            end = event_loop.run(channels) => end,
+            () = control.serve(acceptor, self.requests) => unreachable!("the control server never returns"),
         };
         drop(control);
-        // Removing an ephemeral directory takes a while, and whoever asks again meanwhile ends the program at once.
-        let _ = tokio::task::spawn_blocking(move || drop(home)).await;
+        // Removing an ephemeral directory takes a while. Doing it on another thread lets a second signal exit the
+        // program at once.
+        let _ = tokio::task::spawn_blocking(move || drop(locked_dir)).await;
         end
     }
 }
 
-impl Home {
-    fn open(data_dir: Option<&Path>) -> Result<Home, StartError> {
+impl LockedDataDir {
+    fn open(data_dir: Option<&Path>) -> Result<LockedDataDir, StartError> {
         let (dir, ephemeral) = match data_dir {
             Some(dir) => (dir.to_path_buf(), false),
             None => (ephemeral::new_dir(), true),
         };
-        let mut home = Home {
+        let mut locked_dir = LockedDataDir {
             ephemeral,
             lock: None,
             dir,
         };
-        klar_system::make_private_dir(&home.dir).map_err(|cause| StartError::Directory {
-            dir: home.dir.display().to_string(),
+        klar_system::make_private_dir(&locked_dir.dir).map_err(|cause| StartError::Directory {
+            dir: locked_dir.dir.display().to_string(),
             cause,
         })?;
-        match DirLock::take(&home.dir) {
-            Ok(lock) => home.lock = Some(lock),
+        match DirLock::acquire(&locked_dir.dir) {
+            Ok(lock) => locked_dir.lock = Some(lock),
             Err(error) => {
-                home.ephemeral = false;
+                locked_dir.ephemeral = false;
                 return Err(error.into());
             }
         }
         // A path that does not depend on where the program was started.
-        home.dir = klar_system::absolute(&home.dir)?;
+        locked_dir.dir = klar_system::absolute(&locked_dir.dir)?;
         if ephemeral {
-            ephemeral::mark(&home.dir)?;
-            let own = home.dir.clone();
+            ephemeral::mark(&locked_dir.dir)?;
+            let own = locked_dir.dir.clone();
             let thread = std::thread::Builder::new().name("left behind".into());
-            thread.spawn(move || ephemeral::remove_left_behind(&own))?;
+            thread.spawn(move || ephemeral::remove_abandoned(&own))?;
         } else {
-            ephemeral::keep(&home.dir)?;
+            ephemeral::unmark(&locked_dir.dir)?;
         }
-        Ok(home)
+        Ok(locked_dir)
     }
 }
 
 /// A random cluster id, in the form Kafka's tools print.
 fn new_cluster_id() -> String {
-    TopicId(chance::bytes()).to_string()
+    TopicId(entropy::random_bytes()).to_string()
 }

@@ -1,48 +1,51 @@
-//! Files of records as a start file names them with `records = "FILE"`: the name decides the format, and plain lines
+//! Reads the files that a start file names with `records = "FILE"`. The file name decides the format, and plain lines
 //! keep their bytes.
 
 use encoding_rs::X_USER_DEFINED;
-use klar_inspect::{Column, FileFormat, FileReading};
+use klar_inspect::{FileFormat, FileReadSettings, ImportColumn};
 
-use super::encoding::{self, Decoding};
-use super::lines::Lines;
-use super::meaning::Meaning;
-use super::reader::{self, Source};
+use super::encoding::{self, StreamDecoder};
+use super::lines::LineSplitter;
+use super::mapping::ColumnMapping;
+use super::reader::{self, RecordParser};
 use super::sample::{find_format, json_format};
-use super::{FileRecord, RecordReader, Wrong, json, sample};
+use super::{FileRecord, RecordFormatError, RecordReader, json, sample};
 
 /// A reader for the whole file, and what the user should know about it.
 pub struct PreparedReader {
     pub reader: RecordReader,
     pub notes: Vec<String>,
     /// The columns that were detected or chosen, if any.
-    pub columns: Vec<Column>,
+    pub columns: Vec<ImportColumn>,
     /// Its lines are read as values, although an import would read them as the rows of a table.
     pub looks_like_table: bool,
 }
 
-/// In a `.jsonl` file each line is a record with exactly klar's names; in any other file each line is a value. The lines
-/// of a `.json` document mean nothing alone, so such a file is read as an import reads it.
+/// Chooses a reader by file name. In a `.jsonl` file, each line is a record with exactly klar's field names; in any
+/// other file, each line is a value. The lines of a `.json` document mean nothing by themselves, so such a file is read
+/// as in an import.
 pub fn reader_by_name(
     file_name: &str,
     beginning: &[u8],
     is_whole: bool,
-) -> Result<PreparedReader, Wrong> {
+) -> Result<PreparedReader, RecordFormatError> {
     let ending = file_name.rsplit_once('.').map(|(_, ending)| ending);
     let is_json_lines = matches!(ending, Some("jsonl" | "ndjson"));
     let (encoding, note) = if is_json_lines {
-        encoding::find(None, beginning, is_whole)?
+        encoding::detect(None, beginning, is_whole)?
     } else {
         // The reader turns text in this encoding back into the bytes of the file.
-        encoding::marked_or_wide(beginning).unwrap_or((X_USER_DEFINED, None))
+        encoding::detect_bom_or_utf16(beginning).unwrap_or((X_USER_DEFINED, None))
     };
     let mut text = String::new();
-    // The reader reports bytes that are wrong, with their line.
-    let _ = Decoding::new(encoding).decode(beginning, is_whole, &mut text);
+    // The reader reports invalid bytes later, with their line.
+    let _ = StreamDecoder::new(encoding).decode(beginning, is_whole, &mut text);
     let source = match ending {
-        _ if is_json_lines => Source::JsonLines(Lines::new(&text), Meaning::exact()),
+        _ if is_json_lines => {
+            RecordParser::JsonLines(LineSplitter::new(&text), ColumnMapping::exact())
+        }
         Some("json") if is_document(&text) => {
-            let found = sample(file_name, beginning, is_whole, &FileReading::default())?;
+            let found = sample(file_name, beginning, is_whole, &FileReadSettings::default())?;
             return Ok(PreparedReader {
                 reader: RecordReader::new(&found.reading),
                 notes: found.notes,
@@ -50,11 +53,11 @@ pub fn reader_by_name(
                 looks_like_table: false,
             });
         }
-        _ => Source::VerbatimLines(Lines::new("\n")),
+        _ => RecordParser::VerbatimLines(LineSplitter::new("\n")),
     };
     Ok(PreparedReader {
         looks_like_table: find_format(file_name, &text, is_whole) == FileFormat::Table,
-        reader: RecordReader::of_source(encoding, source),
+        reader: RecordReader::with_parser(encoding, source),
         notes: note.into_iter().collect(),
         columns: Vec::new(),
     })
@@ -68,7 +71,7 @@ fn is_document(text: &str) -> bool {
     json_format(text) == FileFormat::JsonArray || (text.starts_with(['{', '[']) && spans_lines)
 }
 
-/// One record from its JSON, as a line of such a `.jsonl` file has it.
-pub fn exact_record(json: String, line: u64) -> Result<FileRecord, Wrong> {
-    reader::of_json((line, json), &Meaning::exact())
+/// Parses one record from JSON in the form of such a `.jsonl` line.
+pub fn exact_record(json: String, line: u64) -> Result<FileRecord, RecordFormatError> {
+    reader::record_from_json((line, json), &ColumnMapping::exact())
 }

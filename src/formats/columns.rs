@@ -1,16 +1,16 @@
-//! Detects from the names and the first fields of columns what each becomes in a record.
+//! Detects each column's role in a record from its name and its first fields.
 
-use klar_inspect::{Column, ColumnUse, FileReading};
+use klar_inspect::{ColumnUse, FileReadSettings, ImportColumn};
 
 use super::dumps::DumpFormat;
-use super::meaning::Meaning;
+use super::mapping::ColumnMapping;
 use super::names::TimeFields;
-use super::numbers::{self, Numbers};
-use super::times::{self, Dates};
-use super::{Wrong, names};
+use super::numbers::{self, NumberFormat};
+use super::times::{self, DateParser};
+use super::{RecordFormatError, names};
 
 /// The columns of a sample, or the members of its objects, with all their fields as text.
-pub struct Columns<'a> {
+pub struct SampledColumns<'a> {
     pub names: Vec<String>,
     pub fields: Vec<Vec<&'a str>>,
     /// Where each record begins.
@@ -19,21 +19,21 @@ pub struct Columns<'a> {
     pub is_json: bool,
 }
 
-impl Columns<'_> {
-    /// Decides what each column is, and how its dates and numbers are meant.
-    pub fn meaning(
+impl SampledColumns<'_> {
+    /// Decides each column's role, and the formats of dates and numbers.
+    pub fn resolve_mapping(
         &self,
-        reading: &mut FileReading,
-        mut numbers: Numbers,
+        reading: &mut FileReadSettings,
+        mut numbers: NumberFormat,
         notes: &mut Vec<String>,
-    ) -> Result<Meaning, Wrong> {
-        let mut dates = Dates::new(reading.date_order, reading.time_zone.as_deref())?;
+    ) -> Result<ColumnMapping, RecordFormatError> {
+        let mut dates = DateParser::new(reading.date_order, reading.time_zone.as_deref())?;
         dates.counts_ms = self.dump.is_some();
         let mut columns = self.detect(&dates);
-        let wished = reading.columns.take().unwrap_or_default();
-        notes.extend(self.note_on_dump(&columns, &wished));
-        for (column, wished) in columns.iter_mut().zip(wished) {
-            *column = wished;
+        let chosen = reading.columns.take().unwrap_or_default();
+        notes.extend(self.note_on_dump(&columns, &chosen));
+        for (column, chosen) in columns.iter_mut().zip(chosen) {
+            *column = chosen;
         }
         let of_use = |is: ColumnUse| {
             let columns = columns.iter().enumerate();
@@ -44,18 +44,18 @@ impl Columns<'_> {
         if dates.order.is_none() {
             for at in &times {
                 let order = times::find_order(self.fields[*at].iter().copied());
-                let in_place = |wrong: Wrong| {
-                    let line = self.lines[wrong.line as usize];
-                    wrong.at(line).in_column(&self.names[*at])
+                let locate = |error: RecordFormatError| {
+                    let line = self.lines[error.line as usize];
+                    error.at(line).in_column(&self.names[*at])
                 };
-                dates.order = order.map_err(in_place)?.or(dates.order);
+                dates.order = order.map_err(locate)?.or(dates.order);
             }
         }
         for at in of_use(ColumnUse::Number) {
             let mut marks = self.fields[at]
                 .iter()
-                .filter_map(|field| numbers::mark_of(field));
-            numbers.mark = numbers.mark.or_else(|| marks.next());
+                .filter_map(|field| numbers::decimal_mark_of(field));
+            numbers.decimal_mark = numbers.decimal_mark.or_else(|| marks.next());
         }
         if let Some(at) = times.first() {
             let name = &columns[*at].name;
@@ -63,15 +63,15 @@ impl Columns<'_> {
                 "Column `{name}` becomes the timestamps, by which a topic's retention deletes records."
             ));
         }
-        let mut meaning = Meaning::new(&columns, dates.clone(), numbers)?;
-        meaning.dump = self.dump;
+        let mut mapping = ColumnMapping::new(&columns, dates.clone(), numbers)?;
+        mapping.dump = self.dump;
         reading.date_order = dates.order;
         reading.columns = Some(columns);
-        Ok(meaning)
+        Ok(mapping)
     }
 
-    /// What each column is, unless the user chooses otherwise.
-    fn detect(&self, dates: &Dates) -> Vec<Column> {
+    /// The detected role of each column, before the user's choices.
+    fn detect(&self, dates: &DateParser) -> Vec<ImportColumn> {
         if self.dump.is_some() {
             return self
                 .names
@@ -79,13 +79,13 @@ impl Columns<'_> {
                 .map(|name| DumpFormat::column(name))
                 .collect();
         }
-        // In a record as start files have it, `timestamp` is the timestamp, however small.
+        // In the record format of start files, `timestamp` is always the timestamp, however small it is.
         let is_record = self.is_json
             && self.names.iter().any(|name| name == "key")
-            && self.names.iter().all(|name| names::is_exact(name));
+            && self.names.iter().all(|name| names::is_native_member(name));
         let times = |at: usize| {
             let mut fields = self.fields[at].iter().filter(|field| !field.is_empty());
-            if fields.clone().all(|field| dates.can_be(field)) {
+            if fields.clone().all(|field| dates.is_plausible(field)) {
                 TimeFields::AllTimes
             } else if !is_record && fields.any(|field| dates.is_implausible(field)) {
                 TimeFields::Implausible
@@ -93,20 +93,20 @@ impl Columns<'_> {
                 TimeFields::Unreadable
             }
         };
-        let mut columns = names::uses(&self.names, times);
-        self.add_clock(&mut columns);
+        let mut columns = names::infer_roles(&self.names, times);
+        self.add_time_of_day_column(&mut columns);
         columns
     }
 
-    /// Says that the file is taken for a dump, which is the only reason to leave out a column unasked.
-    fn note_on_dump(&self, detected: &[Column], wished: &[Column]) -> Option<String> {
+    /// A note that the file is read as a dump, which is the only reason to ignore a column by default.
+    fn note_on_dump(&self, detected: &[ImportColumn], chosen: &[ImportColumn]) -> Option<String> {
         if let Some(dump) = self.dump {
             return Some(dump.note().to_owned());
         }
-        let is_ignored = |column: &Column| column.is == ColumnUse::Ignored;
+        let is_ignored = |column: &ImportColumn| column.is == ColumnUse::Ignored;
         let columns = detected.iter().enumerate();
         let ignored = columns
-            .filter(|(at, column)| is_ignored(column) && wished.get(*at).is_none_or(is_ignored));
+            .filter(|(at, column)| is_ignored(column) && chosen.get(*at).is_none_or(is_ignored));
         let names: Vec<String> = ignored
             .map(|(_, column)| format!("`{}`", column.name))
             .collect();
@@ -119,8 +119,8 @@ impl Columns<'_> {
         (!names.is_empty()).then(note)
     }
 
-    /// Date and time of day may stand in two columns.
-    fn add_clock(&self, columns: &mut [Column]) {
+    /// Marks a time-of-day column that complements a date column.
+    fn add_time_of_day_column(&self, columns: &mut [ImportColumn]) {
         let is_all = |at: usize, is: fn(&str) -> bool| {
             let mut fields = self.fields[at].iter().filter(|field| !field.is_empty());
             fields.clone().next().is_some() && fields.all(|field| is(field))
@@ -128,12 +128,12 @@ impl Columns<'_> {
         let has_day = columns
             .iter()
             .position(|column| column.is == ColumnUse::Timestamp);
-        if !has_day.is_some_and(|at| is_all(at, times::is_day)) {
+        if !has_day.is_some_and(|at| is_all(at, times::is_date_only)) {
             return;
         }
         let is_clock = |at: usize| {
-            names::of_name(&self.names[at]) == Some(ColumnUse::Timestamp)
-                && is_all(at, times::is_clock)
+            names::role_for_name(&self.names[at]) == Some(ColumnUse::Timestamp)
+                && is_all(at, times::is_time_only)
         };
         if let Some(at) = (0..columns.len()).find(|at| is_clock(*at)) {
             columns[at].is = ColumnUse::Timestamp;

@@ -2,10 +2,10 @@
 //!
 //! A dump is recognized by the names of its members, and each member then means what its tool means by it.
 
-use klar_inspect::{Column, ColumnUse};
+use klar_inspect::{ColumnUse, ImportColumn};
 
-use super::meaning::{Header, decoded, headers_of};
-use super::{FileRecord, Wrong, json, names};
+use super::mapping::{RawHeader, decode_base64, parse_headers};
+use super::{FileRecord, RecordFormatError, json, names};
 
 /// The tool that wrote a file of records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,14 +47,14 @@ pub fn is_from_kcat(beginning: &[u8], is_whole: bool) -> bool {
     let members = json::members(&line).into_iter();
     let names: Vec<String> = members.map(|(name, _)| name).collect();
     let dump = if end.is_none() && !is_whole {
-        DumpFormat::of_cut_object(&names)
+        DumpFormat::detect_truncated_object(&names)
     } else {
-        DumpFormat::of_object(&names)
+        DumpFormat::detect_object(&names)
     };
     dump == Some(DumpFormat::Kcat)
 }
 
-/// The bytes of UTF-8 text that was decoded as `x-user-defined`.
+/// Recovers the original bytes from text that was decoded as `x-user-defined`.
 pub fn original_bytes(text: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(text.len());
     for character in String::from_utf8_lossy(text).chars() {
@@ -67,7 +67,7 @@ pub fn original_bytes(text: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// A record that was decoded as `x-user-defined`, with the bytes that the file has.
+/// Restores the original bytes of a record that was decoded as `x-user-defined`.
 pub fn with_original_bytes(mut record: FileRecord) -> FileRecord {
     let headers = record.headers.iter_mut();
     let headers = headers.flat_map(|(name, value)| [Some(name), value.as_mut()]);
@@ -81,7 +81,7 @@ pub fn with_original_bytes(mut record: FileRecord) -> FileRecord {
 impl DumpFormat {
     /// The tool that writes objects with these members, in this order. Offsets without a key or a value, as in a report of
     /// lag, are not a dump: each would become a tombstone.
-    pub fn of_object(names: &[String]) -> Option<DumpFormat> {
+    pub fn detect_object(names: &[String]) -> Option<DumpFormat> {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let has = |name: &str| names.contains(&name);
         let names = names.strip_prefix(&["headers"]).unwrap_or(&names);
@@ -93,7 +93,7 @@ impl DumpFormat {
             }
             ["topic", parts @ .., "timestamp", "partition", "offset"]
                 if (has("key") || has("value"))
-                    && parts.iter().all(|name| names::is_exact(name)) =>
+                    && parts.iter().all(|name| names::is_native_member(name)) =>
             {
                 Some(DumpFormat::Rpk)
             }
@@ -114,8 +114,9 @@ impl DumpFormat {
         }
     }
 
-    /// The same for an object that the sample cuts. rpk has its metadata after the value.
-    pub fn of_cut_object(names: &[String]) -> Option<DumpFormat> {
+    /// Like `detect_object`, for an object that is truncated by the end of the sample. rpk writes its metadata after
+    /// the value.
+    pub fn detect_truncated_object(names: &[String]) -> Option<DumpFormat> {
         let is_rpk = names == ["topic", "key", "value"] || names == ["topic", "value"];
         let is_kaf = names.ends_with(&["key", "offset", "partition", "payload"].map(str::to_owned));
         let known = is_rpk
@@ -129,12 +130,12 @@ impl DumpFormat {
             // The cut comes before the value, so its member cannot be required.
             names.extend(["key", "payload", "value"].map(str::to_owned));
         }
-        known.or_else(|| DumpFormat::of_object(&names))
+        known.or_else(|| DumpFormat::detect_object(&names))
     }
 
     /// The tool that writes tables with these columns.
-    pub fn of_table(names: &[String]) -> Option<DumpFormat> {
-        let is_console = DumpFormat::of_object(names) == Some(DumpFormat::ConsoleJson);
+    pub fn detect_table(names: &[String]) -> Option<DumpFormat> {
+        let is_console = DumpFormat::detect_object(names) == Some(DumpFormat::ConsoleJson);
         is_console.then_some(DumpFormat::ConsoleTable)
     }
 
@@ -157,8 +158,8 @@ impl DumpFormat {
         }
     }
 
-    /// What a member of a dump is. One that its tool is not known to write is kept as a header.
-    pub fn column(name: &str) -> Column {
+    /// The role of a dump's member. An unknown member is kept as a header.
+    pub fn column(name: &str) -> ImportColumn {
         let is = match name {
             "key" => ColumnUse::Key,
             "value" | "payload" => ColumnUse::Value,
@@ -168,11 +169,11 @@ impl DumpFormat {
             _ => ColumnUse::Header,
         };
         let name = name.to_owned();
-        Column { name, is }
+        ImportColumn { name, is }
     }
 
     /// The bytes of a key or a value.
-    pub fn payload(self, json: &str) -> Result<Option<Vec<u8>>, Wrong> {
+    pub fn payload(self, json: &str) -> Result<Option<Vec<u8>>, RecordFormatError> {
         Ok(match (self, json) {
             (DumpFormat::Kaf, "\"\"") => None,
             // kaf embeds what it can parse as JSON, so this is the text `null`.
@@ -182,8 +183,8 @@ impl DumpFormat {
         })
     }
 
-    /// The headers of a record; `None` if this is no list of them.
-    pub fn headers(self, json: &str) -> Result<Option<Vec<Header>>, Wrong> {
+    /// The headers of a record; `None` if the JSON is not a list of headers.
+    pub fn headers(self, json: &str) -> Result<Option<Vec<RawHeader>>, RecordFormatError> {
         let elements = json.starts_with('[').then(|| json::parts(json));
         let (mut headers, elements) = (Vec::new(), elements.unwrap_or_default());
         match (self, elements.first().and_then(|first| first.get(..1))) {
@@ -198,8 +199,8 @@ impl DumpFormat {
             (DumpFormat::Kaf, Some("{")) if json::member(elements[0], "Key").is_some() => {
                 for header in elements {
                     let bytes = |name| json::member(header, name).and_then(json::payload);
-                    let name = decoded(&bytes("Key").unwrap_or_default())?;
-                    headers.push((name, bytes("Value").map(|v| decoded(&v)).transpose()?));
+                    let name = decode_base64(&bytes("Key").unwrap_or_default())?;
+                    headers.push((name, bytes("Value").map(|v| decode_base64(&v)).transpose()?));
                 }
             }
             (DumpFormat::ConsoleJson, Some("{")) => {
@@ -211,16 +212,16 @@ impl DumpFormat {
                     headers.push((name, console_payload(value, true)?));
                 }
             }
-            _ => return Ok(headers_of(json)),
+            _ => return Ok(parse_headers(json)),
         }
         Ok(Some(headers))
     }
 }
 
 /// The bytes in one of Redpanda Console's objects such as `{"payload":"k1","encoding":"text"}`.
-fn console_payload(wrapper: &str, is_header: bool) -> Result<Option<Vec<u8>>, Wrong> {
+fn console_payload(wrapper: &str, is_header: bool) -> Result<Option<Vec<u8>>, RecordFormatError> {
     let member = |name| json::member(wrapper, name);
-    let Some(encoding) = member("encoding").map(json::text_of) else {
+    let Some(encoding) = member("encoding").map(json::unquote) else {
         return Ok(json::payload(wrapper));
     };
     if member("isPayloadNull") == Some("true") || matches!(&*encoding, "null" | "none") {
@@ -229,18 +230,22 @@ fn console_payload(wrapper: &str, is_header: bool) -> Result<Option<Vec<u8>>, Wr
     // It is empty where Console has not loaded the raw data.
     let raw = member("rawPayload").and_then(json::payload);
     if let Some(raw) = raw.filter(|raw| !raw.is_empty()) {
-        return decoded(&raw).map(Some);
+        return decode_base64(&raw).map(Some);
     }
     let (Some(payload), "text" | "json") = (member("payload"), &*encoding) else {
         let why = "was decoded by Redpanda Console, and its bytes are not in the file";
         let remedy = "save the messages again with \"Include raw data\"";
-        return Err(Wrong::new(&encoding, why, remedy));
+        return Err(RecordFormatError::new(&encoding, why, remedy));
     };
     let bytes = json::payload(payload).unwrap_or_else(|| payload.into());
     let size = member("size").and_then(|size| size.parse::<usize>().ok());
     if let (true, Some(size @ 1..)) = (bytes.is_empty(), size) {
         let why = format!("Redpanda Console has left out these {size} bytes");
-        return Err(Wrong::new("", why, "dump the topic with kcat -J"));
+        return Err(RecordFormatError::new(
+            "",
+            why,
+            "dump the topic with kcat -J",
+        ));
     }
     // Newer versions quote the text of a header a second time, which its size shows.
     let unquoted = (is_header && size.is_some_and(|size| size != bytes.len()))

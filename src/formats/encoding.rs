@@ -1,63 +1,64 @@
-//! Which encoding a file is in, and its bytes → text, piece by piece.
+//! Detects a file's text encoding and decodes it in chunks.
 
 use chardetng::EncodingDetector;
 use encoding_rs::{Decoder, DecoderResult, Encoding, REPLACEMENT, UTF_8, UTF_16BE, UTF_16LE};
 
-use super::Wrong;
+use super::RecordFormatError;
 
-const CHOOSE: &str = "choose its encoding, such as windows-1252 or macintosh, or save it as UTF-8";
+const CHOOSE_ENCODING_HINT: &str =
+    "choose its encoding, such as windows-1252 or macintosh, or save it as UTF-8";
 
-/// The encoding that was asked for or the one that the bytes show, and what may surprise about it.
-pub fn find(
+/// Returns the requested or detected encoding, with a note if the choice may be surprising.
+pub fn detect(
     label: Option<&str>,
     beginning: &[u8],
     is_whole: bool,
-) -> Result<(&'static Encoding, Option<String>), Wrong> {
+) -> Result<(&'static Encoding, Option<String>), RecordFormatError> {
     let marked = Encoding::for_bom(beginning).map(|(encoding, _)| encoding);
     if let Some(label) = label {
-        let wished = Encoding::for_label(label.as_bytes()).filter(|found| *found != REPLACEMENT);
-        let Some(wished) = wished else {
+        let requested = Encoding::for_label(label.as_bytes()).filter(|found| *found != REPLACEMENT);
+        let Some(requested) = requested else {
             let why = "is not an encoding that klar knows";
-            return Err(Wrong::new(
+            return Err(RecordFormatError::new(
                 label,
                 why,
                 "use a label such as utf-8, utf-16le or windows-1252",
             ));
         };
         // `utf-16` leaves open which byte comes first; a byte-order mark does not.
-        let marked = marked.filter(|marked| is_wide(marked) && is_wide(wished));
-        return Ok((marked.unwrap_or(wished), None));
+        let marked = marked.filter(|marked| is_utf16(marked) && is_utf16(requested));
+        return Ok((marked.unwrap_or(requested), None));
     }
     if let Some(marked) = marked {
         return Ok((marked, None));
     }
     let is_utf8 = is_utf8(beginning, is_whole);
     let is_text = is_utf8 && !beginning.iter().any(|byte| *byte < 9);
-    if let Some((what, remedy)) = no_text(beginning).filter(|_| !is_text) {
-        return Err(Wrong::new("", what, remedy));
+    if let Some((what, remedy)) = detect_binary_format(beginning).filter(|_| !is_text) {
+        return Err(RecordFormatError::new("", what, remedy));
     }
-    if let Some(found) = marked_or_wide(beginning) {
+    if let Some(found) = detect_bom_or_utf16(beginning) {
         return Ok(found);
     }
     if is_utf8 {
         Ok((UTF_8, None))
     } else {
-        guess(beginning, is_whole)
+        guess_legacy_encoding(beginning, is_whole)
     }
 }
 
 /// The encoding that a byte-order mark names, or UTF-16 without a mark together with a note about it.
-pub fn marked_or_wide(beginning: &[u8]) -> Option<(&'static Encoding, Option<String>)> {
+pub fn detect_bom_or_utf16(beginning: &[u8]) -> Option<(&'static Encoding, Option<String>)> {
     if let Some((marked, _)) = Encoding::for_bom(beginning) {
         return Some((marked, None));
     }
-    let wide = unmarked_wide(beginning)?;
+    let wide = detect_unmarked_utf16(beginning)?;
     let name = wide.name().to_lowercase();
     let note = format!("The file has zero bytes and no byte-order mark. klar reads it as {name}.");
     Some((wide, Some(note)))
 }
 
-fn is_wide(encoding: &'static Encoding) -> bool {
+fn is_utf16(encoding: &'static Encoding) -> bool {
     encoding == UTF_16LE || encoding == UTF_16BE
 }
 
@@ -69,16 +70,16 @@ fn is_utf8(bytes: &[u8], is_whole: bool) -> bool {
     }
 }
 
-/// Files that hold no text, by the bytes they begin with.
-fn no_text(beginning: &[u8]) -> Option<(&'static str, &'static str)> {
+/// Recognizes binary file types by their magic bytes, and returns a message and a remedy.
+fn detect_binary_format(beginning: &[u8]) -> Option<(&'static str, &'static str)> {
     let unpack = "unpack it first";
     let convert = "convert it to CSV or JSON lines";
-    let picture = "this is a picture, not text";
+    let image = "this is a picture, not text";
     let choose = "choose a file of text";
     let kinds: [(&[u8], &str, &str); 12] = [
-        (b"\x89PNG", picture, choose),
-        (b"\xff\xd8\xff", picture, choose),
-        (b"GIF8", picture, choose),
+        (b"\x89PNG", image, choose),
+        (b"\xff\xd8\xff", image, choose),
+        (b"GIF8", image, choose),
         (
             b"PK\x03\x04",
             "this is a workbook or a zip archive, not text",
@@ -108,14 +109,15 @@ fn no_text(beginning: &[u8]) -> Option<(&'static str, &'static str)> {
 }
 
 /// UTF-16 without a byte-order mark: one byte of each pair is mostly zero, the other never.
-fn unmarked_wide(beginning: &[u8]) -> Option<&'static Encoding> {
+fn detect_unmarked_utf16(beginning: &[u8]) -> Option<&'static Encoding> {
     let looked_at = &beginning[..beginning.len().min(8192)];
     let zeros = |from: usize| {
         let bytes = looked_at.iter().skip(from).step_by(2);
         bytes.filter(|byte| **byte == 0).count()
     };
     let (first, second, pairs) = (zeros(0), zeros(1), looked_at.len() / 2);
-    // Latin text is full of zeros. Of other scripts only separators and line ends have some, and they are no UTF-8.
+    // Latin text is full of zeros. In other scripts only separators and line ends have them, but such bytes are not
+    // valid UTF-8.
     let is_enough = |zeros: usize| match std::str::from_utf8(looked_at) {
         Ok(_) => zeros * 5 >= pairs,
         Err(_) => zeros * 100 >= pairs,
@@ -133,8 +135,11 @@ fn unmarked_wide(beginning: &[u8]) -> Option<&'static Encoding> {
     }
 }
 
-/// One of the encodings from before Unicode, by how probable its text is.
-fn guess(beginning: &[u8], is_whole: bool) -> Result<(&'static Encoding, Option<String>), Wrong> {
+/// Guesses a legacy encoding from the statistics of the text.
+fn guess_legacy_encoding(
+    beginning: &[u8],
+    is_whole: bool,
+) -> Result<(&'static Encoding, Option<String>), RecordFormatError> {
     let mut detector = EncodingDetector::new();
     detector.feed(beginning, is_whole);
     let (encoding, is_likely) = detector.guess_assess(None, false);
@@ -149,13 +154,13 @@ fn guess(beginning: &[u8], is_whole: bool) -> Result<(&'static Encoding, Option<
         .split(|c: char| c.is_whitespace() || ",;|\"".contains(c))
         .find(|word| !word.is_ascii())
         .unwrap_or_default();
-    // Nobody writes these control characters: where they turn up, the encoding is another one.
+    // Real text does not contain these control characters, so they indicate a wrong guess.
     let has_controls = text
         .chars()
         .any(|c| ('\u{80}'..='\u{9f}').contains(&c) || c == '\u{fffd}' || c == '\0');
     if !is_likely || has_controls || is_garbled(text) {
         let why = "shows that the file is not UTF-8, and klar does not recognize its encoding";
-        return Err(Wrong::new(word, why, CHOOSE));
+        return Err(RecordFormatError::new(word, why, CHOOSE_ENCODING_HINT));
     }
     let name = encoding.name().to_lowercase();
     let word = super::excerpt(word);
@@ -163,8 +168,8 @@ fn guess(beginning: &[u8], is_whole: bool) -> Result<(&'static Encoding, Option<
     Ok((encoding, Some(note)))
 }
 
-/// Whether letters became signs that nobody writes in such places, as in `MŸller` and `d‚j…`: files of DOS and old Macs
-/// look like another encoding.
+/// Whether letters were decoded as implausible characters, as in `MŸller` and `d‚j…`. Files from DOS and old Macs get
+/// mistaken for another encoding.
 fn is_garbled(text: &str) -> bool {
     let is_letter = |c: Option<char>| c.is_some_and(char::is_alphabetic);
     let (mut foreign, mut odd, mut before) = (0, 0, None);
@@ -187,8 +192,8 @@ fn is_garbled(text: &str) -> bool {
     odd * 5 > foreign
 }
 
-/// Bytes → text, piece by piece.
-pub struct Decoding {
+/// Decodes bytes to text in chunks.
+pub struct StreamDecoder {
     decoder: Decoder,
     /// The last few bytes, for a message about them.
     last: Vec<u8>,
@@ -197,16 +202,21 @@ pub struct Decoding {
 /// No encoding has longer characters.
 const LAST_BYTES: usize = 8;
 
-impl Decoding {
-    pub fn new(encoding: &'static Encoding) -> Decoding {
-        Decoding {
+impl StreamDecoder {
+    pub fn new(encoding: &'static Encoding) -> StreamDecoder {
+        StreamDecoder {
             decoder: encoding.new_decoder_with_bom_removal(),
             last: Vec::new(),
         }
     }
 
-    /// Adds the text of the next bytes. What does not belong to the encoding ends it.
-    pub fn decode(&mut self, bytes: &[u8], is_last: bool, into: &mut String) -> Result<(), Wrong> {
+    /// Decodes the next bytes and appends the text. Invalid bytes are an error.
+    pub fn decode(
+        &mut self,
+        bytes: &[u8],
+        is_last: bool,
+        into: &mut String,
+    ) -> Result<(), RecordFormatError> {
         let mut rest = bytes;
         loop {
             let decoder = &mut self.decoder;
@@ -224,11 +234,15 @@ impl Decoding {
                 DecoderResult::OutputFull => {}
                 DecoderResult::Malformed(length, after) => {
                     let end = self.last.len().saturating_sub(after.into());
-                    let wrong = &self.last[end.saturating_sub(length.into())..end];
-                    let wrong: Vec<String> = wrong.iter().map(|b| format!("{b:02X}")).collect();
+                    let invalid = &self.last[end.saturating_sub(length.into())..end];
+                    let invalid: Vec<String> = invalid.iter().map(|b| format!("{b:02X}")).collect();
                     let name = self.decoder.encoding().name();
                     let why = format!("is not {name}");
-                    return Err(Wrong::new(&wrong.join(" "), why, CHOOSE));
+                    return Err(RecordFormatError::new(
+                        &invalid.join(" "),
+                        why,
+                        CHOOSE_ENCODING_HINT,
+                    ));
                 }
             }
         }

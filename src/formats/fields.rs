@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use klar_inspect::{Field, FieldChange, FieldRule};
+use klar_inspect::{FieldChange, FieldRule, RecordField};
 use ring::hmac;
 
 use super::{FileRecord, json};
@@ -17,11 +17,11 @@ const FIRST_NUMBER: u64 = 100_000_000_000_000;
 
 /// Rules, prepared once for many records.
 pub struct FieldRules {
-    rules: Vec<Rule>,
+    rules: Vec<PreparedFieldRule>,
 }
 
-struct Rule {
-    field: Field,
+struct PreparedFieldRule {
+    field: RecordField,
     change: FieldChange,
     secret: hmac::Key,
     has_matched: bool,
@@ -30,7 +30,7 @@ struct Rule {
 impl FieldRules {
     /// Pseudonyms depend on `secret`; without it, guessing an original does not help.
     pub fn new(rules: &[FieldRule], secret: &[u8]) -> FieldRules {
-        let prepare = |rule: &FieldRule| Rule {
+        let prepare = |rule: &FieldRule| PreparedFieldRule {
             field: rule.field.clone(),
             change: rule.change.clone(),
             secret: hmac::Key::new(hmac::HMAC_SHA256, secret),
@@ -48,9 +48,9 @@ impl FieldRules {
     pub fn apply(&mut self, mut record: FileRecord) -> Result<FileRecord, String> {
         for rule in &mut self.rules {
             let applied = match rule.field.clone() {
-                Field::Key(path) => rule.on_payload(&mut record.key, &path),
-                Field::Value(path) => rule.on_payload(&mut record.value, &path),
-                Field::Header(name) => {
+                RecordField::Key(path) => rule.on_payload(&mut record.key, &path),
+                RecordField::Value(path) => rule.on_payload(&mut record.value, &path),
+                RecordField::Header(name) => {
                     rule.on_headers(&mut record, &name);
                     Ok(())
                 }
@@ -61,13 +61,13 @@ impl FieldRules {
     }
 
     /// Fields that no record has had so far; they may be misspelt.
-    pub fn unmatched(&self) -> impl Iterator<Item = &Field> {
+    pub fn unmatched(&self) -> impl Iterator<Item = &RecordField> {
         let unmatched = self.rules.iter().filter(|rule| !rule.has_matched);
         unmatched.map(|rule| &rule.field)
     }
 }
 
-impl Rule {
+impl PreparedFieldRule {
     fn on_headers(&mut self, record: &mut FileRecord, name: &str) {
         record.headers.retain_mut(|(key, value)| {
             if name != "*" && !key.eq_ignore_ascii_case(name.as_bytes()) {
@@ -99,7 +99,7 @@ impl Rule {
             let text = str::from_utf8(bytes).ok();
             let text = text.filter(|text| json::check(text, 1).is_ok());
             let text = text.ok_or("needs JSON, and this is not JSON")?;
-            let changed = self.on_json(text.trim(), &Paths::from([(path, true)]), 0)?;
+            let changed = self.on_json(text.trim(), &PathRemainders::from([(path, true)]), 0)?;
             *bytes = changed.unwrap_or_default().into_bytes();
         }
         Ok(())
@@ -109,7 +109,7 @@ impl Rule {
     fn on_json(
         &mut self,
         text: &str,
-        paths: &Paths<'_>,
+        paths: &PathRemainders<'_>,
         depth: usize,
     ) -> Result<Option<String>, &'static str> {
         if paths.is_empty() {
@@ -138,7 +138,7 @@ impl Rule {
                 Ok(Some(format!("[{}]", kept.join(","))))
             }
             // It may be JSON in a string, or the field's content in an older schema.
-            Some(b'"') if paths.iter().any(|path| path.1) || json::text_of(text).contains('{') => {
+            Some(b'"') if paths.iter().any(|path| path.1) || json::unquote(text).contains('{') => {
                 Err("meets text where its path expects an object")
             }
             _ => Ok(Some(text.to_owned())),
@@ -174,12 +174,13 @@ impl Rule {
     }
 }
 
-/// What remains of a path in each way to read its `*`, and whether that reading refuses plain text.
-type Paths<'a> = BTreeSet<(&'a str, bool)>;
+/// The remainders of a path under each interpretation of its `*`, each with whether that interpretation rejects plain
+/// text.
+type PathRemainders<'a> = BTreeSet<(&'a str, bool)>;
 
 /// A `*` stands for a whole name with dots, or for one part of it.
-fn in_member<'a>(paths: &Paths<'a>, name: &str) -> Paths<'a> {
-    let mut rests = Paths::new();
+fn in_member<'a>(paths: &PathRemainders<'a>, name: &str) -> PathRemainders<'a> {
+    let mut rests = PathRemainders::new();
     for &(path, is_strict) in paths {
         let readings = [path.strip_prefix("*."), below(path, name)];
         rests.extend(readings.into_iter().flatten().map(|rest| (rest, is_strict)));
@@ -188,8 +189,8 @@ fn in_member<'a>(paths: &Paths<'a>, name: &str) -> Paths<'a> {
 }
 
 /// A `*` stands for the elements, or for their members. The second reading passes every text member, so it is not strict.
-fn in_elements<'a>(paths: &Paths<'a>) -> Paths<'a> {
-    let mut rests = Paths::new();
+fn in_elements<'a>(paths: &PathRemainders<'a>) -> PathRemainders<'a> {
+    let mut rests = PathRemainders::new();
     for &(path, is_strict) in paths {
         let rest = below(path, "*");
         rests.insert((path, is_strict && rest.is_none()));

@@ -1,114 +1,121 @@
-//! Text → JSON values, piece by piece, and JSON values → their members and their bytes.
+//! Splits text into JSON values in chunks, and extracts members and bytes from them.
 //!
 //! Numbers keep their digits: a parser's floating point would change amounts of money and long ids.
 
 use serde::de::IgnoredAny;
 
-use super::{EXCERPT_CHARS, RECORD_BYTES, Wrong};
+use super::{EXCERPT_CHARS, MAX_RECORD_BYTES, RecordFormatError};
 
 /// The text of one JSON value, and the line where it begins.
-pub type Value = (u64, String);
+pub type RawJsonValue = (u64, String);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum JsonScanState {
     Between,
-    /// In a number, a word, or what is no JSON.
+    /// In a number, a keyword or invalid JSON.
     Bare,
     /// In an object or an array.
     Inside,
-    Text,
+    InString,
     Escaped,
     /// After the end of the array.
     Ended,
-    /// After what makes the rest unreadable.
-    Lost,
+    /// After an error that makes the rest unreadable.
+    Failed,
 }
 
-/// Splits text into its JSON values, wherever their lines break: those of one array, or those that follow one another.
-pub struct Values {
+/// Splits text into JSON values, regardless of line breaks: either the elements of one array, or a sequence of values.
+pub struct JsonSplitter {
     is_array: bool,
     has_begun: bool,
-    place: Place,
+    state: JsonScanState,
     depth: usize,
-    /// The part of a value that the last pieces had, and its line.
-    open: String,
-    begun: u64,
+    /// The part of the current value from earlier chunks.
+    partial: String,
+    start_line: u64,
     line: u64,
     is_after_cr: bool,
 }
 
-impl Values {
-    pub fn new(is_array: bool) -> Values {
-        Values {
+impl JsonSplitter {
+    pub fn new(is_array: bool) -> JsonSplitter {
+        JsonSplitter {
             is_array,
             has_begun: false,
-            place: Place::Between,
+            state: JsonScanState::Between,
             depth: 0,
-            open: String::new(),
-            begun: 1,
+            partial: String::new(),
+            start_line: 1,
             line: 1,
             is_after_cr: false,
         }
     }
 
-    /// The line that it has come to.
+    /// The current line number.
     pub fn line(&self) -> u64 {
         self.line
     }
 
-    pub fn is_lost(&self) -> bool {
-        self.place == Place::Lost
+    pub fn has_failed(&self) -> bool {
+        self.state == JsonScanState::Failed
     }
 
-    /// Reads on until a value ends, and says how many bytes it used.
-    pub fn read(&mut self, text: &str) -> (usize, Option<Result<Value, Wrong>>) {
-        // Where the value begins in this piece.
+    /// Reads until a value ends. Returns the bytes consumed and the value, if complete.
+    pub fn read(&mut self, text: &str) -> (usize, Option<Result<RawJsonValue, RecordFormatError>>) {
+        // Where the value begins in this chunk.
         let mut from = 0;
         for (at, byte) in text.bytes().enumerate() {
             self.count_line(byte);
             let is_space = byte.is_ascii_whitespace();
-            let place = self.place;
-            match place {
-                Place::Between if is_space || byte == b',' => {}
-                Place::Between if self.is_array && !self.has_begun && byte == b'[' => {
+            let state = self.state;
+            match state {
+                JsonScanState::Between if is_space || byte == b',' => {}
+                JsonScanState::Between if self.is_array && !self.has_begun && byte == b'[' => {
                     self.has_begun = true;
                 }
-                Place::Between if self.has_begun && byte == b']' => self.place = Place::Ended,
-                Place::Between => {
-                    (from, self.begun) = (at, self.line);
+                JsonScanState::Between if self.has_begun && byte == b']' => {
+                    self.state = JsonScanState::Ended
+                }
+                JsonScanState::Between => {
+                    (from, self.start_line) = (at, self.line);
                     self.begin(byte);
                 }
-                Place::Bare if is_space || byte == b',' || (self.has_begun && byte == b']') => {
+                JsonScanState::Bare
+                    if is_space || byte == b',' || (self.has_begun && byte == b']') =>
+                {
                     let value = self.end(&text[from..at]);
-                    if byte == b']' && !self.is_lost() {
-                        self.place = Place::Ended;
+                    if byte == b']' && !self.has_failed() {
+                        self.state = JsonScanState::Ended;
                     }
                     return (at + 1, Some(value));
                 }
-                Place::Inside | Place::Text if self.closes(byte) => {
+                JsonScanState::Inside | JsonScanState::InString if self.closes(byte) => {
                     return (at + 1, Some(self.end(&text[from..=at])));
                 }
-                Place::Text if byte == b'\n' || byte == b'\r' => {
+                JsonScanState::InString if byte == b'\n' || byte == b'\r' => {
                     let why = "a text that this line begins has no closing quote";
-                    let wrong = Wrong::new("", why, "add it").at(self.line - 1);
-                    return (text.len(), Some(Err(self.lose(wrong))));
+                    let failure = RecordFormatError::new("", why, "add it").at(self.line - 1);
+                    return (text.len(), Some(Err(self.fail(failure))));
                 }
-                Place::Escaped => self.place = Place::Text,
-                Place::Ended if !is_space => {
+                JsonScanState::Escaped => self.state = JsonScanState::InString,
+                JsonScanState::Ended if !is_space => {
                     let why = "stands after the end of the array";
                     let found = text[at..].chars().next().unwrap_or_default().to_string();
-                    let wrong = Wrong::new(&found, why, "remove it").at(self.line);
-                    return (text.len(), Some(Err(self.lose(wrong))));
+                    let failure = RecordFormatError::new(&found, why, "remove it").at(self.line);
+                    return (text.len(), Some(Err(self.fail(failure))));
                 }
-                Place::Lost => return (text.len(), None),
-                Place::Bare | Place::Inside | Place::Text | Place::Ended => {}
+                JsonScanState::Failed => return (text.len(), None),
+                JsonScanState::Bare
+                | JsonScanState::Inside
+                | JsonScanState::InString
+                | JsonScanState::Ended => {}
             }
         }
-        if !matches!(self.place, Place::Between | Place::Ended) {
-            self.open.push_str(&text[from..]);
-            if self.open.len() > RECORD_BYTES {
-                let wrong = self.too_long();
-                return (text.len(), Some(Err(wrong)));
+        if !matches!(self.state, JsonScanState::Between | JsonScanState::Ended) {
+            self.partial.push_str(&text[from..]);
+            if self.partial.len() > MAX_RECORD_BYTES {
+                let failure = self.too_long();
+                return (text.len(), Some(Err(failure)));
             }
         }
         (text.len(), None)
@@ -122,22 +129,22 @@ impl Values {
     }
 
     fn begin(&mut self, byte: u8) {
-        (self.place, self.depth) = match byte {
-            b'{' | b'[' => (Place::Inside, 1),
-            b'"' => (Place::Text, 0),
-            _ => (Place::Bare, 0),
+        (self.state, self.depth) = match byte {
+            b'{' | b'[' => (JsonScanState::Inside, 1),
+            b'"' => (JsonScanState::InString, 0),
+            _ => (JsonScanState::Bare, 0),
         };
     }
 
     /// Follows a byte inside a value, and says whether the value ends with it.
     fn closes(&mut self, byte: u8) -> bool {
-        match (self.place, byte) {
-            (Place::Text, b'\\') => self.place = Place::Escaped,
-            (Place::Text, b'"') if self.depth == 0 => return true,
-            (Place::Text, b'"') => self.place = Place::Inside,
-            (Place::Inside, b'"') => self.place = Place::Text,
-            (Place::Inside, b'{' | b'[') => self.depth += 1,
-            (Place::Inside, b'}' | b']') => {
+        match (self.state, byte) {
+            (JsonScanState::InString, b'\\') => self.state = JsonScanState::Escaped,
+            (JsonScanState::InString, b'"') if self.depth == 0 => return true,
+            (JsonScanState::InString, b'"') => self.state = JsonScanState::Inside,
+            (JsonScanState::Inside, b'"') => self.state = JsonScanState::InString,
+            (JsonScanState::Inside, b'{' | b'[') => self.depth += 1,
+            (JsonScanState::Inside, b'}' | b']') => {
                 self.depth -= 1;
                 return self.depth == 0;
             }
@@ -146,65 +153,71 @@ impl Values {
         false
     }
 
-    fn end(&mut self, part: &str) -> Result<Value, Wrong> {
-        self.open.push_str(part);
-        if self.open.len() > RECORD_BYTES {
+    fn end(&mut self, part: &str) -> Result<RawJsonValue, RecordFormatError> {
+        self.partial.push_str(part);
+        if self.partial.len() > MAX_RECORD_BYTES {
             return Err(self.too_long());
         }
-        self.place = Place::Between;
-        Ok((self.begun, std::mem::take(&mut self.open)))
+        self.state = JsonScanState::Between;
+        Ok((self.start_line, std::mem::take(&mut self.partial)))
     }
 
-    fn lose(&mut self, wrong: Wrong) -> Wrong {
-        (self.place, self.open) = (Place::Lost, String::new());
-        wrong
+    fn fail(&mut self, failure: RecordFormatError) -> RecordFormatError {
+        (self.state, self.partial) = (JsonScanState::Failed, String::new());
+        failure
     }
 
-    /// A value of that length mostly lacks a bracket: then the error names the place.
-    fn too_long(&mut self) -> Wrong {
-        let wrong = match serde_json::from_str::<IgnoredAny>(&self.open) {
-            Err(error) if !error.is_eof() => in_words(&error, &self.open, self.begun),
+    /// Such a long value usually lacks a bracket. If so, the error gives the location.
+    fn too_long(&mut self) -> RecordFormatError {
+        let failure = match serde_json::from_str::<IgnoredAny>(&self.partial) {
+            Err(error) if !error.is_eof() => {
+                to_format_error(&error, &self.partial, self.start_line)
+            }
             _ => {
-                let why = format!("the value has more than {} MiB", RECORD_BYTES / 1024 / 1024);
-                Wrong::new("", why, "look for a missing bracket").at(self.begun)
+                let why = format!(
+                    "the value has more than {} MiB",
+                    MAX_RECORD_BYTES / 1024 / 1024
+                );
+                RecordFormatError::new("", why, "look for a missing bracket").at(self.start_line)
             }
         };
-        self.lose(wrong)
+        self.fail(failure)
     }
 
-    /// The value that the end of the file ends.
-    pub fn finish(&mut self) -> Option<Result<Value, Wrong>> {
-        match self.place {
-            Place::Bare => Some(self.end("")),
-            Place::Inside | Place::Text | Place::Escaped => {
-                let wrong = check(&self.open, self.begun).err()?;
-                Some(Err(self.lose(wrong)))
+    /// Returns the last value at the end of the file.
+    pub fn finish(&mut self) -> Option<Result<RawJsonValue, RecordFormatError>> {
+        match self.state {
+            JsonScanState::Bare => Some(self.end("")),
+            JsonScanState::Inside | JsonScanState::InString | JsonScanState::Escaped => {
+                let failure = check(&self.partial, self.start_line).err()?;
+                Some(Err(self.fail(failure)))
             }
-            Place::Between if self.has_begun => {
+            JsonScanState::Between if self.has_begun => {
                 let why = "the array is not closed: its last `]` is missing";
-                let wrong = Wrong::new("", why, "see whether the file is complete").at(self.line);
-                Some(Err(self.lose(wrong)))
+                let failure = RecordFormatError::new("", why, "see whether the file is complete")
+                    .at(self.line);
+                Some(Err(self.fail(failure)))
             }
-            Place::Between | Place::Ended | Place::Lost => None,
+            JsonScanState::Between | JsonScanState::Ended | JsonScanState::Failed => None,
         }
     }
 }
 
-/// Whether a text that begins in this line is one JSON value.
-pub fn check(text: &str, line: u64) -> Result<(), Wrong> {
+/// Checks that the text is one JSON value. `line` is where it begins, for errors.
+pub fn check(text: &str, line: u64) -> Result<(), RecordFormatError> {
     let checked = serde_json::from_str::<IgnoredAny>(text).map(|_| ());
-    // Halves of surrogate pairs pass where nothing is built.
+    // `IgnoredAny` accepts unpaired surrogates, so such text is parsed fully.
     let has_surrogates = text.contains("\\ud") || text.contains("\\uD");
     let checked = if has_surrogates {
         checked.and_then(|()| serde_json::from_str::<serde_json::Value>(text).map(|_| ()))
     } else {
         checked
     };
-    checked.map_err(|error| in_words(&error, text, line))
+    checked.map_err(|error| to_format_error(&error, text, line))
 }
 
 /// Whether a text begins with an object or array that is valid to its end, or to where the text is cut.
-pub fn begins_well(text: &str) -> bool {
+pub fn starts_with_valid_json(text: &str) -> bool {
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
     let is_broken = values
         .next()
@@ -212,7 +225,7 @@ pub fn begins_well(text: &str) -> bool {
     text.trim_start().starts_with(['{', '[']) && !is_broken
 }
 
-fn in_words(error: &serde_json::Error, text: &str, line: u64) -> Wrong {
+fn to_format_error(error: &serde_json::Error, text: &str, line: u64) -> RecordFormatError {
     let message = error.to_string();
     let message = message.split(" at line ").next().unwrap_or_default();
     let number = error.line().max(1);
@@ -222,12 +235,12 @@ fn in_words(error: &serde_json::Error, text: &str, line: u64) -> Wrong {
     } else {
         format!("is not JSON: {message}, character {}", error.column())
     };
-    // Of a long line, the part that the error is about.
+    // Quote only the part of a long line around the error.
     let start = on_line.floor_char_boundary(error.column().saturating_sub(EXCERPT_CHARS / 2));
-    Wrong::new(on_line[start..].trim(), why, "correct it").at(line + number as u64 - 1)
+    RecordFormatError::new(on_line[start..].trim(), why, "correct it").at(line + number as u64 - 1)
 }
 
-/// Where the value ends that begins here. The text is valid JSON.
+/// The end of the value that begins at `start`. The text must be valid JSON.
 fn end_of(text: &[u8], start: usize) -> usize {
     let (mut depth, mut at) = (0_usize, start);
     while at < text.len() {
@@ -273,7 +286,7 @@ pub fn parts(text: &str) -> Vec<&str> {
 pub fn members(object: &str) -> Vec<(String, &str)> {
     let parts = parts(object);
     let pairs = parts.chunks_exact(2);
-    pairs.map(|pair| (text_of(pair[0]), pair[1])).collect()
+    pairs.map(|pair| (unquote(pair[0]), pair[1])).collect()
 }
 
 /// The value of an object's member; `None` also if the text is no object.
@@ -283,12 +296,12 @@ pub fn member<'a>(object: &'a str, name: &str) -> Option<&'a str> {
     found.map(|(_, value)| value)
 }
 
-/// What a JSON text says.
-pub fn text_of(quoted: &str) -> String {
+/// Decodes a JSON string.
+pub fn unquote(quoted: &str) -> String {
     serde_json::from_str(quoted).unwrap_or_default()
 }
 
-/// The same JSON without spaces between its parts, its texts written in one way.
+/// The same JSON without whitespace and with normalized string escapes.
 pub fn compact(json: &str) -> String {
     let bytes = json.as_bytes();
     let (mut at, mut compact) = (0, String::with_capacity(json.len()));
@@ -299,7 +312,7 @@ pub fn compact(json: &str) -> String {
         };
         let part = &json[at..end];
         match bytes[at] {
-            b'"' if part.contains('\\') => compact.push_str(&quoted(&text_of(part))),
+            b'"' if part.contains('\\') => compact.push_str(&quoted(&unquote(part))),
             byte if byte.is_ascii_whitespace() => {}
             _ => compact.push_str(part),
         }
@@ -308,16 +321,17 @@ pub fn compact(json: &str) -> String {
     compact
 }
 
-/// Text as JSON writes it.
+/// Encodes text as a JSON string.
 pub fn quoted(text: &str) -> String {
     serde_json::to_string(text).expect("text is always JSON")
 }
 
-/// What a value is as the key or the value of a record: text as it is, null as nothing, anything else as its JSON.
+/// Converts a JSON value to a record's key or value: a string becomes its text, null becomes `None`, and anything else
+/// stays JSON.
 pub fn payload(json: &str) -> Option<Vec<u8>> {
     match json {
         "null" => None,
-        _ if json.starts_with('"') => Some(text_of(json).into_bytes()),
+        _ if json.starts_with('"') => Some(unquote(json).into_bytes()),
         _ => Some(compact(json).into_bytes()),
     }
 }

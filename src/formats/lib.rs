@@ -1,8 +1,9 @@
-//! Bytes of a file ⇄ records: tables, JSON and plain lines, as people, spreadsheets and other systems save them.
+//! Converts between file bytes and records: tables, JSON and plain lines, as people, spreadsheets and other systems
+//! save them.
 //!
-//! [`sample`] finds out from a file's beginning how it is written. [`RecordReader`] reads it piece by piece, in memory that
-//! does not grow with the file. [`RecordWriter`] writes records that read back as the same. `docs/files.md` describes what
-//! users see of it. There are no files, threads or clocks here.
+//! [`sample`] detects a file's format from its beginning. [`RecordReader`] reads the file in chunks, with memory that
+//! does not grow with its size. [`RecordWriter`] writes records so that they read back unchanged. `docs/files.md`
+//! describes the user-visible behaviour. This module uses no files, threads or clocks.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -13,7 +14,7 @@ mod encoding;
 mod fields;
 mod json;
 mod lines;
-mod meaning;
+mod mapping;
 mod names;
 mod numbers;
 mod options;
@@ -32,21 +33,22 @@ use std::fmt;
 pub use by_name::{PreparedReader, exact_record, reader_by_name};
 pub use fields::FieldRules;
 use klar_base::ids::PartitionIndex;
-pub use meaning::{ALONE, UNKNOWN_KEY};
-pub use names::BASE64;
-pub use options::{ColumnOptions, FileForm, ReadOptions, file_form, separator};
+pub use mapping::{SINGLE_COLUMN_USES, UNKNOWN_KEY};
+pub use names::BASE64_SUFFIX;
+pub use options::{
+    ColumnOptions, FileReadOptions, NamedFileFormat, parse_file_format, parse_separator,
+};
 pub use reader::RecordReader;
-pub use sample::{Sample, sample};
+pub use sample::{FormatSample, sample};
 pub use writer::RecordWriter;
 
 /// Bytes of a file's beginning that [`sample`] needs; the whole file if it is shorter.
 pub const SAMPLE_BYTES: usize = 256 * 1024;
-/// Bytes of text that one record may have in a file: a row, a line or a JSON value.
-pub const RECORD_BYTES: usize = 32 * 1024 * 1024;
-/// Columns that a table may have.
-pub const COLUMNS: usize = 16_384;
+/// The most bytes of text in one row, line or JSON value.
+pub const MAX_RECORD_BYTES: usize = 32 * 1024 * 1024;
+pub const MAX_COLUMNS: usize = 16_384;
 
-/// One record as a file has it.
+/// One record read from a file or written to one.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FileRecord {
     /// `None` is a null key.
@@ -58,7 +60,7 @@ pub struct FileRecord {
     pub partition: Option<PartitionIndex>,
     /// Milliseconds since the Unix epoch; `None` is the moment of writing.
     pub timestamp_ms: Option<i64>,
-    /// Where it begins in the file, from 1.
+    /// The line on which it begins, from 1.
     pub line: u64,
 }
 
@@ -72,27 +74,27 @@ impl FileRecord {
     }
 
     /// The timestamp that retention counts from. Kafka's −1 means none: such a record is as old as its segment's file.
-    pub fn dated_ms(&self) -> Option<i64> {
+    pub fn retention_timestamp_ms(&self) -> Option<i64> {
         self.timestamp_ms.filter(|ms| *ms >= 0)
     }
 }
 
 /// Something in a file that cannot become a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wrong {
+pub struct RecordFormatError {
     /// From 1; 0 if the whole file is meant.
     pub line: u64,
     pub column: Option<String>,
     /// The text in question, shortened; may be empty.
     pub found: String,
-    /// Goes on after `found`, such as "is not a number".
+    /// The text that follows `found` in the message, such as "is not a number".
     pub why: String,
     pub remedy: String,
 }
 
-impl Wrong {
-    fn new(found: &str, why: impl Into<String>, remedy: impl Into<String>) -> Wrong {
-        Wrong {
+impl RecordFormatError {
+    fn new(found: &str, why: impl Into<String>, remedy: impl Into<String>) -> RecordFormatError {
+        RecordFormatError {
             line: 0,
             column: None,
             found: excerpt(found),
@@ -101,18 +103,18 @@ impl Wrong {
         }
     }
 
-    fn at(mut self, line: u64) -> Wrong {
+    fn at(mut self, line: u64) -> RecordFormatError {
         self.line = line;
         self
     }
 
-    fn in_column(mut self, name: &str) -> Wrong {
+    fn in_column(mut self, name: &str) -> RecordFormatError {
         self.column = Some(excerpt(name));
         self
     }
 }
 
-impl fmt::Display for Wrong {
+impl fmt::Display for RecordFormatError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.line, &self.column) {
             (0, None) => {}

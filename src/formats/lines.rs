@@ -1,60 +1,63 @@
-//! Text → lines, piece by piece, and the values of records as lines.
+//! Splits text into lines in chunks, and converts between lines and record values.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::{RECORD_BYTES, Wrong, json};
+use super::{MAX_RECORD_BYTES, RecordFormatError, json};
 
-/// Begins a line that holds a value as JSON, because the value is not one line of text: the control character whose name
-/// is Data Link Escape. No other program writes it.
-const NOT_PLAIN: char = '\u{10}';
+/// The control character Data Link Escape, which no other program writes. It marks a line that holds its value as JSON,
+/// because the value is not a single line of text.
+const JSON_LINE_MARKER: char = '\u{10}';
 
 /// The text of one line, and its number.
-pub type Line = (u64, String);
+pub type NumberedLine = (u64, String);
 
 /// Splits at LF and CR LF, or at CR where a file has only those.
-pub struct Lines {
+pub struct LineSplitter {
     end: u8,
-    /// The part of a line that the last pieces had.
-    open: String,
+    /// The part of the current line from earlier chunks.
+    partial: String,
     line: u64,
     is_skipped: bool,
 }
 
-impl Lines {
+impl LineSplitter {
     /// `beginning` shows how lines end.
-    pub fn new(beginning: &str) -> Lines {
+    pub fn new(beginning: &str) -> LineSplitter {
         let has_only_cr = !beginning.contains('\n') && beginning.contains('\r');
-        Lines {
+        LineSplitter {
             end: if has_only_cr { b'\r' } else { b'\n' },
-            open: String::new(),
+            partial: String::new(),
             line: 1,
             is_skipped: false,
         }
     }
 
-    /// The line that it has come to.
+    /// The current line number.
     pub fn line(&self) -> u64 {
         self.line
     }
 
-    /// Reads on until a line ends: how many bytes it used, and the line with its number.
-    pub fn read(&mut self, text: &str) -> (usize, Option<Result<Line, Wrong>>) {
+    /// Reads until a line ends. Returns the bytes consumed and the line, if complete.
+    pub fn read(&mut self, text: &str) -> (usize, Option<Result<NumberedLine, RecordFormatError>>) {
         let end = text.bytes().position(|byte| byte == self.end);
         let part = &text[..end.unwrap_or(text.len())];
         let used = end.map_or(text.len(), |end| end + 1);
         if !self.is_skipped {
-            self.open.push_str(part);
+            self.partial.push_str(part);
         }
         let number = self.line;
-        if self.open.len() > RECORD_BYTES {
-            (self.open, self.is_skipped) = (String::new(), true);
-            let why = format!("the line has more than {} MiB", RECORD_BYTES / 1024 / 1024);
-            let wrong = Wrong::new("", why, "choose another format").at(number);
+        if self.partial.len() > MAX_RECORD_BYTES {
+            (self.partial, self.is_skipped) = (String::new(), true);
+            let why = format!(
+                "the line has more than {} MiB",
+                MAX_RECORD_BYTES / 1024 / 1024
+            );
+            let error = RecordFormatError::new("", why, "choose another format").at(number);
             if end.is_some() {
                 self.next();
             }
-            return (used, Some(Err(wrong)));
+            return (used, Some(Err(error)));
         }
         if end.is_none() {
             return (used, None);
@@ -65,40 +68,43 @@ impl Lines {
 
     fn next(&mut self) -> (String, bool) {
         self.line += 1;
-        let mut line = std::mem::take(&mut self.open);
+        let mut line = std::mem::take(&mut self.partial);
         if line.ends_with('\r') {
             line.pop();
         }
         (line, std::mem::take(&mut self.is_skipped))
     }
 
-    /// The last line, if it has no end.
-    pub fn finish(&mut self) -> Option<Line> {
+    /// The last line, if it has no line ending.
+    pub fn finish(&mut self) -> Option<NumberedLine> {
         let number = self.line;
         let (line, _) = self.next();
         (!line.is_empty()).then_some((number, line))
     }
 }
 
-/// A value as one line; as JSON after [`NOT_PLAIN`] if it is more or less than that.
-pub fn written(value: Option<&[u8]>) -> String {
+/// Encodes a value as one line. Anything but a single line of text is written as JSON after [`JSON_LINE_MARKER`].
+pub fn encode_value(value: Option<&[u8]>) -> String {
     let Some(bytes) = value else {
-        return format!("{NOT_PLAIN}null");
+        return format!("{JSON_LINE_MARKER}null");
     };
     let Ok(text) = std::str::from_utf8(bytes) else {
-        return format!("{NOT_PLAIN}{{\"base64\":\"{}\"}}", STANDARD.encode(bytes));
+        return format!(
+            "{JSON_LINE_MARKER}{{\"base64\":\"{}\"}}",
+            STANDARD.encode(bytes)
+        );
     };
     let has_control = text.chars().any(|c| c.is_control() && c != '\t');
     if has_control || text.trim().is_empty() || text.starts_with('\u{feff}') {
-        format!("{NOT_PLAIN}{}", json::quoted(text))
+        format!("{JSON_LINE_MARKER}{}", json::quoted(text))
     } else {
         text.to_owned()
     }
 }
 
 /// The value that a line holds.
-pub fn value_of(line: String) -> Option<Vec<u8>> {
-    let json = line.strip_prefix(NOT_PLAIN);
+pub fn decode_value(line: String) -> Option<Vec<u8>> {
+    let json = line.strip_prefix(JSON_LINE_MARKER);
     let Some(json) = json.filter(|json| json::check(json, 0).is_ok()) else {
         return Some(line.into_bytes());
     };
@@ -107,6 +113,6 @@ pub fn value_of(line: String) -> Option<Vec<u8>> {
     }
     let members = json::members(json);
     let base64 = members.iter().find(|(name, _)| name == "base64");
-    let bytes = base64.and_then(|(_, text)| STANDARD.decode(json::text_of(text)).ok());
+    let bytes = base64.and_then(|(_, text)| STANDARD.decode(json::unquote(text)).ok());
     bytes.or_else(|| Some(line.clone().into_bytes()))
 }

@@ -1,11 +1,11 @@
 //! Infers the role of a column from its name.
 
-use klar_inspect::{Column, ColumnUse};
+use klar_inspect::{ColumnUse, ImportColumn};
 
-/// Ends the name of a column that holds bytes as base64.
-pub const BASE64: &str = "_base64";
+/// The suffix of a column that holds bytes as base64.
+pub const BASE64_SUFFIX: &str = "_base64";
 
-/// Names that people and other tools give to the parts of a record, the most telling first.
+/// Names that people and other tools give to the parts of a record, the most specific first.
 const KEYS: &[&str] = &["key", "recordkey", "messagekey", "kafkakey", "id", "uuid"];
 const VALUES: &[&str] = &[
     "value",
@@ -29,59 +29,63 @@ const TIMES: &[&str] = &[
 ];
 const PARTITIONS: &[&str] = &["partition", "recordpartition", "kafkapartition"];
 const HEADERS: &[&str] = &["headers", "recordheaders", "messageheaders"];
-/// Where a record of a dump was, which says nothing about where it goes.
-const PLACES: &[&str] = &["offset", "recordoffset", "kafkaoffset", "topic"];
+/// Columns that say where a dumped record was stored. They are irrelevant for an import.
+const LOCATIONS: &[&str] = &["offset", "recordoffset", "kafkaoffset", "topic"];
 
-/// A name without what people write differently: capitals, spaces, `_` and `-`.
-pub fn plain(name: &str) -> String {
-    let name = name.trim().trim_end_matches(BASE64);
+/// Normalizes a name by ignoring case, spaces, `_` and `-`.
+pub fn normalize(name: &str) -> String {
+    let name = name.trim().trim_end_matches(BASE64_SUFFIX);
     let kept = name.chars().filter(|c| c.is_alphanumeric());
     kept.flat_map(char::to_lowercase).collect()
 }
 
 /// Whether a column is the key and nothing else. An `id` that is the key belongs to the value as well.
 pub fn is_only_key(name: &str) -> bool {
-    KEYS[..4].contains(&&*plain(name))
+    KEYS[..4].contains(&&*normalize(name))
 }
 
-/// What a record's part with this name is, whatever the others are.
-pub fn of_name(name: &str) -> Option<ColumnUse> {
-    let plain = plain(name);
+/// The role that this name suggests by itself.
+pub fn role_for_name(name: &str) -> Option<ColumnUse> {
+    let plain = normalize(name);
     let table = [
         (KEYS, ColumnUse::Key),
         (VALUES, ColumnUse::Value),
         (TIMES, ColumnUse::Timestamp),
         (PARTITIONS, ColumnUse::Partition),
         (HEADERS, ColumnUse::Header),
-        (PLACES, ColumnUse::Ignored),
+        (LOCATIONS, ColumnUse::Ignored),
     ];
     let found = table.iter().find(|(names, _)| names.contains(&&*plain));
-    found.map(|(_, is)| *is)
+    found.map(|(_, role)| *role)
 }
 
 /// Whether a header column holds all headers of a record, as JSON.
 pub fn has_all_headers(name: &str) -> bool {
-    HEADERS.contains(&&*plain(name))
+    HEADERS.contains(&&*normalize(name))
 }
 
-/// The column with the most telling of some names, and its base64 companion.
+/// The column with the highest-ranking of the `wanted` names, and its base64 companion.
 fn best(names: &[String], wanted: &[&str], may: impl Fn(usize) -> bool) -> Vec<usize> {
-    let rank = |at: &usize| wanted.iter().position(|name| *name == plain(&names[*at]));
+    let rank = |at: &usize| {
+        wanted
+            .iter()
+            .position(|name| *name == normalize(&names[*at]))
+    };
     let found = (0..names.len()).filter(|at| rank(at).is_some() && may(*at));
     let Some(best) = found.min_by_key(rank) else {
         return Vec::new();
     };
-    let is_base64 = |at: usize| names[at].ends_with(BASE64);
+    let is_base64 = |at: usize| names[at].ends_with(BASE64_SUFFIX);
     let is_same =
         |at: &usize| *at == best || (rank(at) == rank(&best) && is_base64(*at) != is_base64(best));
     (0..names.len()).filter(is_same).collect()
 }
 
-/// What the fields of a column are, if they are read as times.
+/// How a column's fields parse as times.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimeFields {
     AllTimes,
-    /// Some are numbers that would become times which nobody means.
+    /// Some are numbers that would become implausible times.
     Implausible,
     /// Some would be reported as errors.
     Unreadable,
@@ -89,15 +93,15 @@ pub enum TimeFields {
 
 /// Whether these are the columns of records that were read from Kafka: they say where each record was.
 fn is_dump(names: &[String]) -> bool {
-    let is_offset = |name: &String| PLACES[..3].contains(&&*plain(name));
+    let is_offset = |name: &String| LOCATIONS[..3].contains(&&*normalize(name));
     names.iter().any(is_offset) && !best(names, PARTITIONS, |_| true).is_empty()
 }
 
-/// What each column is, by its name.
+/// Infers each column's role from its name.
 ///
-/// A column called `value` is the whole value beside one called `key`, or if all columns belong to a record. In a table of
-/// readings it is one member of the value.
-pub fn uses(names: &[String], times: impl Fn(usize) -> TimeFields) -> Vec<Column> {
+/// A column called `value` is the whole value if there is one called `key`, or if all columns are parts of a record. In
+/// a table of measurements, it is one member of the value.
+pub fn infer_roles(names: &[String], times: impl Fn(usize) -> TimeFields) -> Vec<ImportColumn> {
     let has_key = names
         .iter()
         .any(|name| is_only_key(name) || name == "value_base64");
@@ -106,27 +110,27 @@ pub fn uses(names: &[String], times: impl Fn(usize) -> TimeFields) -> Vec<Column
         TimeFields::Implausible => is_dump(names),
         TimeFields::Unreadable => has_key || is_dump(names),
     };
-    let mut uses = of_record(names, is_timestamp);
+    let mut uses = match_record_parts(names, is_timestamp);
     let has_value = uses.contains(&ColumnUse::Value);
     if has_value && has_key {
-        // `key` and `value` are plain words: what else there is belongs beside the value, not into it.
-        let others = uses.iter_mut().filter(|is| **is == ColumnUse::Member);
-        others.for_each(|is| *is = ColumnUse::Header);
+        // With explicit `key` and `value` columns, the other columns become headers rather than members of the value.
+        let others = uses.iter_mut().filter(|role| **role == ColumnUse::Member);
+        others.for_each(|role| *role = ColumnUse::Header);
     } else if !has_value || uses.contains(&ColumnUse::Member) {
         uses.fill(ColumnUse::Member);
         set(&mut uses, &best(names, KEYS, |_| true), ColumnUse::Key);
         let time = best(names, TIMES, |at| times(at) == TimeFields::AllTimes);
         set(&mut uses, &time, ColumnUse::Timestamp);
     }
-    let column = |(name, is): (&String, ColumnUse)| Column {
+    let column = |(name, role): (&String, ColumnUse)| ImportColumn {
         name: name.clone(),
-        is,
+        is: role,
     };
     names.iter().zip(uses).map(column).collect()
 }
 
-/// The columns of records one by one. Those that are members do not belong to one.
-fn of_record(names: &[String], is_timestamp: impl Fn(usize) -> bool) -> Vec<ColumnUse> {
+/// Matches the columns to the parts of a record. Unmatched columns get the role `Member`.
+fn match_record_parts(names: &[String], is_timestamp: impl Fn(usize) -> bool) -> Vec<ColumnUse> {
     let mut uses = vec![ColumnUse::Member; names.len()];
     let parts = [
         (KEYS, ColumnUse::Key),
@@ -134,8 +138,8 @@ fn of_record(names: &[String], is_timestamp: impl Fn(usize) -> bool) -> Vec<Colu
         (PARTITIONS, ColumnUse::Partition),
         (HEADERS, ColumnUse::Header),
     ];
-    for (wanted, is) in parts {
-        set(&mut uses, &best(names, wanted, |_| true), is);
+    for (wanted, role) in parts {
+        set(&mut uses, &best(names, wanted, |_| true), role);
     }
     set(
         &mut uses,
@@ -143,15 +147,15 @@ fn of_record(names: &[String], is_timestamp: impl Fn(usize) -> bool) -> Vec<Colu
         ColumnUse::Timestamp,
     );
     let is_dump = is_dump(names);
-    let is_place = |at: &usize| is_dump && PLACES.contains(&&*plain(&names[*at]));
-    let places: Vec<usize> = (0..names.len()).filter(is_place).collect();
-    set(&mut uses, &places, ColumnUse::Ignored);
+    let is_location = |at: &usize| is_dump && LOCATIONS.contains(&&*normalize(&names[*at]));
+    let locations: Vec<usize> = (0..names.len()).filter(is_location).collect();
+    set(&mut uses, &locations, ColumnUse::Ignored);
     uses
 }
 
-fn set(uses: &mut [ColumnUse], found: &[usize], is: ColumnUse) {
+fn set(uses: &mut [ColumnUse], found: &[usize], role: ColumnUse) {
     for at in found {
-        uses[*at] = is;
+        uses[*at] = role;
     }
 }
 
@@ -161,7 +165,7 @@ pub fn is_payload(name: &str) -> bool {
 }
 
 /// Whether records as klar writes them have such a member.
-pub fn is_exact(name: &str) -> bool {
+pub fn is_native_member(name: &str) -> bool {
     let others = [
         "headers",
         "headers_base64",
@@ -173,8 +177,8 @@ pub fn is_exact(name: &str) -> bool {
     is_payload(name) || others.contains(&name)
 }
 
-/// The last part of a file's name, in small letters. Windows hides it and adds another one: `orders.csv.txt` is `csv`.
-pub fn ending(file_name: &str) -> String {
+/// A file's extension in lower case. Windows hides extensions and may add another, so `orders.csv.txt` gives `csv`.
+pub fn extension(file_name: &str) -> String {
     let name = file_name.to_lowercase();
     let shorter = name.strip_suffix(".txt").filter(|name| name.contains('.'));
     let name = shorter.unwrap_or(&name);

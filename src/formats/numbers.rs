@@ -1,65 +1,66 @@
-//! Numbers as people and spreadsheets write them → JSON numbers with the same digits.
+//! Converts numbers as people and spreadsheets write them to JSON numbers with the same digits.
 
-use super::Wrong;
+use super::RecordFormatError;
 
-/// What the numbers of a file show about how they are written.
+/// The number format detected in a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Numbers {
-    /// The mark before decimals, where some number can only be read in one way.
-    pub mark: Option<char>,
-    /// Whether 1.234 has decimals as long as nothing speaks against it: files with commas between their fields come from
-    /// places that write so.
-    pub has_points: bool,
+pub struct NumberFormat {
+    /// The decimal mark, if some number in the file is unambiguous.
+    pub decimal_mark: Option<char>,
+    /// Whether to read 1.234 as a decimal when nothing else decides. Comma-separated files come from locales that use a
+    /// decimal point.
+    pub assumes_decimal_point: bool,
 }
 
-enum Decimals {
+enum DecimalPosition {
     None,
-    /// They begin after this byte.
+    /// The decimals begin after this byte.
     After(usize),
     /// Three digits after the only mark: `1.234` is one thousand or a little more than one.
-    Open(usize),
+    Ambiguous(usize),
 }
 
-fn decimals(digits: &str) -> Decimals {
+fn decimals(digits: &str) -> DecimalPosition {
     let marks: Vec<(usize, char)> = digits
         .char_indices()
         .filter(|(_, c)| *c == ',' || *c == '.')
         .collect();
     let Some((at, last)) = marks.last().copied() else {
-        return Decimals::None;
+        return DecimalPosition::None;
     };
     if marks.len() > 1 {
-        // The last mark differs from those between thousands, or it is one of them.
+        // The last mark is either a decimal mark or, if it equals the first, a thousands separator.
         return if marks[0].1 == last {
-            Decimals::None
+            DecimalPosition::None
         } else {
-            Decimals::After(at)
+            DecimalPosition::After(at)
         };
     }
     let (before, after) = (&digits[..at], &digits[at + 1..]);
-    let is_open = after.len() == 3 && (1..4).contains(&before.len()) && !before.starts_with('0');
-    if is_open {
-        Decimals::Open(at)
+    let is_ambiguous =
+        after.len() == 3 && (1..4).contains(&before.len()) && !before.starts_with('0');
+    if is_ambiguous {
+        DecimalPosition::Ambiguous(at)
     } else {
-        Decimals::After(at)
+        DecimalPosition::After(at)
     }
 }
 
-/// The mark before decimals that a number shows beyond doubt.
-pub fn mark_of(text: &str) -> Option<char> {
+/// The decimal mark of a number, if it is unambiguous.
+pub fn decimal_mark_of(text: &str) -> Option<char> {
     let digits = text.trim().trim_start_matches(['-', '+', '\u{2212}']);
     match decimals(digits) {
-        Decimals::After(at) => digits[at..].chars().next(),
-        Decimals::None | Decimals::Open(_) => None,
+        DecimalPosition::After(at) => digits[at..].chars().next(),
+        DecimalPosition::None | DecimalPosition::Ambiguous(_) => None,
     }
 }
 
-impl Numbers {
-    /// The number as JSON has it.
-    pub fn parse(self, text: &str) -> Result<String, Wrong> {
-        let wrong = || {
+impl NumberFormat {
+    /// Converts a number to JSON.
+    pub fn parse(self, text: &str) -> Result<String, RecordFormatError> {
+        let error = || {
             let remedy = "keep the column as text, or correct the field";
-            Wrong::new(text, "is not a number", remedy)
+            RecordFormatError::new(text, "is not a number", remedy)
         };
         let trimmed = text.trim().replace('\u{2212}', "-");
         let (sign, digits) = match trimmed.strip_prefix('-') {
@@ -70,27 +71,31 @@ impl Numbers {
             Some((digits, exponent)) => (digits, Some(exponent)),
             None => (digits, None),
         };
-        let split = match (decimals(digits), self.mark) {
-            (Decimals::None, _) => None,
-            (Decimals::After(at), _) => Some(at),
-            (Decimals::Open(at), Some(mark)) => digits[at..].starts_with(mark).then_some(at),
-            (Decimals::Open(at), None) if self.has_points && digits[at..].starts_with('.') => {
+        let split = match (decimals(digits), self.decimal_mark) {
+            (DecimalPosition::None, _) => None,
+            (DecimalPosition::After(at), _) => Some(at),
+            (DecimalPosition::Ambiguous(at), Some(mark)) => {
+                digits[at..].starts_with(mark).then_some(at)
+            }
+            (DecimalPosition::Ambiguous(at), None)
+                if self.assumes_decimal_point && digits[at..].starts_with('.') =>
+            {
                 Some(at)
             }
-            (Decimals::Open(_), None) => {
+            (DecimalPosition::Ambiguous(_), None) => {
                 let why = "can be read as thousands or as decimals";
                 let remedy = "write it without thousands marks, or keep the column as text";
-                return Err(Wrong::new(text, why, remedy));
+                return Err(RecordFormatError::new(text, why, remedy));
             }
         };
         let (whole, fraction) = match split {
             Some(at) => (&digits[..at], &digits[at + 1..]),
             None => (digits, ""),
         };
-        let whole = joined(whole).ok_or_else(wrong)?;
+        let whole = strip_thousands(whole).ok_or_else(error)?;
         let is_plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         if !is_plain(fraction) || (whole.is_empty() && fraction.is_empty()) {
-            return Err(wrong());
+            return Err(error());
         }
         let whole = whole.trim_start_matches('0');
         let mut json = format!("{sign}{}", if whole.is_empty() { "0" } else { whole });
@@ -100,7 +105,7 @@ impl Numbers {
         if let Some(exponent) = exponent {
             let power = exponent.trim_start_matches(['+', '-']);
             if power.is_empty() || !is_plain(power) || exponent.len() > power.len() + 1 {
-                return Err(wrong());
+                return Err(error());
             }
             json = format!("{json}e{exponent}");
         }
@@ -108,8 +113,8 @@ impl Numbers {
     }
 }
 
-/// The digits before decimals, without the marks between thousands: `1,234,567`, `1.234`, `1 234`, `1'234`.
-fn joined(whole: &str) -> Option<String> {
+/// Strips thousands separators from the integer part: `1,234,567`, `1.234`, `1 234`, `1'234`.
+fn strip_thousands(whole: &str) -> Option<String> {
     let is_mark = |c: char| ",.' \u{a0}\u{202f}\u{2019}".contains(c);
     let marks: Vec<char> = whole.chars().filter(|c| is_mark(*c)).collect();
     let groups: Vec<&str> = whole.split(is_mark).collect();

@@ -1,15 +1,15 @@
 //! How a user asks for a file to be read: the options that `klar ctl produce --file` and start files share.
 
-use klar_inspect::{Column, ColumnUse, DateOrder, FileFormat, FileReading};
+use klar_inspect::{ColumnUse, DateOrder, FileFormat, FileReadSettings, ImportColumn};
 
-use super::{Sample, Wrong, sample};
+use super::{FormatSample, RecordFormatError, sample};
 
 /// What is not given here is detected from the beginning of the file.
 #[derive(Debug, Clone, Default)]
-pub struct ReadOptions {
-    pub form: Option<FileForm>,
+pub struct FileReadOptions {
+    pub form: Option<NamedFileFormat>,
     /// Its `format` and `columns` are not used.
-    pub reading: FileReading,
+    pub reading: FileReadSettings,
     /// Columns by name, with the use that each was given.
     pub columns: Vec<(String, ColumnUse)>,
 }
@@ -27,7 +27,7 @@ pub struct ColumnOptions<'a> {
 }
 
 impl ColumnOptions<'_> {
-    /// The value of [`ReadOptions::columns`].
+    /// The value of [`FileReadOptions::columns`].
     pub fn uses(&self) -> Vec<(String, ColumnUse)> {
         let uses = [
             (self.key, ColumnUse::Key),
@@ -40,48 +40,48 @@ impl ColumnOptions<'_> {
             (self.ignore, ColumnUse::Ignored),
         ];
         let uses = uses.iter();
-        let columns = uses.flat_map(|(names, is)| names.iter().map(|name| (name.clone(), *is)));
+        let columns = uses.flat_map(|(names, role)| names.iter().map(|name| (name.clone(), *role)));
         columns.collect()
     }
 }
 
-impl ReadOptions {
-    /// What the beginning of a file shows when it is read with these options.
+impl FileReadOptions {
+    /// Samples the beginning of a file with these options.
     pub fn sample(
         &self,
         file_name: &str,
         beginning: &[u8],
         is_whole: bool,
-    ) -> Result<Sample, Wrong> {
+    ) -> Result<FormatSample, RecordFormatError> {
         let of_form = self.form.and_then(|form| form.separator);
-        let mut wished = FileReading {
+        let mut requested = FileReadSettings {
             format: self.form.map(|form| form.format),
             separator: self.reading.separator.or(of_form),
             columns: None,
             ..self.reading.clone()
         };
         if !self.columns.is_empty() {
-            // Any date order finds the columns. One whose order is open may be about to become text.
-            let probe = FileReading {
+            // Any date order will do to find the columns. A column of ambiguous dates may be about to become text.
+            let probe = FileReadSettings {
                 date_order: Some(DateOrder::DayFirst),
-                ..wished.clone()
+                ..requested.clone()
             };
             let found = sample(file_name, beginning, is_whole, &probe)?.reading;
-            let columns = choose(found.columns.unwrap_or_default(), &self.columns);
-            wished.columns = Some(columns.map_err(|why| Wrong::new("", why, ""))?);
+            let columns = apply_chosen_roles(found.columns.unwrap_or_default(), &self.columns);
+            requested.columns = Some(columns.map_err(|why| RecordFormatError::new("", why, ""))?);
         }
-        sample(file_name, beginning, is_whole, &wished)
+        sample(file_name, beginning, is_whole, &requested)
     }
 }
 
 /// A format as people name it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FileForm {
+pub struct NamedFileFormat {
     pub format: FileFormat,
     pub separator: Option<char>,
 }
 
-pub fn file_form(text: &str) -> Result<FileForm, String> {
+pub fn parse_file_format(text: &str) -> Result<NamedFileFormat, String> {
     let (format, separator) = match text.to_lowercase().as_str() {
         "csv" => (FileFormat::Table, None),
         "tsv" => (FileFormat::Table, Some('\t')),
@@ -90,10 +90,10 @@ pub fn file_form(text: &str) -> Result<FileForm, String> {
         "lines" | "txt" => (FileFormat::Lines, None),
         _ => return Err("the formats are csv, tsv, json, jsonl and lines".into()),
     };
-    Ok(FileForm { format, separator })
+    Ok(NamedFileFormat { format, separator })
 }
 
-pub fn separator(text: &str) -> Result<char, String> {
+pub fn parse_separator(text: &str) -> Result<char, String> {
     let mut characters = text.chars();
     match (text, characters.next(), characters.next()) {
         ("tab" | "\\t", ..) => Ok('\t'),
@@ -102,12 +102,15 @@ pub fn separator(text: &str) -> Result<char, String> {
     }
 }
 
-/// Gives columns the uses that were chosen. What klar had found for the others stays as far as it agrees with that.
-fn choose(mut columns: Vec<Column>, chosen: &[(String, ColumnUse)]) -> Result<Vec<Column>, String> {
+/// Applies the chosen roles. The other columns keep their detected roles unless those conflict.
+fn apply_chosen_roles(
+    mut columns: Vec<ImportColumn>,
+    chosen: &[(String, ColumnUse)],
+) -> Result<Vec<ImportColumn>, String> {
     let mut uses: Vec<Option<ColumnUse>> = vec![None; columns.len()];
-    for (name, is) in chosen {
+    for (name, role) in chosen {
         let exact = columns.iter().position(|column| column.name == *name);
-        let alike = |column: &Column| column.name.eq_ignore_ascii_case(name);
+        let alike = |column: &ImportColumn| column.name.eq_ignore_ascii_case(name);
         let Some(at) = exact.or_else(|| columns.iter().position(alike)) else {
             let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
             return Err(format!(
@@ -115,11 +118,11 @@ fn choose(mut columns: Vec<Column>, chosen: &[(String, ColumnUse)]) -> Result<Ve
                 names.join(", ")
             ));
         };
-        if uses[at].replace(*is).is_some() {
+        if uses[at].replace(*role).is_some() {
             return Err(format!("column {name} was given two uses"));
         }
     }
-    let is_chosen = |is: ColumnUse| uses.contains(&Some(is));
+    let is_chosen = |role: ColumnUse| uses.contains(&Some(role));
     for (column, chosen) in columns.iter_mut().zip(&uses) {
         column.is = match (column.is, chosen) {
             (_, Some(chosen)) => *chosen,
@@ -132,7 +135,7 @@ fn choose(mut columns: Vec<Column>, chosen: &[(String, ColumnUse)]) -> Result<Ve
             {
                 ColumnUse::Member
             }
-            (found, None) if is_chosen(found) && is_alone(found) => {
+            (found, None) if is_chosen(found) && is_single_column_role(found) => {
                 if is_chosen(ColumnUse::Value) {
                     ColumnUse::Ignored
                 } else {
@@ -145,10 +148,10 @@ fn choose(mut columns: Vec<Column>, chosen: &[(String, ColumnUse)]) -> Result<Ve
     Ok(columns)
 }
 
-/// Whether only one column can be this.
-fn is_alone(is: ColumnUse) -> bool {
+/// Whether only one column can have this role.
+fn is_single_column_role(role: ColumnUse) -> bool {
     use ColumnUse::{Key, Partition, Timestamp, Value};
-    matches!(is, Key | Value | Timestamp | Partition)
+    matches!(role, Key | Value | Timestamp | Partition)
 }
 
 #[cfg(test)]
@@ -159,12 +162,14 @@ mod tests {
 
     fn chosen(found: &[ColumnUse], chosen: &[(&str, ColumnUse)]) -> Result<Vec<ColumnUse>, String> {
         let columns = ["id", "at", "name", "price"].iter().zip(found);
-        let columns = columns.map(|(name, is)| Column {
+        let columns = columns.map(|(name, role)| ImportColumn {
             name: (*name).to_owned(),
-            is: *is,
+            is: *role,
         });
-        let chosen = chosen.iter().map(|(name, is)| ((*name).to_owned(), *is));
-        let columns = choose(columns.collect(), &chosen.collect::<Vec<_>>())?;
+        let chosen = chosen
+            .iter()
+            .map(|(name, role)| ((*name).to_owned(), *role));
+        let columns = apply_chosen_roles(columns.collect(), &chosen.collect::<Vec<_>>())?;
         Ok(columns.iter().map(|column| column.is).collect())
     }
 

@@ -1,39 +1,39 @@
-//! Bytes of a file, piece by piece → records.
+//! Reads records from a file's bytes, chunk by chunk.
 
 use std::collections::VecDeque;
 
 use encoding_rs::{Encoding, X_USER_DEFINED};
-use klar_inspect::FileReading;
+use klar_inspect::FileReadSettings;
 
 use super::dumps;
-use super::encoding::Decoding;
-use super::json::{self, Values};
-use super::lines::{self, Line, Lines};
-use super::meaning::Meaning;
-use super::rows::{Row, Rows, Step};
-use super::sample::{Found, find_out};
-use super::table::{Kind, Layout};
-use super::{FileRecord, SAMPLE_BYTES, Wrong, excerpt};
+use super::encoding::StreamDecoder;
+use super::json::{self, JsonSplitter};
+use super::lines::{self, LineSplitter, NumberedLine};
+use super::mapping::ColumnMapping;
+use super::rows::{DelimitedRow, RowReadResult, RowSplitter};
+use super::sample::{DetectedFormat, detect_settings};
+use super::table::{DelimitedRowKind, TableLayout};
+use super::{FileRecord, RecordFormatError, SAMPLE_BYTES, excerpt};
 
-/// Rows below the records that are kept until the file ends.
-const MOST_BELOW: usize = 20;
+/// The most possible footer rows that are held back until the file ends.
+const MAX_FOOTER_ROWS: usize = 20;
 
-/// Reads a file piece by piece, in memory that does not grow with it.
+/// Reads a file in chunks, with memory that does not grow with its size.
 pub struct RecordReader {
-    reading: FileReading,
+    settings: FileReadSettings,
     /// The first bytes, until they suffice to see where records begin.
     beginning: Vec<u8>,
     is_finished: bool,
-    stream: Option<Stream>,
-    failure: Option<Wrong>,
+    stream: Option<DecodedRecordStream>,
+    failure: Option<RecordFormatError>,
     has_failed: bool,
 }
 
 impl RecordReader {
-    /// `reading` as [`super::sample`] gave it.
-    pub fn new(reading: &FileReading) -> RecordReader {
+    /// Creates a reader with the settings that [`super::sample`] returned.
+    pub fn new(reading: &FileReadSettings) -> RecordReader {
         RecordReader {
-            reading: reading.clone(),
+            settings: reading.clone(),
             beginning: Vec::new(),
             is_finished: false,
             stream: None,
@@ -42,8 +42,8 @@ impl RecordReader {
         }
     }
 
-    /// Takes the next piece. Call [`RecordReader::next`] until `None` before the following one: pieces that are not read
-    /// yet stay in memory.
+    /// Adds the next chunk. Call [`RecordReader::next`] until it returns `None` before adding another, because unread
+    /// chunks stay in memory.
     pub fn feed(&mut self, bytes: &[u8]) {
         let mut rest = bytes;
         if self.stream.is_none() && self.failure.is_none() && !self.has_failed {
@@ -60,7 +60,7 @@ impl RecordReader {
         }
     }
 
-    /// No more comes.
+    /// Marks the end of the file.
     pub fn finish(&mut self) {
         if std::mem::replace(&mut self.is_finished, true) {
             return;
@@ -73,133 +73,138 @@ impl RecordReader {
         }
     }
 
-    /// Reads what a sample has, which may be shorter than [`SAMPLE_BYTES`] although the file goes on.
-    pub(super) fn of_sample(found: Found, beginning: &[u8], is_whole: bool) -> RecordReader {
-        let mut reader = RecordReader::new(&found.reading);
-        let mut stream = Stream::new(found.encoding, found.source);
+    /// Reads a sample, which may be shorter than [`SAMPLE_BYTES`] even if the file continues.
+    pub(super) fn from_sample(
+        detected: DetectedFormat,
+        beginning: &[u8],
+        is_whole: bool,
+    ) -> RecordReader {
+        let mut reader = RecordReader::new(&detected.reading);
+        let mut stream = DecodedRecordStream::new(detected.encoding, detected.parser);
         stream.feed(beginning, is_whole);
         (reader.stream, reader.is_finished) = (Some(stream), is_whole);
         reader
     }
 
-    /// Reads a file whose format is not detected.
-    pub(super) fn of_source(encoding: &'static Encoding, source: Source) -> RecordReader {
+    /// Reads a file with a given parser, without detection.
+    pub(super) fn with_parser(encoding: &'static Encoding, parser: RecordParser) -> RecordReader {
         RecordReader {
-            stream: Some(Stream::new(encoding, source)),
-            ..RecordReader::new(&FileReading::default())
+            stream: Some(DecodedRecordStream::new(encoding, parser)),
+            ..RecordReader::new(&FileReadSettings::default())
         }
     }
 
     fn open(&mut self, is_whole: bool) {
         let beginning = std::mem::take(&mut self.beginning);
-        match find_out("", &beginning, is_whole, &self.reading) {
-            Ok(found) => {
-                let mut stream = Stream::new(found.encoding, found.source);
+        match detect_settings("", &beginning, is_whole, &self.settings) {
+            Ok(detected) => {
+                let mut stream = DecodedRecordStream::new(detected.encoding, detected.parser);
                 stream.feed(&beginning, false);
                 self.stream = Some(stream);
             }
-            Err(wrong) => self.failure = Some(wrong),
+            Err(error) => self.failure = Some(error),
         }
     }
 
-    /// The next record, or what cannot become one. `None`: feed more, or the file has ended.
+    /// The next record or error. `None` means that more input is needed or the file has ended.
     ///
-    /// After something wrong the next records follow, unless [`RecordReader::has_failed`].
+    /// Reading continues after an error, unless [`RecordReader::has_failed`] returns true.
     #[expect(clippy::should_implement_trait, reason = "`None` is not the end")]
-    pub fn next(&mut self) -> Option<Result<FileRecord, Wrong>> {
+    pub fn next(&mut self) -> Option<Result<FileRecord, RecordFormatError>> {
         if self.has_failed {
             return None;
         }
-        if let Some(wrong) = self.failure.take() {
+        if let Some(error) = self.failure.take() {
             self.has_failed = true;
-            return Some(Err(wrong));
+            return Some(Err(error));
         }
         let stream = self.stream.as_mut()?;
         let next = stream.next();
-        self.has_failed = stream.is_lost();
+        self.has_failed = stream.has_failed();
         if stream.keeps_bytes {
             return next.map(|record| record.map(dumps::with_original_bytes));
         }
         next
     }
 
-    /// Whether it met something after which nothing can be read, such as a quote that is never closed.
+    /// Whether an error has made the rest unreadable, such as a quote that is never closed.
     pub fn has_failed(&self) -> bool {
         self.has_failed
     }
 
-    /// What it left out below the records, such as a row of totals, and what it took although it may be one: as sentences.
+    /// Notes about footer rows that were left out, such as totals, and about rows that were kept although they look
+    /// like one.
     pub fn left_out(&self) -> &[String] {
         match &self.stream {
-            Some(stream) => stream.source.left_out(),
+            Some(stream) => stream.parser.left_out(),
             None => &[],
         }
     }
 }
 
-struct Stream {
-    decoding: Decoding,
-    /// Whether the text stands for bytes one by one, which the records get back.
+struct DecodedRecordStream {
+    decoder: StreamDecoder,
+    /// Whether each character stands for one byte, which is restored in the records.
     keeps_bytes: bool,
     /// Text that is not read yet, from `at` on.
     text: String,
     at: usize,
-    malformed: Option<Wrong>,
+    malformed: Option<RecordFormatError>,
     is_malformed: bool,
     is_finished: bool,
-    source: Source,
+    parser: RecordParser,
 }
 
-impl Stream {
-    fn new(encoding: &'static Encoding, source: Source) -> Stream {
-        Stream {
-            decoding: Decoding::new(encoding),
+impl DecodedRecordStream {
+    fn new(encoding: &'static Encoding, parser: RecordParser) -> DecodedRecordStream {
+        DecodedRecordStream {
+            decoder: StreamDecoder::new(encoding),
             keeps_bytes: encoding == X_USER_DEFINED,
             text: String::new(),
             at: 0,
             malformed: None,
             is_malformed: false,
             is_finished: false,
-            source,
+            parser,
         }
     }
 
-    fn is_lost(&self) -> bool {
-        self.source.is_lost() || (self.is_malformed && self.malformed.is_none())
+    fn has_failed(&self) -> bool {
+        self.parser.has_failed() || (self.is_malformed && self.malformed.is_none())
     }
 
     fn feed(&mut self, bytes: &[u8], is_last: bool) {
         self.text.drain(..std::mem::take(&mut self.at));
-        if self.is_malformed || self.source.is_lost() {
+        if self.is_malformed || self.parser.has_failed() {
             return;
         }
-        if let Err(wrong) = self.decoding.decode(bytes, is_last, &mut self.text) {
-            (self.malformed, self.is_malformed) = (Some(wrong), true);
+        if let Err(error) = self.decoder.decode(bytes, is_last, &mut self.text) {
+            (self.malformed, self.is_malformed) = (Some(error), true);
         }
         self.is_finished = is_last;
     }
 
-    fn next(&mut self) -> Option<Result<FileRecord, Wrong>> {
-        if let Source::Table(table) = &mut self.source
+    fn next(&mut self) -> Option<Result<FileRecord, RecordFormatError>> {
+        if let RecordParser::Table(table) = &mut self.parser
             && let Some(next) = table.next_waiting()
         {
             return Some(next);
         }
         loop {
             if self.at < self.text.len() {
-                let (used, found) = self.source.read(&self.text[self.at..]);
+                let (used, detected) = self.parser.read(&self.text[self.at..]);
                 self.at += used;
-                match found {
-                    Some(found) => return Some(found),
+                match detected {
+                    Some(detected) => return Some(detected),
                     None => continue,
                 }
             }
             (self.at, self.text) = (0, String::new());
-            if let Some(wrong) = self.malformed.take() {
-                return Some(Err(wrong.at(self.source.line())));
+            if let Some(error) = self.malformed.take() {
+                return Some(Err(error.at(self.parser.line())));
             }
             return if self.is_finished && !self.is_malformed {
-                self.source.finish()
+                self.parser.finish()
             } else {
                 None
             };
@@ -207,130 +212,140 @@ impl Stream {
     }
 }
 
-type Next = Option<Result<FileRecord, Wrong>>;
+type NextRecord = Option<Result<FileRecord, RecordFormatError>>;
 
-/// Text → records, by format.
-pub enum Source {
-    Table(Box<Table>),
+/// Parses text into records, with one variant per format.
+pub enum RecordParser {
+    Table(Box<TableParser>),
     /// A value in each line.
-    JsonLines(Lines, Meaning),
-    /// Values whose lines break anywhere.
-    Json(Values, Meaning),
-    Lines(Lines),
-    /// Each line is a value as it stands, even one that klar's export would have written for another value.
-    VerbatimLines(Lines),
+    JsonLines(LineSplitter, ColumnMapping),
+    /// JSON values that may span lines.
+    Json(JsonSplitter, ColumnMapping),
+    Lines(LineSplitter),
+    /// Each line is taken literally, even if it starts with the marker of klar's exports.
+    VerbatimLines(LineSplitter),
 }
 
-impl Source {
-    fn read(&mut self, text: &str) -> (usize, Next) {
+impl RecordParser {
+    fn read(&mut self, text: &str) -> (usize, NextRecord) {
         match self {
-            Source::Table(table) => table.read(text),
-            Source::JsonLines(lines, meaning) => {
-                let (used, line) = lines.read(text);
-                (used, line.and_then(|line| of_json_line(line, meaning)))
-            }
-            Source::Json(values, meaning) => {
-                let (used, value) = values.read(text);
-                (used, value.map(|value| of_json(value?, meaning)))
-            }
-            Source::Lines(lines) => {
-                let (used, line) = lines.read(text);
-                (used, line.and_then(|line| of_line(line, lines::value_of)))
-            }
-            Source::VerbatimLines(lines) => {
+            RecordParser::Table(table) => table.read(text),
+            RecordParser::JsonLines(lines, mapping) => {
                 let (used, line) = lines.read(text);
                 (
                     used,
-                    line.and_then(|line| of_line(line, |text| Some(text.into_bytes()))),
+                    line.and_then(|line| record_from_json_line(line, mapping)),
+                )
+            }
+            RecordParser::Json(values, mapping) => {
+                let (used, value) = values.read(text);
+                (used, value.map(|value| record_from_json(value?, mapping)))
+            }
+            RecordParser::Lines(lines) => {
+                let (used, line) = lines.read(text);
+                (
+                    used,
+                    line.and_then(|line| record_from_line(line, lines::decode_value)),
+                )
+            }
+            RecordParser::VerbatimLines(lines) => {
+                let (used, line) = lines.read(text);
+                (
+                    used,
+                    line.and_then(|line| record_from_line(line, |text| Some(text.into_bytes()))),
                 )
             }
         }
     }
 
-    fn finish(&mut self) -> Next {
+    fn finish(&mut self) -> NextRecord {
         match self {
-            Source::Table(table) => table.finish(),
-            Source::JsonLines(lines, meaning) => lines
+            RecordParser::Table(table) => table.finish(),
+            RecordParser::JsonLines(lines, mapping) => lines
                 .finish()
-                .and_then(|line| of_json_line(Ok(line), meaning)),
-            Source::Json(values, meaning) => values.finish().map(|value| of_json(value?, meaning)),
-            Source::Lines(lines) => lines
+                .and_then(|line| record_from_json_line(Ok(line), mapping)),
+            RecordParser::Json(values, mapping) => values
                 .finish()
-                .and_then(|line| of_line(Ok(line), lines::value_of)),
-            Source::VerbatimLines(lines) => lines
+                .map(|value| record_from_json(value?, mapping)),
+            RecordParser::Lines(lines) => lines
                 .finish()
-                .and_then(|line| of_line(Ok(line), |text| Some(text.into_bytes()))),
+                .and_then(|line| record_from_line(Ok(line), lines::decode_value)),
+            RecordParser::VerbatimLines(lines) => lines
+                .finish()
+                .and_then(|line| record_from_line(Ok(line), |text| Some(text.into_bytes()))),
         }
     }
 
     fn line(&self) -> u64 {
         match self {
-            Source::Table(table) => table.rows.line(),
-            Source::JsonLines(lines, _) | Source::Lines(lines) | Source::VerbatimLines(lines) => {
-                lines.line()
-            }
-            Source::Json(values, _) => values.line(),
+            RecordParser::Table(table) => table.rows.line(),
+            RecordParser::JsonLines(lines, _)
+            | RecordParser::Lines(lines)
+            | RecordParser::VerbatimLines(lines) => lines.line(),
+            RecordParser::Json(values, _) => values.line(),
         }
     }
 
-    fn is_lost(&self) -> bool {
+    fn has_failed(&self) -> bool {
         match self {
-            Source::Table(table) => table.rows.is_lost(),
-            Source::JsonLines(..) | Source::Lines(_) | Source::VerbatimLines(_) => false,
-            Source::Json(values, _) => values.is_lost(),
+            RecordParser::Table(table) => table.rows.has_failed(),
+            RecordParser::JsonLines(..)
+            | RecordParser::Lines(_)
+            | RecordParser::VerbatimLines(_) => false,
+            RecordParser::Json(values, _) => values.has_failed(),
         }
     }
 
     fn left_out(&self) -> &[String] {
         match self {
-            Source::Table(table) => &table.left_out,
+            RecordParser::Table(table) => &table.left_out,
             _ => &[],
         }
     }
 }
 
-/// The rows of a table, from where its records begin.
-pub struct Table {
-    rows: Rows,
+/// Turns the rows of a table into records.
+pub struct TableParser {
+    rows: RowSplitter,
     separator: char,
     /// Rows that were read and not looked at yet.
-    unseen: VecDeque<Row>,
+    unseen: VecDeque<DelimitedRow>,
     /// The first line whose quotes join lines that each look like a row.
     joined: Option<u64>,
-    layout: Layout,
-    meaning: Meaning,
-    /// Rows that are no records if none follows them.
-    below: VecDeque<Row>,
+    layout: TableLayout,
+    mapping: ColumnMapping,
+    /// Rows that are a footer unless more records follow.
+    footer_rows: VecDeque<DelimitedRow>,
     /// How many of them turned out to be records.
     waiting: usize,
     left_out: Vec<String>,
 }
 
-impl Table {
-    pub fn new(separator: u8, layout: Layout, meaning: Meaning) -> Table {
-        Table {
-            rows: Rows::new(separator),
+impl TableParser {
+    pub fn new(separator: u8, layout: TableLayout, mapping: ColumnMapping) -> TableParser {
+        TableParser {
+            rows: RowSplitter::new(separator),
             separator: char::from(separator),
             unseen: VecDeque::new(),
             joined: None,
             layout,
-            meaning,
-            below: VecDeque::new(),
+            mapping,
+            footer_rows: VecDeque::new(),
             waiting: 0,
             left_out: Vec::new(),
         }
     }
 
-    fn read(&mut self, text: &str) -> (usize, Next) {
+    fn read(&mut self, text: &str) -> (usize, NextRecord) {
         let (used, step) = self.rows.read(text);
         (used, self.take(step))
     }
 
-    fn finish(&mut self) -> Next {
+    fn finish(&mut self) -> NextRecord {
         let step = self.rows.finish();
         let next = self.take(step);
         if next.is_none() {
-            for row in self.below.drain(..) {
+            for row in self.footer_rows.drain(..) {
                 let text = row.fields().find(|field| !field.is_empty());
                 let text = excerpt(text.unwrap_or_default());
                 let note = format!(
@@ -366,11 +381,11 @@ impl Table {
         next
     }
 
-    fn take(&mut self, step: Step) -> Next {
+    fn take(&mut self, step: RowReadResult) -> NextRecord {
         let row = match step {
-            Step::More => return None,
-            Step::Wrong(wrong) => return Some(Err(wrong)),
-            Step::Row(row) => row,
+            RowReadResult::NeedsInput => return None,
+            RowReadResult::Invalid(error) => return Some(Err(error)),
+            RowReadResult::Row(row) => row,
         };
         let lines = (!self.layout.is_export).then(|| row.split_into_lines(self.separator));
         let Some(lines) = lines.flatten() else {
@@ -385,25 +400,25 @@ impl Table {
         self.next_waiting()
     }
 
-    fn take_row(&mut self, row: Row) -> Next {
-        match self.layout.take(&row) {
-            Kind::Nothing => None,
-            Kind::Below if self.below.len() < MOST_BELOW => {
-                self.below.push_back(row);
+    fn take_row(&mut self, row: DelimitedRow) -> NextRecord {
+        match self.layout.classify(&row) {
+            DelimitedRowKind::Ignored => None,
+            DelimitedRowKind::Footer if self.footer_rows.len() < MAX_FOOTER_ROWS => {
+                self.footer_rows.push_back(row);
                 None
             }
-            Kind::Record if self.below.is_empty() => Some(self.record(&row)),
-            Kind::Record | Kind::Below => {
-                // What stood between records is one, too.
-                self.below.push_back(row);
-                self.waiting = self.below.len();
+            DelimitedRowKind::Record if self.footer_rows.is_empty() => Some(self.record(&row)),
+            DelimitedRowKind::Record | DelimitedRowKind::Footer => {
+                // Rows between records are records too.
+                self.footer_rows.push_back(row);
+                self.waiting = self.footer_rows.len();
                 self.next_waiting()
             }
         }
     }
 
     /// The next of the rows that turned out to be records.
-    fn next_waiting(&mut self) -> Next {
+    fn next_waiting(&mut self) -> NextRecord {
         while self.waiting == 0 {
             let row = self.unseen.pop_front()?;
             if let Some(next) = self.take_row(row) {
@@ -411,12 +426,12 @@ impl Table {
             }
         }
         self.waiting -= 1;
-        let row = self.below.pop_front()?;
+        let row = self.footer_rows.pop_front()?;
         Some(self.record(&row))
     }
 
-    fn record(&self, row: &Row) -> Result<FileRecord, Wrong> {
-        let width = self.meaning.parts.len();
+    fn record(&self, row: &DelimitedRow) -> Result<FileRecord, RecordFormatError> {
+        let width = self.mapping.columns.len();
         let mut more = row.fields().skip(width);
         if let Some(more) = more.find(|field| !field.is_empty()) {
             let why = format!(
@@ -424,51 +439,60 @@ impl Table {
                 row.width()
             );
             let remedy = "put fields that hold the separator in quotes";
-            return Err(Wrong::new(more, why, remedy).at(row.line));
+            return Err(RecordFormatError::new(more, why, remedy).at(row.line));
         }
-        let mut draft = self.meaning.draft(row.line);
+        let mut builder = self.mapping.builder(row.line);
         for at in 0..width {
-            draft
+            builder
                 .field(at, row.field(at))
-                .map_err(|wrong| wrong.at(row.line))?;
+                .map_err(|error| error.at(row.line))?;
         }
-        draft.finish()
+        builder.finish()
     }
 }
 
-fn of_json_line(line: Result<Line, Wrong>, meaning: &Meaning) -> Next {
+fn record_from_json_line(
+    line: Result<NumberedLine, RecordFormatError>,
+    mapping: &ColumnMapping,
+) -> NextRecord {
     match line {
-        Err(wrong) => Some(Err(wrong)),
+        Err(error) => Some(Err(error)),
         Ok((_, line)) if line.trim().is_empty() => None,
         // Lines cut out of an array keep their commas.
         Ok((number, line)) => {
             let line = line.trim_end().trim_end_matches(',').to_owned();
-            Some(of_json((number, line), meaning))
+            Some(record_from_json((number, line), mapping))
         }
     }
 }
 
-pub fn of_json((line, text): (u64, String), meaning: &Meaning) -> Result<FileRecord, Wrong> {
+pub fn record_from_json(
+    (line, text): (u64, String),
+    mapping: &ColumnMapping,
+) -> Result<FileRecord, RecordFormatError> {
     json::check(&text, line)?;
     let text = text.trim();
-    let mut draft = meaning.draft(line);
+    let mut builder = mapping.builder(line);
     if text.starts_with('{') {
         let members = json::members(text);
         for (at, (name, value)) in members.iter().enumerate() {
-            let member = draft.member(at, name, value);
-            member.map_err(|wrong| wrong.at(line))?;
+            let member = builder.member(at, name, value);
+            member.map_err(|error| error.at(line))?;
         }
-        draft.end_object(members.is_empty());
+        builder.end_object(members.is_empty());
     } else {
-        draft.value(text)
+        builder.value(text)
     }
-    draft.finish()
+    builder.finish()
 }
 
-fn of_line(line: Result<Line, Wrong>, value_of: impl Fn(String) -> Option<Vec<u8>>) -> Next {
+fn record_from_line(
+    line: Result<NumberedLine, RecordFormatError>,
+    value_of: impl Fn(String) -> Option<Vec<u8>>,
+) -> NextRecord {
     let (line, text) = match line {
         Ok(line) => line,
-        Err(wrong) => return Some(Err(wrong)),
+        Err(error) => return Some(Err(error)),
     };
     if text.is_empty() {
         return None;

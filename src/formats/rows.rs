@@ -1,24 +1,24 @@
-//! Text → the rows of a table, piece by piece: fields between separators, in quotes where they hold separators or line
-//! breaks.
+//! Splits text into table rows, chunk by chunk. Fields are divided by separators, and quoted if they contain separators
+//! or line breaks.
 //!
-//! Spaces around a field do not belong to it unless quotes hold them. A quote in the middle of a field is text, as is a
-//! pair of quotes around only the first words of a field. Some programs write quotes inside quotes as `\"`, not twice: this
+//! Spaces around a field are dropped unless they are quoted. A quote in the middle of a field is text, as is a pair of
+//! quotes around only the first words of a field. Some programs escape quotes as `\"` instead of doubling them; that
 //! form applies from the first place where it is unambiguous.
 
 use std::iter;
 
-use super::{COLUMNS, RECORD_BYTES, Wrong};
+use super::{MAX_COLUMNS, MAX_RECORD_BYTES, RecordFormatError};
 
-/// One row: its fields in one text.
+/// One row, with its fields stored in a single string.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Row {
+pub struct DelimitedRow {
     /// Where it begins, from 1.
     pub line: u64,
     text: String,
     ends: Vec<usize>,
 }
 
-impl Row {
+impl DelimitedRow {
     pub fn width(&self) -> usize {
         self.ends.len()
     }
@@ -36,19 +36,19 @@ impl Row {
         (0..self.width()).map(|at| self.field(at))
     }
 
-    /// The lines of this row as rows of their own, if each of them has all its fields: then the quotes that join the lines
-    /// may be text, as in `"Unclosed` and `12"`.
-    pub fn split_into_lines(&self, separator: char) -> Option<Vec<Row>> {
+    /// Splits this row into one row per line, if each line has all fields. The quotes that joined the lines may then be
+    /// plain text, as in `"Unclosed` and `12"`.
+    pub fn split_into_lines(&self, separator: char) -> Option<Vec<DelimitedRow>> {
         let width = self.width();
         if width < 2 || !self.text.contains('\n') {
             return None;
         }
-        let begin = |line: u64| Row {
+        let begin = |line: u64| DelimitedRow {
             line,
-            ..Row::default()
+            ..DelimitedRow::default()
         };
         let (mut rows, mut row) = (Vec::new(), begin(self.line));
-        let is_whole = |row: &Row| row.width() == width && !row.field(0).is_empty();
+        let is_whole = |row: &DelimitedRow| row.width() == width && !row.field(0).is_empty();
         for field in self.fields() {
             if !field.contains('\n') {
                 row.push(field);
@@ -74,14 +74,14 @@ impl Row {
         self.ends.push(self.text.len());
     }
 
-    /// How many fields hold something.
+    /// The number of non-empty fields.
     pub fn filled(&self) -> usize {
         self.fields().filter(|field| !field.is_empty()).count()
     }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum RowScanState {
     /// Before the first character of a field.
     Before,
     Plain,
@@ -90,45 +90,45 @@ enum Place {
     Quote,
     /// In the rest of a line that cannot be read.
     Skipped,
-    /// After what makes the rest of the file unreadable.
-    Lost,
+    /// After an error that makes the rest of the file unreadable.
+    Failed,
 }
 
-/// What [`Rows::read`] came to.
-pub enum Step {
+/// The result of [`RowSplitter::read`].
+pub enum RowReadResult {
     /// All text is used, and more is needed.
-    More,
-    Row(Row),
-    Wrong(Wrong),
+    NeedsInput,
+    Row(DelimitedRow),
+    Invalid(RecordFormatError),
 }
 
-pub struct Rows {
+pub struct RowSplitter {
     separator: u8,
-    place: Place,
-    row: Row,
+    state: RowScanState,
+    row: DelimitedRow,
     line: u64,
-    /// CR LF is one line end, also when a piece ends between the two.
+    /// CR LF is one line ending, even if a chunk ends between the two.
     is_after_cr: bool,
     /// Where the field begins in the row's text.
     start: usize,
     /// The line of the last opening quote.
     opened: u64,
-    /// Between a closing quote and what follows.
+    /// The spaces between a closing quote and what follows.
     spaces: usize,
-    /// Whether the quotes hold what only quotes can hold.
+    /// Whether the quoted text contains something that requires quotes.
     needs_quotes: bool,
     /// Whether a backslash before a quote makes it text.
     has_backslashes: bool,
 }
 
-impl Rows {
-    pub fn new(separator: u8) -> Rows {
-        Rows {
+impl RowSplitter {
+    pub fn new(separator: u8) -> RowSplitter {
+        RowSplitter {
             separator,
-            place: Place::Before,
-            row: Row {
+            state: RowScanState::Before,
+            row: DelimitedRow {
                 line: 1,
-                ..Row::default()
+                ..DelimitedRow::default()
             },
             line: 1,
             is_after_cr: false,
@@ -140,17 +140,17 @@ impl Rows {
         }
     }
 
-    /// The line that it has come to.
+    /// The current line number.
     pub fn line(&self) -> u64 {
         self.line
     }
 
-    pub fn is_lost(&self) -> bool {
-        self.place == Place::Lost
+    pub fn has_failed(&self) -> bool {
+        self.state == RowScanState::Failed
     }
 
-    /// Reads on until a row ends, and says how many bytes it used.
-    pub fn read(&mut self, text: &str) -> (usize, Step) {
+    /// Reads until a row ends. Returns the bytes consumed and the result.
+    pub fn read(&mut self, text: &str) -> (usize, RowReadResult) {
         let bytes = text.as_bytes();
         let mut at = 0;
         while at < bytes.len() {
@@ -158,7 +158,7 @@ impl Rows {
             let is_after_cr = std::mem::take(&mut self.is_after_cr);
             if byte == b'\n' && is_after_cr {
                 at += 1;
-                if self.place == Place::Quoted {
+                if self.state == RowScanState::Quoted {
                     self.row.text.push('\n');
                 }
                 continue;
@@ -169,81 +169,81 @@ impl Rows {
                 self.is_after_cr = byte == b'\r';
             }
             self.begin_plain(byte, is_line_end);
-            let run = self.run(&bytes[at..]);
+            let run = self.plain_run_length(&bytes[at..]);
             if run > 0 {
-                self.take(&text[at..at + run]);
+                self.append(&text[at..at + run]);
                 at += run;
             } else {
                 at += 1;
                 while !text.is_char_boundary(at) {
                     at += 1;
                 }
-                if let Some(step) = self.mark(byte, is_line_end) {
+                if let Some(step) = self.on_special_byte(byte, is_line_end) {
                     return (at, step);
                 }
             }
-            if self.row.text.len() > RECORD_BYTES {
+            if self.row.text.len() > MAX_RECORD_BYTES {
                 return (at, self.too_long());
             }
         }
-        (at, Step::More)
+        (at, RowReadResult::NeedsInput)
     }
 
-    /// How many of the next bytes need no decision.
-    fn run(&self, bytes: &[u8]) -> usize {
+    /// The number of following bytes that have no special meaning in this state.
+    fn plain_run_length(&self, bytes: &[u8]) -> usize {
         let separator = self.separator;
         let is_end = |byte: &u8| *byte == b'\n' || *byte == b'\r';
-        let end = match self.place {
-            Place::Before | Place::Quote => Some(0),
-            Place::Plain => bytes.iter().position(|b| *b == separator || is_end(b)),
-            Place::Quoted => bytes.iter().position(|b| *b == b'"' || is_end(b)),
-            Place::Skipped => bytes.iter().position(is_end),
-            Place::Lost => None,
+        let end = match self.state {
+            RowScanState::Before | RowScanState::Quote => Some(0),
+            RowScanState::Plain => bytes.iter().position(|b| *b == separator || is_end(b)),
+            RowScanState::Quoted => bytes.iter().position(|b| *b == b'"' || is_end(b)),
+            RowScanState::Skipped => bytes.iter().position(is_end),
+            RowScanState::Failed => None,
         };
         end.unwrap_or(bytes.len())
     }
 
-    fn take(&mut self, text: &str) {
-        if matches!(self.place, Place::Skipped | Place::Lost) {
+    fn append(&mut self, text: &str) {
+        if matches!(self.state, RowScanState::Skipped | RowScanState::Failed) {
             return;
         }
-        if self.place == Place::Quoted && text.as_bytes().contains(&self.separator) {
+        if self.state == RowScanState::Quoted && text.as_bytes().contains(&self.separator) {
             self.needs_quotes = true;
         }
         self.row.text.push_str(text);
     }
 
-    /// Leaves the beginning of a field, or its quotes, for text that goes on without quotes.
+    /// Switches to unquoted text at the start of a field or after its quotes.
     fn begin_plain(&mut self, byte: u8, is_line_end: bool) {
         if is_line_end || byte == self.separator || byte == b'"' || self.is_space(byte) {
             return;
         }
-        match self.place {
-            Place::Before => self.place = Place::Plain,
-            Place::Quote if self.row.text[self.start..].ends_with('\\') => {
+        match self.state {
+            RowScanState::Before => self.state = RowScanState::Plain,
+            RowScanState::Quote if self.row.text[self.start..].ends_with('\\') => {
                 self.has_backslashes = true;
                 self.add_quote();
                 self.row.text.extend(iter::repeat_n(' ', self.spaces));
             }
             // `"Ann" & Co` is text with quotes in it.
-            Place::Quote if !self.needs_quotes => {
+            RowScanState::Quote if !self.needs_quotes => {
                 self.row.text.insert(self.start, '"');
                 self.row.text.push('"');
                 self.row.text.extend(iter::repeat_n(' ', self.spaces));
-                self.place = Place::Plain;
+                self.state = RowScanState::Plain;
             }
             _ => {}
         }
     }
 
-    /// Takes a quote that a backslash makes text.
+    /// Adds a backslash-escaped quote.
     fn add_quote(&mut self) {
         self.row.text.pop();
         self.row.text.push('"');
-        (self.place, self.needs_quotes) = (Place::Quoted, true);
+        (self.state, self.needs_quotes) = (RowScanState::Quoted, true);
     }
 
-    /// Whether the field ends with a backslash that has not one before it for itself.
+    /// Whether the field ends with an unescaped backslash.
     fn ends_with_backslash(&self) -> bool {
         let field = self.row.text[self.start..].bytes().rev();
         self.has_backslashes && field.take_while(|byte| *byte == b'\\').count() % 2 == 1
@@ -253,118 +253,122 @@ impl Rows {
         (byte == b' ' || byte == b'\t') && byte != self.separator
     }
 
-    /// Takes one byte that decides something.
-    fn mark(&mut self, byte: u8, is_line_end: bool) -> Option<Step> {
-        match self.place {
-            Place::Quoted if byte == b'"' && self.ends_with_backslash() => self.add_quote(),
-            Place::Quoted if byte == b'"' => (self.place, self.spaces) = (Place::Quote, 0),
-            Place::Quoted => {
+    /// Handles one byte with a special meaning.
+    fn on_special_byte(&mut self, byte: u8, is_line_end: bool) -> Option<RowReadResult> {
+        match self.state {
+            RowScanState::Quoted if byte == b'"' && self.ends_with_backslash() => self.add_quote(),
+            RowScanState::Quoted if byte == b'"' => {
+                (self.state, self.spaces) = (RowScanState::Quote, 0)
+            }
+            RowScanState::Quoted => {
                 self.needs_quotes = true;
                 self.row.text.push(char::from(byte));
             }
-            Place::Skipped => {
+            RowScanState::Skipped => {
                 self.next_row();
             }
-            Place::Lost => {}
+            RowScanState::Failed => {}
             _ if byte == self.separator || is_line_end => {
                 self.end_field();
-                if self.row.width() > COLUMNS {
-                    let why = format!("the row has more than {COLUMNS} fields");
-                    let wrong = Wrong::new("", why, "choose another separator").at(self.row.line);
-                    return Some(self.skip(wrong, is_line_end));
+                if self.row.width() > MAX_COLUMNS {
+                    let why = format!("the row has more than {MAX_COLUMNS} fields");
+                    let error = RecordFormatError::new("", why, "choose another separator")
+                        .at(self.row.line);
+                    return Some(self.skip(error, is_line_end));
                 }
-                return is_line_end.then(|| Step::Row(self.next_row()));
+                return is_line_end.then(|| RowReadResult::Row(self.next_row()));
             }
-            Place::Quote if byte == b'"' && self.spaces == 0 => {
+            RowScanState::Quote if byte == b'"' && self.spaces == 0 => {
                 self.needs_quotes = true;
                 self.row.text.push('"');
-                self.place = Place::Quoted;
+                self.state = RowScanState::Quoted;
             }
-            Place::Quote if self.is_space(byte) => self.spaces += 1,
-            Place::Quote => {
+            RowScanState::Quote if self.is_space(byte) => self.spaces += 1,
+            RowScanState::Quote => {
                 let found = &self.row.text[self.start..];
-                let wrong = Wrong::new(
+                let error = RecordFormatError::new(
                     found,
                     "is in quotes, and text follows them",
                     "close the quote that is missing, or write quotes that belong to the text twice",
                 );
-                let wrong = wrong.at(self.opened);
-                return Some(self.skip(wrong, false));
+                let error = error.at(self.opened);
+                return Some(self.skip(error, false));
             }
-            Place::Before if byte == b'"' => {
-                self.place = Place::Quoted;
+            RowScanState::Before if byte == b'"' => {
+                self.state = RowScanState::Quoted;
                 self.opened = self.line;
                 self.needs_quotes = false;
                 self.spaces = 0;
             }
-            Place::Before | Place::Plain => {}
+            RowScanState::Before | RowScanState::Plain => {}
         }
         None
     }
 
     fn end_field(&mut self) {
-        if self.place == Place::Plain {
+        if self.state == RowScanState::Plain {
             let field = &self.row.text[self.start..];
             let kept = field.trim_end_matches([' ', '\t', '\u{a0}']).len();
             self.row.text.truncate(self.start + kept);
         }
         self.start = self.row.text.len();
         self.row.ends.push(self.start);
-        self.place = Place::Before;
+        self.state = RowScanState::Before;
     }
 
-    fn next_row(&mut self) -> Row {
+    fn next_row(&mut self) -> DelimitedRow {
         self.start = 0;
-        self.place = Place::Before;
-        let next = Row {
+        self.state = RowScanState::Before;
+        let next = DelimitedRow {
             line: self.line,
-            ..Row::default()
+            ..DelimitedRow::default()
         };
         std::mem::replace(&mut self.row, next)
     }
 
     /// Leaves out the rest of a line that cannot be read.
-    fn skip(&mut self, wrong: Wrong, is_line_end: bool) -> Step {
+    fn skip(&mut self, error: RecordFormatError, is_line_end: bool) -> RowReadResult {
         self.next_row();
         if !is_line_end {
-            self.place = Place::Skipped;
+            self.state = RowScanState::Skipped;
         }
-        Step::Wrong(wrong)
+        RowReadResult::Invalid(error)
     }
 
-    fn too_long(&mut self) -> Step {
-        let limit = RECORD_BYTES / 1024 / 1024;
-        if self.place != Place::Quoted {
+    fn too_long(&mut self) -> RowReadResult {
+        let limit = MAX_RECORD_BYTES / 1024 / 1024;
+        if self.state != RowScanState::Quoted {
             let why = format!("the row has more than {limit} MiB");
-            let wrong = Wrong::new("", why, "choose another format").at(self.row.line);
-            return self.skip(wrong, false);
+            let error = RecordFormatError::new("", why, "choose another format").at(self.row.line);
+            return self.skip(error, false);
         }
-        let wrong = self.unclosed(&format!("is not closed within {limit} MiB"));
+        let error = self.unclosed(&format!("is not closed within {limit} MiB"));
         self.next_row();
-        self.place = Place::Lost;
-        Step::Wrong(wrong)
+        self.state = RowScanState::Failed;
+        RowReadResult::Invalid(error)
     }
 
-    fn unclosed(&self, what: &str) -> Wrong {
+    fn unclosed(&self, what: &str) -> RecordFormatError {
         let found = format!("\"{}", &self.row.text[self.start..]);
         let why = format!("begins with a quote that {what}");
-        Wrong::new(&found, why, "close it, or write it twice inside quotes").at(self.opened)
+        RecordFormatError::new(&found, why, "close it, or write it twice inside quotes")
+            .at(self.opened)
     }
 
     /// The last row, if the text does not end with a line end.
-    pub fn finish(&mut self) -> Step {
-        match self.place {
-            Place::Quoted => {
-                let wrong = self.unclosed("is never closed");
+    pub fn finish(&mut self) -> RowReadResult {
+        match self.state {
+            RowScanState::Quoted => {
+                let error = self.unclosed("is never closed");
                 self.next_row();
-                self.place = Place::Lost;
-                Step::Wrong(wrong)
+                self.state = RowScanState::Failed;
+                RowReadResult::Invalid(error)
             }
-            Place::Skipped | Place::Lost => Step::More,
-            Place::Before if self.row.ends.is_empty() => Step::More,
-            Place::Before | Place::Plain | Place::Quote => {
+            RowScanState::Skipped | RowScanState::Failed => RowReadResult::NeedsInput,
+            RowScanState::Before if self.row.ends.is_empty() => RowReadResult::NeedsInput,
+            RowScanState::Before | RowScanState::Plain | RowScanState::Quote => {
                 self.end_field();
-                Step::Row(self.next_row())
+                RowReadResult::Row(self.next_row())
             }
         }
     }

@@ -3,47 +3,47 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use encoding_rs::{Encoding, UTF_8, X_USER_DEFINED};
-use klar_inspect::{Column, ColumnUse, FileFormat, FileReading};
+use klar_inspect::{ColumnUse, FileFormat, FileReadSettings, ImportColumn};
 
-use super::columns::Columns;
+use super::columns::SampledColumns;
 use super::dumps::{self, DumpFormat};
-use super::encoding::{self, Decoding};
-use super::json::{self, Values};
-use super::lines::Lines;
-use super::numbers::Numbers;
-use super::reader::{Source, Table};
-use super::rows::Row;
-use super::table::{self, Kind};
-use super::{COLUMNS, FileRecord, RecordReader, Wrong, names};
+use super::encoding::{self, StreamDecoder};
+use super::json::{self, JsonSplitter};
+use super::lines::LineSplitter;
+use super::numbers::NumberFormat;
+use super::reader::{RecordParser, TableParser};
+use super::rows::DelimitedRow;
+use super::table::{self, DelimitedRowKind};
+use super::{FileRecord, MAX_COLUMNS, RecordFormatError, RecordReader, names};
 
-/// Records that a sample shows.
+/// The most records in a sample.
 const RECORDS: usize = 50;
-/// Fields of each column that a sample shows.
+/// The most example fields per column.
 const EXAMPLES: usize = 10;
 /// Fields from which the roles of columns are detected. Short rows below many names would otherwise take gigabytes.
 const DETECTION_FIELDS: usize = 1024 * 1024;
 
-/// What the beginning of a file shows.
+/// What was detected from the beginning of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Sample {
-    /// What was wished stays, everything else is found out. Only `date_order` may stay open: where no date needs it.
-    pub reading: FileReading,
+pub struct FormatSample {
+    /// The requested settings, completed with detected ones. Only `date_order` may stay unset, if no date needs it.
+    pub reading: FileReadSettings,
     /// The first fields of each column as text, from the same records for all columns.
     pub examples: Vec<Vec<String>>,
-    /// The first ones.
+    /// The first records.
     pub records: Vec<FileRecord>,
-    /// Partitions that a topic needs for those that the sample names.
+    /// The partition count that a topic needs for the partitions named in the sample.
     pub partitions: i32,
-    /// The first thing that cannot be read, if any.
-    pub wrong: Option<Wrong>,
-    /// What was found out and may surprise, as sentences.
+    /// The first error, if any.
+    pub error: Option<RecordFormatError>,
+    /// Notes about detected settings that may be surprising.
     pub notes: Vec<String>,
     /// What [`RecordReader::left_out`] says at the end of the sample.
     pub left_out: Vec<String>,
 }
 
-impl Sample {
-    /// Adds the caller's option for a table without column names to the note that a line was taken for them.
+impl FormatSample {
+    /// Extends the note about a detected header with the caller's option for tables without one.
     pub fn name_header_option(&mut self, option: &str) {
         let mut notes = self.notes.iter_mut();
         if let Some(note) = notes.find(|note| note.ends_with(table::READ_AS_NAMES)) {
@@ -52,29 +52,29 @@ impl Sample {
     }
 }
 
-/// How to read a file that begins like this, ready to do it.
-pub struct Found {
-    pub reading: FileReading,
+/// A file's detected settings, with a parser for it.
+pub struct DetectedFormat {
+    pub reading: FileReadSettings,
     pub encoding: &'static Encoding,
-    pub source: Source,
+    pub parser: RecordParser,
     examples: Vec<Vec<String>>,
     notes: Vec<String>,
 }
 
-/// Finds out how a file is written. `beginning` has its first [`super::SAMPLE_BYTES`], or all of it if `is_whole`.
+/// Detects a file's format. `beginning` holds its first [`super::SAMPLE_BYTES`], or all of it if `is_whole`.
 ///
-/// `Err`: nothing in it can be read, or something must be chosen first, such as its encoding.
+/// Fails if nothing can be read, or if the user must first choose something, such as the encoding.
 pub fn sample(
     file_name: &str,
     beginning: &[u8],
     is_whole: bool,
-    wished: &FileReading,
-) -> Result<Sample, Wrong> {
-    let mut found = find_out(file_name, beginning, is_whole, wished)?;
+    requested: &FileReadSettings,
+) -> Result<FormatSample, RecordFormatError> {
+    let mut found = detect_settings(file_name, beginning, is_whole, requested)?;
     let (reading, examples) = (found.reading.clone(), std::mem::take(&mut found.examples));
     let notes = std::mem::take(&mut found.notes);
-    let mut reader = RecordReader::of_sample(found, beginning, is_whole);
-    let (mut records, mut wrong) = (Vec::new(), None);
+    let mut reader = RecordReader::from_sample(found, beginning, is_whole);
+    let (mut records, mut first_error) = (Vec::new(), None);
     let mut partitions = 0;
     while let Some(next) = reader.next() {
         let named = next.as_ref().ok().and_then(|record| record.partition);
@@ -82,52 +82,52 @@ pub fn sample(
         match next {
             Ok(record) if records.len() < RECORDS => records.push(record),
             Ok(_) => {}
-            Err(error) => wrong = wrong.or(Some(error)),
+            Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    Ok(Sample {
+    Ok(FormatSample {
         reading,
         examples,
         records,
         partitions,
-        wrong,
+        error: first_error,
         notes,
         left_out: reader.left_out().to_vec(),
     })
 }
 
-/// Everything about how a file is read, from its beginning.
-pub fn find_out(
+/// Detects all settings for reading a file from its beginning.
+pub fn detect_settings(
     file_name: &str,
     beginning: &[u8],
     is_whole: bool,
-    wished: &FileReading,
-) -> Result<Found, Wrong> {
-    let label = wished.encoding.as_deref();
+    requested: &FileReadSettings,
+) -> Result<DetectedFormat, RecordFormatError> {
+    let label = requested.encoding.as_deref();
     let keeps_bytes = dumps::is_from_kcat(beginning, is_whole)
         && label.is_none_or(|label| Encoding::for_label(label.as_bytes()) == Some(UTF_8));
     let (named, note) = if keeps_bytes {
         (UTF_8, None)
     } else {
-        encoding::find(label, beginning, is_whole)?
+        encoding::detect(label, beginning, is_whole)?
     };
     let encoding = if keeps_bytes { X_USER_DEFINED } else { named };
     let mut text = String::new();
-    // What is wrong in it is reported once reading comes to it.
-    let _ = Decoding::new(encoding).decode(beginning, is_whole, &mut text);
-    let format = wished
+    // Decoding errors are reported when reading reaches them.
+    let _ = StreamDecoder::new(encoding).decode(beginning, is_whole, &mut text);
+    let format = requested
         .format
         .unwrap_or_else(|| find_format(file_name, &text, is_whole));
-    let reading = FileReading {
+    let reading = FileReadSettings {
         format: Some(format),
         encoding: Some(named.name().to_lowercase()),
-        time_zone: wished.time_zone.clone().or(Some("UTC".to_owned())),
-        ..wished.clone()
+        time_zone: requested.time_zone.clone().or(Some("UTC".to_owned())),
+        ..requested.clone()
     };
     let mut found = match format {
-        FileFormat::Table => of_table(&text, is_whole, reading)?,
-        FileFormat::JsonLines | FileFormat::JsonArray => of_json(&text, is_whole, reading)?,
-        FileFormat::Lines => of_lines(&text, reading),
+        FileFormat::Table => detect_table(&text, is_whole, reading)?,
+        FileFormat::JsonLines | FileFormat::JsonArray => detect_json(&text, is_whole, reading)?,
+        FileFormat::Lines => detect_lines(&text, reading),
     };
     found.encoding = encoding;
     if keeps_bytes {
@@ -141,14 +141,14 @@ pub fn find_out(
 }
 
 pub fn find_format(file_name: &str, text: &str, is_whole: bool) -> FileFormat {
-    let ending = names::ending(file_name);
+    let ending = names::extension(file_name);
     let first = text.lines().find(|line| !line.trim().is_empty());
     let first = first.unwrap_or_default().trim();
     let is_json = first.starts_with(['{', '[']);
-    // A line that is a whole object stands for itself where the name does not speak of JSON.
+    // A line that is a whole JSON value is read as a plain line, unless the file name suggests JSON.
     let is_cut = !is_whole && !text.trim_start().contains(['\n', '\r']);
-    let is_value =
-        is_json && (json::check(first, 1).is_ok() || (is_cut && json::begins_well(first)));
+    let is_value = is_json
+        && (json::check(first, 1).is_ok() || (is_cut && json::starts_with_valid_json(first)));
     match ending.as_str() {
         "json" | "jsonl" | "ndjson" | "geojson" => json_format(text),
         "csv" | "tsv" | "tab" if is_value && first.starts_with('{') => json_format(text),
@@ -163,20 +163,23 @@ pub fn find_format(file_name: &str, text: &str, is_whole: bool) -> FileFormat {
 
 /// Whether text begins with a whole JSON value, or with one that the sample cuts.
 fn has_json(text: &str, is_whole: bool) -> bool {
-    match Values::new(text.trim_start().starts_with('[')).read(text).1 {
+    match JsonSplitter::new(text.trim_start().starts_with('['))
+        .read(text)
+        .1
+    {
         Some(Ok((line, value))) => json::check(&value, line).is_ok(),
         Some(Err(_)) => false,
         None => !is_whole,
     }
 }
 
-/// One array, unless others follow it.
+/// Distinguishes a single JSON array from a sequence of values.
 pub fn json_format(text: &str) -> FileFormat {
     let text = text.trim_start();
     if !text.starts_with('[') {
         return FileFormat::JsonLines;
     }
-    let (used, first) = Values::new(false).read(text);
+    let (used, first) = JsonSplitter::new(false).read(text);
     if first.is_some() && !text[used..].trim().is_empty() {
         FileFormat::JsonLines
     } else {
@@ -184,34 +187,41 @@ pub fn json_format(text: &str) -> FileFormat {
     }
 }
 
-/// The separator that was asked for, that the file names, or that its rows show; and a note about it.
+/// The separator that was requested, declared in the file or detected, with an optional note.
 fn separator_of(
     text: &str,
     is_whole: bool,
-    wished: Option<char>,
-) -> Result<(u8, Option<String>), Wrong> {
-    let Some(wished) = wished else {
+    requested: Option<char>,
+) -> Result<(u8, Option<String>), RecordFormatError> {
+    let Some(requested) = requested else {
         let named = table::named_separator(text).map(|named| (named, None));
         return Ok(named.unwrap_or_else(|| table::find_separator(text, is_whole)));
     };
-    let Some(separator) = u8::try_from(wished).ok().filter(|byte| can_separate(*byte)) else {
+    let Some(separator) = u8::try_from(requested)
+        .ok()
+        .filter(|byte| can_separate(*byte))
+    else {
         let why = "cannot be the separator of a table";
         let remedy = "choose a comma, a semicolon, a tab or |";
-        return Err(Wrong::new(&wished.to_string(), why, remedy));
+        return Err(RecordFormatError::new(&requested.to_string(), why, remedy));
     };
     Ok((separator, None))
 }
 
-fn of_table(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found, Wrong> {
+fn detect_table(
+    text: &str,
+    is_whole: bool,
+    mut reading: FileReadSettings,
+) -> Result<DetectedFormat, RecordFormatError> {
     let (separator, note) = separator_of(text, is_whole, reading.separator)?;
-    let rows = table::rows_of(text, separator, is_whole);
+    let rows = table::complete_rows(text, separator, is_whole);
     let mut layout = table::find_layout(text, &rows, reading.has_header);
     let mut seen = layout.clone();
-    let mut records: Vec<&Row> = rows
+    let mut records: Vec<&DelimitedRow> = rows
         .iter()
-        .filter(|row| seen.take(row) == Kind::Record)
+        .filter(|row| seen.classify(row) == DelimitedRowKind::Record)
         .collect();
-    let extent = |row: &Row| (0..row.width()).rfind(|at| !row.field(*at).is_empty());
+    let extent = |row: &DelimitedRow| (0..row.width()).rfind(|at| !row.field(*at).is_empty());
     let widest = match &layout.header {
         // A separator at the end of each row makes no column.
         Some(header) => {
@@ -226,31 +236,31 @@ fn of_table(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Foun
     let fields = |at: usize| records.iter().map(move |row| row.field(at));
     let examples = |at: usize| fields(at).take(EXAMPLES).map(str::to_owned).collect();
     let lines: Vec<u64> = records.iter().map(|row| row.line).collect();
-    let texts = Columns {
+    let texts = SampledColumns {
         fields: (0..names.len()).map(|at| fields(at).collect()).collect(),
         lines,
-        dump: DumpFormat::of_table(&names),
+        dump: DumpFormat::detect_table(&names),
         is_json: false,
         names,
     };
-    let numbers = Numbers {
-        mark: None,
-        has_points: separator == b',',
+    let numbers = NumberFormat {
+        decimal_mark: None,
+        assumes_decimal_point: separator == b',',
     };
     let mut notes = std::mem::take(&mut layout.notes);
     notes.extend(note);
-    let mut meaning = texts.meaning(&mut reading, numbers, &mut notes)?;
+    let mut mapping = texts.resolve_mapping(&mut reading, numbers, &mut notes)?;
     if let Some(header) = &layout.header {
         let unnamed = (0..texts.names.len()).filter(|at| header.field(*at).is_empty());
-        unnamed.for_each(|at| meaning.set_unnamed(at));
+        unnamed.for_each(|at| mapping.set_unnamed(at));
     }
     reading.separator = Some(char::from(separator));
     reading.has_header = Some(layout.header.is_some());
-    Ok(Found {
+    Ok(DetectedFormat {
         reading,
         encoding: UTF_8,
         examples: (0..texts.names.len()).map(examples).collect(),
-        source: Source::Table(Box::new(Table::new(separator, layout, meaning))),
+        parser: RecordParser::Table(Box::new(TableParser::new(separator, layout, mapping))),
         notes,
     })
 }
@@ -259,8 +269,8 @@ fn can_separate(byte: u8) -> bool {
     byte == b'\t' || (byte.is_ascii_punctuation() && byte != b'"') || byte == b' '
 }
 
-/// No two columns get the same name.
-fn column_names(header: Option<&Row>, width: usize) -> Vec<String> {
+/// Derives unique column names from the header.
+fn column_names(header: Option<&DelimitedRow>, width: usize) -> Vec<String> {
     let (mut names, mut taken, mut counts) = (Vec::new(), BTreeSet::new(), BTreeMap::new());
     for at in 0..width {
         let written = header.map_or("", |header| header.field(at).trim());
@@ -287,7 +297,7 @@ fn is_one_value_per_line(text: &str) -> bool {
         .filter(|line| !line.is_empty());
     let is_object = |line: &str| line.starts_with('{') && is_value(line);
     lines.next().is_some_and(is_value)
-        || !json::begins_well(text) && lines.next().is_some_and(is_object)
+        || !json::starts_with_valid_json(text) && lines.next().is_some_and(is_object)
 }
 
 /// Lines with their numbers, without the commas that they keep when they are cut out of an array.
@@ -300,7 +310,7 @@ fn json_lines(text: &str) -> impl Iterator<Item = (u64, &str)> {
 
 /// The JSON values of a text, each with the line that it begins on.
 fn values_of(text: &str, is_array: bool) -> Vec<(u64, String)> {
-    let (mut values, mut at, mut found) = (Values::new(is_array), 0, Vec::new());
+    let (mut values, mut at, mut found) = (JsonSplitter::new(is_array), 0, Vec::new());
     while at < text.len() {
         let (used, value) = values.read(&text[at..]);
         at += used;
@@ -309,7 +319,7 @@ fn values_of(text: &str, is_array: bool) -> Vec<(u64, String)> {
     found
 }
 
-/// The values of a sample that are JSON, each with its line; and whether the only one is cut.
+/// The valid JSON values of a sample, each with its line, and whether the only one is truncated.
 fn valid_values(
     text: &str,
     is_whole: bool,
@@ -331,7 +341,11 @@ fn valid_values(
     (found, cut.is_some())
 }
 
-fn of_json(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found, Wrong> {
+fn detect_json(
+    text: &str,
+    is_whole: bool,
+    mut reading: FileReadSettings,
+) -> Result<DetectedFormat, RecordFormatError> {
     let is_array = reading.format == Some(FileFormat::JsonArray);
     let is_per_line = !is_array && is_one_value_per_line(text);
     let (found, is_cut) = valid_values(text, is_whole, is_array, is_per_line);
@@ -350,7 +364,7 @@ fn of_json(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found
         fields.collect::<Vec<String>>()
     });
     let fields: Vec<Vec<String>> = fields.collect();
-    let columns = Columns {
+    let columns = SampledColumns {
         names,
         fields: fields
             .iter()
@@ -360,9 +374,9 @@ fn of_json(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found
         dump,
         is_json: true,
     };
-    let numbers = Numbers {
-        mark: None,
-        has_points: true,
+    let numbers = NumberFormat {
+        decimal_mark: None,
+        assumes_decimal_point: true,
     };
     let mut notes = Vec::new();
     let is_of_record = |name: &str| names::has_all_headers(name) || names::is_payload(name);
@@ -375,19 +389,19 @@ fn of_json(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found
             "The file is one object, so it is one record. To import what its member `{name}` lists, save that list alone."
         ));
     }
-    let meaning = columns.meaning(&mut reading, numbers, &mut notes)?;
+    let mapping = columns.resolve_mapping(&mut reading, numbers, &mut notes)?;
     reading.has_header = Some(false);
     reading.separator = reading.separator.or(Some(','));
-    let source = if is_per_line {
-        Source::JsonLines(Lines::new(text), meaning)
+    let parser = if is_per_line {
+        RecordParser::JsonLines(LineSplitter::new(text), mapping)
     } else {
-        Source::Json(Values::new(is_array), meaning)
+        RecordParser::Json(JsonSplitter::new(is_array), mapping)
     };
     let first = |fields: &Vec<String>| fields.iter().take(EXAMPLES).cloned().collect();
-    Ok(Found {
+    Ok(DetectedFormat {
         reading,
         encoding: UTF_8,
-        source,
+        parser,
         examples: fields.iter().map(first).collect(),
         notes,
     })
@@ -407,16 +421,16 @@ fn member_names(
 ) -> (Vec<String>, Option<DumpFormat>) {
     let mut names: Vec<String> = Vec::new();
     for (name, _) in objects.iter().flat_map(|(_, members)| members) {
-        if names.len() < COLUMNS && !names.contains(name) {
+        if names.len() < MAX_COLUMNS && !names.contains(name) {
             names.push(name.clone());
         }
     }
     let first = objects.first().map_or(&[][..], |(_, members)| members);
     let first_names: Vec<String> = first.iter().map(|(name, _)| name.clone()).collect();
     let detect = if is_cut {
-        DumpFormat::of_cut_object
+        DumpFormat::detect_truncated_object
     } else {
-        DumpFormat::of_object
+        DumpFormat::detect_object
     };
     if let Some(dump) = detect(&first_names) {
         // rpk leaves out the value of a tombstone.
@@ -430,9 +444,9 @@ fn member_names(
     }
     // Records as klar writes them can have no other members: what is misspelled must not become part of the value.
     if first.iter().any(|(name, _)| names::is_payload(name))
-        && first.iter().all(|(name, _)| names::is_exact(name))
+        && first.iter().all(|(name, _)| names::is_native_member(name))
     {
-        names.retain(|name| names::is_exact(name));
+        names.retain(|name| names::is_native_member(name));
         if !names.iter().any(|name| name.starts_with("value")) {
             names.push("value".to_owned());
         }
@@ -440,18 +454,18 @@ fn member_names(
     (names, None)
 }
 
-fn of_lines(text: &str, mut reading: FileReading) -> Found {
-    reading.columns = Some(vec![Column {
+fn detect_lines(text: &str, mut reading: FileReadSettings) -> DetectedFormat {
+    reading.columns = Some(vec![ImportColumn {
         name: "value".to_owned(),
         is: ColumnUse::Value,
     }]);
     reading.has_header = Some(false);
     reading.separator = reading.separator.or(Some(','));
     let lines = text.lines().filter(|line| !line.is_empty());
-    Found {
+    DetectedFormat {
         reading,
         encoding: UTF_8,
-        source: Source::Lines(Lines::new(text)),
+        parser: RecordParser::Lines(LineSplitter::new(text)),
         examples: vec![lines.take(EXAMPLES).map(str::to_owned).collect()],
         notes: Vec::new(),
     }

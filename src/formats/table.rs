@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::rows::{Row, Rows, Step};
+use super::rows::{DelimitedRow, RowReadResult, RowSplitter};
 use super::{excerpt, json, names};
 
 /// The end of the note that a line was taken for the header.
@@ -35,19 +35,19 @@ const UNITS: &[&str] = &[
     "c", "f", "k",
 ];
 
-/// What a row is.
+/// The role of a row in a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
-    Nothing,
+pub enum DelimitedRowKind {
+    Ignored,
     Record,
-    /// Something below the records, such as their totals, unless records follow.
-    Below,
+    /// A row below the records, such as totals. It is a record after all if more records follow.
+    Footer,
 }
 
 /// Where a table's records are.
 #[derive(Clone)]
-pub struct Layout {
-    pub header: Option<Row>,
+pub struct TableLayout {
+    pub header: Option<DelimitedRow>,
     /// Lines before this one hold no records.
     pub first_line: u64,
     /// What was left out above the records, as sentences.
@@ -62,22 +62,22 @@ pub struct Layout {
     is_after_blank: bool,
 }
 
-impl Layout {
-    /// Looks at the next row.
-    pub fn take(&mut self, row: &Row) -> Kind {
+impl TableLayout {
+    /// Classifies the next row.
+    pub fn classify(&mut self, row: &DelimitedRow) -> DelimitedRowKind {
         if row.line < self.first_line {
-            return Kind::Nothing;
+            return DelimitedRowKind::Ignored;
         }
         if self.is_header(row) {
             self.repeated_headers.get_or_insert((0, row.line)).0 += 1;
-            return Kind::Nothing;
+            return DelimitedRowKind::Ignored;
         }
         if row.filled() == 0 {
             self.is_after_blank = true;
-            return Kind::Nothing;
+            return DelimitedRowKind::Ignored;
         }
-        if self.is_below(row) {
-            return Kind::Below;
+        if self.is_footer(row) {
+            return DelimitedRowKind::Footer;
         }
         self.is_after_blank = false;
         self.total = (!self.is_export && begins_like_total(row.field(0))).then_some(row.line);
@@ -86,18 +86,18 @@ impl Layout {
         for (at, is_full) in self.full.iter_mut().enumerate() {
             *is_full &= !row.field(at).is_empty();
         }
-        Kind::Record
+        DelimitedRowKind::Record
     }
 
-    /// Files put one after another repeat their header.
-    fn is_header(&self, row: &Row) -> bool {
+    /// Concatenated files repeat their header.
+    fn is_header(&self, row: &DelimitedRow) -> bool {
         self.header.as_ref().is_some_and(|header| {
             let width = header.width().max(row.width());
             (0..width).all(|at| name_at(header, at) == name_at(row, at))
         })
     }
 
-    fn is_below(&self, row: &Row) -> bool {
+    fn is_footer(&self, row: &DelimitedRow) -> bool {
         let lacks = |at: usize| self.full[at] && row.field(at).is_empty();
         if self.is_export || !(0..self.full.len()).any(lacks) {
             return false;
@@ -124,27 +124,27 @@ fn begins_like_total(field: &str) -> bool {
     is_total(field) || word.is_some_and(is_total)
 }
 
-fn name_at(header: &Row, at: usize) -> &str {
+fn name_at(header: &DelimitedRow, at: usize) -> &str {
     header.field(at).trim_start_matches('\u{feff}')
 }
 
 /// The rows that a file's beginning holds completely.
-pub fn rows_of(text: &str, separator: u8, is_whole: bool) -> Vec<Row> {
-    let mut rows = Rows::new(separator);
+pub fn complete_rows(text: &str, separator: u8, is_whole: bool) -> Vec<DelimitedRow> {
+    let mut rows = RowSplitter::new(separator);
     let (mut found, mut at) = (Vec::new(), 0);
     while at < text.len() {
         let (used, step) = rows.read(&text[at..]);
         at += used;
-        if let Step::Row(row) = step {
+        if let RowReadResult::Row(row) = step {
             found.push(row);
         }
     }
-    if let Step::Row(row) = rows.finish()
+    if let RowReadResult::Row(row) = rows.finish()
         && is_whole
     {
         found.push(row);
     }
-    let lines = |row: Row| {
+    let lines = |row: DelimitedRow| {
         let lines = (separator == b'\t').then(|| row.split_into_lines('\t'));
         lines.flatten().unwrap_or_else(|| vec![row])
     };
@@ -161,18 +161,21 @@ pub fn named_separator(text: &str) -> Option<u8> {
         .filter(|_| named.chars().count() == 1)
 }
 
-/// The separator that parts most rows into the same number of fields, and a note if commas do that as well.
+/// The separator that splits the most rows into the same number of fields, with a note if commas would fit as well.
 pub fn find_separator(text: &str, is_whole: bool) -> (u8, Option<String>) {
     // A row that is cut has lost fields, and must not count against its separator.
     let is_whole = is_whole && text.len() <= SEPARATOR_BYTES;
     let text = &text[..text.floor_char_boundary(SEPARATOR_BYTES)];
     let is_whole = is_whole || !text.contains(['\n', '\r']);
     let score = |separator: u8| {
-        let rows = rows_of(text, separator, is_whole);
-        let widths = rows.iter().map(Row::width).filter(|width| *width > 1);
+        let rows = complete_rows(text, separator, is_whole);
+        let widths = rows
+            .iter()
+            .map(DelimitedRow::width)
+            .filter(|width| *width > 1);
         most_frequent(widths).map_or(0, |(_, count)| count)
     };
-    // Of equals the last wins: commas turn up in texts and numbers, tabs hardly ever.
+    // In a tie the last candidate wins: commas occur in text and numbers, tabs hardly ever.
     let candidates = [b',', b'|', b';', b'\t'].map(|separator| (score(separator), separator));
     match candidates.into_iter().max_by_key(|(score, _)| *score) {
         None | Some((0, _)) => (b',', None),
@@ -186,23 +189,23 @@ pub fn find_separator(text: &str, is_whole: bool) -> (u8, Option<String>) {
     }
 }
 
-/// Whether text whose name does not say so is a table: all rows are alike, and the first one names the columns.
+/// Whether the content looks like a table: all rows have the same width, and the first one names the columns.
 pub fn is_table(text: &str, is_whole: bool) -> bool {
-    let rows = rows_of(text, find_separator(text, is_whole).0, is_whole);
-    let rows: Vec<&Row> = rows.iter().filter(|row| row.filled() > 0).collect();
+    let rows = complete_rows(text, find_separator(text, is_whole).0, is_whole);
+    let rows: Vec<&DelimitedRow> = rows.iter().filter(|row| row.filled() > 0).collect();
     let is_alike =
         rows.len() > 1 && rows[0].width() > 1 && rows.iter().all(|r| r.width() == rows[0].width());
-    is_alike && (names_columns(rows[0], &rows[1..]) || has_known_names(rows[0]))
+    is_alike && (looks_like_header(rows[0], &rows[1..]) || has_known_names(rows[0]))
 }
 
-pub fn find_layout(text: &str, rows: &[Row], has_header: Option<bool>) -> Layout {
+pub fn find_layout(text: &str, rows: &[DelimitedRow], has_header: Option<bool>) -> TableLayout {
     let first_line = 1 + u64::from(named_separator(text).is_some());
-    let rows: Vec<&Row> = rows
+    let rows: Vec<&DelimitedRow> = rows
         .iter()
         .filter(|row| row.line >= first_line && row.filled() > 0)
         .take(LAYOUT_ROWS)
         .collect();
-    let is_export = |row: &&&Row| row.fields().any(|field| field == "value_base64");
+    let is_export = |row: &&&DelimitedRow| row.fields().any(|field| field == "value_base64");
     let export = rows
         .iter()
         .take(HEADER_ROWS)
@@ -211,11 +214,11 @@ pub fn find_layout(text: &str, rows: &[Row], has_header: Option<bool>) -> Layout
         (Some(false), _) => None,
         (_, Some(export)) => Some((export, true)),
         (has_header, None) => find_header(&rows).filter(|(at, is_sure)| {
-            // Whoever says that there are names is believed.
+            // Trust the user if they said that there is a header.
             has_header.is_some() || *is_sure || !is_data(&rows[*at..])
         }),
     };
-    let mut layout = Layout {
+    let mut layout = TableLayout {
         header: header.map(|(at, _)| rows[at].clone()),
         first_line,
         notes: Vec::new(),
@@ -256,7 +259,8 @@ pub fn find_layout(text: &str, rows: &[Row], has_header: Option<bool>) -> Layout
             excerpt(text.unwrap_or_default())
         ));
     }
-    let is_units = |row: &&&Row| has_units(row) && names_columns(row, &rows[header + 2..]);
+    let is_units =
+        |row: &&&DelimitedRow| has_units(row) && looks_like_header(row, &rows[header + 2..]);
     if let Some(units) = rows.get(header + 1).filter(is_units) {
         layout.first_line = units.line + 1;
         let line = units.line;
@@ -268,7 +272,7 @@ pub fn find_layout(text: &str, rows: &[Row], has_header: Option<bool>) -> Layout
 }
 
 /// The first record below a title, in a table without column names: all records fill several fields, the title only one.
-fn first_below_title(rows: &[&Row]) -> Option<usize> {
+fn first_below_title(rows: &[&DelimitedRow]) -> Option<usize> {
     let first = rows.iter().position(|row| row.filled() > 1)?;
     let is_title = (1..HEADER_ROWS).contains(&first) && rows.len() > first + 1;
     let mut records = rows[first..].iter();
@@ -276,21 +280,22 @@ fn first_below_title(rows: &[&Row]) -> Option<usize> {
 }
 
 /// Which row names the columns, and whether the rows below show that it does.
-fn find_header(rows: &[&Row]) -> Option<(usize, bool)> {
-    let extent = |row: &&Row| (0..row.width()).rfind(|at| !row.field(*at).is_empty());
+fn find_header(rows: &[&DelimitedRow]) -> Option<(usize, bool)> {
+    let extent = |row: &&DelimitedRow| (0..row.width()).rfind(|at| !row.field(*at).is_empty());
     let (usual, _) = most_frequent(rows.iter().filter_map(extent))?;
     // Titles and notes fill only a few fields.
     let candidates =
         (0..rows.len().min(HEADER_ROWS)).filter(|at| rows[*at].filled() * 2 > usual + 1);
     let candidates: Vec<usize> = candidates.collect();
-    let names = |at: &usize| names_columns(rows[*at], &rows[at + 1..]);
+    let names = |at: &usize| looks_like_header(rows[*at], &rows[at + 1..]);
     let Some(found) = candidates.iter().position(names) else {
         let first = *candidates.first()?;
         return Some((first, has_known_names(rows[first])));
     };
     let mut header = candidates[found];
-    // Nothing as wide as a record stands above names. Here the text is a record's, such as `n/a` among numbers.
-    let is_note = |row: &Row| row.field(0).starts_with('#') || row.field(0).ends_with(':');
+    // A row as wide as a record cannot stand above the header. So this text belongs to a record, such as `n/a` among
+    // numbers.
+    let is_note = |row: &DelimitedRow| row.field(0).starts_with('#') || row.field(0).ends_with(':');
     let is_of_table = |at: &&usize| {
         let row = rows[**at];
         row.filled() >= rows[header].filled() && !is_note(row)
@@ -322,7 +327,7 @@ fn most_frequent(numbers: impl Iterator<Item = usize>) -> Option<(usize, usize)>
 
 /// Whether the first row is a record as those below it: it has a number, a date, an address or JSON, or a field that
 /// comes again in its column. Names hardly ever do.
-fn is_data(rows: &[&Row]) -> bool {
+fn is_data(rows: &[&DelimitedRow]) -> bool {
     let Some((row, below)) = rows.split_first() else {
         return false;
     };
@@ -336,7 +341,7 @@ fn is_data(rows: &[&Row]) -> bool {
 }
 
 /// Whether a row has text where the rows below have numbers, dates or flags, and none of those itself.
-fn names_columns(row: &Row, below: &[&Row]) -> bool {
+fn looks_like_header(row: &DelimitedRow, below: &[&DelimitedRow]) -> bool {
     let is_year = |field: &&str| {
         field.len() == 4 && field.is_ascii() && matches!(&field[..2], "18" | "19" | "20")
     };
@@ -346,7 +351,7 @@ fn names_columns(row: &Row, below: &[&Row]) -> bool {
         let fields: Vec<&str> = fields.filter(|field| !field.is_empty()).collect();
         let typed = fields.iter().filter(|field| is_typed(field)).count();
         if is_typed(field) {
-            // Years can be names, above anything but years.
+            // Years can be column names, unless the column contains years.
             if !is_year(&field) || fields.iter().all(is_year) {
                 return false;
             }
@@ -358,17 +363,19 @@ fn names_columns(row: &Row, below: &[&Row]) -> bool {
     differing > 0 || years > 1
 }
 
-fn has_known_names(row: &Row) -> bool {
-    let is_known = row.fields().any(|field| names::of_name(field).is_some());
+fn has_known_names(row: &DelimitedRow) -> bool {
+    let is_known = row
+        .fields()
+        .any(|field| names::role_for_name(field).is_some());
     is_known && row.fields().all(|field| !is_typed(field))
 }
 
-fn has_only_known_names(row: &Row) -> bool {
+fn has_only_known_names(row: &DelimitedRow) -> bool {
     row.fields()
-        .all(|field| field.is_empty() || names::of_name(field).is_some())
+        .all(|field| field.is_empty() || names::role_for_name(field).is_some())
 }
 
-fn has_units(row: &Row) -> bool {
+fn has_units(row: &DelimitedRow) -> bool {
     let is_unit = |field: &str| {
         let field = field.trim_matches(['(', ')', '[', ']']).to_lowercase();
         UNITS.contains(&&*field)

@@ -5,9 +5,9 @@ use jiff::tz::{Offset, TimeZone};
 use klar_base::ids::Time;
 use klar_inspect::DateOrder;
 
-use super::Wrong;
+use super::RecordFormatError;
 
-const AS_ISO: &str = "write it as 2026-01-31T12:00:00Z";
+const USE_ISO_HINT: &str = "write it as 2026-01-31T12:00:00Z";
 const MONTHS: [&str; 12] = [
     "january",
     "february",
@@ -32,47 +32,50 @@ const WEEKDAYS: [&str; 7] = [
     "sunday",
 ];
 /// Numbers below this one, which as seconds since 1970 is a day in 1973, are milliseconds.
-const LEAST_SECONDS: u64 = 100_000_000;
+const MIN_EPOCH_SECONDS: u64 = 100_000_000;
 /// The years 1980 to 2099, in milliseconds since 1970. A number outside them is more likely a year, a duration or a date such
 /// as 202401311200 than a time since 1970.
 const PLAUSIBLE_MS: std::ops::Range<i64> = 315_532_800_000..4_102_444_800_000;
-/// Longer text is no moment.
-const MOST_BYTES: usize = 64;
+/// Longer text is not parsed as a time.
+const MAX_TIME_BYTES: usize = 64;
 
-/// How moments that leave something open are meant.
+/// Parses dates and times, with settings that resolve ambiguous ones.
 #[derive(Debug, Clone)]
-pub struct Dates {
+pub struct DateParser {
     pub order: Option<DateOrder>,
     pub zone: TimeZone,
     /// Whole numbers are milliseconds, as Kafka has them. Otherwise their size decides the unit.
     pub counts_ms: bool,
 }
 
-/// A moment as it is written.
+/// The components of a date and time, as written.
 #[derive(Debug, Clone, Default, PartialEq)]
-struct Written {
+struct ParsedDateTime {
     year: Option<i16>,
     month: Option<i8>,
     day: Option<i8>,
     /// The first two numbers of 01/02/2024: either can be the month.
-    open: Option<(i8, i8)>,
+    ambiguous_pair: Option<(i8, i8)>,
     /// Hour, minute, second, nanosecond.
-    clock: Option<(i8, i8, i8, i32)>,
+    time_of_day: Option<(i8, i8, i8, i32)>,
     is_afternoon: Option<bool>,
     offset: Option<Offset>,
 }
 
-impl Dates {
+impl DateParser {
     /// `zone` is a name such as `Europe/Berlin`.
-    pub fn new(order: Option<DateOrder>, zone: Option<&str>) -> Result<Dates, Wrong> {
+    pub fn new(
+        order: Option<DateOrder>,
+        zone: Option<&str>,
+    ) -> Result<DateParser, RecordFormatError> {
         let zone = match zone {
             None | Some("UTC") => TimeZone::UTC,
             Some(name) => TimeZone::get(name).map_err(|_| {
                 let remedy = "use a name such as Europe/Berlin or UTC";
-                Wrong::new(name, "is not a time zone", remedy)
+                RecordFormatError::new(name, "is not a time zone", remedy)
             })?,
         };
-        Ok(Dates {
+        Ok(DateParser {
             order,
             zone,
             counts_ms: false,
@@ -80,7 +83,7 @@ impl Dates {
     }
 
     /// Milliseconds since the Unix epoch.
-    pub fn parse(&self, text: &str) -> Result<i64, Wrong> {
+    pub fn parse(&self, text: &str) -> Result<i64, RecordFormatError> {
         let text = text.trim();
         if let Some(time) = Time::from_iso(text) {
             return Ok(time.as_ms());
@@ -92,33 +95,43 @@ impl Dates {
         if is_number(text) {
             return since_epoch(text);
         }
-        let Some(written) = read(text) else {
-            return Err(Wrong::new(text, "is not a time", AS_ISO));
+        let Some(parsed) = parse_components(text) else {
+            return Err(RecordFormatError::new(text, "is not a time", USE_ISO_HINT));
         };
-        self.moment(text, &written)
+        self.to_timestamp_ms(text, &parsed)
     }
 
-    /// Whether text is a number that would become a time which nobody means, such as `2019` in 1970.
+    /// Whether the text is a number that would become an implausible time, such as `2019` as a time in 1970.
     pub fn is_implausible(&self, text: &str) -> bool {
         is_number(text.trim()) && self.parse(text).is_ok_and(|ms| !PLAUSIBLE_MS.contains(&ms))
     }
 
-    /// Whether text is a plausible moment in one of the two orders.
-    pub fn can_be(&self, text: &str) -> bool {
+    /// Whether the text is a plausible time in either date order.
+    pub fn is_plausible(&self, text: &str) -> bool {
         if self.is_implausible(text) {
             return false;
         }
-        let orders = [DateOrder::DayFirst, DateOrder::MonthFirst].map(|order| Dates {
+        let orders = [DateOrder::DayFirst, DateOrder::MonthFirst].map(|order| DateParser {
             order: Some(order),
             ..self.clone()
         });
         orders.iter().any(|dates| dates.parse(text).is_ok())
     }
 
-    fn moment(&self, text: &str, written: &Written) -> Result<i64, Wrong> {
-        let no_date = || Wrong::new(text, "names a day or time that does not exist", AS_ISO);
-        let (month, day) = match (written.open, self.order) {
-            (None, _) => (written.month, written.day),
+    fn to_timestamp_ms(
+        &self,
+        text: &str,
+        parsed: &ParsedDateTime,
+    ) -> Result<i64, RecordFormatError> {
+        let no_date = || {
+            RecordFormatError::new(
+                text,
+                "names a day or time that does not exist",
+                USE_ISO_HINT,
+            )
+        };
+        let (month, day) = match (parsed.ambiguous_pair, self.order) {
+            (None, _) => (parsed.month, parsed.day),
             (Some((day, month)), Some(DateOrder::DayFirst)) => (Some(month), Some(day)),
             (Some((month, day)), Some(DateOrder::MonthFirst)) => (Some(month), Some(day)),
             (Some((first, second)), None) if first == second => (Some(first), Some(second)),
@@ -126,18 +139,22 @@ impl Dates {
             (Some((month, day)), None) if day > 12 => (Some(month), Some(day)),
             (Some(_), None) => return Err(ambiguous(text)),
         };
-        let (Some(year), Some(month), Some(day)) = (written.year, month, day) else {
-            return Err(Wrong::new(text, "is not a whole date", AS_ISO));
+        let (Some(year), Some(month), Some(day)) = (parsed.year, month, day) else {
+            return Err(RecordFormatError::new(
+                text,
+                "is not a whole date",
+                USE_ISO_HINT,
+            ));
         };
-        let (mut hour, minute, second, nanos) = written.clock.unwrap_or_default();
-        if let Some(is_afternoon) = written.is_afternoon {
+        let (mut hour, minute, second, nanos) = parsed.time_of_day.unwrap_or_default();
+        if let Some(is_afternoon) = parsed.is_afternoon {
             if !(1..=12).contains(&hour) {
                 return Err(no_date());
             }
             hour = hour % 12 + if is_afternoon { 12 } else { 0 };
         }
         let local = DateTime::new(year, month, day, hour, minute, second, nanos);
-        let moment = local.and_then(|local| match written.offset {
+        let moment = local.and_then(|local| match parsed.offset {
             Some(offset) => offset.to_timestamp(local),
             None => self.zone.to_timestamp(local),
         });
@@ -154,18 +171,23 @@ fn is_number(text: &str) -> bool {
         && compact_date(text).is_none()
 }
 
-fn ambiguous(text: &str) -> Wrong {
+fn ambiguous(text: &str) -> RecordFormatError {
     let why = "can be read with the day first or with the month first";
-    Wrong::new(text, why, "choose the date order")
+    RecordFormatError::new(text, why, "choose the date order")
 }
 
-/// Which comes first in dates such as 23/12/2026, from all dates of a sample; `None` if there are no such dates.
+/// Detects whether day or month comes first in dates such as 23/12/2026, from all dates of a sample. Returns `None` if
+/// there are no such dates.
 ///
-/// `Err`: they leave it open, or contradict each other. It has the date's position among them as its line.
-pub fn find_order<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Option<DateOrder>, Wrong> {
+/// Fails if the dates are ambiguous or contradict each other. The error's line is the date's index among them.
+pub fn find_order<'a>(
+    texts: impl Iterator<Item = &'a str>,
+) -> Result<Option<DateOrder>, RecordFormatError> {
     let (mut found, mut open) = (None, None);
     for (at, text) in (0..).zip(texts) {
-        let Some((first, second)) = read(text.trim()).and_then(|written| written.open) else {
+        let Some((first, second)) =
+            parse_components(text.trim()).and_then(|parsed| parsed.ambiguous_pair)
+        else {
             continue;
         };
         let order = match (first > 12, second > 12) {
@@ -178,7 +200,7 @@ pub fn find_order<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Option<Dat
         };
         if found.is_some_and(|found| found != order) {
             let why = "has another order of day and month than the rows before";
-            return Err(Wrong::new(text, why, AS_ISO).at(at));
+            return Err(RecordFormatError::new(text, why, USE_ISO_HINT).at(at));
         }
         found = Some(order);
     }
@@ -189,31 +211,31 @@ pub fn find_order<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Option<Dat
 }
 
 /// Whether text is a date without a time of day.
-pub fn is_day(text: &str) -> bool {
-    let written = read(text.trim());
-    written.is_some_and(|written| written.year.is_some() && written.clock.is_none())
+pub fn is_date_only(text: &str) -> bool {
+    let parsed = parse_components(text.trim());
+    parsed.is_some_and(|parsed| parsed.year.is_some() && parsed.time_of_day.is_none())
 }
 
 /// Whether text is a time of day without a date.
-pub fn is_clock(text: &str) -> bool {
-    let written = read(text.trim());
-    written.is_some_and(|written| written.year.is_none() && written.clock.is_some())
+pub fn is_time_only(text: &str) -> bool {
+    let parsed = parse_components(text.trim());
+    parsed.is_some_and(|parsed| parsed.year.is_none() && parsed.time_of_day.is_some())
 }
 
 /// Seconds, milliseconds, microseconds or nanoseconds since 1970: their number of digits tells them apart.
-fn since_epoch(text: &str) -> Result<i64, Wrong> {
-    let no_time = || Wrong::new(text, "is not a time", AS_ISO);
+fn since_epoch(text: &str) -> Result<i64, RecordFormatError> {
+    let no_time = || RecordFormatError::new(text, "is not a time", USE_ISO_HINT);
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let number: i64 = whole.parse().map_err(|_| no_time())?;
     match number.unsigned_abs() {
         20_000..80_000 => {
             let why = "is not a time, but may be the number of a day in a spreadsheet";
             let remedy = "format the column as a date there, and save the file again";
-            Err(Wrong::new(text, why, remedy))
+            Err(RecordFormatError::new(text, why, remedy))
         }
-        0..LEAST_SECONDS if fraction.is_empty() => Ok(number),
-        0..LEAST_SECONDS => Err(no_time()),
-        LEAST_SECONDS..100_000_000_000 => {
+        0..MIN_EPOCH_SECONDS if fraction.is_empty() => Ok(number),
+        0..MIN_EPOCH_SECONDS => Err(no_time()),
+        MIN_EPOCH_SECONDS..100_000_000_000 => {
             let ms: i64 = format!("{fraction:0<3}")[..3].parse().unwrap_or_default();
             Ok(number * 1000 + if number < 0 { -ms } else { ms })
         }
@@ -223,11 +245,11 @@ fn since_epoch(text: &str) -> Result<i64, Wrong> {
     }
 }
 
-fn read(text: &str) -> Option<Written> {
-    if text.len() > MOST_BYTES || !text.contains(|c: char| c.is_ascii_digit()) {
+fn parse_components(text: &str) -> Option<ParsedDateTime> {
+    if text.len() > MAX_TIME_BYTES || !text.contains(|c: char| c.is_ascii_digit()) {
         return None;
     }
-    let mut written = Written::default();
+    let mut parsed = ParsedDateTime::default();
     // `2026-12-23T14:05+01:00[Europe/Berlin]`: the offset suffices.
     let (text, zone) = match text
         .strip_suffix(']')
@@ -237,13 +259,13 @@ fn read(text: &str) -> Option<Written> {
         None => (text, false),
     };
     for word in words(text) {
-        written.take(&word)?;
+        parsed.add_word(&word)?;
     }
-    let is_enough = written.year.is_some() || written.clock.is_some();
-    (is_enough && (!zone || written.offset.is_some())).then_some(written)
+    let is_enough = parsed.year.is_some() || parsed.time_of_day.is_some();
+    (is_enough && (!zone || parsed.offset.is_some())).then_some(parsed)
 }
 
-/// The words of a moment in small letters; the T between date and time parts two.
+/// Splits a date and time into lower-case words. A `T` between digits also separates words.
 fn words(text: &str) -> Vec<String> {
     let characters: Vec<char> = text.to_lowercase().chars().collect();
     let mut words = vec![String::new()];
@@ -265,12 +287,12 @@ fn words(text: &str) -> Vec<String> {
     words
 }
 
-fn digits<T: std::str::FromStr>(text: &str, most: usize) -> Option<T> {
+fn digits<T: std::str::FromStr>(text: &str, max_len: usize) -> Option<T> {
     let is_plain = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    (is_plain && text.len() <= most).then(|| text.parse().ok())?
+    (is_plain && text.len() <= max_len).then(|| text.parse().ok())?
 }
 
-fn named(word: &str, names: &[&str]) -> Option<i8> {
+fn lookup_name(word: &str, names: &[&str]) -> Option<i8> {
     let word = word.trim_end_matches('.');
     let found = names
         .iter()
@@ -295,8 +317,8 @@ fn compact_date(text: &str) -> Option<(i16, i8, i8)> {
     is_date.then_some((year, month, day))
 }
 
-impl Written {
-    fn take(&mut self, word: &str) -> Option<()> {
+impl ParsedDateTime {
+    fn add_word(&mut self, word: &str) -> Option<()> {
         let has_date = self.year.is_some();
         if word.starts_with(['+', '-']) {
             return self.take_offset(word);
@@ -311,14 +333,14 @@ impl Written {
         }
         match word {
             "z" | "utc" | "gmt" => return self.take_offset("+00"),
-            "am" | "a.m." => return self.take_half(false),
-            "pm" | "p.m." => return self.take_half(true),
+            "am" | "a.m." => return self.take_meridiem(false),
+            "pm" | "p.m." => return self.take_meridiem(true),
             _ => {}
         }
-        if named(word, &WEEKDAYS).is_some() {
+        if lookup_name(word, &WEEKDAYS).is_some() {
             return Some(());
         }
-        if let Some(month) = named(word, &MONTHS) {
+        if let Some(month) = lookup_name(word, &MONTHS) {
             return self.month.replace(month).is_none().then_some(());
         }
         if let Some((year, month, day)) = compact_date(word).filter(|_| !has_date) {
@@ -327,19 +349,19 @@ impl Written {
         }
         // `20261223T140506Z`
         if let Some(clock) = word.strip_suffix('z').filter(|_| has_date) {
-            self.take(clock)?;
+            self.add_word(clock)?;
             return self.take_offset("+00");
         }
         let number = word.trim_end_matches(['s', 't', 'n', 'd', 'r', 'h', '.']);
         match number.len() {
             // `20261223T140506`
-            4 | 6 if has_date && self.clock.is_none() => {
+            4 | 6 if has_date && self.time_of_day.is_none() => {
                 let number = format!("{number:0<6}");
                 let parts = [&number[..2], &number[2..4], &number[4..]].map(|part| digits(part, 2));
                 let [Some(hour), Some(minute), Some(second)] = parts else {
                     return None;
                 };
-                self.clock = Some((hour, minute, second, 0));
+                self.time_of_day = Some((hour, minute, second, 0));
             }
             4 if number == word => self.year = Some(digits(word, 4)?),
             1 | 2 if self.day.is_none() => self.day = Some(digits(number, 2)?),
@@ -348,8 +370,8 @@ impl Written {
         Some(())
     }
 
-    fn take_half(&mut self, is_afternoon: bool) -> Option<()> {
-        self.clock?;
+    fn take_meridiem(&mut self, is_afternoon: bool) -> Option<()> {
+        self.time_of_day?;
         self.is_afternoon
             .replace(is_afternoon)
             .is_none()
@@ -357,7 +379,7 @@ impl Written {
     }
 
     fn take_offset(&mut self, word: &str) -> Option<()> {
-        self.clock?;
+        self.time_of_day?;
         let number = word[1..].replace(':', "");
         let (hours, minutes) = match number.len() {
             2 => (digits::<i32>(&number, 2)?, 0),
@@ -387,13 +409,18 @@ impl Written {
             second = digits(whole, 2)?;
             nanos = digits(&format!("{fraction:0<9}"), 9)?;
         }
-        if parts.next().is_some() || self.clock.replace((hour, minute, second, nanos)).is_some() {
+        if parts.next().is_some()
+            || self
+                .time_of_day
+                .replace((hour, minute, second, nanos))
+                .is_some()
+        {
             return None;
         }
         match rest {
             "" => Some(()),
-            "am" => self.take_half(false),
-            "pm" => self.take_half(true),
+            "am" => self.take_meridiem(false),
+            "pm" => self.take_meridiem(true),
             "z" => self.take_offset("+00"),
             rest => self
                 .take_offset(rest)
@@ -411,12 +438,12 @@ impl Written {
         }
         if first.len() == 4 {
             self.year = Some(digits(first, 4)?);
-            self.month = Some(named(second, &MONTHS).or_else(|| digits(second, 2))?);
+            self.month = Some(lookup_name(second, &MONTHS).or_else(|| digits(second, 2))?);
             self.day = Some(digits(third, 2)?);
             return Some(());
         }
         let short = |year: i16| year + if year < 69 { 2000 } else { 1900 };
-        let month = named(second, &MONTHS);
+        let month = lookup_name(second, &MONTHS);
         self.year = Some(match third.len() {
             4 => digits(third, 4)?,
             // 23-12-26 may begin with the year.
@@ -429,7 +456,7 @@ impl Written {
             (None, '.') => {
                 (self.month, self.day) = (Some(digits(second, 2)?), Some(digits(first, 2)?))
             }
-            _ => self.open = Some((digits(first, 2)?, digits(second, 2)?)),
+            _ => self.ambiguous_pair = Some((digits(first, 2)?, digits(second, 2)?)),
         }
         Some(())
     }

@@ -1,4 +1,4 @@
-//! Records → a file that reads back as the same records.
+//! Writes records to a file so that they read back unchanged.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -40,7 +40,7 @@ impl RecordWriter {
 
     /// The format and separator that a file's name asks for.
     pub fn for_name(file_name: &str) -> (FileFormat, char) {
-        match names::ending(file_name).as_str() {
+        match names::extension(file_name).as_str() {
             "csv" => (FileFormat::Table, ','),
             "tsv" | "tab" => (FileFormat::Table, '\t'),
             "json" => (FileFormat::JsonArray, ','),
@@ -55,10 +55,10 @@ impl RecordWriter {
             FileFormat::JsonLines => object(record, offset),
             FileFormat::JsonArray if self.has_begun => format!(",\n{}", object(record, offset)),
             FileFormat::JsonArray => format!("[\n{}", object(record, offset)),
-            FileFormat::Lines => lines::written(record.value.as_deref()),
+            FileFormat::Lines => lines::encode_value(record.value.as_deref()),
         };
         if self.format == FileFormat::Table && !self.has_begun {
-            self.head(to);
+            self.write_header(to);
         }
         self.has_begun = true;
         to.extend_from_slice(text.as_bytes());
@@ -70,14 +70,14 @@ impl RecordWriter {
     /// Writes what ends the file.
     pub fn finish(&mut self, to: &mut Vec<u8>) {
         match self.format {
-            FileFormat::Table if !self.has_begun => self.head(to),
+            FileFormat::Table if !self.has_begun => self.write_header(to),
             FileFormat::JsonArray if self.has_begun => to.extend_from_slice(b"\n]\n"),
             FileFormat::JsonArray => to.extend_from_slice(b"[]\n"),
             _ => {}
         }
     }
 
-    fn head(&self, to: &mut Vec<u8>) {
+    fn write_header(&self, to: &mut Vec<u8>) {
         let names = COLUMNS.join(&self.separator.to_string());
         to.extend_from_slice(format!("{BYTE_ORDER_MARK}{names}\n").as_bytes());
     }
@@ -93,7 +93,10 @@ impl RecordWriter {
         let fields = [
             record.partition.map(|p| p.to_string()).unwrap_or_default(),
             offset.0.to_string(),
-            record.timestamp_ms.map(moment).unwrap_or_default(),
+            record
+                .timestamp_ms
+                .map(format_timestamp)
+                .unwrap_or_default(),
             key,
             value,
             headers,
@@ -105,7 +108,7 @@ impl RecordWriter {
         fields.join(&self.separator.to_string())
     }
 
-    /// In quotes if anything in it could mean something to whatever opens the file.
+    /// Quotes a field if it contains anything that a program opening the file might interpret.
     fn quoted(&self, field: String) -> String {
         let needs = |c: char| "\",;|\t\r\n".contains(c) || c == self.separator;
         let has_edge = |c: char| c.is_whitespace() || c.is_control();
@@ -139,8 +142,8 @@ pub fn needs_apostrophe(text: &str) -> bool {
         || text.trim_start_matches(is_blank).starts_with(is_formula)
 }
 
-/// A moment as text; as a number where the calendar ends.
-fn moment(ms: i64) -> String {
+/// Formats a timestamp as ISO 8601, or as a number if it is outside the calendar's range.
+fn format_timestamp(ms: i64) -> String {
     let iso = Time::from_ms(ms).iso().to_string();
     if Time::from_iso(&iso) == Some(Time::from_ms(ms)) {
         iso
@@ -156,7 +159,10 @@ fn object(record: &FileRecord, offset: Offset) -> String {
     }
     members.push(format!("\"offset\":{}", offset.0));
     if let Some(ms) = record.timestamp_ms {
-        members.push(format!("\"timestamp\":{}", json::quoted(&moment(ms))));
+        members.push(format!(
+            "\"timestamp\":{}",
+            json::quoted(&format_timestamp(ms))
+        ));
     }
     members.push(payload("key", record.key.as_deref()));
     members.push(payload("value", record.value.as_deref()));

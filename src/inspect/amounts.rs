@@ -1,11 +1,11 @@
-//! Counts and sizes in words, the same in the window and on the command line.
+//! Formats counts and sizes, the same way in the window and on the command line.
 
 /// A whole number with thousands separators: `1,042`.
 pub fn count(number: u64) -> String {
-    group(&number.to_string())
+    group_digits(&number.to_string())
 }
 
-fn group(digits: &str) -> String {
+fn group_digits(digits: &str) -> String {
     let mut grouped = String::with_capacity(digits.len() + digits.len() / 3);
     for (index, digit) in digits.chars().enumerate() {
         if index > 0 && (digits.len() - index).is_multiple_of(3) {
@@ -17,7 +17,7 @@ fn group(digits: &str) -> String {
 }
 
 /// A number with its noun: `1 topic`, `3 topics`.
-pub fn counted(number: u64, one: &str) -> String {
+pub fn pluralize(number: u64, one: &str) -> String {
     if number == 1 {
         format!("1 {one}")
     } else {

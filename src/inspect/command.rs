@@ -1,4 +1,4 @@
-//! What the window and `klar ctl` may ask for. Every command gets an outcome in a later snapshot.
+//! The commands that the window and `klar ctl` can send. Every command's outcome appears in a later snapshot.
 
 use std::path::PathBuf;
 
@@ -15,7 +15,7 @@ use super::{
 #[serde(transparent)]
 pub struct CommandId(pub u64);
 
-/// One request to whatever the window looks at.
+/// A request to the cluster behind a source.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "snake_case")]
 pub enum Command {
@@ -26,7 +26,7 @@ pub enum Command {
         /// Kafka topic configuration names and values.
         configs: Vec<(String, String)>,
     },
-    /// Deletes after [`UNDO_DELETE_MS`]; until then [`Command::UndoDelete`] takes it back.
+    /// Deletes the topic after [`UNDO_DELETE_MS`]; until then [`Command::UndoDelete`] cancels the deletion.
     DeleteTopic {
         name: String,
         /// Do not wait for the undo window.
@@ -39,8 +39,8 @@ pub enum Command {
     EmptyTopic {
         name: String,
     },
-    /// Has brokers delete at once what `retention.ms` and `retention.bytes` delete at their next look
-    /// (`log.retention.check.interval.ms`), of one topic or of all.
+    /// Enforces `retention.ms` and `retention.bytes` now instead of at the next check
+    /// (`log.retention.check.interval.ms`), for one topic or for all.
     ApplyRetention {
         name: Option<String>,
     },
@@ -48,12 +48,12 @@ pub enum Command {
         name: String,
         total: i32,
     },
-    /// `None` returns a configuration to the broker's default.
+    /// Changes topic configurations; `None` resets one to the broker's default.
     AlterTopic {
         name: String,
         configs: Vec<(String, Option<String>)>,
     },
-    /// Changes a configuration of all brokers while they run; `None` returns it to what they were started with.
+    /// Changes a configuration of all running brokers; `None` resets it to the value they were started with.
     AlterBrokers {
         configs: Vec<(String, Option<String>)>,
     },
@@ -64,23 +64,23 @@ pub enum Command {
     StopProducer {
         id: u64,
     },
-    /// Starts so many consumers that all follow this plan. Static members get their number behind their name.
+    /// Starts `members` consumers with the same plan. Static members get their number appended to their name.
     StartConsumer {
         plan: ConsumerPlan,
         members: u32,
     },
-    /// Has a consumer take no records; a member of a group stays in it.
+    /// Stops a consumer from polling records. A group member stays in its group.
     PauseConsumer {
         id: u64,
     },
     ResumeConsumer {
         id: u64,
     },
-    /// Ends a consumer as `kill -9` ends a process: its connections close, nothing is committed, nobody is told.
+    /// Kills a consumer like `kill -9`: its connections close, and it neither commits nor leaves its group.
     CrashConsumer {
         id: u64,
     },
-    /// Has a consumer leave its group and end. It commits first what it has processed, unless it never commits.
+    /// Makes a consumer leave its group and stop. It first commits what it has processed, unless it never commits.
     StopConsumer {
         id: u64,
     },
@@ -90,76 +90,74 @@ pub enum Command {
     BrowseMore,
     PauseBrowse,
     StopBrowse,
-    /// Ends a broker as `kill -9` ends a process: its thread is gone, its connections are reset, nothing
-    /// is flushed.
+    /// Kills a broker like `kill -9`: its thread ends, its connections are reset and nothing is flushed.
     KillBroker {
         broker: BrokerId,
     },
-    /// Stops one broker cleanly; the others go on.
+    /// Stops one broker cleanly; the others keep running.
     StopBroker {
         broker: BrokerId,
     },
-    /// Starts a broker that does not run, on the directory and port it had. One that runs is stopped
-    /// cleanly first.
+    /// Starts a broker on its previous directory and port. If it is running, it is stopped cleanly first.
     RestartBroker {
         broker: BrokerId,
     },
-    /// Has a broker's thread stand still, as SIGSTOP does to a process.
+    /// Suspends a broker's thread, like SIGSTOP.
     PauseBroker {
         broker: BrokerId,
     },
     ResumeBroker {
         broker: BrokerId,
     },
-    /// Does to the whole cluster what a power loss does: every broker ends at once, every file is cut to what was
-    /// synced, and those that ran start again. With [`super::Durability::Memory`] everything is gone.
+    /// Simulates a power loss of the whole cluster: all brokers die at once, every file is truncated to what was
+    /// synced, and the brokers that were running restart. With [`super::Durability::Memory`] all data is lost.
     PullPlug,
-    /// Lets nothing through from one broker to another any more, nor back if `both_ways`.
+    /// Blocks all traffic from one broker to another, and in the other direction too if `both_ways`.
     CutLink {
         from: BrokerId,
         to: BrokerId,
         both_ways: bool,
     },
-    /// Makes everything between two brokers take longer, each way; 0 makes it as fast as it can be.
+    /// Delays all traffic between two brokers in both directions; 0 removes the delay.
     SlowLink {
         a: BrokerId,
         b: BrokerId,
         delay_ms: u32,
     },
-    /// Makes the link between two brokers as good as new, each way.
+    /// Removes any cut or delay between two brokers, in both directions.
     HealLink {
         a: BrokerId,
         b: BrokerId,
     },
-    /// Makes all links between brokers as good as new.
+    /// Removes all cuts and delays between brokers.
     HealLinks,
-    /// Has a second of the cluster take so many seconds, 1 to [`MAX_SLOWDOWN`]: timers of brokers and of klar's own
-    /// clients, and what is on its way between brokers. Foreign clients keep their time.
+    /// Slows the cluster's clock by a factor of 1 to [`MAX_SLOWDOWN`]. This affects the timers of brokers and of klar's
+    /// own clients, and messages in flight between brokers. External clients keep real time.
     SlowTime {
         times: u32,
     },
-    /// Has time stand still: no timer fires, and nothing arrives between brokers.
+    /// Pauses the cluster's clock: no timer fires and no message is delivered between brokers.
     PauseTime,
-    /// Has time go on at the speed it had.
+    /// Resumes the clock at its previous speed.
     ResumeTime,
-    /// Lets one message through while time stands still or replication is frozen. Is there none, time goes on until
-    /// a broker sends something.
+    /// Releases one message while time is paused or replication is frozen. If none is waiting, time advances until a
+    /// broker sends one.
     Step,
-    /// Holds back what followers ask of leaders and are answered; all else goes on.
+    /// Holds back followers' requests to leaders and their responses; everything else continues.
     FreezeReplication,
     ThawReplication,
     /// Starts one more broker, with the next number, on the next free port.
     AddBroker,
-    /// Forgets a broker that was stopped, hosts nothing and has no vote; its directory is set aside.
+    /// Removes a broker that is stopped, hosts no replicas and is not a voter. Its directory is set aside.
     RemoveBroker {
         broker: BrokerId,
     },
-    /// Has a broker lead a partition and makes it the preferred leader.
+    /// Makes a broker the leader and the preferred leader of a partition.
     ElectLeader {
         topic: String,
         partition: PartitionIndex,
         broker: BrokerId,
-        /// Where nobody can lead: although records may be lost.
+        /// Allows an unclean election, which may lose records, if no replica is eligible.
         unclean: bool,
     },
     /// Moves a partition's replicas to these brokers, the preferred leader first.
@@ -168,19 +166,19 @@ pub enum Command {
         partition: PartitionIndex,
         brokers: Vec<BrokerId>,
     },
-    /// Takes back a move that is under way.
+    /// Cancels a reassignment in progress.
     CancelMove {
         topic: String,
         partition: PartitionIndex,
     },
-    /// Says which replicas are on their way.
+    /// Lists the reassignments in progress.
     ListMoves,
-    /// Moves what a group has committed. Refused while it has members.
+    /// Sets a group's committed offsets. Rejected while the group has members.
     CommitOffsets {
         group: String,
         offsets: Vec<(String, PartitionIndex, Offset)>,
     },
-    /// Forgets what a group has committed for these partitions. Refused for topics its members subscribe to.
+    /// Deletes a group's committed offsets for these partitions. Rejected for topics that its members subscribe to.
     DeleteOffsets {
         group: String,
         partitions: Vec<(String, PartitionIndex)>,
@@ -189,13 +187,13 @@ pub enum Command {
     DeleteGroup {
         group: String,
     },
-    /// Asks for the first offset written at a moment or later; the high watermark where there is none. The outcome
-    /// has them in [`Done::offsets`].
+    /// Looks up the first offset at or after a timestamp, or the high watermark if there is none. The result is in
+    /// [`CommandSuccess::offsets`].
     FindOffsets {
         time_ms: i64,
         partitions: Vec<(String, PartitionIndex)>,
     },
-    /// Makes what a start file describes and is not there yet.
+    /// Creates whatever a start file describes that does not exist yet.
     ApplyStart {
         from: StartFrom,
     },
@@ -204,21 +202,21 @@ pub enum Command {
     ResetToStart {
         from: Option<StartFrom>,
     },
-    /// Writes the cluster down as a start file; without one, [`Done::text`] has it.
+    /// Exports the cluster as a start file. Without `file`, the text is returned in [`CommandSuccess::text`].
     ExportStart {
         file: Option<PathBuf>,
-        /// The newest records of each topic, so many at most, into files beside it.
+        /// Also exports up to this many of each topic's newest records, into files next to the start file.
         records: u32,
         /// Overwrite existing files.
         replace: bool,
     },
-    /// Removes what applying a start file made, and nothing else.
+    /// Removes what applying a start file created, and nothing else.
     RemoveMade {
-        /// As [`super::Made`] names it.
+        /// The name given in [`super::CreatedResources`].
         name: String,
     },
-    /// Writes the records of a file to a topic. It ends when all are acknowledged; [`super::TransferSnapshot`] says how far
-    /// it is.
+    /// Writes the records of a file to a topic. Completes when all are acknowledged; [`super::TransferSnapshot`]
+    /// reports the progress.
     ImportRecords(ImportPlan),
     /// Writes records of a topic to a file.
     ExportRecords(ExportPlan),
@@ -227,8 +225,8 @@ pub enum Command {
     },
     /// Writes records in one transaction, and ends it or leaves it open.
     ProduceTransaction(Box<OneTransaction>),
-    /// As [`Command::ImportRecords`], in one transaction: readers of committed records see all of the file, or nothing
-    /// if the import fails or is cancelled.
+    /// Like [`Command::ImportRecords`], but in one transaction: `read_committed` consumers see the whole file, or
+    /// nothing if the import fails or is cancelled.
     ImportTransaction {
         plan: Box<ImportPlan>,
         transactional_id: String,
@@ -241,17 +239,17 @@ pub enum Command {
     },
     /// Starts a producer that writes in transactions.
     StartTransactions(Box<TransactionalPlan>),
-    /// Ends the open transaction of one of klar's own producers. The producer goes on, unless it is to crash.
+    /// Ends the open transaction of one of klar's own producers. The producer keeps running, unless `how` crashes it.
     EndTransaction {
         producer: u64,
         how: EndTransaction,
     },
-    /// Starts so many consumers as [`Command::StartConsumer`] does, with an isolation level.
+    /// Like [`Command::StartConsumer`], with an isolation level.
     StartIsolated {
         plan: Box<IsolatedPlan>,
         members: u32,
     },
-    /// Has the coordinator abort the transaction of a transactional id. Its producer is fenced.
+    /// Makes the coordinator abort the transaction of a transactional id. Its producer is fenced.
     AbortTransaction {
         transactional_id: String,
     },
@@ -259,14 +257,14 @@ pub enum Command {
     AbortHanging {
         topic: String,
         partition: PartitionIndex,
-        /// The transaction's first offset there, as [`super::OpenTransaction::first`] has it.
+        /// The transaction's first offset in this partition, from [`super::OpenTransaction::first`].
         first: Offset,
     },
-    /// Has the cleaner compact one topic, or all compacted ones, without waiting for `min.cleanable.dirty.ratio`.
+    /// Compacts one topic, or all compacted topics, without waiting for `min.cleanable.dirty.ratio`.
     CompactNow {
         name: Option<String>,
     },
-    /// Lets klar change a remote cluster for so many minutes, at most [`MAX_UNLOCKED_MIN`]; 0 locks it again.
+    /// Allows klar to modify a remote cluster for `minutes`, at most [`MAX_UNLOCKED_MIN`]; 0 locks it again.
     Unlock {
         minutes: u32,
     },
@@ -280,7 +278,7 @@ pub const MAX_UNLOCKED_MIN: u32 = 60;
 /// The longest delay a link may be given, milliseconds.
 pub const MAX_LINK_DELAY_MS: u32 = 60_000;
 
-/// How many seconds a second of the cluster may take.
+/// The largest factor by which the cluster's clock can be slowed.
 pub const MAX_SLOWDOWN: u32 = 1_000;
 
 /// Milliseconds during which deleting an embedded topic can be undone.
@@ -298,7 +296,7 @@ pub enum Compression {
     Zstd,
 }
 
-/// What a producer waits for.
+/// The producer's `acks` setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Acks {
@@ -318,7 +316,7 @@ pub enum PartitionBy {
     Fixed(PartitionIndex),
 }
 
-/// How klar's own producer sends.
+/// Settings of klar's own producer.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ProducerSettings {
     pub compression: Compression,
@@ -357,11 +355,11 @@ pub struct ProducerPlan {
     pub settings: ProducerSettings,
     /// Records per second, 0.1 to [`MAX_PRODUCER_RATE`].
     pub rate: f64,
-    /// Stop by itself after so many records.
+    /// Stops the producer after this many records.
     pub count: Option<u64>,
 }
 
-/// Records per second one panel producer may be asked for.
+/// The highest rate for one of klar's own producers, in records per second.
 pub const MAX_PRODUCER_RATE: f64 = 200_000.0;
 
 /// Where a browse begins.
@@ -375,11 +373,11 @@ pub enum BrowseFrom {
     Offset(Offset),
     /// Milliseconds since the Unix epoch.
     TimeMs(i64),
-    /// Only what arrives from now on, until paused.
+    /// Only records that arrive from now on, until paused.
     LiveTail,
 }
 
-/// A search through a topic's records, done by klar's own consumer over the wire.
+/// A search through a topic's records, run by klar's own consumer over the Kafka protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct BrowseQuery {
     pub topic: String,
@@ -391,23 +389,23 @@ pub struct BrowseQuery {
     pub in_key: bool,
     pub in_value: bool,
     pub in_headers: bool,
-    /// Stop after so many matches (at most [`MAX_BROWSE_ROWS`]); `BrowseMore` continues.
+    /// Stops after this many matches (at most [`MAX_BROWSE_ROWS`]); `BrowseMore` continues.
     pub limit: usize,
 }
 
-/// Rows a browse keeps; a live tail forgets its oldest beyond this.
+/// The most rows that a browse keeps. A live tail drops its oldest rows beyond this.
 pub const MAX_BROWSE_ROWS: usize = 5_000;
 
-/// How a command ended.
+/// The result of a command, with the command's id.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Outcome {
+pub struct CommandOutcome {
     pub id: CommandId,
-    pub result: Result<Done, Failure>,
+    pub result: Result<CommandSuccess, Failure>,
 }
 
-/// A command's success, as one sentence and what it made.
+/// The result of a successful command: a message and whatever the command created or looked up.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-pub struct Done {
+pub struct CommandSuccess {
     pub sentence: String,
     /// Topic, partition and offset of a produced record.
     pub produced: Option<(String, PartitionIndex, Offset)>,
@@ -416,15 +414,15 @@ pub struct Done {
     /// Ids of started consumers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub consumers: Vec<u64>,
-    /// Offsets that were asked for.
+    /// The result of [`Command::FindOffsets`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub offsets: Vec<(String, PartitionIndex, Offset)>,
-    /// A start file that was asked for.
+    /// The text of an exported start file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
 }
 
-/// A command's failure: name (code), what happened here, what to do.
+/// An error as it is shown to the user: its name, what happened and what to do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
     /// Kafka's error name with its code, such as `TOPIC_ALREADY_EXISTS (36)`, or klar's own short name.
@@ -434,8 +432,8 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// What happened and what to do as sentences. Either may end in a full stop or not: brokers and
-    /// clients write some of them.
+    /// Joins `what` and `what_to_do` into sentences. Either may lack its full stop, because some come from brokers and
+    /// clients.
     pub fn sentence(&self) -> String {
         let sentence = |text: &str| {
             let text = text.trim().trim_end_matches('.');

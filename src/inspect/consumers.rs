@@ -1,4 +1,4 @@
-//! klar's own consumers: what one is asked to do, and how pictures show it.
+//! klar's own consumers: their configuration and their state in snapshots.
 
 use std::sync::Arc;
 
@@ -6,26 +6,26 @@ use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
 use super::Failure;
-use super::known::{self, Known};
+use super::static_str::{self, StaticStr};
 
-/// What one consumer does.
+/// The configuration of one consumer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ConsumerPlan {
-    pub reads: ConsumerReads,
-    /// Records processed a second at most, up to [`MAX_CONSUMER_RATE`]; 0 is as fast as possible.
+    pub reads: ConsumerMode,
+    /// The most records processed per second, up to [`MAX_CONSUMER_RATE`]; 0 means unlimited.
     pub rate: f64,
 }
 
-/// What a consumer reads, and how it knows where to begin.
+/// How a consumer gets its partitions and start offsets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ConsumerReads {
-    /// What its group gives it.
+pub enum ConsumerMode {
+    /// Reads the partitions that its group assigns.
     Group(MemberPlan),
-    /// What it is told to. It commits nothing.
+    /// Reads manually assigned partitions and commits nothing.
     Standalone {
         topic: String,
-        /// `None` is all partitions, those that are added later, too.
+        /// `None` means all partitions, including those added later.
         partition: Option<PartitionIndex>,
         from: ReadFrom,
     },
@@ -35,27 +35,27 @@ pub enum ConsumerReads {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberPlan {
     pub group: String,
-    pub subscription: Subscribed,
+    pub subscription: TopicSubscription,
     pub protocol: MemberProtocol,
     /// `group.instance.id`: makes the member static.
     pub instance: Option<String>,
     pub reset: AutoOffsetReset,
     pub commit: CommitWhen,
-    /// `max.poll.records`, 1 to [`MAX_POLL_RECORDS`]: records taken at once. They are processed one after another,
-    /// and count as processed together.
+    /// `max.poll.records`, 1 to [`MAX_POLL_RECORDS`]. The records of a poll are processed one after another, and count
+    /// as processed only when all are done.
     pub max_poll_records: u32,
 }
 
 /// The topics a member subscribes to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Subscribed {
+pub enum TopicSubscription {
     Topics(Vec<String>),
     /// Every topic whose whole name matches this regular expression.
     Pattern(String),
 }
 
-/// `group.protocol` with what belongs to it.
+/// `group.protocol` and the settings specific to it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberProtocol {
@@ -103,7 +103,7 @@ impl ClassicAssignor {
     }
 }
 
-/// `auto.offset.reset`: where reading begins where nothing is committed.
+/// `auto.offset.reset`: where to start when there is no committed offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AutoOffsetReset {
@@ -116,12 +116,12 @@ pub enum AutoOffsetReset {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CommitWhen {
-    /// What a poll brought, and only then processes it: at most once.
+    /// Commits the records of a poll before processing them (at most once).
     Before,
-    /// What a poll brought, once it is processed: at least once.
+    /// Commits the records of a poll after processing them (at least once).
     #[default]
     After,
-    /// What is processed, every so often (`auto.commit.interval.ms`).
+    /// Commits processed records periodically (`auto.commit.interval.ms`).
     Interval {
         ms: u32,
     },
@@ -140,25 +140,25 @@ pub enum ReadFrom {
     TimeMs(i64),
 }
 
-/// Records per second a consumer may be limited to.
+/// The highest rate limit for a consumer, in records per second.
 pub const MAX_CONSUMER_RATE: f64 = 200_000.0;
 
-/// The most that `max.poll.records` may be.
+/// The upper limit for `max.poll.records`.
 pub const MAX_POLL_RECORDS: u32 = 10_000;
 
-/// Consumers that may run at a time.
-pub const CONSUMERS_RUNNING: usize = 64;
+/// The most consumers that can run at once.
+pub const MAX_RUNNING_CONSUMERS: usize = 64;
 
-/// Ended consumers that are still shown.
-pub const CONSUMERS_ENDED: usize = 16;
+/// The most stopped consumers that snapshots still list.
+pub const MAX_ENDED_CONSUMERS: usize = 16;
 
-/// Partitions of a consumer that pictures show.
-pub const CONSUMED_SHOWN: usize = 200;
+/// The most partitions that a snapshot lists per consumer.
+pub const MAX_CONSUMED_PARTITIONS: usize = 200;
 
-/// Records of a consumer that pictures show, the newest it processed.
+/// How many of a consumer's most recently processed records a snapshot holds.
 pub const RECORDS_SHOWN: usize = 8;
 
-/// Bytes of a key and of a value they show.
+/// How many bytes of each key and value a [`ConsumedRecord`] holds.
 pub const CONSUMED_BYTES: usize = 96;
 
 /// One of klar's own consumers.
@@ -170,52 +170,52 @@ pub struct ConsumerSnapshot {
     #[serde(default)]
     pub isolation: super::Isolation,
     pub state: ConsumerState,
-    /// Since when it is in this state.
+    /// When it entered this state.
     pub since: Time,
-    /// What its group knows it by; `None` of a standalone consumer.
+    /// Its group membership; `None` for a standalone consumer.
     pub member: Option<MembershipSnapshot>,
-    /// What it has to read, by topic and partition, the first [`CONSUMED_SHOWN`].
+    /// The first [`MAX_CONSUMED_PARTITIONS`] assigned partitions, sorted by topic and partition.
     pub partitions: Vec<ConsumedPartition>,
-    /// How many that are.
+    /// The total number of assigned partitions.
     pub partition_count: u32,
-    /// Records taken and not processed yet.
+    /// Records polled but not yet processed.
     pub in_hand: u64,
-    /// Records processed, and what their keys and values come to.
+    /// Records processed. `bytes` is the total size of their keys and values.
     pub records: u64,
     pub bytes: u64,
-    /// The newest that were processed, the newest first.
+    /// The most recently processed records, newest first.
     pub newest: Arc<Vec<ConsumedRecord>>,
     pub last_error: Option<Failure>,
 }
 
-/// What a consumer does.
+/// The lifecycle state of a consumer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ConsumerState {
     Running,
-    /// Takes no records; a member stays in its group.
+    /// Polls no records; a member stays in its group.
     Paused,
-    /// Leaves its group.
+    /// Is leaving its group.
     Stopping,
-    /// Has left as it was told to.
+    /// Was stopped cleanly.
     Stopped,
-    /// Ended on the spot: its connections closed, and nobody was told.
+    /// Was killed: its connections closed without a commit or a leave request.
     Crashed,
-    /// Its coordinator will not have it, or what it read is damaged.
+    /// Its coordinator rejected it, or it read corrupt data.
     Failed,
 }
 
-/// A consumer's place in its group, as the consumer itself knows it.
+/// A consumer's group membership, from the consumer's own point of view.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembershipSnapshot {
-    /// Empty until it has one.
+    /// The member id; empty until one is assigned.
     pub id: String,
     /// The group's generation, or the member's epoch; −1 outside of the group.
     pub generation: i32,
-    /// Where it stands: `stable`, `joining`, …
-    #[serde(deserialize_with = "known::read")]
-    pub state: Known,
-    /// It computes the assignment.
+    /// The membership state, such as `stable` or `joining`.
+    #[serde(deserialize_with = "static_str::read")]
+    pub state: StaticStr,
+    /// Whether it is the group leader, which computes the assignment.
     pub leads: bool,
     pub assignor: Option<String>,
     pub coordinator: Option<BrokerId>,
@@ -226,9 +226,9 @@ pub struct MembershipSnapshot {
 pub struct ConsumedPartition {
     pub topic: String,
     pub partition: PartitionIndex,
-    /// The first offset that is not processed; `None` until it is known where to begin.
+    /// The first unprocessed offset; `None` until the start offset is known.
     pub position: Option<Offset>,
-    /// As far as this consumer knows.
+    /// The committed offset, as far as this consumer knows.
     pub committed: Option<Offset>,
     pub paused: bool,
 }
@@ -250,33 +250,33 @@ pub struct ConsumedRecord {
 }
 
 impl ConsumerPlan {
-    /// The group it belongs to, if it does.
+    /// The consumer's group, if it has one.
     pub fn group(&self) -> Option<&str> {
         match &self.reads {
-            ConsumerReads::Group(member) => Some(&member.group),
-            ConsumerReads::Standalone { .. } => None,
+            ConsumerMode::Group(member) => Some(&member.group),
+            ConsumerMode::Standalone { .. } => None,
         }
     }
 
     /// What it reads, in words: `orders, clicks`, `topics like shop\..*`, `orders-2`.
     pub fn subject(&self) -> String {
         match &self.reads {
-            ConsumerReads::Group(member) => match &member.subscription {
-                Subscribed::Topics(topics) => topics.join(", "),
-                Subscribed::Pattern(pattern) => format!("topics like {pattern}"),
+            ConsumerMode::Group(member) => match &member.subscription {
+                TopicSubscription::Topics(topics) => topics.join(", "),
+                TopicSubscription::Pattern(pattern) => format!("topics like {pattern}"),
             },
-            ConsumerReads::Standalone {
+            ConsumerMode::Standalone {
                 topic,
                 partition: Some(partition),
                 ..
             } => format!("{topic}-{partition}"),
-            ConsumerReads::Standalone { topic, .. } => topic.clone(),
+            ConsumerMode::Standalone { topic, .. } => topic.clone(),
         }
     }
 }
 
 impl ConsumerState {
-    /// It still exists.
+    /// Whether the consumer has not ended yet.
     pub fn is_alive(self) -> bool {
         matches!(
             self,
@@ -286,7 +286,8 @@ impl ConsumerState {
 }
 
 impl super::ClusterSnapshot {
-    /// klar's own consumer that is this member of a group; a crashed one is until the coordinator has found out.
+    /// Finds klar's own consumer behind a group member. A crashed consumer matches until the coordinator notices the
+    /// crash.
     pub fn own_member(&self, group: &str, member: &str) -> Option<&ConsumerSnapshot> {
         let is_it = |consumer: &&ConsumerSnapshot| {
             let known = consumer.member.as_ref().map(|known| known.id.as_str());

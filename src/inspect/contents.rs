@@ -1,5 +1,4 @@
-//! The details that the window can request in a picture besides totals, and their results: lanes, one record, one segment,
-//! a search.
+//! Details that the window can request in a snapshot, and their results: lanes, one record, one segment and a search.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,16 +8,17 @@ use serde::{Deserialize, Serialize};
 
 use super::BrowseQuery;
 
-/// What the window looks at; pictures contain record contents only for this.
+/// What the window is showing. Snapshots contain record contents only for this.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Focus {
-    /// One entry a topic; together at most [`PICTURE_CELLS`] cells, the first come first.
+pub struct SnapshotFocus {
+    /// One entry per topic. Together they get at most [`MAX_SNAPSHOT_CELLS`] cells, and earlier entries have priority.
     pub lanes: Vec<LaneFocus>,
     pub record: Option<RecordFocus>,
     pub segment: Option<SegmentFocus>,
-    /// Counters are shown that grow while nothing happens: pictures for them alone are made, once a second.
+    /// Whether the window shows counters that grow on an idle cluster. If so, a snapshot is produced once a second just
+    /// for them.
     pub counters: bool,
-    /// The broker whose files are listed, once it does not run.
+    /// The broker whose files are listed while it is down.
     pub files: Option<BrokerId>,
 }
 
@@ -29,10 +29,10 @@ pub struct LaneFocus {
     pub ranges: Vec<(PartitionIndex, Offset, u32)>,
 }
 
-/// Cells one lane may ask for.
+/// The most cells that one lane may request.
 pub const LANE_CELLS: u32 = 2_048;
-/// Cells one picture may contain over all lanes.
-pub const PICTURE_CELLS: u32 = 16_384;
+/// The most cells that one snapshot may contain over all lanes.
+pub const MAX_SNAPSHOT_CELLS: u32 = 16_384;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordFocus {
@@ -43,17 +43,17 @@ pub struct RecordFocus {
 
 impl RecordFocus {
     #[doc(hidden)]
-    pub fn absent(&self, why: impl Into<String>) -> RecordAnswer {
-        RecordAnswer::Absent {
+    pub fn absent(&self, why: impl Into<String>) -> RecordLookup {
+        RecordLookup::Absent {
             partition: self.partition,
             offset: self.offset,
             why: why.into(),
         }
     }
 
-    /// The answer if its offset is not among those of the log.
+    /// Returns the lookup result if the focused offset is outside the log's range.
     #[doc(hidden)]
-    pub fn outside(&self, Range { start, end }: Range<Offset>) -> Option<RecordAnswer> {
+    pub fn out_of_range(&self, Range { start, end }: Range<Offset>) -> Option<RecordLookup> {
         let why = if self.offset < start {
             format!("The log starts at offset {start}: what was before is deleted.")
         } else if self.offset >= end {
@@ -74,45 +74,45 @@ pub struct SegmentFocus {
     pub from: Offset,
 }
 
-/// Batches one segment detail lists.
+/// The most batches that a [`SegmentDetail`] lists.
 pub const SEGMENT_BATCHES: usize = 500;
 
-/// The records of one partition in a range of offsets, as small as cells.
+/// The records of one partition in an offset range, each reduced to a [`RecordCell`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lane {
+pub struct RecordLane {
     pub topic: String,
     pub partition: PartitionIndex,
     pub from: Offset,
-    /// One past the last offset looked at: offsets in between without a cell hold no record.
+    /// One past the last offset examined. Offsets in the range without a cell hold no record.
     pub to: Offset,
-    pub cells: Vec<Cell>,
+    pub cells: Vec<RecordCell>,
     /// First offset and one past the last offset of each batch in the range.
     pub batches: Vec<(Offset, Offset)>,
-    /// What the keys seen most in the range are called, the first [`LANE_KEYS`].
+    /// Prefixes of the [`LANE_KEYS`] most frequent keys in the range.
     #[serde(default)]
-    pub keys: Vec<KeyStart>,
-    /// By where they begin.
+    pub keys: Vec<KeyPrefix>,
+    /// Sorted by first offset.
     #[serde(default)]
     pub transactions: Vec<super::TransactionSpan>,
 }
 
-/// Keys one lane names: cells have only their hashes.
+/// How many keys a lane holds a prefix for. Cells hold only key hashes.
 pub const LANE_KEYS: usize = 16;
 
 /// The beginning of a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyStart {
-    /// murmur2 of the whole key, as its cells have it.
+pub struct KeyPrefix {
+    /// murmur2 of the whole key, as in its cells.
     pub hash: u32,
     /// At most [`KEY_BYTES`]; `len` is the whole length.
     pub start: Vec<u8>,
     pub len: u32,
 }
 
-/// Bytes of a key that name it.
+/// The length of a [`KeyPrefix`] in bytes.
 pub const KEY_BYTES: usize = 24;
 
-/// Each different hash among these with how often it is there, by hash.
+/// Counts how often each hash occurs. The result is sorted by hash.
 pub fn count_keys(mut hashes: Vec<u32>) -> Vec<(u32, usize)> {
     hashes.sort_unstable();
     let alike = hashes.chunk_by(|one, next| one == next);
@@ -121,7 +121,7 @@ pub fn count_keys(mut hashes: Vec<u32>) -> Vec<(u32, usize)> {
 
 /// One record as the lanes draw it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Cell {
+pub struct RecordCell {
     pub offset: Offset,
     /// murmur2 of the key, as the default partitioner computes it; `None` for a null key.
     pub key_hash: Option<u32>,
@@ -140,10 +140,10 @@ pub enum CellKind {
     OtherControl,
 }
 
-/// What looking for the focused record found.
+/// The result of looking up the focused record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum RecordAnswer {
+pub enum RecordLookup {
     Found(Box<RecordDetail>),
     /// The offset holds no record, and why.
     Absent {
@@ -175,14 +175,14 @@ pub struct RecordDetail {
 /// Bytes of a key or value a record detail carries.
 pub const DETAIL_BYTES: usize = 4 * 1024 * 1024;
 
-/// One record batch's header and where it lies.
+/// A record batch's header and its location on disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchDetail {
     pub base_offset: Offset,
     pub last_offset: Offset,
     pub leader_epoch: LeaderEpoch,
     pub crc: u32,
-    /// CRC-32C of the bytes as they lie on disk now equals the stored one.
+    /// Whether the CRC-32C of the bytes now on disk equals the stored one.
     pub crc_ok: bool,
     pub compression: String,
     pub log_append_time: bool,
@@ -203,7 +203,7 @@ pub struct BatchDetail {
     pub position: u64,
 }
 
-/// One segment opened up.
+/// The files, indexes and batches of one segment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SegmentDetail {
     pub topic: String,
@@ -223,13 +223,13 @@ pub struct SegmentDetail {
 
 /// A running or finished search through records.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Browse {
+pub struct BrowseSnapshot {
     pub query: BrowseQuery,
     /// Matches in the order of the query: newest first for `Newest` and `LiveTail`, else by time of arrival.
     pub rows: Vec<Arc<BrowseRow>>,
     /// Records looked at so far.
     pub scanned: u64,
-    /// Records there are to look at (offsets between the ends; ≈ when gaps are possible).
+    /// The total number of records to scan. It is an offset difference, so it is approximate if the log has gaps.
     pub of: u64,
     pub bytes_scanned: u64,
     pub state: BrowseState,

@@ -1,4 +1,4 @@
-//! Copying topics, records and groups' offsets from one cluster to another, as plain data.
+//! Data types for copying topics, records and group offsets from one cluster to another.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,7 +7,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use super::Failure;
-use super::amounts::{bytes, count, counted};
+use super::amounts::{bytes, count, pluralize};
 
 /// The most that [`CopySlice::last`] may ask for.
 pub const MAX_LAST_RECORDS: u64 = 1_000_000;
@@ -36,7 +36,7 @@ impl CopyPlan {
         match &self.topics[..] {
             [] => "all topics".to_owned(),
             [one] => one.from.clone(),
-            many => counted(many.len() as u64, "topic"),
+            many => pluralize(many.len() as u64, "topic"),
         }
     }
 }
@@ -76,7 +76,7 @@ pub struct CopySlice {
     pub until_ms: Option<i64>,
     /// Text in the key, value or headers, as a search finds it.
     pub find: String,
-    /// Of the records that remain, the newest across all partitions.
+    /// Keeps only this many of the matching records: the newest across all partitions.
     pub last: Option<u64>,
 }
 
@@ -91,32 +91,32 @@ pub enum CopyGroups {
     Named(Vec<String>),
 }
 
-/// Keeps one part of every record from reaching the target.
+/// A masking rule that keeps one part of every record from reaching the target.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FieldRule {
-    pub field: Field,
+    pub field: RecordField,
     pub change: FieldChange,
 }
 
 /// A part of a record. A path leads into JSON; an empty one means the whole key or value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Field {
+pub enum RecordField {
     Key(String),
     Value(String),
     Header(String),
 }
 
-impl FromStr for Field {
+impl FromStr for RecordField {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Field, String> {
+    fn from_str(text: &str) -> Result<RecordField, String> {
         let (part, path) = text.split_once('.').unwrap_or((text, ""));
         let is_complete = !text.split('.').any(str::is_empty);
         match part {
-            "key" if is_complete => Ok(Field::Key(path.to_owned())),
-            "value" if is_complete => Ok(Field::Value(path.to_owned())),
-            "header" if !path.is_empty() => Ok(Field::Header(path.to_owned())),
+            "key" if is_complete => Ok(RecordField::Key(path.to_owned())),
+            "value" if is_complete => Ok(RecordField::Value(path.to_owned())),
+            "header" if !path.is_empty() => Ok(RecordField::Header(path.to_owned())),
             _ => {
                 Err("write key, value, header.NAME, or a path such as value.customer.email".into())
             }
@@ -124,12 +124,12 @@ impl FromStr for Field {
     }
 }
 
-impl fmt::Display for Field {
+impl fmt::Display for RecordField {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (part, path) = match self {
-            Field::Key(path) => ("key", path),
-            Field::Value(path) => ("value", path),
-            Field::Header(name) => ("header", name),
+            RecordField::Key(path) => ("key", path),
+            RecordField::Value(path) => ("value", path),
+            RecordField::Header(name) => ("header", name),
         };
         let dot = if path.is_empty() { "" } else { "." };
         write!(f, "{part}{dot}{path}")
@@ -141,18 +141,19 @@ impl fmt::Display for Field {
 pub enum FieldChange {
     Drop,
     Replace(String),
-    /// Within one copy the same text always gets the same pseudonym, so records still belong together.
+    /// Replaces the text with a pseudonym. Within one copy, equal texts get equal pseudonyms, so related records still
+    /// match.
     Pseudonym,
 }
 
-/// What a plan will do, found out before anything is written.
+/// A preview of a copy, computed before anything is written.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct CopyForecast {
     pub topics: Vec<TopicForecast>,
     pub groups: Vec<GroupForecast>,
     /// The records already copied, if this resumes an unfinished copy.
     pub resumes_after: Option<u64>,
-    /// An unfinished copy with another plan has written to one of the topics.
+    /// Whether an unfinished copy with a different plan has written to one of the topics.
     pub meets_unfinished: bool,
     /// Why the copy cannot begin, a sentence or two each.
     pub obstacles: Vec<String>,
@@ -160,7 +161,7 @@ pub struct CopyForecast {
 
 impl CopyForecast {
     pub fn resume_sentence(&self) -> Option<String> {
-        let records = counted(self.resumes_after?, "record");
+        let records = pluralize(self.resumes_after?, "record");
         Some(format!(
             "This resumes an unfinished copy, which has written at least {records}."
         ))
@@ -170,13 +171,13 @@ impl CopyForecast {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct TopicForecast {
     pub topic: CopyTopic,
-    /// The target has it already.
+    /// Whether the topic already exists on the target.
     pub exists: bool,
     pub partitions: u64,
     pub replication_factor: i16,
-    /// What it is created with.
+    /// The configurations that the topic is created with.
     pub settings: BTreeMap<String, String>,
-    /// At most: compaction, transactions and filters leave gaps.
+    /// An upper bound, because compaction, transactions and filters leave gaps.
     pub records: u64,
     /// Estimated from the size of the logs; `None` if the source does not report it.
     pub bytes: Option<u64>,
@@ -190,12 +191,12 @@ impl TopicForecast {
     /// Such as `new topic, 3 partitions, 1 replica; up to 1,000 records, ≈ 9.4 MiB`.
     pub fn summary(&self) -> String {
         let topic = if self.exists { "existing" } else { "new" };
-        let partitions = counted(self.partitions, "partition");
-        let replicas = counted(self.replication_factor.unsigned_abs().into(), "replica");
+        let partitions = pluralize(self.partitions, "partition");
+        let replicas = pluralize(self.replication_factor.unsigned_abs().into(), "replica");
         let records = match (self.records, self.bytes) {
             (0, _) => "no records".to_owned(),
-            (most, None) => format!("up to {}", counted(most, "record")),
-            (most, Some(size)) => format!("up to {}, ≈ {}", counted(most, "record"), bytes(size)),
+            (most, None) => format!("up to {}", pluralize(most, "record")),
+            (most, Some(size)) => format!("up to {}, ≈ {}", pluralize(most, "record"), bytes(size)),
         };
         format!("{topic} topic, {partitions}, {replicas}; {records}")
     }
@@ -220,7 +221,7 @@ pub struct GroupForecast {
     pub warnings: Vec<String>,
 }
 
-/// How far the current stage of a copy is.
+/// The progress of a copy's current stage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct CopyProgress {
     /// Written or checked, earlier runs included.
@@ -231,20 +232,20 @@ pub struct CopyProgress {
 }
 
 impl CopyProgress {
-    /// From 0 to 1.
-    pub fn share(&self) -> f32 {
+    /// The completed fraction, from 0 to 1.
+    pub fn fraction(&self) -> f32 {
         self.done.min(self.of) as f32 / self.of.max(1) as f32
     }
 }
 
 impl fmt::Display for CopyProgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let percent = (self.share() * 100.0).floor();
-        write!(f, "{percent} %, {}", counted(self.records, "record"))
+        let percent = (self.fraction() * 100.0).floor();
+        write!(f, "{percent} %, {}", pluralize(self.records, "record"))
     }
 }
 
-/// Where a copy stands.
+/// The state of a copy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "state")]
 pub enum CopyState {
@@ -299,15 +300,15 @@ impl CopyReport {
 
     /// The outcome, followed by the warnings.
     pub fn sentence(&self) -> String {
-        let mut copied = counted(self.records(), "record");
+        let mut copied = pluralize(self.records(), "record");
         if self.offsets > 0 {
-            copied += &format!(" and {}", counted(self.offsets, "group offset"));
+            copied += &format!(" and {}", pluralize(self.offsets, "group offset"));
         }
         let verified = self.partitions.iter().filter(|one| one.verified).count();
         let mut sentences = vec![format!(
             "Copied {copied}. Count and digest match in {} of {}.",
             count(verified as u64),
-            counted(self.partitions.len() as u64, "partition")
+            pluralize(self.partitions.len() as u64, "partition")
         )];
         sentences.extend(self.warnings.iter().cloned());
         sentences.join(" ")
@@ -317,7 +318,7 @@ impl CopyReport {
 /// A copy that was interrupted, as its journal describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnfinishedCopy {
-    /// The names that the clusters had.
+    /// The clusters' names at the time of the copy.
     pub from: String,
     pub to: String,
     pub plan: CopyPlan,

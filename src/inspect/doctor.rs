@@ -1,7 +1,8 @@
-//! The connection doctor: where a client dialed, which addresses Metadata returned, whether it arrived there.
+//! The connection doctor: which address a client connected to, which addresses Metadata advertised to it, and whether
+//! it reached them.
 //!
-//! Adds up what the brokers recorded of connections, open and gone. It infers what no broker can see, such as a name that
-//! the client could not resolve: those sentences say "probably".
+//! The diagnosis is derived from what the brokers recorded about open and closed connections. Where it infers something
+//! that no broker can see, such as a name that the client could not resolve, the text says "probably".
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,60 +14,60 @@ use serde::{Deserialize, Serialize};
 use super::second_dial::remedy;
 use super::{ClusterSnapshot, ConnectionSnapshot, Isolation, ListenerSnapshot};
 
-/// Connections that ended which a broker remembers.
-pub const GONE_KEPT: usize = 64;
+/// How many closed connections a broker remembers.
+pub const MAX_CLOSED_CONNECTIONS: usize = 64;
 
-/// How long a client may take for its second dial before it counts as missing, milliseconds. Libraries give up
-/// connecting after 10 to 30 s and try again several times until then.
-pub const DIAL_PATIENCE_MS: i64 = 5_000;
+/// How long a client may take to connect to an advertised address before the doctor reports it, in milliseconds. Client
+/// libraries give up after 10 to 30 s and retry several times until then.
+pub const SECOND_DIAL_TIMEOUT_MS: i64 = 5_000;
 
-/// What an error says before the name of the topic that is not there.
+/// The prefix of an error text that is followed by the name of the missing topic.
 pub const UNKNOWN_TOPIC: &str = "UNKNOWN_TOPIC_OR_PARTITION: ";
 
-/// Why a broker closes the connection of a client that is too old or too new for it.
+/// Part of the close reason for a client whose API version is too old or too new.
 const NO_VERSION: &str = "has no version";
 
-/// Requests a client makes to find its way; whatever else it asks is what it came for.
-const WAYFINDING: &[&str] = &[
+/// The APIs that a client uses only to bootstrap. Any other request counts as real work.
+const BOOTSTRAP_APIS: &[&str] = &[
     "ApiVersions",
     "Metadata",
     "SaslHandshake",
     "DescribeCluster",
 ];
 
-/// What a broker recorded of how a client came and what it asked.
+/// What a broker recorded about how a client connected and which requests it sent.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Contact {
+pub struct ConnectionHistory {
     /// The broker's address the client reached, as the broker sees it.
     pub dialed: String,
     /// In the order of first requests; APIs beyond the first two dozen are not listed.
-    pub asked: Vec<AskedApi>,
+    pub asked: Vec<ApiUsage>,
     /// `isolation.level` of its newest fetch; `None` before the first.
     #[serde(default)]
     pub isolation: Option<Isolation>,
-    /// What Metadata told it; `None` while it did not ask.
-    pub told: Option<Arc<Told>>,
-    /// Set once it is gone.
+    /// The addresses that Metadata advertised to the client; `None` if it has not requested Metadata.
+    pub told: Option<Arc<AdvertisedBrokers>>,
+    /// Set once the connection is closed.
     pub ended: Option<ConnectionEnd>,
 }
 
-/// One API in one version on one connection.
+/// Request counts for one version of one API on one connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AskedApi {
+pub struct ApiUsage {
     pub api: Cow<'static, str>,
     pub version: i16,
     pub requests: u64,
     pub errors: u64,
-    /// The last error in an answer, by Kafka's name; behind [`UNKNOWN_TOPIC`] the topic that was missing.
+    /// The Kafka name of the last error in a response. [`UNKNOWN_TOPIC`] is followed by the missing topic.
     pub last_error: Option<Cow<'static, str>>,
 }
 
-/// Where Metadata told a client that the brokers are.
+/// The broker addresses that a Metadata response advertised to a client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Told {
-    /// When these addresses were told first.
+pub struct AdvertisedBrokers {
+    /// When these addresses were first advertised.
     pub at: Time,
-    /// By number, without the brokers that were fenced.
+    /// Sorted by broker id. Fenced brokers are left out.
     pub addresses: Vec<(BrokerId, String)>,
 }
 
@@ -74,20 +75,20 @@ pub struct Told {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectionEnd {
     pub at: Time,
-    /// Why the broker closed it; empty where the client left.
+    /// Why the broker closed it; empty if the client did.
     pub why: String,
 }
 
 impl ConnectionSnapshot {
-    /// It was closed for a reason, answered with errors, or asked nothing.
+    /// Whether the broker closed it, a response had an error, or it sent no request.
     pub fn failed(&self) -> bool {
         let closed = self.contact.ended.as_ref();
         closed.is_some_and(|end| !end.why.is_empty()) || self.errors > 0 || self.requests == 0
     }
 
-    /// It came from the machine it reached, gave no name, asked nothing, and was not turned away: another broker, until
-    /// its first request arrives.
-    pub fn is_nameless_neighbour(&self) -> bool {
+    /// Whether this is probably another broker whose first request has not arrived yet: it comes from the broker's own
+    /// host, has no client id and no requests, and was not rejected.
+    pub fn is_unidentified_peer(&self) -> bool {
         let (host, _) = self.contact.dialed.rsplit_once(':').unwrap_or_default();
         let ended = self.contact.ended.as_ref();
         self.requests == 0
@@ -96,170 +97,178 @@ impl ConnectionSnapshot {
             && ended.is_none_or(|end| end.why.is_empty())
     }
 
-    /// The host it came from.
+    /// The client's host.
     pub fn host(&self) -> &str {
         let (host, _) = self.peer.rsplit_once(':').unwrap_or((&self.peer, ""));
         host
     }
 }
 
-/// Whether brokers call themselves so to each other.
+/// Whether this is the client id that brokers use with each other.
 pub fn is_broker_name(client_id: &str) -> bool {
     let number = client_id.strip_prefix("broker-");
     number.is_some_and(|number| number.parse::<i32>().is_ok())
 }
 
-/// One client, by client id and host, and how it found the brokers.
+/// The diagnosis of one client, identified by client id and host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Checkup {
+pub struct ClientDiagnosis {
     pub client_id: String,
     pub host: String,
     pub software: String,
-    /// The broker it dialed first of those connections that are remembered, that broker's address, and when.
+    /// The broker, address and time of the client's earliest remembered connection.
     pub first_dial: (BrokerId, String, Time),
-    /// The listener that has this address; empty where it is not known.
+    /// The listener with this address; empty if unknown.
     pub listener: String,
-    /// Connections open now, and ended ones that are remembered.
+    /// The number of open connections. `gone` counts the remembered closed ones.
     pub open: usize,
     pub gone: usize,
     /// By API and version: requests, errors, the last error.
-    pub asked: Vec<AskedApi>,
+    pub asked: Vec<ApiUsage>,
     pub told_at: Option<Time>,
-    /// What Metadata told it last, broker by broker.
-    pub told: Vec<Arrival>,
-    /// Reasons connections were closed for, newest first, each once, with how often.
+    /// The addresses that Metadata last advertised to it, one per broker.
+    pub told: Vec<AddressContact>,
+    /// Distinct close reasons with their counts, newest first.
     pub closed: Vec<(String, usize)>,
-    /// Topics it asked for that are not there.
+    /// Requested topics that do not exist.
     pub missing: Vec<String>,
-    pub finding: Finding,
-    /// What that means, in a sentence.
+    pub finding: ClientFinding,
+    /// A sentence that explains the finding.
     pub means: String,
-    /// What to do; empty where nothing is wrong.
+    /// What to do; empty if nothing is wrong.
     pub remedy: String,
 }
 
-/// One address a client was told.
+/// An advertised address, and whether the client reached it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Arrival {
+pub struct AddressContact {
     pub broker: BrokerId,
     pub address: String,
-    /// When it arrived there first after it had been told.
+    /// When the client first connected to it after it was advertised.
     pub since: Option<Time>,
-    /// It came there before it was told, and asked there for more than its way.
+    /// Whether the client was already connected to this broker and sent more than bootstrap requests there.
     pub by_first_dial: bool,
     pub open: bool,
 }
 
-impl Arrival {
-    /// It reached the broker at the address it was told.
+impl AddressContact {
+    /// Whether the client reached this broker.
     pub fn arrived(&self) -> bool {
         self.since.is_some() || self.by_first_dial
     }
 }
 
-/// How a client fares, the worst first.
+/// The doctor's verdict on a client, ordered from worst to best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Finding {
-    /// It was told addresses and arrived at none.
+pub enum ClientFinding {
+    /// It received advertised addresses and connected to none of them.
     NeverArrived,
     /// Its connections were closed by the broker.
     Refused,
-    /// It asked for a topic that is not there, and for nothing else.
+    /// It only requested a topic that does not exist.
     MissingTopic,
-    /// It connected and asked nothing.
+    /// It connected and sent no request.
     Silent,
     /// It never asked for Metadata.
     NotTold,
-    /// It works, and was answered with errors.
+    /// It works, but some responses had errors.
     Errors,
-    /// It was told just now, or asked for Metadata only and left.
+    /// It has only just received Metadata, or it requested only Metadata and disconnected.
     Looking,
     Fine,
 }
 
-impl Finding {
-    /// Something is to be mended.
+impl ClientFinding {
+    /// Whether the user needs to fix something.
     pub fn is_trouble(self) -> bool {
         matches!(
             self,
-            Finding::NeverArrived | Finding::Refused | Finding::MissingTopic | Finding::Silent
+            ClientFinding::NeverArrived
+                | ClientFinding::Refused
+                | ClientFinding::MissingTopic
+                | ClientFinding::Silent
         )
     }
 
-    /// In two or three words.
-    pub fn words(self) -> &'static str {
+    /// A label of two or three words.
+    pub fn label(self) -> &'static str {
         match self {
-            Finding::NeverArrived => "second dial missing",
-            Finding::Refused => "turned away",
-            Finding::MissingTopic => "topic missing",
-            Finding::Silent => "asked nothing",
-            Finding::NotTold => "not told yet",
-            Finding::Errors => "works, with errors",
-            Finding::Looking => "asked its way",
-            Finding::Fine => "works",
+            ClientFinding::NeverArrived => "second dial missing",
+            ClientFinding::Refused => "turned away",
+            ClientFinding::MissingTopic => "topic missing",
+            ClientFinding::Silent => "asked nothing",
+            ClientFinding::NotTold => "not told yet",
+            ClientFinding::Errors => "works, with errors",
+            ClientFinding::Looking => "asked its way",
+            ClientFinding::Fine => "works",
         }
     }
 }
 
 impl ClusterSnapshot {
-    /// Every client that is connected or was lately, the worst off first.
-    pub fn checkups(&self, now: Time) -> Vec<Checkup> {
+    /// Diagnoses every client that is connected or was recently, worst finding first.
+    pub fn client_diagnoses(&self, now: Time) -> Vec<ClientDiagnosis> {
         let mut clients: BTreeMap<(&str, &str), Vec<&ConnectionSnapshot>> = BTreeMap::new();
-        let passes_on = |c: &ConnectionSnapshot| {
+        let is_inter_broker = |c: &ConnectionSnapshot| {
             is_broker_name(&c.client_id) || c.client_id.starts_with("klar-forwarded:")
         };
         for connection in self.gone.iter().chain(&self.connections) {
-            let peer = passes_on(connection) && connection.software.is_empty();
-            // A follower dials before its first request leaves, which a slow, cut or paused link holds back.
-            let maybe_peer = self.brokers.len() > 1 && connection.is_nameless_neighbour();
+            let peer = is_inter_broker(connection) && connection.software.is_empty();
+            // A follower connects before it sends its first request, which a slow, cut or paused link holds back.
+            let maybe_peer = self.brokers.len() > 1 && connection.is_unidentified_peer();
             if !(connection.own || peer || maybe_peer) {
                 let key = (connection.client_id.as_str(), connection.host());
                 clients.entry(key).or_default().push(connection);
             }
         }
         let there = |topic: &str| self.topics.iter().any(|known| known.name == topic);
-        let checkups = clients.into_values();
-        let mut checkups: Vec<Checkup> = checkups
-            .filter_map(|of| checkup(now, of, &self.listeners, there))
+        let diagnoses = clients.into_values();
+        let mut diagnoses: Vec<ClientDiagnosis> = diagnoses
+            .filter_map(|connections| diagnose_client(now, connections, &self.listeners, there))
             .collect();
-        checkups.sort_by_key(|checkup| checkup.finding);
-        checkups
+        diagnoses.sort_by_key(|diagnosis| diagnosis.finding);
+        diagnoses
     }
 }
 
-fn checkup(
+fn diagnose_client(
     now: Time,
-    mut of: Vec<&ConnectionSnapshot>,
+    mut connections: Vec<&ConnectionSnapshot>,
     listeners: &[ListenerSnapshot],
-    is_there: impl Fn(&str) -> bool,
-) -> Option<Checkup> {
-    of.sort_by_key(|connection| (connection.since, connection.broker, connection.id));
-    let first = of.first()?;
-    let told = of.iter().filter_map(|c| c.contact.told.as_ref());
-    let told = told.max_by_key(|told| told.at);
-    let software = of.iter().rev().find(|c| !c.software.is_empty());
-    let open = of.iter().filter(|c| c.contact.ended.is_none()).count();
-    let mut checkup = Checkup {
+    exists: impl Fn(&str) -> bool,
+) -> Option<ClientDiagnosis> {
+    connections.sort_by_key(|connection| (connection.since, connection.broker, connection.id));
+    let first = connections.first()?;
+    let advertised = connections.iter().filter_map(|c| c.contact.told.as_ref());
+    let advertised = advertised.max_by_key(|advertised| advertised.at);
+    let software = connections.iter().rev().find(|c| !c.software.is_empty());
+    let open = connections
+        .iter()
+        .filter(|c| c.contact.ended.is_none())
+        .count();
+    let mut diagnosis = ClientDiagnosis {
         client_id: first.client_id.clone(),
         host: first.host().to_owned(),
         software: software.map_or_else(String::new, |c| c.software.clone()),
         first_dial: (first.broker, first.contact.dialed.clone(), first.since),
         listener: listener_of(first, listeners),
         open,
-        gone: of.len() - open,
-        asked: asked(&of),
-        told_at: told.map(|told| told.at),
-        told: told.map_or_else(Vec::new, |told| arrivals(told, &of)),
-        closed: closed(&of),
-        missing: missing(&of, is_there),
-        finding: Finding::Fine,
+        gone: connections.len() - open,
+        asked: total_api_usage(&connections),
+        told_at: advertised.map(|advertised| advertised.at),
+        told: advertised.map_or_else(Vec::new, |advertised| {
+            address_contacts(advertised, &connections)
+        }),
+        closed: close_reasons(&connections),
+        missing: missing_topics(&connections, exists),
+        finding: ClientFinding::Fine,
         means: String::new(),
         remedy: String::new(),
     };
-    checkup.finding = finding(now, &checkup, &of);
-    (checkup.means, checkup.remedy) = words(&checkup, listeners);
-    Some(checkup)
+    diagnosis.finding = classify(now, &diagnosis, &connections);
+    (diagnosis.means, diagnosis.remedy) = explain(&diagnosis, listeners);
+    Some(diagnosis)
 }
 
 /// The listener that a connection came in through, by its port.
@@ -278,11 +287,11 @@ fn listener_of(connection: &ConnectionSnapshot, listeners: &[ListenerSnapshot]) 
     found.map_or_else(String::new, |listener| listener.name.clone())
 }
 
-/// What all its connections asked, in the order of first requests.
-fn asked(of: &[&ConnectionSnapshot]) -> Vec<AskedApi> {
-    let mut sums: Vec<AskedApi> = Vec::new();
-    for one in of.iter().flat_map(|c| &c.contact.asked) {
-        let same = |sum: &&mut AskedApi| (&sum.api, sum.version) == (&one.api, one.version);
+/// Sums the API usage of all the client's connections, in order of first request.
+fn total_api_usage(connections: &[&ConnectionSnapshot]) -> Vec<ApiUsage> {
+    let mut sums: Vec<ApiUsage> = Vec::new();
+    for one in connections.iter().flat_map(|c| &c.contact.asked) {
+        let same = |sum: &&mut ApiUsage| (&sum.api, sum.version) == (&one.api, one.version);
         match sums.iter_mut().find(same) {
             Some(sum) => {
                 sum.requests += one.requests;
@@ -295,44 +304,58 @@ fn asked(of: &[&ConnectionSnapshot]) -> Vec<AskedApi> {
     sums
 }
 
-/// Topics that were missing when it asked, and still are.
-fn missing(of: &[&ConnectionSnapshot], is_there: impl Fn(&str) -> bool) -> Vec<String> {
-    let asked = of.iter().flat_map(|c| &c.contact.asked);
+/// Requested topics that did not exist then and still do not.
+fn missing_topics(
+    connections: &[&ConnectionSnapshot],
+    exists: impl Fn(&str) -> bool,
+) -> Vec<String> {
+    let asked = connections.iter().flat_map(|c| &c.contact.asked);
     let errors = asked.filter_map(|asked| asked.last_error.as_deref());
     let topics = errors.filter_map(|error| error.strip_prefix(UNKNOWN_TOPIC));
-    let missing: BTreeSet<&str> = topics.filter(|topic| !is_there(topic)).collect();
+    let missing: BTreeSet<&str> = topics.filter(|topic| !exists(topic)).collect();
     missing.into_iter().map(str::to_owned).collect()
 }
 
-/// It asked for more than its way, and was answered.
-fn works(connection: &ConnectionSnapshot) -> bool {
+/// Whether the connection got a response to anything other than a bootstrap request.
+fn did_real_work(connection: &ConnectionSnapshot) -> bool {
     let ended = connection.contact.ended.as_ref();
-    let refused = |asked: &AskedApi| {
+    let refused = |asked: &ApiUsage| {
         let version = format!("{} has no version {}", asked.api, asked.version);
         let api = format!("{} is not answered", asked.api);
         u64::from(ended.is_some_and(|end| end.why == version || end.why == api))
     };
     let mut asked = connection.contact.asked.iter();
-    asked.any(|asked| !WAYFINDING.contains(&asked.api.as_ref()) && asked.requests > refused(asked))
+    asked.any(|asked| {
+        !BOOTSTRAP_APIS.contains(&asked.api.as_ref()) && asked.requests > refused(asked)
+    })
 }
 
-fn arrivals(told: &Told, of: &[&ConnectionSnapshot]) -> Vec<Arrival> {
+fn address_contacts(
+    advertised: &AdvertisedBrokers,
+    connections: &[&ConnectionSnapshot],
+) -> Vec<AddressContact> {
     let arrival = |(broker, address): &(BrokerId, String)| {
-        let there = || of.iter().filter(|c| c.broker == *broker);
-        Arrival {
+        let there = || connections.iter().filter(|c| c.broker == *broker);
+        AddressContact {
             broker: *broker,
             address: address.clone(),
-            since: there().map(|c| c.since).find(|since| *since > told.at),
-            by_first_dial: there().any(|c| c.since <= told.at && works(c)),
+            since: there()
+                .map(|c| c.since)
+                .find(|since| *since > advertised.at),
+            by_first_dial: there().any(|c| c.since <= advertised.at && did_real_work(c)),
             open: there().any(|c| c.contact.ended.is_none()),
         }
     };
-    told.addresses.iter().map(arrival).collect()
+    advertised.addresses.iter().map(arrival).collect()
 }
 
-fn closed(of: &[&ConnectionSnapshot]) -> Vec<(String, usize)> {
+fn close_reasons(connections: &[&ConnectionSnapshot]) -> Vec<(String, usize)> {
     let mut reasons: Vec<(String, usize)> = Vec::new();
-    for end in of.iter().rev().filter_map(|c| c.contact.ended.as_ref()) {
+    for end in connections
+        .iter()
+        .rev()
+        .filter_map(|c| c.contact.ended.as_ref())
+    {
         match reasons.iter_mut().find(|(why, _)| *why == end.why) {
             Some((_, times)) => *times += 1,
             None if end.why.is_empty() => {}
@@ -342,104 +365,112 @@ fn closed(of: &[&ConnectionSnapshot]) -> Vec<(String, usize)> {
     reasons
 }
 
-fn finding(now: Time, checkup: &Checkup, of: &[&ConnectionSnapshot]) -> Finding {
-    let waited = |since: Time| now >= since.plus_ms(DIAL_PATIENCE_MS);
-    if of.iter().any(|c| works(c)) {
-        let failed = checkup.asked.iter().any(|asked| asked.errors > 0);
-        let closed = of.last().and_then(|c| c.contact.ended.as_ref());
-        return match closed.is_some_and(|end| !end.why.is_empty()) && checkup.open == 0 {
-            true => Finding::Refused,
-            false if failed => Finding::Errors,
-            false => Finding::Fine,
+fn classify(
+    now: Time,
+    diagnosis: &ClientDiagnosis,
+    connections: &[&ConnectionSnapshot],
+) -> ClientFinding {
+    let waited = |since: Time| now >= since.plus_ms(SECOND_DIAL_TIMEOUT_MS);
+    if connections.iter().any(|c| did_real_work(c)) {
+        let failed = diagnosis.asked.iter().any(|asked| asked.errors > 0);
+        let closed = connections.last().and_then(|c| c.contact.ended.as_ref());
+        return match closed.is_some_and(|end| !end.why.is_empty()) && diagnosis.open == 0 {
+            true => ClientFinding::Refused,
+            false if failed => ClientFinding::Errors,
+            false => ClientFinding::Fine,
         };
     }
     let too_old = |(why, _): &(String, usize)| why.contains(NO_VERSION);
-    if checkup.open == 0 && !checkup.closed.is_empty() || checkup.closed.iter().any(too_old) {
-        return Finding::Refused;
+    if diagnosis.open == 0 && !diagnosis.closed.is_empty() || diagnosis.closed.iter().any(too_old) {
+        return ClientFinding::Refused;
     }
-    if !checkup.missing.is_empty() {
-        return Finding::MissingTopic;
+    if !diagnosis.missing.is_empty() {
+        return ClientFinding::MissingTopic;
     }
-    let Some(told_at) = checkup.told_at else {
-        let silent = checkup.asked.is_empty();
-        return if silent && (checkup.open == 0 || waited(checkup.first_dial.2)) {
-            Finding::Silent
+    let Some(told_at) = diagnosis.told_at else {
+        let silent = diagnosis.asked.is_empty();
+        return if silent && (diagnosis.open == 0 || waited(diagnosis.first_dial.2)) {
+            ClientFinding::Silent
         } else {
-            Finding::NotTold
+            ClientFinding::NotTold
         };
     };
-    // Whoever lists topics asks for Metadata once and leaves; whoever comes again and again wants more.
-    let comes_again = of.iter().filter(|c| c.contact.told.is_some()).count() > 2;
-    if waited(told_at) && (checkup.open > 0 || comes_again) {
-        Finding::NeverArrived
+    // A client that lists topics requests Metadata once and disconnects. One that keeps coming back wants more.
+    let comes_again = connections
+        .iter()
+        .filter(|c| c.contact.told.is_some())
+        .count()
+        > 2;
+    if waited(told_at) && (diagnosis.open > 0 || comes_again) {
+        ClientFinding::NeverArrived
     } else {
-        Finding::Looking
+        ClientFinding::Looking
     }
 }
 
-/// What it means, and what to do.
-fn words(checkup: &Checkup, listeners: &[ListenerSnapshot]) -> (String, String) {
-    let (broker, dialed, _) = &checkup.first_dial;
+/// Returns the explanation and the remedy.
+fn explain(diagnosis: &ClientDiagnosis, listeners: &[ListenerSnapshot]) -> (String, String) {
+    let (broker, dialed, _) = &diagnosis.first_dial;
     let first = format!("It reached broker {broker} at {dialed}");
-    match checkup.finding {
-        Finding::NeverArrived => (
+    match diagnosis.finding {
+        ClientFinding::NeverArrived => (
             format!(
                 "{first}, was told {} and has asked nothing anywhere since: probably it cannot reach {} from where it runs.",
-                all_told(checkup),
-                match checkup.told.len() {
+                advertised_addresses(diagnosis),
+                match diagnosis.told.len() {
                     1 => "that address",
                     _ => "those addresses",
                 }
             ),
-            remedy(checkup, listeners),
+            remedy(diagnosis, listeners),
         ),
-        Finding::Refused => {
-            let why = checkup.closed.first().map_or("", |(why, _)| why.as_str());
-            (format!("{first}, and was turned away: {why}."), mend(why))
+        ClientFinding::Refused => {
+            let why = diagnosis.closed.first().map_or("", |(why, _)| why.as_str());
+            (format!("{first}, and was turned away: {why}."), remedy_for_close(why))
         }
-        Finding::MissingTopic => (
+        ClientFinding::MissingTopic => (
             format!(
                 "{first} and asked for {}, which there is not: it waits until it is made.",
-                topics(&checkup.missing)
+                topic_list(&diagnosis.missing)
             ),
             "Create it, or correct the name. Clients make topics only while auto.create.topics.enable is true and they allow it themselves.".to_owned(),
         ),
-        Finding::Silent => (
+        ClientFinding::Silent => (
             format!(
                 "{first} and asked nothing: a port check, or a client that waits for a TLS or SASL greeting."
             ),
             "If it is a Kafka client, set security.protocol=PLAINTEXT.".to_owned(),
         ),
-        Finding::NotTold => (
+        ClientFinding::NotTold => (
             format!("{first} and has not asked for Metadata, so it knows no other address yet."),
             String::new(),
         ),
-        Finding::Looking => (
+        ClientFinding::Looking => (
             format!(
                 "{first} and asked where the brokers are, nothing more: enough to list topics."
             ),
             String::new(),
         ),
-        Finding::Errors => (errors(checkup), String::new()),
-        Finding::Fine => (fine(checkup), String::new()),
+        ClientFinding::Errors => (explain_errors(diagnosis), String::new()),
+        ClientFinding::Fine => (explain_fine(diagnosis), String::new()),
     }
 }
 
 /// `topic orders`, `topics orders and returns`.
-fn topics(names: &[String]) -> String {
+fn topic_list(names: &[String]) -> String {
     match names {
         [one] => format!("topic {one}"),
         _ => format!("topics {}", names.join(" and ")),
     }
 }
 
-fn all_told(checkup: &Checkup) -> String {
-    let told: Vec<&str> = checkup.told.iter().map(|t| t.address.as_str()).collect();
-    told.join(", ")
+fn advertised_addresses(diagnosis: &ClientDiagnosis) -> String {
+    let advertised: Vec<&str> = diagnosis.told.iter().map(|t| t.address.as_str()).collect();
+    advertised.join(", ")
 }
 
-/// What helps against a reason a connection was closed for.
-fn mend(why: &str) -> String {
+/// The remedy for a close reason.
+fn remedy_for_close(why: &str) -> String {
     let remedy = if why.contains("TLS") {
         "This port has no TLS: set security.protocol=PLAINTEXT."
     } else if why.contains("HTTP") {
@@ -458,30 +489,35 @@ fn mend(why: &str) -> String {
     remedy.to_owned()
 }
 
-fn errors(checkup: &Checkup) -> String {
-    let failed = checkup.asked.iter().filter(|asked| asked.errors > 0);
+fn explain_errors(diagnosis: &ClientDiagnosis) -> String {
+    let failed = diagnosis.asked.iter().filter(|asked| asked.errors > 0);
     let failed = failed.map(|asked| {
         let last = asked.last_error.as_ref();
         let last = last.map_or_else(String::new, |e| format!(", last {e}"));
         format!("{} {} times{last}", asked.api, asked.errors)
     });
     let failed: Vec<String> = failed.collect();
-    let said = format!(
+    let message = format!(
         "It reaches the brokers; requests were answered with errors: {}.",
         failed.join("; ")
     );
-    if checkup.missing.is_empty() {
-        said
+    if diagnosis.missing.is_empty() {
+        message
     } else {
-        format!("{said} There is no {}.", topics(&checkup.missing))
+        format!("{message} There is no {}.", topic_list(&diagnosis.missing))
     }
 }
 
-fn fine(checkup: &Checkup) -> String {
-    let missing = checkup.told.iter().filter(|told| !told.arrived());
-    let missing: Vec<String> = missing.map(|told| told.broker.to_string()).collect();
+fn explain_fine(diagnosis: &ClientDiagnosis) -> String {
+    let missing = diagnosis
+        .told
+        .iter()
+        .filter(|advertised| !advertised.arrived());
+    let missing: Vec<String> = missing
+        .map(|advertised| advertised.broker.to_string())
+        .collect();
     match missing.len() {
-        _ if checkup.told.is_empty() => {
+        _ if diagnosis.told.is_empty() => {
             "It works with the broker it dialed and asked nobody for another.".to_owned()
         }
         0 => "It arrived at every broker it was told of.".to_owned(),
@@ -505,8 +541,8 @@ mod tests {
 
     const NOW: Time = Time(100_000_000);
 
-    fn asked(api: &'static str) -> AskedApi {
-        AskedApi {
+    fn asked(api: &'static str) -> ApiUsage {
+        ApiUsage {
             api: api.into(),
             version: 3,
             requests: 1,
@@ -515,12 +551,12 @@ mod tests {
         }
     }
 
-    /// A connection that came `ago_ms` ago and asked for these.
+    /// A connection opened `ago_ms` ago that used these APIs.
     fn connection(id: u64, broker: i32, ago_ms: i64, apis: &[&'static str]) -> ConnectionSnapshot {
         let since = NOW.plus_ms(-ago_ms);
-        let told = apis.contains(&"Metadata").then(|| {
+        let advertised = apis.contains(&"Metadata").then(|| {
             let address = |n| (BrokerId(n), format!("127.0.0.1:{}", 9091 + n));
-            Arc::new(Told {
+            Arc::new(AdvertisedBrokers {
                 at: since.plus_ms(1),
                 addresses: (1..=3).map(address).collect(),
             })
@@ -536,11 +572,11 @@ mod tests {
             errors: 0,
             last_api: String::new(),
             own: false,
-            contact: Contact {
+            contact: ConnectionHistory {
                 dialed: format!("127.0.0.1:{}", 9091 + broker),
                 asked: apis.iter().copied().map(asked).collect(),
                 isolation: None,
-                told,
+                told: advertised,
                 ended: None,
             },
         }
@@ -552,27 +588,32 @@ mod tests {
         connection
     }
 
-    fn check(open: Vec<ConnectionSnapshot>, gone: Vec<ConnectionSnapshot>) -> Checkup {
-        let picture = ClusterSnapshot {
+    fn check(open: Vec<ConnectionSnapshot>, gone: Vec<ConnectionSnapshot>) -> ClientDiagnosis {
+        let snapshot = ClusterSnapshot {
             time: NOW,
             connections: open,
             gone,
             ..ClusterSnapshot::default()
         };
-        let mut checkups = picture.checkups(NOW);
-        assert_eq!(checkups.len(), 1);
-        checkups.remove(0)
+        let mut diagnoses = snapshot.client_diagnoses(NOW);
+        assert_eq!(diagnoses.len(), 1);
+        diagnoses.remove(0)
     }
 
     #[test]
-    fn a_client_that_was_told_and_never_came_back_is_told_what_to_mend() {
+    fn client_that_never_reaches_an_advertised_address_gets_a_remedy() {
         let open = vec![connection(1, 1, 9_000, &["ApiVersions", "Metadata"])];
-        let checkup = check(open, vec![]);
-        assert_eq!(checkup.finding, Finding::NeverArrived);
-        assert!(checkup.told.iter().all(|told| !told.arrived()));
-        let told = "127.0.0.1:9092, 127.0.0.1:9093, 127.0.0.1:9094";
-        assert!(checkup.means.contains(told), "{}", checkup.means);
-        let remedy = &checkup.remedy;
+        let diagnosis = check(open, vec![]);
+        assert_eq!(diagnosis.finding, ClientFinding::NeverArrived);
+        assert!(
+            diagnosis
+                .told
+                .iter()
+                .all(|advertised| !advertised.arrived())
+        );
+        let advertised = "127.0.0.1:9092, 127.0.0.1:9093, 127.0.0.1:9094";
+        assert!(diagnosis.means.contains(advertised), "{}", diagnosis.means);
+        let remedy = &diagnosis.remedy;
         assert!(
             remedy.contains("127.0.0.1 is the client's own machine"),
             "{remedy}"
@@ -581,13 +622,13 @@ mod tests {
         let open = vec![connection(1, 1, 1_000, &["Metadata"])];
         assert_eq!(
             check(open, vec![]).finding,
-            Finding::Looking,
+            ClientFinding::Looking,
             "it may yet dial"
         );
     }
 
-    /// Listener PLAINTEXT is told as `host`, and EXTERNAL as a container knows this machine.
-    fn lost_at(host: &str, client: &str) -> Checkup {
+    /// Listener PLAINTEXT is advertised as `host`, and EXTERNAL under a container's name for this machine.
+    fn lost_at(host: &str, client: &str) -> ClientDiagnosis {
         let listener = |name: &str, first: u16, host: &str| ListenerSnapshot {
             name: name.to_owned(),
             host: "0.0.0.0".to_owned(),
@@ -606,11 +647,11 @@ mod tests {
             "" => "192.168.1.7:9092".to_owned(),
             host => format!("{host}:9092"),
         };
-        one.contact.told = Some(Arc::new(Told {
+        one.contact.told = Some(Arc::new(AdvertisedBrokers {
             at: one.since.plus_ms(1),
             addresses: vec![(BrokerId(1), address)],
         }));
-        let picture = ClusterSnapshot {
+        let snapshot = ClusterSnapshot {
             connections: vec![one],
             listeners: vec![
                 listener("PLAINTEXT", 9092, host),
@@ -618,13 +659,13 @@ mod tests {
             ],
             ..ClusterSnapshot::default()
         };
-        picture.checkups(NOW).remove(0)
+        snapshot.client_diagnoses(NOW).remove(0)
     }
 
     #[test]
     fn the_mistake_behind_a_missing_second_dial_is_named() {
         let external = "Have it dial host.docker.internal:19092 (listener EXTERNAL)";
-        for (told, client, mistake, fix) in [
+        for (advertised, client, mistake, fix) in [
             (
                 "localhost",
                 "172.17.0.2",
@@ -656,49 +697,56 @@ mod tests {
                 "its own number",
             ),
         ] {
-            let checkup = lost_at(told, client);
-            assert_eq!(checkup.finding, Finding::NeverArrived);
-            assert_eq!(checkup.listener, "PLAINTEXT");
-            let remedy = &checkup.remedy;
+            let diagnosis = lost_at(advertised, client);
+            assert_eq!(diagnosis.finding, ClientFinding::NeverArrived);
+            assert_eq!(diagnosis.listener, "PLAINTEXT");
+            let remedy = &diagnosis.remedy;
             assert!(
                 remedy.contains(mistake) && remedy.contains(fix),
-                "{told}: {remedy}"
+                "{advertised}: {remedy}"
             );
         }
     }
 
     #[test]
-    fn whoever_lists_topics_and_leaves_is_no_trouble_until_it_comes_again_and_again() {
+    fn metadata_only_client_is_fine_unless_it_keeps_reconnecting() {
         let gone = |id| ended(connection(id, 1, 9_000, &["ApiVersions", "Metadata"]), "");
-        assert_eq!(check(vec![], vec![gone(1)]).finding, Finding::Looking);
+        assert_eq!(check(vec![], vec![gone(1)]).finding, ClientFinding::Looking);
         let again = check(vec![], vec![gone(1), gone(2), gone(3)]);
-        assert_eq!((again.finding, again.gone), (Finding::NeverArrived, 3));
-    }
-
-    #[test]
-    fn a_second_dial_is_seen_with_its_moment_and_who_was_never_dialed() {
-        let first = connection(1, 1, 9_000, &["ApiVersions", "Metadata"]);
-        let second = connection(2, 2, 8_000, &["ApiVersions", "Produce"]);
-        let checkup = check(vec![first, second], vec![]);
-        assert_eq!(checkup.finding, Finding::Fine);
-        let since: Vec<_> = checkup.told.iter().map(|told| told.since).collect();
-        assert_eq!(since, [None, Some(NOW.plus_ms(-8_000)), None]);
-        assert!(
-            checkup.means.contains("brokers 1 and 3"),
-            "{}",
-            checkup.means
+        assert_eq!(
+            (again.finding, again.gone),
+            (ClientFinding::NeverArrived, 3)
         );
     }
 
     #[test]
-    fn reasons_connections_were_closed_for_lead_to_what_helps() {
+    fn reports_second_dial_time_and_brokers_never_dialed() {
+        let first = connection(1, 1, 9_000, &["ApiVersions", "Metadata"]);
+        let second = connection(2, 2, 8_000, &["ApiVersions", "Produce"]);
+        let diagnosis = check(vec![first, second], vec![]);
+        assert_eq!(diagnosis.finding, ClientFinding::Fine);
+        let since: Vec<_> = diagnosis
+            .told
+            .iter()
+            .map(|advertised| advertised.since)
+            .collect();
+        assert_eq!(since, [None, Some(NOW.plus_ms(-8_000)), None]);
+        assert!(
+            diagnosis.means.contains("brokers 1 and 3"),
+            "{}",
+            diagnosis.means
+        );
+    }
+
+    #[test]
+    fn close_reasons_map_to_remedies() {
         let why = "it spoke TLS, this port speaks Kafka's protocol";
-        let checkup = check(vec![], vec![ended(connection(1, 1, 50, &[]), why)]);
-        assert_eq!(checkup.finding, Finding::Refused);
-        assert_eq!(checkup.closed, [(why.to_owned(), 1)]);
-        assert!(checkup.remedy.contains("PLAINTEXT"));
+        let diagnosis = check(vec![], vec![ended(connection(1, 1, 50, &[]), why)]);
+        assert_eq!(diagnosis.finding, ClientFinding::Refused);
+        assert_eq!(diagnosis.closed, [(why.to_owned(), 1)]);
+        assert!(diagnosis.remedy.contains("PLAINTEXT"));
         let silent = check(vec![], vec![ended(connection(1, 1, 50, &[]), "")]);
-        assert_eq!(silent.finding, Finding::Silent);
+        assert_eq!(silent.finding, ClientFinding::Silent);
     }
 
     #[test]
@@ -706,12 +754,12 @@ mod tests {
         let first = connection(1, 1, 9_000, &["Metadata"]);
         let produce = connection(2, 1, 8_000, &["Produce"]);
         let old = ended(produce, "Produce has no version 3");
-        let checkup = check(vec![first], vec![old]);
-        assert_eq!(checkup.finding, Finding::Refused);
+        let diagnosis = check(vec![first], vec![old]);
+        assert_eq!(diagnosis.finding, ClientFinding::Refused);
         assert!(
-            checkup.remedy.contains("newer client"),
+            diagnosis.remedy.contains("newer client"),
             "{}",
-            checkup.remedy
+            diagnosis.remedy
         );
     }
 
@@ -720,30 +768,34 @@ mod tests {
         let mut one = connection(1, 1, 9_000, &["ApiVersions", "Metadata"]);
         one.contact.asked[1].last_error = Some(format!("{UNKNOWN_TOPIC}ordres").into());
         one.contact.asked[1].errors = 1;
-        let checkup = check(vec![one.clone()], vec![]);
-        assert_eq!(checkup.finding, Finding::MissingTopic);
-        assert!(checkup.means.contains("topic ordres"), "{}", checkup.means);
+        let diagnosis = check(vec![one.clone()], vec![]);
+        assert_eq!(diagnosis.finding, ClientFinding::MissingTopic);
+        assert!(
+            diagnosis.means.contains("topic ordres"),
+            "{}",
+            diagnosis.means
+        );
         // Once it is there, the client is judged by what it does.
         let topic = crate::TopicSnapshot {
             name: "ordres".into(),
             ..Default::default()
         };
-        let picture = ClusterSnapshot {
+        let snapshot = ClusterSnapshot {
             connections: vec![one],
             topics: vec![Arc::new(topic)],
             ..ClusterSnapshot::default()
         };
-        assert!(picture.checkups(NOW)[0].missing.is_empty());
+        assert!(snapshot.client_diagnoses(NOW)[0].missing.is_empty());
     }
 
-    /// While time stands still or a link is cut, a follower's first request does not leave.
+    /// While time is paused or a link is cut, a follower's first request is held back.
     #[test]
-    fn a_follower_that_could_not_ask_yet_is_not_accused() {
+    fn follower_without_a_first_request_is_not_reported() {
         let mut silent = connection(1, 1, 9_000, &[]);
         silent.client_id.clear();
         silent.peer = "127.0.0.1:40001".into();
         let brokers = |ids: std::ops::RangeInclusive<i32>| {
-            let picture = ClusterSnapshot {
+            let snapshot = ClusterSnapshot {
                 connections: vec![silent.clone()],
                 brokers: ids
                     .map(BrokerId)
@@ -751,7 +803,7 @@ mod tests {
                     .collect(),
                 ..ClusterSnapshot::default()
             };
-            picture.checkups(NOW).len()
+            snapshot.client_diagnoses(NOW).len()
         };
         assert_eq!(brokers(1..=3), 0);
         assert_eq!(brokers(1..=1), 1, "alone it has no followers");
@@ -762,12 +814,12 @@ mod tests {
         let mut one = connection(1, 1, 9_000, &["Metadata", "Produce"]);
         one.contact.asked[1].errors = 4;
         one.contact.asked[1].last_error = Some("NOT_ENOUGH_REPLICAS".into());
-        let checkup = check(vec![one], vec![]);
-        assert_eq!(checkup.finding, Finding::Errors);
+        let diagnosis = check(vec![one], vec![]);
+        assert_eq!(diagnosis.finding, ClientFinding::Errors);
         let named = "Produce 4 times, last NOT_ENOUGH_REPLICAS";
-        assert!(checkup.means.contains(named), "{}", checkup.means);
+        assert!(diagnosis.means.contains(named), "{}", diagnosis.means);
         assert!(
-            checkup.told[0].by_first_dial,
+            diagnosis.told[0].by_first_dial,
             "it works where it dialed first"
         );
     }

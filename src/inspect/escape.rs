@@ -1,16 +1,18 @@
-//! Text that people and programs chose, such as names, keys and client ids, on its way to where some characters act.
+//! Escapes untrusted text, such as names, keys and client ids, for destinations where some characters have a special
+//! meaning.
 //!
-//! One function per destination: [`one_line`] for a name or value in a line of a terminal or the window,
-//! [`plain_text`] for whole lines, [`plain_json`] for JSON on a terminal, [`shell_word`] for a command that is pasted,
-//! [`file_name_part`] for the name of a file.
+//! There is one function per destination: [`one_line`] for a name or value within a line of a terminal or the window,
+//! [`plain_text`] for whole lines, [`plain_json`] for JSON on a terminal, [`shell_word`] for a command to be pasted,
+//! and [`file_name_part`] for a file name.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-/// Characters of a text that go into a file's name. File systems take 255 bytes, and a topic's name alone may have 249.
+/// The most characters of a text that go into a file name. File systems allow 255 bytes, and a topic name alone may
+/// have 249.
 const FILE_NAME_PART_CHARS: usize = 200;
 
-/// Whether a character would vanish, move the cursor or others about, or break the layout.
+/// Whether a character is invisible, moves the cursor, reorders text or breaks the layout.
 pub fn is_hidden(c: char) -> bool {
     if c.is_ascii() {
         return c.is_ascii_control();
@@ -23,22 +25,24 @@ pub fn is_hidden(c: char) -> bool {
             | '\u{e000}'..='\u{f8ff}' | '\u{e0000}'..='\u{10ffff}')
 }
 
-/// The text with its hidden characters escaped, so that it stays one line and looks like what it is.
+/// Escapes hidden characters, so that the text stays on one line and shows what it really contains.
 pub fn one_line(text: &str) -> Cow<'_, str> {
-    escaped(text, is_hidden, |c, shown| shown.extend(c.escape_default()))
+    escape_matching(text, is_hidden, |c, shown| shown.extend(c.escape_default()))
 }
 
-/// Text that is laid out in lines and columns, with its other hidden characters escaped.
+/// Escapes hidden characters except tabs and newlines.
 pub fn plain_text(text: &str) -> Cow<'_, str> {
-    let acts = |c: char| is_hidden(c) && !matches!(c, '\t' | '\n');
-    escaped(text, acts, |c, shown| shown.extend(c.escape_default()))
+    let is_special = |c: char| is_hidden(c) && !matches!(c, '\t' | '\n');
+    escape_matching(text, is_special, |c, shown| {
+        shown.extend(c.escape_default())
+    })
 }
 
-/// JSON that means the same and holds no character a terminal acts on.
+/// Returns equivalent JSON without any character that a terminal would interpret.
 pub fn plain_json(json: &str) -> Cow<'_, str> {
-    // What is below stands between values; within them it is escaped already.
+    // ASCII control characters occur only between values; inside strings they are already escaped.
     let is_text = |c: char| c >= '\u{7f}' && is_hidden(c);
-    escaped(json, is_text, |c, shown| {
+    escape_matching(json, is_text, |c, shown| {
         let mut units = [0; 2];
         for unit in c.encode_utf16(&mut units) {
             let _ = write!(shown, "\\u{unit:04x}");
@@ -46,15 +50,15 @@ pub fn plain_json(json: &str) -> Cow<'_, str> {
     })
 }
 
-/// The text as a part of a file's name on any system: it names no other folder, drive or stream. Characters that Kafka
-/// does not allow in a topic's name become `_`.
+/// Makes the text safe as part of a file name on any system: it cannot refer to another folder, drive or stream.
+/// Characters that Kafka does not allow in a topic name become `_`.
 pub fn file_name_part(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     let chars = text.chars().take(FILE_NAME_PART_CHARS);
     chars.map(|c| if is_plain(c) { c } else { '_' }).collect()
 }
 
-/// The text as one word of a command line that is pasted: of PowerShell on Windows, of a POSIX shell elsewhere.
+/// Quotes the text as one word of a command line to be pasted: for PowerShell on Windows, for a POSIX shell elsewhere.
 pub fn shell_word(text: &str) -> String {
     if cfg!(windows) {
         powershell_word(text)
@@ -63,15 +67,15 @@ pub fn shell_word(text: &str) -> String {
     }
 }
 
-/// The text as one word of PowerShell, as version 5.1 passes it to a program; the Command Prompt understands it, too, if
-/// nothing in it acts. Hidden characters are made by their numbers, and NUL is left out, as in [`posix_word`].
+/// Quotes the text as one argument for PowerShell 5.1. The Command Prompt also accepts it if it has no special
+/// characters. Hidden characters are built from their code points, and NUL is dropped, as in [`posix_word`].
 fn powershell_word(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || r"_-./\:+".contains(c);
     if !text.is_empty() && text.chars().all(is_plain) {
         return text.to_owned();
     }
     let mut word = "\"".to_owned();
-    // The program takes two backslashes for one where a quote follows.
+    // Before a quote, the receiving program reads two backslashes as one.
     let mut backslashes = 0;
     for c in text.chars().filter(|c| *c != '\0') {
         match c {
@@ -92,27 +96,27 @@ fn powershell_word(text: &str) -> String {
     word
 }
 
-/// The text as one word of a POSIX shell's command line. Terminals and line editors act on hidden characters while a
-/// command is pasted, before the shell sees its quotes, so `printf` makes those. NUL is left out: no command can be
-/// given one.
+/// Quotes the text as one word for a POSIX shell. Terminals and line editors interpret hidden characters during a
+/// paste, before the shell sees the quotes, so `printf` produces those. NUL is dropped, because an argument cannot
+/// contain it.
 fn posix_word(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./:,@+".contains(c);
     if !text.is_empty() && text.chars().all(is_plain) {
         return text.to_owned();
     }
-    // A line's end within quotes ends nothing, and `$( )` would drop it.
-    let is_made = |c: char| is_hidden(c) && c != '\n';
+    // A newline is harmless inside quotes, and `$( )` would strip it.
+    let needs_printf = |c: char| is_hidden(c) && c != '\n';
     let mut word = "'".to_owned();
-    let mut making = false;
+    let mut in_printf = false;
     for c in text.chars().filter(|c| *c != '\0') {
-        match (making, is_made(c)) {
+        match (in_printf, needs_printf(c)) {
             (false, true) => word.push_str("'\"$(printf '"),
             (true, false) => word.push_str("')\"'"),
             _ => {}
         }
-        making = is_made(c);
+        in_printf = needs_printf(c);
         match c {
-            _ if making => {
+            _ if in_printf => {
                 for byte in c.encode_utf8(&mut [0; 4]).bytes() {
                     let _ = write!(word, "\\{byte:03o}");
                 }
@@ -121,21 +125,21 @@ fn posix_word(text: &str) -> String {
             _ => word.push(c),
         }
     }
-    word.push_str(if making { "')\"" } else { "'" });
+    word.push_str(if in_printf { "')\"" } else { "'" });
     word
 }
 
-fn escaped(
+fn escape_matching(
     text: &str,
-    acts: impl Fn(char) -> bool,
+    is_special: impl Fn(char) -> bool,
     escape: impl Fn(char, &mut String),
 ) -> Cow<'_, str> {
-    if !text.contains(&acts) {
+    if !text.contains(&is_special) {
         return Cow::Borrowed(text);
     }
     let mut shown = String::with_capacity(text.len() + 16);
     for c in text.chars() {
-        if acts(c) {
+        if is_special(c) {
             escape(c, &mut shown)
         } else {
             shown.push(c)
@@ -150,18 +154,18 @@ mod tests {
 
     use super::*;
 
-    /// Characters that act somewhere.
-    const ACTING: &str =
+    /// Characters that are special in at least one destination.
+    const SPECIAL_CHARS: &str =
         "'\"`$\\!;&|<>(){}*?~#%=- \t\r\n\u{1b}\u{3}\u{15}\u{7f}\u{9b}\u{202e}\u{2066}\u{feff}";
 
-    /// Any text, with many of those in it.
+    /// Arbitrary text with many special characters.
     fn text() -> impl Strategy<Value = String> {
-        let acting: Vec<char> = ACTING.chars().collect();
+        let acting: Vec<char> = SPECIAL_CHARS.chars().collect();
         let one = prop_oneof![any::<char>(), proptest::sample::select(acting)];
         proptest::collection::vec(one, 0..24).prop_map(|chars| chars.into_iter().collect())
     }
 
-    fn said_by_a_shell(word: &str) -> Vec<u8> {
+    fn echo_through_shell(word: &str) -> Vec<u8> {
         let mut shell = std::process::Command::new("sh");
         let said = shell.args(["-c", &format!("printf %s {word}")]).output();
         said.unwrap().stdout
@@ -169,7 +173,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_line_shows_every_character_and_none_acts(text in text()) {
+        fn one_line_escapes_every_hidden_character(text in text()) {
             let line = one_line(&text);
             prop_assert!(!line.contains(is_hidden), "{line:?}");
             prop_assert_eq!(one_line(&line), line.clone(), "escaping twice changes nothing");
@@ -180,7 +184,7 @@ mod tests {
         }
 
         #[test]
-        fn json_means_the_same_and_nothing_in_it_acts(text in text()) {
+        fn plain_json_is_equivalent_and_has_no_hidden_characters(text in text()) {
             let json = serde_json::to_string(&text).unwrap();
             let plain = plain_json(&json);
             prop_assert!(!plain.contains(is_hidden), "{plain:?}");
@@ -188,7 +192,7 @@ mod tests {
         }
 
         #[test]
-        fn a_file_with_a_text_in_its_name_is_made_in_its_folder(text in text(), times in 1..40usize) {
+        fn file_name_part_cannot_escape_its_folder(text in text(), times in 1..40usize) {
             let folder = tempfile::tempdir().unwrap();
             let part = file_name_part(&format!("/../{text}").repeat(times));
             let name = format!("klar-{part}-2026-11-21-221705.jsonl");
@@ -200,12 +204,12 @@ mod tests {
 
         #[cfg_attr(windows, ignore = "it has no sh")]
         #[test]
-        fn a_shell_takes_a_word_for_the_very_text(text in text()) {
+        fn shell_word_round_trips_through_a_shell(text in text()) {
             let text = text.replace('\0', "");
             let word = posix_word(&text);
-            let acts = |c: char| is_hidden(c) && c != '\n';
-            prop_assert!(!word.contains(acts), "a terminal acts on {word:?}");
-            prop_assert_eq!(said_by_a_shell(&word), text.into_bytes(), "{}", word);
+            let is_special = |c: char| is_hidden(c) && c != '\n';
+            prop_assert!(!word.contains(is_special), "a terminal acts on {word:?}");
+            prop_assert_eq!(echo_through_shell(&word), text.into_bytes(), "{}", word);
         }
     }
 
@@ -226,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn words_of_powershell_hold_what_acts_there() {
+    fn powershell_word_escapes_special_characters() {
         let check = |text: &str, word: &str| assert_eq!(powershell_word(text), word);
         check(r"C:\Users\ada\klar", r"C:\Users\ada\klar");
         check("", r#""""#);

@@ -1,4 +1,4 @@
-//! Notable things that happened, each with its cause.
+//! The events that a cluster reports, each with its cause.
 
 use klar_base::ids::{
     BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time,
@@ -7,27 +7,27 @@ use serde::{Deserialize, Serialize};
 
 use super::snapshot::Durability;
 
-/// The cause of a [`EventKind::BrokerKilled`] that was no kill: every broker ended with it.
-pub const PULLED: &str = "the plug was pulled";
+/// The cause of an [`EventKind::BrokerKilled`] that was part of a power loss of the whole cluster.
+pub const POWER_LOSS_CAUSE: &str = "the plug was pulled";
 
-/// One notable thing a broker reported, in the order it happened.
+/// One entry in the cluster's event log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Event {
+pub struct ClusterEvent {
     /// Position in the cluster's sequence of events, from 1, without gaps.
     pub number: u64,
     pub time: Time,
-    /// Who reports it; `None` for what happens to the whole cluster.
+    /// The reporting broker; `None` for an event of the whole cluster.
     pub broker: Option<BrokerId>,
     pub kind: EventKind,
 }
 
-impl Event {
+impl ClusterEvent {
     /// The broker it is about.
     pub fn about(&self) -> Option<BrokerId> {
         self.kind.subject().or(self.broker)
     }
 
-    /// Who reports it: `broker 2`.
+    /// The reporter as text, such as `broker 2`.
     pub fn reporter(&self) -> String {
         match self.broker {
             Some(broker) => format!("broker {broker}"),
@@ -42,7 +42,7 @@ impl Event {
 pub enum EventKind {
     BrokerStarted {
         port: u16,
-        /// How the previous run ended, and what opening its logs took.
+        /// Whether the previous run stopped cleanly.
         clean: bool,
         logs: u32,
         recovered_bytes: u64,
@@ -68,50 +68,50 @@ pub enum EventKind {
         port: u16,
         cause: String,
     },
-    /// Other programs had the ports that brokers were to listen on.
+    /// Other programs were using the ports that brokers were to listen on.
     PortsTaken {
         ports: Vec<u16>,
         /// Where clients connect instead.
         bootstrap: String,
     },
-    /// All brokers ended at once, and their files were cut to what was synced.
+    /// A simulated power loss: all brokers died at once, and their files were truncated to what was synced.
     PlugPulled {
         durability: Durability,
         brokers: u32,
-        /// Files that lost their ends.
+        /// The number of truncated files.
         files: u32,
         bytes: u64,
         cause: String,
     },
-    /// The plug was pulled, and the longest copy left of a partition ends before the longest there was.
+    /// After a power loss, the longest surviving replica of a partition is shorter than the longest one before.
     RecordsLost {
         topic: String,
         partition: PartitionIndex,
-        /// Where the longest copy ends now.
+        /// The log end offset of the longest replica now.
         from: Offset,
-        /// Where the longest copy ended.
+        /// The log end offset of the longest replica before.
         below: Offset,
-        /// How many of them lay below the high watermark.
+        /// How many of the lost offsets were below the high watermark.
         committed: u64,
         cause: String,
     },
-    /// Nothing arrives any more from this broker at another.
+    /// Traffic from this broker to another is blocked.
     LinkCut {
         to: BrokerId,
         cause: String,
     },
-    /// Everything from this broker to another takes longer.
+    /// Traffic from this broker to another is delayed.
     LinkSlowed {
         to: BrokerId,
         delay_ms: u64,
         cause: String,
     },
-    /// What goes from this broker to another is as good as new.
+    /// Traffic from this broker to another is no longer blocked or delayed.
     LinkHealed {
         to: BrokerId,
         cause: String,
     },
-    /// A second of the cluster takes so many seconds from now on.
+    /// The cluster's clock now runs `times` times slower.
     TimeSlowed {
         times: u32,
         cause: String,
@@ -127,13 +127,13 @@ pub enum EventKind {
     TimeResumed {
         cause: String,
     },
-    /// One message was let through, from the reporting broker.
+    /// One message from the reporting broker was released.
     MessageStepped {
         to: BrokerId,
         api: String,
         answer: bool,
     },
-    /// Nothing of what followers ask of leaders arrives any more.
+    /// Followers' requests to leaders are held back.
     ReplicationFrozen {
         cause: String,
     },
@@ -150,17 +150,17 @@ pub enum EventKind {
         subject: BrokerId,
         cause: String,
     },
-    /// The controller gives a broker up: it has the voters agree to fence it.
+    /// The controller declares a broker dead and proposes to fence it.
     BrokerUnheard {
         subject: BrokerId,
-        /// When its connection was lost, if that is how the silence began: it is then given a third of the time.
+        /// When its connection was lost, if that came first. In that case only a third of the timeout applies.
         lost: Option<Time>,
         /// Since its last heartbeat, or since its connection was lost.
         waited_ms: u64,
         /// broker.session.timeout.ms.
         timeout_ms: i64,
     },
-    /// The controller has it lead nothing and be in no ISR any more.
+    /// The controller fenced a broker: it leads no partition and is in no ISR.
     BrokerFenced {
         subject: BrokerId,
         cause: String,
@@ -169,12 +169,12 @@ pub enum EventKind {
         subject: BrokerId,
         cause: String,
     },
-    /// A controlled shutdown: others lead what it led.
+    /// A controlled shutdown began: the broker's leaderships move to others.
     ShutdownBegan {
         subject: BrokerId,
         cause: String,
     },
-    /// The reporting broker decides from now on.
+    /// The reporting broker became the controller.
     ControllerChanged {
         from: Option<BrokerId>,
         epoch: LeaderEpoch,
@@ -184,19 +184,19 @@ pub enum EventKind {
         topic: String,
         partition: PartitionIndex,
         from: Option<BrokerId>,
-        /// `None`: nobody may lead.
+        /// `None` if no replica is eligible.
         to: Option<BrokerId>,
         epoch: LeaderEpoch,
-        /// Records may be lost by it.
+        /// Whether the election may have lost records.
         unclean: bool,
         cause: String,
     },
-    /// The first produce was acknowledged in a leader epoch that began because the leader before was gone.
+    /// The first produce request was acknowledged in a leader epoch that began because the previous leader failed.
     FirstProduceAcked {
         topic: String,
         partition: PartitionIndex,
         epoch: LeaderEpoch,
-        /// Who led before; `None` where nobody did.
+        /// The previous leader, if there was one.
         after: Option<BrokerId>,
     },
     IsrChanged {
@@ -219,7 +219,7 @@ pub enum EventKind {
         replicas: Vec<BrokerId>,
         cause: String,
     },
-    /// Leaders, in-sync replicas and reassignments that were not told one by one.
+    /// Summarizes further leader, ISR and reassignment changes that were not reported individually.
     MorePartitionsChanged {
         count: u64,
         cause: String,
@@ -230,7 +230,7 @@ pub enum EventKind {
         partition: PartitionIndex,
         from: Offset,
         to: Offset,
-        /// The high watermark, if the cut goes below it: committed records are gone.
+        /// The high watermark, if the truncation went below it and so removed committed records.
         below_high_watermark: Option<Offset>,
         cause: String,
     },
@@ -269,7 +269,7 @@ pub enum EventKind {
         bytes: u64,
         cause: String,
     },
-    /// The cleaner has been through a log: of each key the newest record is left.
+    /// The cleaner compacted a log, keeping the newest record of each key.
     LogCompacted {
         topic: String,
         partition: PartitionIndex,
@@ -291,7 +291,7 @@ pub enum EventKind {
         offset: Offset,
         cause: String,
     },
-    /// A consumer group went over to another state.
+    /// A consumer group changed its state.
     GroupChanged {
         group: String,
         from: String,
@@ -300,11 +300,11 @@ pub enum EventKind {
         members: u32,
         cause: String,
     },
-    /// Another producer took over a transactional id: the one before can write nothing more.
+    /// Another producer took over a transactional id, so the previous one can no longer write.
     ProducerFenced {
         transactional_id: String,
         producer_id: ProducerId,
-        /// The newer producer's.
+        /// The epoch of the new producer.
         producer_epoch: ProducerEpoch,
         /// Partitions of the transaction that the fenced producer had open, which is aborted; 0 without one.
         partitions: u32,
@@ -325,26 +325,26 @@ pub enum EventKind {
         first: Offset,
         cause: String,
     },
-    /// A broker gave up its copy of a partition's records and fetches them again.
+    /// A broker discarded its replica of a partition and fetches it again.
     ReplicaRenewed {
         topic: String,
         partition: PartitionIndex,
-        /// Where the damaged files are now; `None` after a failed sync: what was synced before is kept.
+        /// Where the damaged files were moved. `None` after a failed sync, where the data synced earlier is kept.
         aside: Option<String>,
         cause: String,
     },
-    /// A broker wrote down what all metadata committed before an offset comes to.
+    /// A broker wrote a metadata snapshot of everything committed before an offset.
     SnapshotWritten {
         offset: Offset,
         bytes: u64,
     },
-    /// A broker took over the controller's snapshot, because the log it would have read on is gone.
+    /// A broker fetched the controller's metadata snapshot, because the part of the log that it needed was deleted.
     SnapshotFetched {
         offset: Offset,
         bytes: u64,
         from: BrokerId,
     },
-    /// A snapshot is not what was written; another serves, or it is made or fetched again.
+    /// A metadata snapshot is corrupt. Another one is used, or it is written or fetched again.
     SnapshotDamaged {
         offset: Offset,
         cause: String,
@@ -361,15 +361,15 @@ pub enum EventKind {
         cause: String,
     },
     LimitReached {
-        /// Of what there are too many, and for what.
+        /// What has reached its limit.
         what: String,
         limit: u64,
     },
 }
 
-/// How an event is coloured: health and nothing else.
+/// What an event means for the cluster's health. It decides the event's colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Severity {
+pub enum EventSeverity {
     Neutral,
     Good,
     Warning,
@@ -377,8 +377,8 @@ pub enum Severity {
 }
 
 impl EventKind {
-    /// Whether the event is good or bad news.
-    pub fn severity(&self) -> Severity {
+    /// What the event means for the cluster's health.
+    pub fn severity(&self) -> EventSeverity {
         use EventKind::*;
         match self {
             LeaderElected { unclean: true, .. }
@@ -394,31 +394,31 @@ impl EventKind {
             | LinkCut { .. }
             | StorageFailed { .. }
             | SnapshotDamaged { .. }
-            | LogDamaged { .. } => Severity::Bad,
-            BrokerStarted { clean: true, .. } | StorageHealed { .. } => Severity::Good,
+            | LogDamaged { .. } => EventSeverity::Bad,
+            BrokerStarted { clean: true, .. } | StorageHealed { .. } => EventSeverity::Good,
             BrokerResumed { .. }
             | BrokerAdded { .. }
             | BrokerUnfenced { .. }
             | FirstProduceAcked { .. }
             | HangingAborted { .. }
-            | LinkHealed { .. } => Severity::Good,
-            IsrChanged { from, to, .. } if to.len() > from.len() => Severity::Good,
-            IsrChanged { from, to, .. } if to.len() < from.len() => Severity::Warning,
+            | LinkHealed { .. } => EventSeverity::Good,
+            IsrChanged { from, to, .. } if to.len() > from.len() => EventSeverity::Good,
+            IsrChanged { from, to, .. } if to.len() < from.len() => EventSeverity::Warning,
             BrokerUnheard { .. }
             | BrokerFenced { .. }
             | ProducerFenced { .. }
             | TransactionAborted { .. }
             | LogTruncated { .. }
-            | ReplicaRenewed { .. } => Severity::Warning,
+            | ReplicaRenewed { .. } => EventSeverity::Warning,
             BrokerStarted { .. }
             | BrokerPaused { .. }
             | LinkSlowed { .. }
             | PortsTaken { .. }
             | MachineOverloaded { .. }
             | LimitReached { .. }
-            | ConnectionRefused { .. } => Severity::Warning,
-            LogRecovered { cut_bytes, .. } if *cut_bytes > 0 => Severity::Warning,
-            _ => Severity::Neutral,
+            | ConnectionRefused { .. } => EventSeverity::Warning,
+            LogRecovered { cut_bytes, .. } if *cut_bytes > 0 => EventSeverity::Warning,
+            _ => EventSeverity::Neutral,
         }
     }
 
@@ -476,8 +476,8 @@ impl EventKind {
         }
     }
 
-    /// The brokers that lead, led, joined, left, get or give a replica by it.
-    pub fn moves(&self) -> Vec<BrokerId> {
+    /// The brokers that gain or lose a leadership, an ISR membership or a replica through this event.
+    pub fn affected_brokers(&self) -> Vec<BrokerId> {
         use EventKind::*;
         match self {
             LeaderElected { from, to, .. } => from.iter().chain(to).copied().collect(),
@@ -493,7 +493,7 @@ impl EventKind {
         }
     }
 
-    /// The other end of the link that it happened to.
+    /// For a link event, the other end of the link.
     pub fn link_to(&self) -> Option<BrokerId> {
         use EventKind::*;
         match self {
@@ -502,7 +502,7 @@ impl EventKind {
         }
     }
 
-    /// The broker the event is about, if that is another than the one that reports it.
+    /// The broker that the event is about, if it is not the reporting one.
     pub fn subject(&self) -> Option<BrokerId> {
         use EventKind::*;
         match self {

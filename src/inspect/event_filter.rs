@@ -5,96 +5,96 @@ use std::fmt;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 
-use super::{Event, EventKind};
+use super::{ClusterEvent, EventKind};
 
-/// Kinds of events that are looked for together.
+/// A category of events, for filtering.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum EventGroup {
+pub enum EventCategory {
     Topics,
-    /// Of controllers and of leaders.
+    /// Controller and leader elections.
     Elections,
     InSync,
-    /// Replicas on their way to other brokers.
+    /// Partition reassignments.
     Moves,
-    /// What brokers are to the cluster, and how they come and go by themselves.
+    /// Brokers starting, stopping, registering and being fenced.
     Brokers,
-    /// What was broken, by somebody or by itself, and mended.
+    /// Injected or real faults, and their repair.
     Faults,
-    /// What became of the files.
+    /// Changes to log files and metadata snapshots.
     Logs,
     /// Consumer groups.
     Groups,
-    /// Transactions that ended otherwise than their producers wanted.
+    /// Transactions that were aborted or fenced against their producer's intent.
     Transactions,
     Clients,
-    /// How time passes, and what was let through while it stood still.
+    /// Changes to the cluster's clock, and messages released while it was paused.
     Time,
 }
 
-impl EventGroup {
-    pub const ALL: [EventGroup; 11] = [
-        EventGroup::Topics,
-        EventGroup::Elections,
-        EventGroup::InSync,
-        EventGroup::Moves,
-        EventGroup::Brokers,
-        EventGroup::Faults,
-        EventGroup::Logs,
-        EventGroup::Groups,
-        EventGroup::Transactions,
-        EventGroup::Clients,
-        EventGroup::Time,
+impl EventCategory {
+    pub const ALL: [EventCategory; 11] = [
+        EventCategory::Topics,
+        EventCategory::Elections,
+        EventCategory::InSync,
+        EventCategory::Moves,
+        EventCategory::Brokers,
+        EventCategory::Faults,
+        EventCategory::Logs,
+        EventCategory::Groups,
+        EventCategory::Transactions,
+        EventCategory::Clients,
+        EventCategory::Time,
     ];
 
-    /// As the window writes it.
+    /// The name shown in the window.
     pub fn name(self) -> &'static str {
         match self {
-            EventGroup::Topics => "Topics",
-            EventGroup::Elections => "Elections",
-            EventGroup::InSync => "In-sync sets",
-            EventGroup::Moves => "Moves",
-            EventGroup::Brokers => "Brokers",
-            EventGroup::Faults => "Faults",
-            EventGroup::Logs => "Logs",
-            EventGroup::Groups => "Groups",
-            EventGroup::Transactions => "Transactions",
-            EventGroup::Clients => "Clients",
-            EventGroup::Time => "Time",
+            EventCategory::Topics => "Topics",
+            EventCategory::Elections => "Elections",
+            EventCategory::InSync => "In-sync sets",
+            EventCategory::Moves => "Moves",
+            EventCategory::Brokers => "Brokers",
+            EventCategory::Faults => "Faults",
+            EventCategory::Logs => "Logs",
+            EventCategory::Groups => "Groups",
+            EventCategory::Transactions => "Transactions",
+            EventCategory::Clients => "Clients",
+            EventCategory::Time => "Time",
         }
     }
 
-    /// As `klar ctl` takes it.
-    pub fn word(self) -> &'static str {
+    /// The name that `klar ctl` accepts.
+    pub fn cli_name(self) -> &'static str {
         match self {
-            EventGroup::Topics => "topics",
-            EventGroup::Elections => "elections",
-            EventGroup::InSync => "in-sync",
-            EventGroup::Moves => "moves",
-            EventGroup::Brokers => "brokers",
-            EventGroup::Faults => "faults",
-            EventGroup::Logs => "logs",
-            EventGroup::Groups => "groups",
-            EventGroup::Transactions => "transactions",
-            EventGroup::Clients => "clients",
-            EventGroup::Time => "time",
+            EventCategory::Topics => "topics",
+            EventCategory::Elections => "elections",
+            EventCategory::InSync => "in-sync",
+            EventCategory::Moves => "moves",
+            EventCategory::Brokers => "brokers",
+            EventCategory::Faults => "faults",
+            EventCategory::Logs => "logs",
+            EventCategory::Groups => "groups",
+            EventCategory::Transactions => "transactions",
+            EventCategory::Clients => "clients",
+            EventCategory::Time => "time",
         }
     }
 }
 
 impl EventKind {
-    /// What kind of event this is, roughly.
-    pub fn group(&self) -> EventGroup {
+    /// The event's category.
+    pub fn group(&self) -> EventCategory {
         use EventKind::*;
         match self {
             TopicCreated { .. }
             | TopicDeleted { .. }
             | PartitionsAdded { .. }
-            | ConfigChanged { .. } => EventGroup::Topics,
+            | ConfigChanged { .. } => EventCategory::Topics,
             ControllerChanged { .. } | LeaderElected { .. } | FirstProduceAcked { .. } => {
-                EventGroup::Elections
+                EventCategory::Elections
             }
-            IsrChanged { .. } | MorePartitionsChanged { .. } => EventGroup::InSync,
-            ReassignmentBegan { .. } | ReassignmentEnded { .. } => EventGroup::Moves,
+            IsrChanged { .. } | MorePartitionsChanged { .. } => EventCategory::InSync,
+            ReassignmentBegan { .. } | ReassignmentEnded { .. } => EventCategory::Moves,
             BrokerStarted { .. }
             | BrokerStopped { .. }
             | BrokerAdded { .. }
@@ -104,7 +104,7 @@ impl EventKind {
             | BrokerUnheard { .. }
             | BrokerFenced { .. }
             | BrokerUnfenced { .. }
-            | ShutdownBegan { .. } => EventGroup::Brokers,
+            | ShutdownBegan { .. } => EventCategory::Brokers,
             BrokerCrashed { .. }
             | BrokerKilled { .. }
             | PlugPulled { .. }
@@ -116,7 +116,7 @@ impl EventKind {
             | LinkHealed { .. }
             | LogDamaged { .. }
             | StorageFailed { .. }
-            | StorageHealed { .. } => EventGroup::Faults,
+            | StorageHealed { .. } => EventCategory::Faults,
             LogTruncated { .. }
             | SegmentRolled { .. }
             | SegmentsDeleted { .. }
@@ -125,24 +125,24 @@ impl EventKind {
             | ReplicaRenewed { .. }
             | SnapshotWritten { .. }
             | SnapshotFetched { .. }
-            | SnapshotDamaged { .. } => EventGroup::Logs,
-            GroupChanged { .. } => EventGroup::Groups,
+            | SnapshotDamaged { .. } => EventCategory::Logs,
+            GroupChanged { .. } => EventCategory::Groups,
             ProducerFenced { .. } | TransactionAborted { .. } | HangingAborted { .. } => {
-                EventGroup::Transactions
+                EventCategory::Transactions
             }
-            ConnectionRefused { .. } | LimitReached { .. } => EventGroup::Clients,
+            ConnectionRefused { .. } | LimitReached { .. } => EventCategory::Clients,
             TimeSlowed { .. }
             | MachineOverloaded { .. }
             | TimePaused { .. }
             | TimeResumed { .. }
             | MessageStepped { .. }
             | ReplicationFrozen { .. }
-            | ReplicationThawed { .. } => EventGroup::Time,
+            | ReplicationThawed { .. } => EventCategory::Time,
         }
     }
 
     /// The consumer group it is about.
-    pub fn of_group(&self) -> Option<&str> {
+    pub fn group_id(&self) -> Option<&str> {
         match self {
             EventKind::GroupChanged { group, .. } => Some(group),
             _ => None,
@@ -150,7 +150,7 @@ impl EventKind {
     }
 
     /// The transactional id it is about.
-    pub fn of_transaction(&self) -> Option<&str> {
+    pub fn transactional_id(&self) -> Option<&str> {
         match self {
             EventKind::ProducerFenced {
                 transactional_id, ..
@@ -162,11 +162,11 @@ impl EventKind {
         }
     }
 
-    /// The controller reports it, and it happened to a topic rather than to the controller.
-    fn is_decided(&self) -> bool {
+    /// Whether this is a controller's decision about a topic, rather than something that happened to the controller.
+    fn is_controller_decision(&self) -> bool {
         let of_topics = matches!(
             self.group(),
-            EventGroup::Topics | EventGroup::InSync | EventGroup::Moves
+            EventCategory::Topics | EventCategory::InSync | EventCategory::Moves
         );
         of_topics || matches!(self, EventKind::LeaderElected { .. })
     }
@@ -176,9 +176,9 @@ impl EventKind {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum EventSubject {
     Broker(BrokerId),
-    /// Both its directions, the lower number first.
+    /// A link in both directions, with the lower broker id first.
     Link(BrokerId, BrokerId),
-    /// With all its partitions.
+    /// A topic and all its partitions.
     Topic(String),
     Partition(String, PartitionIndex),
     Group(String),
@@ -188,21 +188,21 @@ pub enum EventSubject {
 
 impl EventSubject {
     /// The link that an event happened to.
-    pub fn link_of(event: &Event) -> Option<EventSubject> {
+    pub fn link_of(event: &ClusterEvent) -> Option<EventSubject> {
         let (from, to) = (event.broker?, event.kind.link_to()?);
         Some(EventSubject::Link(from.min(to), from.max(to)))
     }
 
     /// Whether an event is about it.
-    pub fn is_of(&self, event: &Event) -> bool {
+    pub fn matches(&self, event: &ClusterEvent) -> bool {
         let topic = event.kind.topic();
         match self {
             EventSubject::Broker(id) => is_about_broker(event, *id),
             EventSubject::Link(..) => EventSubject::link_of(event).as_ref() == Some(self),
             EventSubject::Topic(name) => topic.is_some_and(|(about, _)| about == name),
             EventSubject::Partition(name, index) => topic == Some((name, Some(*index))),
-            EventSubject::Group(name) => event.kind.of_group() == Some(name),
-            EventSubject::Transaction(id) => event.kind.of_transaction() == Some(id),
+            EventSubject::Group(name) => event.kind.group_id() == Some(name),
+            EventSubject::Transaction(id) => event.kind.transactional_id() == Some(id),
         }
     }
 }
@@ -220,55 +220,55 @@ impl fmt::Display for EventSubject {
     }
 }
 
-/// Whether it happened to a broker, on it, or to what it leads or holds.
-fn is_about_broker(event: &Event, id: BrokerId) -> bool {
+/// Whether the event happened to the broker, on it, or to a partition that it leads or hosts.
+fn is_about_broker(event: &ClusterEvent, id: BrokerId) -> bool {
     let kind = &event.kind;
-    let happened_there = event.about() == Some(id) && !kind.is_decided();
-    happened_there || kind.link_to() == Some(id) || kind.moves().contains(&id)
+    let happened_there = event.about() == Some(id) && !kind.is_controller_decision();
+    happened_there || kind.link_to() == Some(id) || kind.affected_brokers().contains(&id)
 }
 
-/// What is wanted of all events.
+/// Selects events by category, subject and text.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct EventFilter {
-    /// Any of these; all if there are none.
-    pub groups: BTreeSet<EventGroup>,
+    /// The categories to include; empty means all.
+    pub groups: BTreeSet<EventCategory>,
     pub about: Option<EventSubject>,
-    /// In the event's sentence or in who tells it, however its letters are written.
+    /// Text to find in the event's sentence or reporter, ignoring case.
     pub text: String,
 }
 
 impl EventFilter {
-    /// Whether it leaves nothing out.
+    /// Whether the filter matches every event.
     pub fn is_open(&self) -> bool {
         self.groups.is_empty() && self.about.is_none() && self.text.trim().is_empty()
     }
 
-    /// Chooses a group, or leaves it out again.
-    pub fn turn(&mut self, group: EventGroup) {
+    /// Selects or deselects a category.
+    pub fn toggle(&mut self, group: EventCategory) {
         if !self.groups.remove(&group) {
             self.groups.insert(group);
         }
     }
 
-    /// Whether an event is wanted.
-    pub fn takes(&self, event: &Event) -> bool {
-        self.takes_group(event.kind.group()) && self.takes_but_for_group(event)
+    /// Whether an event passes the filter.
+    pub fn matches(&self, event: &ClusterEvent) -> bool {
+        self.matches_category(event.kind.group()) && self.matches_ignoring_category(event)
     }
 
-    /// Whether events of a group are wanted.
-    pub fn takes_group(&self, group: EventGroup) -> bool {
+    /// Whether a category passes the filter.
+    pub fn matches_category(&self, group: EventCategory) -> bool {
         self.groups.is_empty() || self.groups.contains(&group)
     }
 
-    /// Whether an event would be wanted if all groups were.
-    pub fn takes_but_for_group(&self, event: &Event) -> bool {
+    /// Whether an event passes the filter if categories are ignored.
+    pub fn matches_ignoring_category(&self, event: &ClusterEvent) -> bool {
         let wanted = self.text.trim().to_lowercase();
-        let says = || {
-            let told = format!("{}: {}", event.reporter(), event.kind.sentence());
-            told.to_lowercase().contains(&wanted)
+        let contains_text = || {
+            let line = format!("{}: {}", event.reporter(), event.kind.sentence());
+            line.to_lowercase().contains(&wanted)
         };
         let about = self.about.as_ref();
-        about.is_none_or(|about| about.is_of(event)) && (wanted.is_empty() || says())
+        about.is_none_or(|about| about.matches(event)) && (wanted.is_empty() || contains_text())
     }
 }
 
@@ -278,8 +278,8 @@ mod tests {
 
     use super::*;
 
-    fn event(broker: i32, kind: EventKind) -> Event {
-        Event {
+    fn event(broker: i32, kind: EventKind) -> ClusterEvent {
+        ClusterEvent {
             number: 1,
             time: Time(0),
             broker: Some(BrokerId(broker)),
@@ -309,7 +309,7 @@ mod tests {
     #[test]
     fn an_election_is_about_who_leads_and_led_but_not_about_the_controller() {
         let election = event(1, elected(2, 3));
-        let takes = |id| about(EventSubject::Broker(BrokerId(id))).takes(&election);
+        let takes = |id| about(EventSubject::Broker(BrokerId(id))).matches(&election);
         assert_eq!((takes(1), takes(2), takes(3)), (false, true, true));
     }
 
@@ -331,9 +331,9 @@ mod tests {
                 cause: "segment.ms was over".into(),
             },
         );
-        let takes = |id, event| about(EventSubject::Broker(BrokerId(id))).takes(event);
+        let takes = |id, event| about(EventSubject::Broker(BrokerId(id))).matches(event);
         let link = |a, b| about(EventSubject::Link(BrokerId(a), BrokerId(b)));
-        assert!(link(1, 3).takes(&cut) && !link(1, 2).takes(&cut));
+        assert!(link(1, 3).matches(&cut) && !link(1, 2).matches(&cut));
         assert_eq!([1, 2, 3].map(|id| takes(id, &cut)), [true, false, true]);
         assert_eq!([1, 2, 3].map(|id| takes(id, &rolled)), [false, false, true]);
     }
@@ -342,24 +342,24 @@ mod tests {
     fn a_topic_takes_its_partitions_and_a_partition_only_itself() {
         let election = event(1, elected(2, 3));
         let orders = |index| EventSubject::Partition("orders".into(), PartitionIndex(index));
-        assert!(about(EventSubject::Topic("orders".into())).takes(&election));
-        assert!(!about(EventSubject::Topic("order".into())).takes(&election));
-        assert!(about(orders(1)).takes(&election));
-        assert!(!about(orders(0)).takes(&election));
+        assert!(about(EventSubject::Topic("orders".into())).matches(&election));
+        assert!(!about(EventSubject::Topic("order".into())).matches(&election));
+        assert!(about(orders(1)).matches(&election));
+        assert!(!about(orders(0)).matches(&election));
     }
 
     #[test]
-    fn groups_and_text_are_both_asked_for() {
+    fn category_and_text_must_both_match() {
         let election = event(1, elected(2, 3));
         let filter = |group, text: &str| EventFilter {
             groups: BTreeSet::from([group]),
             about: None,
             text: text.into(),
         };
-        assert!(filter(EventGroup::Elections, " EPOCH 5").takes(&election));
-        assert!(filter(EventGroup::Elections, "broker 1").takes(&election));
-        assert!(!filter(EventGroup::Elections, "epoch 6").takes(&election));
-        assert!(!filter(EventGroup::Topics, "epoch 5").takes(&election));
-        assert!(EventFilter::default().takes(&election));
+        assert!(filter(EventCategory::Elections, " EPOCH 5").matches(&election));
+        assert!(filter(EventCategory::Elections, "broker 1").matches(&election));
+        assert!(!filter(EventCategory::Elections, "epoch 6").matches(&election));
+        assert!(!filter(EventCategory::Topics, "epoch 5").matches(&election));
+        assert!(EventFilter::default().matches(&election));
     }
 }

@@ -1,37 +1,37 @@
-//! Events as lines of a file: for people, and for programs.
+//! Formats events as lines of text or JSON for export.
 
-use super::Event;
+use super::ClusterEvent;
 
-/// How events are written down.
+/// The format of exported events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum EventForm {
-    /// Moment, broker and sentence.
+pub enum EventFormat {
+    /// Time, broker and sentence.
     #[default]
     Text,
-    /// One JSON object a line, with everything there is of the event.
+    /// One JSON object per line, with all of the event's fields.
     JsonLines,
 }
 
-impl EventForm {
-    /// How a file of this form ends, by custom.
+impl EventFormat {
+    /// The usual file extension.
     pub fn extension(self) -> &'static str {
         match self {
-            EventForm::Text => "txt",
-            EventForm::JsonLines => "jsonl",
+            EventFormat::Text => "txt",
+            EventFormat::JsonLines => "jsonl",
         }
     }
 }
 
-impl Event {
-    /// The event on one line, without its end.
-    pub fn line(&self, form: EventForm) -> String {
+impl ClusterEvent {
+    /// Formats the event as one line, without a line ending.
+    pub fn line(&self, form: EventFormat) -> String {
         match form {
-            EventForm::Text => {
-                let (moment, teller) = (self.time.iso(), self.reporter());
-                format!("{moment}  {teller}  {}", self.kind.sentence())
+            EventFormat::Text => {
+                let (time, reporter) = (self.time.iso(), self.reporter());
+                format!("{time}  {reporter}  {}", self.kind.sentence())
             }
-            EventForm::JsonLines => {
-                serde_json::to_string(self).expect("every part of an event has a form in JSON")
+            EventFormat::JsonLines => {
+                serde_json::to_string(self).expect("events serialize to JSON")
             }
         }
     }
@@ -44,8 +44,8 @@ mod tests {
     use super::*;
     use crate::EventKind;
 
-    fn deleted(cause: &str) -> Event {
-        Event {
+    fn deleted(cause: &str) -> ClusterEvent {
+        ClusterEvent {
             number: 7,
             time: Time::from_ms(1_709_210_096_789),
             broker: Some(BrokerId(2)),
@@ -57,18 +57,18 @@ mod tests {
     }
 
     #[test]
-    fn a_line_for_people_has_moment_broker_and_sentence() {
+    fn text_line_has_time_broker_and_sentence() {
         assert_eq!(
-            deleted("asked for by a\nb").line(EventForm::Text),
+            deleted("asked for by a\nb").line(EventFormat::Text),
             "2024-02-29T12:34:56.789Z  broker 2  Topic orders deleted: asked for by a\\nb."
         );
     }
 
     #[test]
-    fn a_line_for_programs_is_read_back_as_the_same_event() {
+    fn json_line_round_trips() {
         let event = deleted("asked for by \"me\"\n");
-        let line = event.line(EventForm::JsonLines);
+        let line = event.line(EventFormat::JsonLines);
         assert!(!line.contains('\n'), "{line}");
-        assert_eq!(serde_json::from_str::<Event>(&line).unwrap(), event);
+        assert_eq!(serde_json::from_str::<ClusterEvent>(&line).unwrap(), event);
     }
 }

@@ -1,7 +1,7 @@
-//! The length of an outage, step by step: from a broker's death to the first produce acknowledged without it.
+//! The timeline of a failover, from a broker's failure to the first produce request acknowledged without it.
 //!
 //! All inputs are recorded events with their times, or settings that a broker reported, so a snapshot is enough. A step
-//! that was not recorded is missing, never guessed.
+//! that was not recorded is left out, never guessed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,18 +9,21 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use serde::Serialize;
 
-use super::{ClusterSnapshot, Event, EventKind};
+// These earlier names stay for programs that were written against a release.
+#[doc(hidden)]
+pub use self::{FailoverCause as Cause, FailoverStage as Stage, GoverningSetting as Governs};
+use super::{ClusterEvent, ClusterSnapshot, EventKind};
 
-const SESSION: &str = "broker.session.timeout.ms";
+const SESSION_TIMEOUT_KEY: &str = "broker.session.timeout.ms";
 
-/// What a failover begins with.
+/// What triggered a failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Cause {
+pub enum FailoverCause {
     Killed,
     Crashed,
     Paused,
-    /// A clean stop: it tells the controller itself.
+    /// A controlled shutdown, which the broker announces to the controller.
     Stopped,
     /// A link to or from it was cut.
     Cut,
@@ -29,32 +32,32 @@ pub enum Cause {
 /// One step of a failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Stage {
+pub enum FailoverStage {
     Began,
     /// It was the controller, and another one took over.
     ControllerElected,
     /// The controller noticed.
     Detected,
     Fenced,
-    /// What it led has another leader.
+    /// Its partitions have new leaders.
     Elected,
-    /// The first produce was acknowledged by one of them.
+    /// A new leader acknowledged its first produce request.
     Acked,
 }
 
 /// The setting that decides how long a step takes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Governs {
+pub struct GoverningSetting {
     pub setting: &'static str,
-    /// As a broker told it; `None` for a client's.
+    /// The value that a broker reported; `None` for a client setting.
     pub value: Option<String>,
-    /// What part of it, or whose it is: `a third of`.
+    /// A qualifier shown before the name, such as `a third of`.
     pub which: &'static str,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct FailoverStep {
-    pub stage: Stage,
+    pub stage: FailoverStage,
     /// `None` while it was not recorded.
     pub time: Option<Time>,
     /// The event that reports it, by its number.
@@ -62,51 +65,51 @@ pub struct FailoverStep {
     pub since_began_us: Option<u64>,
     pub since_last_us: Option<u64>,
     pub what: String,
-    pub governs: Option<Governs>,
+    pub governs: Option<GoverningSetting>,
 }
 
-/// How the cluster got over the end of one broker.
+/// How the cluster recovered from the failure of one broker.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Failover {
     pub broker: BrokerId,
-    pub cause: Cause,
+    pub cause: FailoverCause,
     /// The broker is in use again.
     pub is_back: bool,
-    /// In the order of their times; those that are missing last.
+    /// Sorted by time, with steps that were not recorded last.
     pub steps: Vec<FailoverStep>,
 }
 
-/// A partition failed over.
-type Place<'a> = (&'a str, PartitionIndex);
+/// A topic and a partition.
+type PartitionRef<'a> = (&'a str, PartitionIndex);
 
-impl Cause {
-    pub fn word(self) -> &'static str {
+impl FailoverCause {
+    pub fn label(self) -> &'static str {
         match self {
-            Cause::Killed => "killed",
-            Cause::Crashed => "crashed",
-            Cause::Paused => "paused",
-            Cause::Stopped => "stopped",
-            Cause::Cut => "cut off",
+            FailoverCause::Killed => "killed",
+            FailoverCause::Crashed => "crashed",
+            FailoverCause::Paused => "paused",
+            FailoverCause::Stopped => "stopped",
+            FailoverCause::Cut => "cut off",
         }
     }
 }
 
-impl Stage {
-    pub fn word(self) -> &'static str {
+impl FailoverStage {
+    pub fn label(self) -> &'static str {
         match self {
-            Stage::Began => "began",
-            Stage::ControllerElected => "new controller",
-            Stage::Detected => "detected",
-            Stage::Fenced => "fenced",
-            Stage::Elected => "elected",
-            Stage::Acked => "first produce acked",
+            FailoverStage::Began => "began",
+            FailoverStage::ControllerElected => "new controller",
+            FailoverStage::Detected => "detected",
+            FailoverStage::Fenced => "fenced",
+            FailoverStage::Elected => "elected",
+            FailoverStage::Acked => "first produce acked",
         }
     }
 }
 
-impl Governs {
+impl GoverningSetting {
     /// `a third of broker.session.timeout.ms = 700`.
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         let which = match self.which {
             "" => String::new(),
             which => format!("{which} "),
@@ -119,67 +122,74 @@ impl Governs {
 }
 
 impl Failover {
-    /// The last time a broker failed, as far as the picture's events go back.
-    pub fn of(picture: &ClusterSnapshot, broker: BrokerId) -> Option<Failover> {
-        Failover::within(picture, broker, None)
+    /// The broker's most recent failover among the snapshot's events.
+    pub fn of_broker(snapshot: &ClusterSnapshot, broker: BrokerId) -> Option<Failover> {
+        Failover::from_events(snapshot, broker, None)
     }
 
-    /// The failover that gave a partition its leader, if that is how it came by it.
+    /// The failover that elected the partition's current leader, if there was one.
     pub fn of_partition(
-        picture: &ClusterSnapshot,
+        snapshot: &ClusterSnapshot,
         topic: &str,
         index: PartitionIndex,
     ) -> Option<Failover> {
-        let mut events = picture.events.iter().rev();
+        let mut events = snapshot.events.iter().rev();
         let (number, from) = events.find_map(|event| match &event.kind {
-            EventKind::LeaderElected { from, .. } if is_at(&event.kind, (topic, index)) => {
+            EventKind::LeaderElected { from, .. }
+                if is_about_partition(&event.kind, (topic, index)) =>
+            {
                 Some((event.number, *from))
             }
             _ => None,
         })?;
-        let failover = Failover::within(picture, from?, Some((topic, index)))?;
-        let elected = failover.step(Stage::Elected)?.event;
+        let failover = Failover::from_events(snapshot, from?, Some((topic, index)))?;
+        let elected = failover.step(FailoverStage::Elected)?.event;
         (elected == Some(number)).then_some(failover)
     }
 
     /// The newest failover of any broker.
-    pub fn newest(picture: &ClusterSnapshot) -> Option<Failover> {
-        // Once a frame: brokers that never failed cost no walk of their own through the events.
-        let begun = picture.events.iter().filter_map(|event| beginning(event));
+    pub fn newest(snapshot: &ClusterSnapshot) -> Option<Failover> {
+        // This runs every frame, so only brokers that have failed get their own scan of the events.
+        let begun = snapshot
+            .events
+            .iter()
+            .filter_map(|event| failover_trigger(event));
         let ids = begun.flat_map(|(_, of, other)| std::iter::once(of).chain(other));
         let ids: BTreeSet<BrokerId> = ids.collect();
-        let all = ids.into_iter().filter_map(|id| Failover::of(picture, id));
-        // Nobody failed over to anybody where all ended at once, or one was back before it was missed.
+        let all = ids
+            .into_iter()
+            .filter_map(|id| Failover::of_broker(snapshot, id));
+        // There was no failover if all brokers died at once, or if one was back before the controller noticed.
         let all = all.filter(|one| one.steps.len() > 1);
         all.max_by_key(Failover::began)
     }
 
-    fn within(
-        picture: &ClusterSnapshot,
+    fn from_events(
+        snapshot: &ClusterSnapshot,
         broker: BrokerId,
-        place: Option<Place<'_>>,
+        partition: Option<PartitionRef<'_>>,
     ) -> Option<Failover> {
-        // Events of a remote cluster say when klar noticed a change, which times no failover.
-        if picture.remote.is_some() {
+        // A remote cluster's events carry the time when klar noticed a change, so they cannot time a failover.
+        if snapshot.remote.is_some() {
             return None;
         }
-        let span = Span::newest(picture, broker)?;
-        let told = Told {
-            picture,
+        let span = OutageSpan::newest(snapshot, broker)?;
+        let builder = FailoverStepBuilder {
+            snapshot,
             broker,
             span: &span,
-            place,
+            partition,
         };
-        let mut steps = told.steps();
+        let mut steps = builder.steps();
         if span.is_over {
-            // What has not come by then does not come any more.
+            // Steps that have not happened by now never will.
             steps.retain(|step| step.time.is_some());
         }
         Some(Failover {
             broker,
             cause: span.cause,
             is_back: span.is_over,
-            steps: in_order(steps),
+            steps: sort_and_time_steps(steps),
         })
     }
 
@@ -189,36 +199,37 @@ impl Failover {
         first.unwrap_or_default()
     }
 
-    pub fn step(&self, stage: Stage) -> Option<&FailoverStep> {
+    pub fn step(&self, stage: FailoverStage) -> Option<&FailoverStep> {
         self.steps.iter().find(|step| step.stage == stage)
     }
 }
 
-/// The events from a broker's end until it was in use again, or until now.
-struct Span<'a> {
-    cause: Cause,
-    events: &'a [Arc<Event>],
+/// The events from a broker's failure until it was back in use, or until now.
+struct OutageSpan<'a> {
+    cause: FailoverCause,
+    events: &'a [Arc<ClusterEvent>],
     is_over: bool,
 }
 
 /// A span whose end was not found yet.
 #[derive(Clone, Copy)]
-struct Open {
-    cause: Cause,
+struct OpenOutage {
+    cause: FailoverCause,
     from: usize,
     fenced: bool,
 }
 
-impl<'a> Span<'a> {
-    fn newest(picture: &'a ClusterSnapshot, broker: BrokerId) -> Option<Span<'a>> {
-        let events = &picture.events;
-        let (mut open, mut last): (Option<Open>, _) = (None, None);
+impl<'a> OutageSpan<'a> {
+    fn newest(snapshot: &'a ClusterSnapshot, broker: BrokerId) -> Option<OutageSpan<'a>> {
+        let events = &snapshot.events;
+        let (mut open, mut last): (Option<OpenOutage>, _) = (None, None);
         for (at, event) in events.iter().enumerate() {
-            if let Some(cause) = begins(event, broker) {
+            if let Some(cause) = trigger_for(event, broker) {
                 let before = open.as_ref();
-                // What nothing came of gives way, and a cut never hides anything else.
-                if before.is_none_or(|one| !one.fenced && cause != Cause::Cut) {
-                    open = Some(Open {
+                // A new failure replaces one that has not led to fencing, but a cut link never replaces another
+                // failure.
+                if before.is_none_or(|one| !one.fenced && cause != FailoverCause::Cut) {
+                    open = Some(OpenOutage {
                         cause,
                         from: at,
                         fenced: false,
@@ -235,62 +246,65 @@ impl<'a> Span<'a> {
                 EventKind::BrokerUnfenced { subject, .. } if *subject == broker => {
                     last = open.take().map(|one| (one, at)).or(last);
                 }
-                kind if mends(kind, event.broker, broker) => {
-                    open = open.filter(|one| one.fenced || !is_mended(one.cause, kind));
+                kind if may_repair(kind, event.broker, broker) => {
+                    open = open.filter(|one| one.fenced || !is_repaired_by(one.cause, kind));
                 }
                 _ => {}
             }
         }
         // A cut that fenced nobody is no failover.
-        let open = open.filter(|one| one.fenced || one.cause != Cause::Cut);
+        let open = open.filter(|one| one.fenced || one.cause != FailoverCause::Cut);
         let (one, end) = match (open, last) {
             (Some(one), _) => (one, events.len()),
             (None, last) => last?,
         };
-        let is_over = open.is_none() || started_again(picture, broker, one);
-        Some(Span {
+        let is_over = open.is_none() || has_restarted(snapshot, broker, one);
+        Some(OutageSpan {
             cause: one.cause,
             events: &events[one.from..end],
             is_over,
         })
     }
 
-    fn find(&self, is_it: impl Fn(&EventKind) -> bool) -> Option<&'a Event> {
+    fn find(&self, is_it: impl Fn(&EventKind) -> bool) -> Option<&'a ClusterEvent> {
         let mut events = self.events.iter();
         events.find(|event| is_it(&event.kind)).map(AsRef::as_ref)
     }
 }
 
-/// Whether the picture shows the broker in use after a new start: one that was back before it was missed is never
-/// unfenced, and with the plug pulled nobody was left to tell.
-fn started_again(picture: &ClusterSnapshot, broker: BrokerId, open: Open) -> bool {
-    let ended = matches!(open.cause, Cause::Killed | Cause::Crashed | Cause::Stopped);
-    let began = picture.events[open.from].time;
-    let mut brokers = picture.brokers.iter();
+/// Whether the snapshot shows the broker in use after a restart. Events alone do not show this: a broker that returns
+/// before it is fenced is never unfenced, and after a power loss no broker was left to report it.
+fn has_restarted(snapshot: &ClusterSnapshot, broker: BrokerId, open: OpenOutage) -> bool {
+    let ended = matches!(
+        open.cause,
+        FailoverCause::Killed | FailoverCause::Crashed | FailoverCause::Stopped
+    );
+    let began = snapshot.events[open.from].time;
+    let mut brokers = snapshot.brokers.iter();
     let found = brokers.find(|one| one.id == broker).filter(|_| ended);
     found.is_some_and(|one| one.is_in_use() && one.started > began)
 }
 
-/// What a failover may begin with, and of which brokers: a cut link has two ends.
-fn beginning(event: &Event) -> Option<(Cause, BrokerId, Option<BrokerId>)> {
+/// If the event can trigger a failover, returns the cause and the affected brokers. A cut link affects two.
+fn failover_trigger(event: &ClusterEvent) -> Option<(FailoverCause, BrokerId, Option<BrokerId>)> {
     let own = event.broker?;
     match &event.kind {
-        EventKind::BrokerKilled { .. } => Some((Cause::Killed, own, None)),
-        EventKind::BrokerCrashed { .. } => Some((Cause::Crashed, own, None)),
-        EventKind::BrokerPaused { .. } => Some((Cause::Paused, own, None)),
-        EventKind::ShutdownBegan { subject, .. } => Some((Cause::Stopped, *subject, None)),
-        EventKind::LinkCut { to, .. } => Some((Cause::Cut, own, Some(*to))),
+        EventKind::BrokerKilled { .. } => Some((FailoverCause::Killed, own, None)),
+        EventKind::BrokerCrashed { .. } => Some((FailoverCause::Crashed, own, None)),
+        EventKind::BrokerPaused { .. } => Some((FailoverCause::Paused, own, None)),
+        EventKind::ShutdownBegan { subject, .. } => Some((FailoverCause::Stopped, *subject, None)),
+        EventKind::LinkCut { to, .. } => Some((FailoverCause::Cut, own, Some(*to))),
         _ => None,
     }
 }
 
-fn begins(event: &Event, broker: BrokerId) -> Option<Cause> {
-    let (cause, of, other) = beginning(event)?;
+fn trigger_for(event: &ClusterEvent, broker: BrokerId) -> Option<FailoverCause> {
+    let (cause, of, other) = failover_trigger(event)?;
     (of == broker || other == Some(broker)).then_some(cause)
 }
 
-/// Whether an event may take back what a broker's failover began with.
-fn mends(kind: &EventKind, by: Option<BrokerId>, broker: BrokerId) -> bool {
+/// Whether the event may undo the trigger of this broker's failover.
+fn may_repair(kind: &EventKind, by: Option<BrokerId>, broker: BrokerId) -> bool {
     match kind {
         EventKind::BrokerResumed { .. } => by == Some(broker),
         EventKind::LinkHealed { to, .. } => by == Some(broker) || *to == broker,
@@ -298,21 +312,21 @@ fn mends(kind: &EventKind, by: Option<BrokerId>, broker: BrokerId) -> bool {
     }
 }
 
-fn is_mended(cause: Cause, kind: &EventKind) -> bool {
+fn is_repaired_by(cause: FailoverCause, kind: &EventKind) -> bool {
     let healed = matches!(kind, EventKind::LinkHealed { .. });
     match cause {
-        Cause::Cut => healed,
-        Cause::Paused => !healed,
+        FailoverCause::Cut => healed,
+        FailoverCause::Paused => !healed,
         _ => false,
     }
 }
 
-fn is_at(kind: &EventKind, (topic, index): Place<'_>) -> bool {
+fn is_about_partition(kind: &EventKind, (topic, index): PartitionRef<'_>) -> bool {
     kind.topic() == Some((topic, Some(index)))
 }
 
-/// Those that were recorded by their times, each with how long it took.
-fn in_order(mut steps: Vec<FailoverStep>) -> Vec<FailoverStep> {
+/// Sorts the steps by time and computes their durations.
+fn sort_and_time_steps(mut steps: Vec<FailoverStep>) -> Vec<FailoverStep> {
     steps.sort_by_key(|step| (step.time.is_none(), step.time));
     let began = steps.first().and_then(|step| step.time);
     let mut last = began;
@@ -327,20 +341,20 @@ fn in_order(mut steps: Vec<FailoverStep>) -> Vec<FailoverStep> {
     steps
 }
 
-/// What the events of one failover say of its steps.
-struct Told<'a> {
-    picture: &'a ClusterSnapshot,
+/// Builds the steps of one failover from its events.
+struct FailoverStepBuilder<'a> {
+    snapshot: &'a ClusterSnapshot,
     broker: BrokerId,
-    span: &'a Span<'a>,
-    /// Only this partition counts.
-    place: Option<Place<'a>>,
+    span: &'a OutageSpan<'a>,
+    /// If set, only this partition is considered.
+    partition: Option<PartitionRef<'a>>,
 }
 
-impl Told<'_> {
+impl FailoverStepBuilder<'_> {
     fn steps(&self) -> Vec<FailoverStep> {
         let mut steps = vec![self.began()];
         steps.extend(self.controller_elected());
-        if self.span.cause != Cause::Stopped {
+        if self.span.cause != FailoverCause::Stopped {
             steps.push(self.detected());
         }
         steps.push(self.fenced());
@@ -361,27 +375,30 @@ impl Told<'_> {
 
     fn began(&self) -> FailoverStep {
         let what = match self.span.cause {
-            Cause::Killed => "its thread ended, its connections were reset",
-            Cause::Crashed => "it ended by itself",
-            Cause::Paused => "it stands still, its connections stay",
-            Cause::Stopped => "it told the controller that it stops",
-            Cause::Cut => "a link of it was cut",
+            FailoverCause::Killed => "its thread ended, its connections were reset",
+            FailoverCause::Crashed => "it ended by itself",
+            FailoverCause::Paused => "it stands still, its connections stay",
+            FailoverCause::Stopped => "it told the controller that it stops",
+            FailoverCause::Cut => "a link of it was cut",
         };
         let event = self.span.events.first().map(AsRef::as_ref);
-        step(Stage::Began, event, what.to_owned())
+        step(FailoverStage::Began, event, what.to_owned())
     }
 
-    /// Only where the broker was the controller.
+    /// Returns a step only if the failed broker was the controller.
     fn controller_elected(&self) -> Option<FailoverStep> {
         let before = self.broker;
         let event = self.span.find(|kind| {
             matches!(kind, EventKind::ControllerChanged { from, .. } if *from == Some(before))
         })?;
-        let reset = matches!(self.span.cause, Cause::Killed | Cause::Crashed);
+        let reset = matches!(
+            self.span.cause,
+            FailoverCause::Killed | FailoverCause::Crashed
+        );
         let what = format!("{} decides instead", event.reporter());
-        let mut step = step(Stage::ControllerElected, Some(event), what);
+        let mut step = step(FailoverStage::ControllerElected, Some(event), what);
         step.governs = match (self.span.cause, reset) {
-            (Cause::Stopped, _) => None,
+            (FailoverCause::Stopped, _) => None,
             (_, true) => self.setting(
                 event,
                 "controller.quorum.election.backoff.max.ms",
@@ -392,8 +409,8 @@ impl Told<'_> {
         Some(step)
     }
 
-    /// What the controller gave the broker up for.
-    fn unheard(&self) -> Option<(&Event, Option<Time>, u64)> {
+    /// The event in which the controller declared the broker dead.
+    fn declared_dead(&self) -> Option<(&ClusterEvent, Option<Time>, u64)> {
         let mut events = self.span.events.iter();
         events.find_map(|event| match event.kind {
             EventKind::BrokerUnheard {
@@ -407,18 +424,18 @@ impl Told<'_> {
     }
 
     fn detected(&self) -> FailoverStep {
-        if let Some((event, lost, waited_ms)) = self.unheard() {
+        if let Some((event, lost, waited_ms)) = self.declared_dead() {
             let by = event.broker.map(|id| format!("controller {id}"));
             let by = by.unwrap_or_else(|| "the controller".to_owned());
             let what = match lost {
                 Some(_) => format!("{by} lost its connection"),
                 None => format!("{by} had no heartbeat for {waited_ms} ms"),
             };
-            let mut step = step(Stage::Detected, Some(event), what);
+            let mut step = step(FailoverStage::Detected, Some(event), what);
             step.time = lost.or(step.time);
             step.governs = match lost {
                 Some(_) => None,
-                None => self.setting(event, SESSION, ""),
+                None => self.setting(event, SESSION_TIMEOUT_KEY, ""),
             };
             return step;
         }
@@ -429,7 +446,7 @@ impl Told<'_> {
             Some(_) => "it registered anew before it was missed",
             None => "not yet",
         };
-        step(Stage::Detected, back, what.to_owned())
+        step(FailoverStage::Detected, back, what.to_owned())
     }
 
     fn fenced(&self) -> FailoverStep {
@@ -437,15 +454,15 @@ impl Told<'_> {
             matches!(kind, EventKind::BrokerFenced { subject, .. } if *subject == self.broker)
         });
         let Some(event) = event else {
-            return step(Stage::Fenced, None, "not yet".to_owned());
+            return step(FailoverStage::Fenced, None, "not yet".to_owned());
         };
         let what = match self.span.cause {
-            Cause::Stopped => "it was let go",
+            FailoverCause::Stopped => "it was let go",
             _ => "it leads nothing and is in no ISR",
         };
-        let mut step = step(Stage::Fenced, Some(event), what.to_owned());
-        if let Some((unheard, Some(_), _)) = self.unheard() {
-            step.governs = self.setting(unheard, SESSION, "a third of");
+        let mut step = step(FailoverStage::Fenced, Some(event), what.to_owned());
+        if let Some((unheard, Some(_), _)) = self.declared_dead() {
+            step.governs = self.setting(unheard, SESSION_TIMEOUT_KEY, "a third of");
         }
         step
     }
@@ -453,12 +470,14 @@ impl Told<'_> {
     fn elected(&self) -> FailoverStep {
         let all = self.span.events.iter().filter(|event| match &event.kind {
             EventKind::LeaderElected { from, to, .. } => {
-                let counts = self.place.is_none_or(|place| is_at(&event.kind, place));
+                let counts = self
+                    .partition
+                    .is_none_or(|place| is_about_partition(&event.kind, place));
                 *from == Some(self.broker) && to.is_some() && counts
             }
             _ => false,
         });
-        let (internal, users): (Vec<&Arc<Event>>, Vec<&Arc<Event>>) =
+        let (internal, users): (Vec<&Arc<ClusterEvent>>, Vec<&Arc<ClusterEvent>>) =
             all.partition(|event| self.is_internal(&event.kind));
         let Some(first) = users.first().or(internal.first()) else {
             let what = match (self.is_fenced(), self.leaderless()) {
@@ -466,9 +485,9 @@ impl Told<'_> {
                 (true, None) => "it led nothing".to_owned(),
                 (false, None) => "not yet".to_owned(),
             };
-            return step(Stage::Elected, None, what);
+            return step(FailoverStage::Elected, None, what);
         };
-        let mut what = leads(&first.kind);
+        let mut what = describe_election(&first.kind);
         match (users.len(), internal.len()) {
             (0 | 1, 0) | (0, 1) => {}
             (0, more) => what.push_str(&format!(", and {} more", more - 1)),
@@ -478,15 +497,15 @@ impl Told<'_> {
                 what.push_str(&format!(", and {} more, and {more} internal", users - 1));
             }
         }
-        step(Stage::Elected, Some(first), what)
+        step(FailoverStage::Elected, Some(first), what)
     }
 
-    /// The topic belongs to the brokers: fifty partitions of committed offsets would drown the users' own.
+    /// Whether the event is about an internal topic. Fifty offsets partitions would otherwise hide the user's own.
     fn is_internal(&self, kind: &EventKind) -> bool {
         let Some((name, _)) = kind.topic() else {
             return false;
         };
-        let mut topics = self.picture.topics.iter();
+        let mut topics = self.snapshot.topics.iter();
         topics.any(|topic| topic.internal && topic.name == name)
     }
 
@@ -508,23 +527,30 @@ impl Told<'_> {
     fn acked(&self) -> FailoverStep {
         let event = self.span.find(|kind| match kind {
             EventKind::FirstProduceAcked { after, .. } => {
-                *after == Some(self.broker) && self.place.is_none_or(|place| is_at(kind, place))
+                *after == Some(self.broker)
+                    && self
+                        .partition
+                        .is_none_or(|place| is_about_partition(kind, place))
             }
             _ => false,
         });
         let Some(event) = event else {
-            return step(Stage::Acked, None, "nobody has written yet".to_owned());
+            return step(
+                FailoverStage::Acked,
+                None,
+                "nobody has written yet".to_owned(),
+            );
         };
         let at = match event.kind.topic() {
             Some((topic, Some(index))) => format!("{topic}-{index}"),
             _ => String::new(),
         };
         let mut step = step(
-            Stage::Acked,
+            FailoverStage::Acked,
             Some(event),
             format!("{} acknowledged a produce to {at}", event.reporter()),
         );
-        step.governs = Some(Governs {
+        step.governs = Some(GoverningSetting {
             setting: "retry.backoff.ms",
             value: None,
             which: "the client's",
@@ -532,14 +558,19 @@ impl Told<'_> {
         step
     }
 
-    /// A setting as the broker has it that reported an event.
-    fn setting(&self, event: &Event, name: &'static str, which: &'static str) -> Option<Governs> {
-        let mut brokers = self.picture.brokers.iter();
+    /// The value of a setting on the broker that reported the event.
+    fn setting(
+        &self,
+        event: &ClusterEvent,
+        name: &'static str,
+        which: &'static str,
+    ) -> Option<GoverningSetting> {
+        let mut brokers = self.snapshot.brokers.iter();
         let settings = &brokers
             .find(|broker| Some(broker.id) == event.broker)?
             .settings;
         let (_, value, _) = settings.iter().find(|(key, _, _)| key == name)?;
-        Some(Governs {
+        Some(GoverningSetting {
             setting: name,
             value: Some(value.clone()),
             which,
@@ -547,7 +578,7 @@ impl Told<'_> {
     }
 }
 
-fn step(stage: Stage, event: Option<&Event>, what: String) -> FailoverStep {
+fn step(stage: FailoverStage, event: Option<&ClusterEvent>, what: String) -> FailoverStep {
     FailoverStep {
         stage,
         time: event.map(|event| event.time),
@@ -560,7 +591,7 @@ fn step(stage: Stage, event: Option<&Event>, what: String) -> FailoverStep {
 }
 
 /// `broker 3 leads orders-1 with epoch 5`.
-fn leads(kind: &EventKind) -> String {
+fn describe_election(kind: &EventKind) -> String {
     match kind {
         EventKind::LeaderElected {
             topic,

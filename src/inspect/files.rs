@@ -1,13 +1,13 @@
-//! The files that a broker left on disk, as read after it ended.
+//! The files that a broker left on disk, read after it stopped.
 
 use klar_base::ids::{BrokerId, Offset};
 use serde::{Deserialize, Serialize};
 
-/// Directories of a broker whose files are listed.
+/// The most directories that are listed for one broker.
 pub const DIRECTORIES_LISTED: usize = 1_000;
-/// Files listed of one directory.
+/// The most files that are listed for one directory.
 pub const DIRECTORY_FILES_LISTED: usize = 500;
-/// Files listed of one broker.
+/// The most files that are listed for one broker.
 pub const FILES_LISTED: usize = 10_000;
 
 /// A broker's directory.
@@ -15,7 +15,7 @@ pub const FILES_LISTED: usize = 10_000;
 pub struct BrokerFiles {
     pub broker: BrokerId,
     pub dir: String,
-    /// The files beside the logs first, then each log's by name; at most [`DIRECTORIES_LISTED`].
+    /// The broker's own directory first, then each log directory by name; at most [`DIRECTORIES_LISTED`].
     pub directories: Vec<DirectoryFiles>,
     /// Directories beyond the limit.
     pub left_out: u64,
@@ -28,23 +28,23 @@ pub struct BrokerFiles {
 pub struct DirectoryFiles {
     /// `orders-0`; empty for the broker's own directory.
     pub name: String,
-    /// Of all its files, listed or not.
+    /// The total size of all its files, listed or not.
     pub bytes: u64,
-    /// By name; at most [`DIRECTORY_FILES_LISTED`], and [`FILES_LISTED`] of all directories.
-    pub files: Vec<LeftFile>,
+    /// Sorted by name. At most [`DIRECTORY_FILES_LISTED`] here, and [`FILES_LISTED`] over all directories.
+    pub files: Vec<BrokerFile>,
     /// Files beyond the limits.
     pub left_out: u64,
     /// Why it could not be read, as a sentence.
     pub trouble: Option<String>,
 }
 
-/// One file.
+/// One file in a broker's directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeftFile {
+pub struct BrokerFile {
     pub name: String,
     pub kind: FileKind,
     pub bytes: u64,
-    /// Of a segment: its base offset, and one past the last offset it holds as far as that was read.
+    /// For a segment: its base offset and, if it was read, its end offset.
     pub offsets: Option<(Offset, Option<Offset>)>,
     /// Why it could not be read, as a sentence.
     pub trouble: Option<String>,
@@ -62,23 +62,23 @@ pub enum FileKind {
     LeaderEpochs,
     LogStart,
     AbortedTransactions,
-    /// How far a compacted log is clean.
+    /// The offset up to which a compacted log is clean.
     Compaction,
-    /// Segments became one when the broker ended; the next start removes those that are part of it.
+    /// Segments were being merged when the broker stopped. The next start removes the merged-in segments.
     Merge,
-    /// Whose records the directory holds.
+    /// The id of the topic that the directory belongs to.
     TopicId,
     RecoveryPoints,
     /// How the last run ended.
     CleanStop,
-    /// Being replaced when its broker ended; the next start removes it.
+    /// A file that was being replaced when the broker stopped. The next start removes it.
     Unfinished,
     Other,
 }
 
 impl FileKind {
     /// What a file with this name is for.
-    pub fn of(name: &str) -> FileKind {
+    pub fn from_name(name: &str) -> FileKind {
         match name {
             "leader-epoch-checkpoint" => return FileKind::LeaderEpochs,
             "log-start-offset-checkpoint" => return FileKind::LogStart,
@@ -106,7 +106,7 @@ impl FileKind {
         }
     }
 
-    pub fn word(self) -> &'static str {
+    pub fn label(self) -> &'static str {
         match self {
             FileKind::Segment => "segment",
             FileKind::OffsetIndex => "offset index",
@@ -127,9 +127,9 @@ impl FileKind {
     }
 }
 
-impl LeftFile {
-    /// The offsets of a segment: first and last; only the first where the end was not read.
-    pub fn offsets_words(&self, number: impl Fn(i64) -> String) -> String {
+impl BrokerFile {
+    /// Formats a segment's first and last offset, or only the first if the end was not read.
+    pub fn format_offsets(&self, number: impl Fn(i64) -> String) -> String {
         match self.offsets {
             None => String::new(),
             Some((base, Some(end))) if end > base => {
@@ -142,7 +142,7 @@ impl LeftFile {
 }
 
 impl BrokerFiles {
-    /// Files listed, and those beyond the limits in directories that are.
+    /// The number of files in the listed directories, including files beyond the limits.
     pub fn count(&self) -> u64 {
         let counts = self.directories.iter();
         let counts = counts.map(|one| one.files.len() as u64 + one.left_out);
@@ -177,13 +177,13 @@ mod tests {
             ("notes.log", FileKind::Other),
             ("notes", FileKind::Other),
         ] {
-            assert_eq!(FileKind::of(name), kind, "{name}");
+            assert_eq!(FileKind::from_name(name), kind, "{name}");
         }
     }
 
     #[test]
     fn offsets_are_the_first_and_the_last() {
-        let file = |offsets| LeftFile {
+        let file = |offsets| BrokerFile {
             name: String::new(),
             kind: FileKind::Segment,
             bytes: 0,
@@ -196,7 +196,7 @@ mod tests {
             (Some((Offset(7), Some(Offset(7)))), "none"),
             (Some((Offset(7), None)), "from 7"),
         ] {
-            assert_eq!(file(offsets).offsets_words(|n| n.to_string()), words);
+            assert_eq!(file(offsets).format_offsets(|n| n.to_string()), words);
         }
     }
 }

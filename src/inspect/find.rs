@@ -1,12 +1,12 @@
-//! Finds what a picture holds by its name or number.
+//! Lookups in a snapshot by name or id.
 
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 
 use super::{
-    BrokerSnapshot, BrokerState, ClusterSnapshot, CommandId, ConfigValue, ConsumerSnapshot,
-    GroupSnapshot, Lane, LinkSnapshot, Outcome, PartitionSnapshot, ProducerSnapshot,
+    BrokerSnapshot, BrokerState, ClusterSnapshot, CommandId, CommandOutcome, ConfigValue,
+    ConsumerSnapshot, GroupSnapshot, LinkSnapshot, PartitionSnapshot, ProducerSnapshot, RecordLane,
     ReplicaSnapshot, ReplicaState, TopicSnapshot, TransactionSnapshot,
 };
 
@@ -18,8 +18,8 @@ impl ClusterSnapshot {
 
     /// The faults of one direction between two brokers; `None` while it has none.
     pub fn link(&self, from: BrokerId, to: BrokerId) -> Option<&LinkSnapshot> {
-        let is_it = |link: &&LinkSnapshot| (link.from, link.to) == (from, to);
-        self.links.iter().find(is_it)
+        let is_match = |link: &&LinkSnapshot| (link.from, link.to) == (from, to);
+        self.links.iter().find(is_match)
     }
 
     /// The topic with this name.
@@ -39,10 +39,10 @@ impl ClusterSnapshot {
         self.topics.iter().flat_map(|topic| &topic.partitions)
     }
 
-    /// The records of a partition, as far as the picture has them.
-    pub fn lane(&self, topic: &str, partition: PartitionIndex) -> Option<&Lane> {
-        let is_it = |lane: &&Arc<Lane>| lane.partition == partition && lane.topic == topic;
-        self.lanes.iter().find(is_it).map(Arc::as_ref)
+    /// The records of a partition, if the snapshot has them.
+    pub fn lane(&self, topic: &str, partition: PartitionIndex) -> Option<&RecordLane> {
+        let is_match = |lane: &&Arc<RecordLane>| lane.partition == partition && lane.topic == topic;
+        self.lanes.iter().find(is_match).map(Arc::as_ref)
     }
 
     /// The group with this name.
@@ -59,25 +59,25 @@ impl ClusterSnapshot {
         self.transactions.get(at)
     }
 
-    /// The one of klar's own producers with this id.
+    /// klar's own producer with this id.
     pub fn producer(&self, id: u64) -> Option<&ProducerSnapshot> {
         self.producers.iter().find(|producer| producer.id == id)
     }
 
-    /// The one of klar's own consumers with this id.
+    /// klar's own consumer with this id.
     pub fn consumer(&self, id: u64) -> Option<&ConsumerSnapshot> {
         self.consumers.iter().find(|consumer| consumer.id == id)
     }
 
     /// How a command ended; its newest outcome if it has several.
-    pub fn outcome(&self, id: CommandId) -> Option<&Outcome> {
+    pub fn outcome(&self, id: CommandId) -> Option<&CommandOutcome> {
         let mut newest_first = self.outcomes.iter().rev();
         newest_first.find(|outcome| outcome.id == id)
     }
 }
 
 impl BrokerSnapshot {
-    /// It runs, and the controller lets it lead and follow.
+    /// Whether the broker is running and not fenced.
     pub fn is_in_use(&self) -> bool {
         let unfenced = self.registration.is_some_and(|known| !known.fenced);
         self.state == BrokerState::Running && unfenced
@@ -114,8 +114,8 @@ impl PartitionSnapshot {
         self.replicas.iter().find(|one| one.broker == broker)
     }
 
-    /// Whether its leader runs and serves it.
-    pub fn is_led(&self) -> bool {
+    /// Whether the partition's leader is running and serving it.
+    pub fn has_live_leader(&self) -> bool {
         let leader = self.leader.and_then(|leader| self.replica(leader));
         leader.is_some_and(|replica| replica.state == ReplicaState::Leader)
     }
@@ -139,7 +139,7 @@ mod tests {
                 ..TopicSnapshot::default()
             })
         };
-        let picture = ClusterSnapshot {
+        let snapshot = ClusterSnapshot {
             brokers: [1, 2].map(BrokerId).map(BrokerSnapshot::running).into(),
             topics: vec![
                 topic("clicks", 1),
@@ -148,13 +148,13 @@ mod tests {
             ],
             ..ClusterSnapshot::default()
         };
-        let found = picture.partition("orders", PartitionIndex(11)).unwrap();
+        let found = snapshot.partition("orders", PartitionIndex(11)).unwrap();
         assert_eq!(found.index, PartitionIndex(11));
         assert!(found.replica(BrokerId(2)).is_some() && found.replica(BrokerId(1)).is_none());
-        assert!(picture.partition("orders", PartitionIndex(12)).is_none());
-        assert!(picture.partition("order", PartitionIndex(0)).is_none());
-        assert_eq!(picture.partitions().count(), 16);
-        assert_eq!(picture.broker(BrokerId(2)).unwrap().id, BrokerId(2));
-        assert!(picture.broker(BrokerId(3)).is_none());
+        assert!(snapshot.partition("orders", PartitionIndex(12)).is_none());
+        assert!(snapshot.partition("order", PartitionIndex(0)).is_none());
+        assert_eq!(snapshot.partitions().count(), 16);
+        assert_eq!(snapshot.broker(BrokerId(2)).unwrap().id, BrokerId(2));
+        assert!(snapshot.broker(BrokerId(3)).is_none());
     }
 }

@@ -1,22 +1,22 @@
-//! Consumer groups as pictures show them.
+//! Consumer groups as they appear in snapshots.
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterSnapshot, Reported};
+use super::{ClusterSnapshot, DetailLevel};
 
-/// How a group's members agree who reads what.
+/// The rebalance protocol of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum GroupType {
-    /// JoinGroup and SyncGroup: one of the members decides.
+    /// JoinGroup and SyncGroup: a member computes the assignment.
     Classic,
-    /// KIP-848: the coordinator decides.
+    /// KIP-848: the coordinator computes the assignment.
     Consumer,
 }
 
-/// A partition of `__consumer_offsets` or `__transaction_state` that its leader is still reading. Until the leader has
-/// finished, it answers for none of the partition's groups or transactional ids.
+/// A partition of `__consumer_offsets` or `__transaction_state` that its leader is still loading. Until it has
+/// finished, the leader serves none of the partition's groups or transactional ids.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CoordinatorLoad {
     pub broker: BrokerId,
@@ -42,15 +42,15 @@ pub struct GroupSnapshot {
     pub state: String,
     /// Since when it is in this state.
     pub since: Time,
-    /// `consumer`, or what else its members coordinate; empty for a group that only commits.
+    /// The protocol type, usually `consumer`; empty for a group that only commits offsets.
     pub protocol_type: String,
     /// The assignor: `range`, `cooperative-sticky`, `uniform`, …
     pub assignor: String,
-    /// How many rebalances it has been through; of the new protocol the group epoch.
+    /// The generation of a classic group, or the group epoch under KIP-848.
     pub generation: i32,
-    /// The member that decides, in a classic group.
+    /// The leader of a classic group.
     pub leader: Option<String>,
-    /// Why it rebalances, or last did.
+    /// The reason for the current or last rebalance.
     pub cause: String,
     /// By member id.
     pub members: Vec<GroupMember>,
@@ -70,18 +70,18 @@ pub struct GroupMember {
     pub client_id: String,
     /// As Kafka writes it: `/127.0.0.1`.
     pub host: String,
-    /// The protocol it speaks itself: in a group of the new one there may be members of either.
+    /// The member's own protocol. A KIP-848 group may also have classic members.
     pub protocol: GroupType,
     /// The topics it subscribes to.
     pub subscribed: Vec<String>,
-    /// What it is to read, by topic.
+    /// Its assigned partitions, by topic.
     pub assigned: Vec<TopicPartitions>,
     pub session_timeout_ms: i32,
     pub rebalance_timeout_ms: i32,
-    /// The epoch it is in; of a classic group the generation.
+    /// The member epoch, or the generation in a classic group.
     pub epoch: i32,
-    /// Where it is on its way to what it is to own; `None` in a classic group.
-    pub reconciliation: Option<Reconciliation>,
+    /// Its progress towards its target assignment; `None` in a classic group.
+    pub reconciliation: Option<MemberReconciliation>,
 }
 
 impl GroupMember {
@@ -92,14 +92,14 @@ impl GroupMember {
     }
 }
 
-/// Where a member of the new protocol is on its way to what it is to own (KIP-848).
+/// A member's progress towards its target assignment (KIP-848).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reconciliation {
+pub struct MemberReconciliation {
     /// Kafka's name: `STABLE`, `UNREVOKED_PARTITIONS`, `UNRELEASED_PARTITIONS`.
     pub state: String,
-    /// What it owns and is to give up.
+    /// The partitions that it owns and must revoke.
     pub revoking: Vec<TopicPartitions>,
-    /// What it is to own.
+    /// Its target assignment.
     pub target: Vec<TopicPartitions>,
 }
 
@@ -131,23 +131,22 @@ pub struct GroupLag<'a> {
     pub owner: Option<&'a GroupMember>,
     pub committed: Option<Offset>,
     pub log_start: Offset,
-    /// The high watermark: as far as consumers read.
+    /// The high watermark, up to which consumers can read.
     pub end: Offset,
 }
 
 impl GroupLag<'_> {
-    /// Offsets between what is committed and the high watermark, as Kafka's tools count them. Without a commit nothing is
-    /// known of how far it is.
+    /// The high watermark minus the committed offset, as Kafka's tools compute lag. `None` without a committed offset.
     pub fn lag(&self) -> Option<i64> {
         Some((self.end - self.committed?).max(0))
     }
 
-    /// How many records the group will be given of these at most: those that are still there.
+    /// The lag without the records that have been deleted: the most that the group can still receive.
     pub fn to_receive(&self) -> Option<i64> {
         Some((self.end - self.committed?.max(self.log_start)).max(0))
     }
 
-    /// How many offsets behind what is committed were deleted before the group read them.
+    /// How many offsets after the committed one were deleted before the group read them.
     pub fn deleted(&self) -> Option<i64> {
         Some((self.log_start.min(self.end) - self.committed?).max(0))
     }
@@ -174,7 +173,7 @@ impl GroupSnapshot {
         self.offsets.iter().find(|o| key(o) == (true, partition))
     }
 
-    /// What an open transaction will commit for a partition; of several the one that wrote last.
+    /// The offset that an open transaction will commit for a partition; the latest if there are several.
     pub fn pending_offset(
         &self,
         topic: &str,
@@ -184,9 +183,9 @@ impl GroupSnapshot {
         newest.find(|one| one.topic == topic && one.partition == partition)
     }
 
-    /// Every partition it has committed, is about to commit or is to read, by topic and number. Partitions of topics that are gone are
-    /// left out: nothing can be behind there. So are those of a remote cluster whose offsets are not known yet.
-    pub fn lags<'a>(&'a self, picture: &'a ClusterSnapshot) -> Vec<GroupLag<'a>> {
+    /// The lag of every partition that is assigned or has a committed or pending offset, sorted by topic and partition.
+    /// Partitions of deleted topics are left out, as are those of a remote cluster whose offsets are not known yet.
+    pub fn lags<'a>(&'a self, snapshot: &'a ClusterSnapshot) -> Vec<GroupLag<'a>> {
         let mut owners = std::collections::BTreeMap::new();
         for member in &self.members {
             for owned in member.owned() {
@@ -205,9 +204,9 @@ impl GroupSnapshot {
         let keys = keys.chain(pending);
         let keys: std::collections::BTreeSet<_> = keys.collect();
         let one = |(topic, partition): (&'a str, PartitionIndex)| {
-            let shown = picture
+            let shown = snapshot
                 .partition(topic, partition)
-                .filter(|shown| shown.reported > Reported::Placement)?;
+                .filter(|shown| shown.reported > DetailLevel::Placement)?;
             Some(GroupLag {
                 topic,
                 partition,
@@ -241,7 +240,7 @@ mod tests {
         };
         assert_eq!(told(Some(4_200)), (Some(800), Some(800), Some(0)));
         assert_eq!(told(Some(1_000)), (Some(4_000), Some(1_000), Some(3_000)));
-        // Behind the end, after records were lost: nothing is owed.
+        // The committed offset is beyond the end after records were lost, so there is no lag.
         assert_eq!(told(Some(6_000)), (Some(0), Some(0), Some(0)));
         assert_eq!(told(None), (None, None, None));
     }

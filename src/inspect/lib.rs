@@ -1,11 +1,12 @@
-//! What can be seen and asked of a cluster, as plain data.
+//! Plain data types for observing and controlling a cluster.
 //!
-//! This is the whole boundary between the window (or `klar ctl`) and what runs: pictures come out,
-//! commands go in. It holds no behaviour, no handle to anything alive, and nothing a broker did not report;
-//! `failover` and `faults` only add up what pictures say.
+//! This is the whole boundary between the window (or `klar ctl`) and the running cluster: snapshots come out and
+//! commands go in. The types hold no live handles and nothing that a broker did not report; `failover` and `faults`
+//! only derive summaries from snapshots.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
+mod aliases;
 #[doc(hidden)]
 pub mod amounts;
 mod command;
@@ -17,22 +18,24 @@ mod escape;
 mod event;
 mod event_filter;
 mod event_lines;
-mod event_words;
+mod event_text;
 pub mod failover;
 pub mod faults;
 mod files;
 mod find;
 mod groups;
-mod known;
 mod listeners;
 mod remote;
 mod reset;
 mod second_dial;
 mod snapshot;
 mod start_files;
+mod static_str;
 mod transactions;
 mod transfers;
 
+#[doc(hidden)]
+pub use aliases::*;
 pub use command::*;
 pub use consumers::*;
 pub use contents::*;
@@ -43,16 +46,16 @@ pub use escape::{file_name_part, is_hidden, one_line, plain_json, plain_text, sh
 pub use event::*;
 pub use event_filter::*;
 pub use event_lines::*;
-pub use event_words::share;
+pub use event_text::share;
 pub use files::*;
 pub use groups::*;
-pub use known::Known;
-#[doc(hidden)]
-pub use known::intern;
 pub use listeners::*;
 pub use remote::*;
 pub use reset::*;
 pub use snapshot::*;
 pub use start_files::*;
+pub use static_str::StaticStr;
+#[doc(hidden)]
+pub use static_str::intern;
 pub use transactions::*;
 pub use transfers::*;

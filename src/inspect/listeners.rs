@@ -6,18 +6,18 @@
 use klar_base::ids::BrokerId;
 use serde::{Deserialize, Serialize};
 
-/// One listener, as all brokers have it.
+/// One listener, which all brokers share.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ListenerSnapshot {
     /// Its name in Kafka's settings, such as `PLAINTEXT`.
     pub name: String,
-    /// The address it is opened on: `127.0.0.1`, or `0.0.0.0` for all of the machine.
+    /// The bind address: `127.0.0.1`, or `0.0.0.0` for all interfaces.
     pub host: String,
     /// Other machines can connect.
     pub beyond_loopback: bool,
-    /// The host its clients are told; `None` is the one that each of them reached.
+    /// The advertised host. With `None`, each client is given the host that it connected to.
     pub advertised_host: Option<String>,
-    /// Brokers use it among themselves.
+    /// Whether this is the inter-broker listener.
     pub between_brokers: bool,
     /// By broker.
     pub ports: Vec<ListenerPort>,
@@ -28,76 +28,78 @@ pub struct ListenerSnapshot {
 pub struct ListenerPort {
     pub broker: BrokerId,
     pub opened: u16,
-    /// What clients are told; another one where a port forward or a container's engine maps it.
+    /// The advertised port. It differs from `opened` if a port forward or a container engine maps it.
     pub told: u16,
 }
 
 /// Where a client runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ClientPlace {
+pub enum ClientLocation {
     ThisMachine,
     Container,
     OtherMachine,
 }
 
-impl ClientPlace {
-    pub const ALL: [ClientPlace; 3] = [
-        ClientPlace::ThisMachine,
-        ClientPlace::Container,
-        ClientPlace::OtherMachine,
+impl ClientLocation {
+    pub const ALL: [ClientLocation; 3] = [
+        ClientLocation::ThisMachine,
+        ClientLocation::Container,
+        ClientLocation::OtherMachine,
     ];
 
-    /// Beside the way from there.
-    pub fn words(self) -> &'static str {
+    /// The label shown next to the route from this location.
+    pub fn label(self) -> &'static str {
         match self {
-            ClientPlace::ThisMachine => "This machine",
-            ClientPlace::Container => "A container",
-            ClientPlace::OtherMachine => "Other machines",
+            ClientLocation::ThisMachine => "This machine",
+            ClientLocation::Container => "A container",
+            ClientLocation::OtherMachine => "Other machines",
         }
     }
 }
 
 /// How a client gets to the brokers through a listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Way {
-    /// By this bootstrap string.
+pub enum Route {
+    /// Through this bootstrap string.
     Bootstrap(String),
-    /// By the address of this machine, at this port.
+    /// Through this machine's own address, at this port.
     OwnAddress(u16),
-    /// Not at all, for this reason.
+    /// The listener is unreachable, for this reason.
     None(&'static str),
 }
 
 impl ListenerSnapshot {
-    /// How clients in a place connect.
-    pub fn way_from(&self, place: ClientPlace) -> Way {
-        let is_here = place == ClientPlace::ThisMachine;
+    /// How clients at this location connect.
+    pub fn route_from(&self, location: ClientLocation) -> Route {
+        let is_here = location == ClientLocation::ThisMachine;
         if !is_here && !self.beyond_loopback {
-            return Way::None("open to this machine only");
+            return Route::None("open to this machine only");
         }
         let Some(host) = &self.advertised_host else {
-            return match (is_here, is_any(&self.host)) {
+            return match (is_here, is_wildcard(&self.host)) {
                 (true, true) if self.host.contains(':') => self.bootstrap("::1", false),
                 (true, true) => self.bootstrap("127.0.0.1", false),
-                (false, true) => Way::OwnAddress(self.ports.first().map_or(0, |port| port.opened)),
+                (false, true) => {
+                    Route::OwnAddress(self.ports.first().map_or(0, |port| port.opened))
+                }
                 _ => self.bootstrap(&self.host, false),
             };
         };
-        match place {
-            ClientPlace::ThisMachine if is_of_containers(host) => {
-                Way::None("clients are told a name that only containers know")
+        match location {
+            ClientLocation::ThisMachine if is_container_host_alias(host) => {
+                Route::None("clients are told a name that only containers know")
             }
-            ClientPlace::OtherMachine if is_of_containers(host) => {
-                Way::None("clients are told a name that only containers know")
+            ClientLocation::OtherMachine if is_container_host_alias(host) => {
+                Route::None("clients are told a name that only containers know")
             }
-            ClientPlace::Container | ClientPlace::OtherMachine if is_loopback(host) => {
-                Way::None("clients are told their own machine")
+            ClientLocation::Container | ClientLocation::OtherMachine if is_loopback(host) => {
+                Route::None("clients are told their own machine")
             }
             _ => self.bootstrap(host, true),
         }
     }
 
-    fn bootstrap(&self, host: &str, told: bool) -> Way {
+    fn bootstrap(&self, host: &str, told: bool) -> Route {
         let port = |port: &ListenerPort| if told { port.told } else { port.opened };
         let addresses = self.ports.iter().map(|one| {
             if host.contains(':') {
@@ -106,15 +108,15 @@ impl ListenerSnapshot {
                 format!("{host}:{}", port(one))
             }
         });
-        Way::Bootstrap(addresses.collect::<Vec<_>>().join(","))
+        Route::Bootstrap(addresses.collect::<Vec<_>>().join(","))
     }
 
-    /// Its ports in few words: `port 9092`, `ports 9092 to 9094`, `ports 9092, 9097`.
-    pub fn port_words(&self) -> String {
+    /// Its ports in short form: `port 9092`, `ports 9092 to 9094`, `ports 9092, 9097`.
+    pub fn describe_ports(&self) -> String {
         let ports: Vec<u16> = self.ports.iter().map(|port| port.opened).collect();
         match ports.as_slice() {
             [port] => format!("port {port}"),
-            [first, .., last] if is_row(&ports) => format!("ports {first} to {last}"),
+            [first, .., last] if are_consecutive(&ports) => format!("ports {first} to {last}"),
             _ => {
                 let ports: Vec<String> = ports.iter().map(u16::to_string).collect();
                 format!("ports {}", ports.join(", "))
@@ -128,31 +130,31 @@ pub fn open_to_others(listeners: &[ListenerSnapshot]) -> Option<String> {
     let open = listeners.iter().filter(|listener| listener.beyond_loopback);
     let open = open.map(|listener| {
         let (name, host) = (&listener.name, &listener.host);
-        format!("{name} on {host}, {}", listener.port_words())
+        format!("{name} on {host}, {}", listener.describe_ports())
     });
     let open: Vec<String> = open.collect();
     (!open.is_empty()).then(|| open.join("; "))
 }
 
-fn is_row(ports: &[u16]) -> bool {
+fn are_consecutive(ports: &[u16]) -> bool {
     ports
         .windows(2)
         .all(|two| two[0].checked_add(1) == Some(two[1]))
 }
 
-/// Whether it stands for all addresses of a machine.
-fn is_any(host: &str) -> bool {
+/// Whether the host is the wildcard address.
+fn is_wildcard(host: &str) -> bool {
     matches!(host, "0.0.0.0" | "::")
 }
 
-/// Whether a host is whichever machine looks for it.
+/// Whether the host is a loopback name or address.
 pub(super) fn is_loopback(host: &str) -> bool {
     let ip = host.parse::<std::net::IpAddr>();
     host.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
 /// Names by which containers reach the machine they run on, such as `host.docker.internal`.
-pub(super) fn is_of_containers(host: &str) -> bool {
+pub(super) fn is_container_host_alias(host: &str) -> bool {
     let host = host.to_ascii_lowercase();
     let begins = host.starts_with("host.") || host.starts_with("gateway.");
     begins && host.ends_with(".internal")
@@ -179,10 +181,11 @@ mod tests {
     }
 
     #[test]
-    fn each_place_has_its_bootstrap_string_or_a_reason() {
+    fn each_location_has_a_bootstrap_string_or_a_reason() {
         let opened = |host: &str| format!("{host}:9092,{host}:9093");
         let told = |host: &str| format!("{host}:19092,{host}:19093");
-        // Opened on, told; from this machine, from a container, from another machine. A dash is a reason.
+        // Columns: bind host, advertised host, then the routes from this machine, a container and another machine. A
+        // dash means unreachable.
         for (host, advertised, expected) in [
             (
                 "127.0.0.1",
@@ -209,10 +212,10 @@ mod tests {
             ("0.0.0.0", Some("kafka"), [(); 3].map(|()| told("kafka"))),
         ] {
             let listener = listener(host, advertised);
-            let ways = ClientPlace::ALL.map(|place| match listener.way_from(place) {
-                Way::Bootstrap(string) => string,
-                Way::OwnAddress(port) => port.to_string(),
-                Way::None(_) => "-".to_owned(),
+            let ways = ClientLocation::ALL.map(|location| match listener.route_from(location) {
+                Route::Bootstrap(string) => string,
+                Route::OwnAddress(port) => port.to_string(),
+                Route::None(_) => "-".to_owned(),
             });
             assert_eq!(ways, expected, "{host} {advertised:?}");
         }
@@ -228,12 +231,12 @@ mod tests {
     }
 
     #[test]
-    fn ports_in_a_row_are_said_as_one() {
+    fn consecutive_ports_are_shown_as_a_range() {
         let mut listener = listener("::", None);
-        assert_eq!(listener.port_words(), "ports 9092 to 9093");
+        assert_eq!(listener.describe_ports(), "ports 9092 to 9093");
         listener.ports[1].opened = 9097;
-        assert_eq!(listener.port_words(), "ports 9092, 9097");
+        assert_eq!(listener.describe_ports(), "ports 9092, 9097");
         listener.ports.truncate(1);
-        assert_eq!(listener.port_words(), "port 9092");
+        assert_eq!(listener.describe_ports(), "port 9092");
     }
 }

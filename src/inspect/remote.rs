@@ -1,28 +1,29 @@
-//! What pictures say of a cluster that klar does not run itself, and how much of it is known.
+//! Snapshot data about a remote cluster, one that klar does not run itself, and about how complete that data is.
 
 use klar_base::ids::{BrokerId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::Failure;
 
-/// A cluster of other brokers, reached over Kafka's protocol.
+/// A remote cluster, reached over the Kafka protocol.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RemoteSnapshot {
     /// What the user calls it, or the first address.
     pub name: String,
-    /// It is to be marked red: production.
+    /// Whether it is marked red, as a production cluster.
     pub marked: bool,
     /// How klar is connected, such as `SASL_SSL, SCRAM-SHA-512 as alice`.
     pub security: String,
     pub state: RemoteState,
-    /// Until then klar may change it; `None` while it only reads.
+    /// The time until which klar may modify it; `None` while it is read-only.
     pub unlocked_until: Option<Time>,
-    pub spent: Spent,
-    /// What the cluster refuses to say, or has no way to say.
-    pub absent: Vec<Absent>,
-    /// What only remote brokers have, by number.
+    pub spent: BudgetUsage,
+    /// What the cluster refuses or is unable to report.
+    pub absent: Vec<MissingFact>,
+    /// Details that only remote brokers have, sorted by id.
     pub brokers: Vec<RemoteBroker>,
-    /// Groups whose members and offsets the picture has, sorted. Of the others it has name, type, state and coordinator.
+    /// The groups whose members and offsets the snapshot has, sorted. For the others it has only name, type, state and
+    /// coordinator.
     pub described: Vec<String>,
     /// When the list of all topics was last read. Topics that are out of view are as they were then.
     pub listed: Option<Time>,
@@ -33,7 +34,7 @@ pub struct RemoteSnapshot {
 pub struct RemoteBroker {
     pub id: BrokerId,
     pub rack: Option<String>,
-    /// Empty until they were in view.
+    /// Empty until a view has shown them.
     pub log_dirs: Vec<LogDir>,
     /// Why klar cannot talk to it, although the cluster lists it.
     pub trouble: Option<Failure>,
@@ -46,61 +47,61 @@ pub struct LogDir {
     /// Kafka's name of the error, if the directory is offline.
     pub error: Option<String>,
     pub replicas: u64,
-    /// Of those replicas together.
+    /// The total size of those replicas.
     pub bytes: u64,
-    /// Of its volume; `None` before Kafka 3.3.
+    /// The size of its volume; `None` before Kafka 3.3.
     pub total_bytes: Option<u64>,
     pub usable_bytes: Option<u64>,
 }
 
-/// Whether a remote cluster answers.
+/// The state of the connection to a remote cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RemoteState {
-    /// Nothing has come yet.
+    /// No response has arrived yet.
     Connecting {
         since: Time,
-        /// What the last try ran into.
+        /// The error of the last attempt.
         trouble: Option<Failure>,
     },
     Connected,
-    /// It answered before and does not any more: pictures show what it said last.
+    /// The cluster has stopped responding. Snapshots show its last known state.
     Lost {
         since: Time,
         why: Failure,
     },
-    /// Trying again does not help: a wrong password, a certificate that is not trusted.
+    /// Retrying cannot help, as with a wrong password or an untrusted certificate.
     Refused(Failure),
 }
 
-/// What klar asked of a remote cluster, and how much it allows itself.
+/// How much load klar has put on a remote cluster, and the limits that it keeps to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Spent {
-    /// Requests and bytes of answers since it was opened.
+pub struct BudgetUsage {
+    /// Requests since the cluster was opened. `bytes` is the size of their responses.
     pub requests: u64,
     pub bytes: u64,
     /// The same within the last second.
     pub requests_per_s: u32,
     pub bytes_per_s: u64,
-    /// Limits for all that klar asks by itself. What the user starts, such as a search or a copy, is not counted.
+    /// The limits apply to klar's background polling. What the user starts, such as a search or a copy, is not counted.
     pub max_requests_per_s: u32,
     pub max_bytes_per_s: u64,
-    /// Until then the cluster has asked klar to wait.
+    /// The end of the throttle time that the cluster asked for.
     pub throttled_until: Option<Time>,
 }
 
-/// Something that pictures of a remote cluster lack.
+/// Information that snapshots of a remote cluster lack, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Absent {
-    pub what: Fact,
+pub struct MissingFact {
+    pub what: FactKind,
     /// Such as `CLUSTER_AUTHORIZATION_FAILED (31): alice may not describe the cluster`.
     pub why: String,
 }
 
-/// A kind of facts that some clusters do not say.
+/// A kind of information that some clusters do not report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Fact {
+pub enum FactKind {
     Topics,
     TopicSettings,
     BrokerSettings,
@@ -112,15 +113,15 @@ pub enum Fact {
     Reassignments,
     Transactions,
     Producers,
-    /// Connections, requests under way, segments, events: only klar's own brokers report them.
+    /// Connections, in-flight requests, segments and events, which only klar's own brokers report.
     Inside,
 }
 
-/// How much of a partition a picture has. klar's own brokers report everything.
+/// How much a snapshot knows about a partition. klar's own brokers report everything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Reported {
-    /// Where its replicas are and who leads. Offsets are −1, sizes 0, and neither is to be shown.
+pub enum DetailLevel {
+    /// Only replicas and leader. Offsets are −1 and sizes 0, and neither should be shown.
     Placement,
     /// Its offsets, too.
     Offsets,
@@ -130,20 +131,21 @@ pub enum Reported {
     Everything,
 }
 
-impl Reported {
-    /// As klar's own brokers do.
+impl DetailLevel {
+    /// Whether everything is known, as for klar's own brokers.
     pub fn is_everything(&self) -> bool {
-        *self == Reported::Everything
+        *self == DetailLevel::Everything
     }
 }
 
-/// What the window has in view, by name: of a remote cluster only this is asked for in detail.
+/// What the window is showing, by name. Only this is requested in detail from a remote cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Sight {
-    /// At most [`SIGHT_ROWS`] of each.
+pub struct VisibleRows {
+    /// At most [`MAX_VISIBLE_ROWS`] topics, and as many groups.
     pub topics: Vec<String>,
     pub groups: Vec<String>,
-    /// A view that shows these is open: brokers' settings, log directories with the sizes of all replicas, and so on.
+    /// This flag and the following ones say whether a view is open that needs the data: broker settings, replica sizes
+    /// per log directory, and so on.
     pub settings: bool,
     pub sizes: bool,
     pub quorum: bool,
@@ -151,5 +153,5 @@ pub struct Sight {
     pub transactions: bool,
 }
 
-/// Rows of one kind that are asked for in detail.
-pub const SIGHT_ROWS: usize = 200;
+/// The most rows of one kind that are requested in detail.
+pub const MAX_VISIBLE_ROWS: usize = 200;

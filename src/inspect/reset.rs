@@ -4,26 +4,26 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
 
-/// A partition by its topic.
-pub type Place = (String, PartitionIndex);
+/// A topic name and a partition index.
+pub type NamedPartition = (String, PartitionIndex);
 
-/// Where offsets are to be.
+/// The target of an offset reset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ResetTo {
     /// The log start.
     Earliest,
     /// The high watermark.
     Latest,
-    /// The first record written at a moment or later, by partition as far as it was found.
-    Time(BTreeMap<Place, Offset>),
-    /// So many offsets on, or back.
+    /// The first record at or after a timestamp, for each partition where it was found.
+    Time(BTreeMap<NamedPartition, Offset>),
+    /// A shift by this many offsets, forwards or backwards.
     Shift(i64),
     Exact(Offset),
-    /// Where another group is.
-    As(BTreeMap<Place, Offset>),
+    /// The offsets of another group.
+    As(BTreeMap<NamedPartition, Offset>),
 }
 
-/// One partition before and after.
+/// One partition's committed offset before and after a reset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResetRow {
     pub topic: String,
@@ -32,13 +32,18 @@ pub struct ResetRow {
     /// The high watermark.
     pub end: Offset,
     pub now: Option<Offset>,
-    /// `None` while that is not known, or where nothing is to be changed.
+    /// The new offset; `None` while it is unknown or if nothing is to change.
     pub becomes: Option<Offset>,
 }
 
 impl ResetRow {
     /// A partition whose offset stays as it is.
-    pub fn new(place: Place, now: Option<Offset>, log_start: Offset, end: Offset) -> ResetRow {
+    pub fn new(
+        place: NamedPartition,
+        now: Option<Offset>,
+        log_start: Offset,
+        end: Offset,
+    ) -> ResetRow {
         ResetRow {
             topic: place.0,
             partition: place.1,
@@ -49,7 +54,7 @@ impl ResetRow {
         }
     }
 
-    /// Moves it, never out of the log.
+    /// Sets the new offset, clamped to the log's range.
     pub fn to(mut self, to: &ResetTo) -> ResetRow {
         let place = (self.topic.clone(), self.partition);
         let wanted = match to {
@@ -68,7 +73,7 @@ impl ResetRow {
         self.becomes.is_some() && self.becomes != self.now
     }
 
-    /// Offsets that will be read again, below 0, or skipped, above it. Without a commit before nobody knows.
+    /// How many offsets the reset skips (positive) or rereads (negative). `None` without a previous commit.
     pub fn skipped(&self) -> Option<i64> {
         Some(self.becomes? - self.now?.max(self.log_start))
     }

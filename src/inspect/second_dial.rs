@@ -5,21 +5,23 @@
 
 use std::collections::BTreeSet;
 
-use super::listeners::{is_loopback, is_of_containers};
-use super::{Checkup, ClientPlace, ListenerSnapshot, Way};
+use super::listeners::{is_container_host_alias, is_loopback};
+use super::{ClientDiagnosis, ClientLocation, ListenerSnapshot, Route};
 
-/// The mistake behind a second dial that never came, and its remedy.
-pub(super) fn remedy(checkup: &Checkup, listeners: &[ListenerSnapshot]) -> String {
-    let told = checkup.told.iter();
-    let told: Vec<_> = told
+/// Explains why a client never connected to an advertised address, and how to fix it.
+pub(super) fn remedy(diagnosis: &ClientDiagnosis, listeners: &[ListenerSnapshot]) -> String {
+    let addresses = diagnosis.told.iter();
+    let addresses: Vec<_> = addresses
         .filter_map(|one| one.address.rsplit_once(':'))
         .collect();
-    let host = told.first().map_or("", |(host, _)| bare(host));
-    let ports: BTreeSet<&str> = told.iter().map(|(_, port)| *port).collect();
+    let host = addresses
+        .first()
+        .map_or("", |(host, _)| strip_brackets(host));
+    let ports: BTreeSet<&str> = addresses.iter().map(|(_, port)| *port).collect();
     let ports = ports.into_iter().collect::<Vec<_>>().join(", ");
-    let used = listeners.iter().find(|l| l.name == checkup.listener);
+    let used = listeners.iter().find(|l| l.name == diagnosis.listener);
     let advertised = used.is_some_and(|used| used.advertised_host.is_some());
-    let is_here = is_loopback(bare(&checkup.host));
+    let is_here = is_loopback(strip_brackets(&diagnosis.host));
     let mistake = match is_loopback(host) {
         true if !is_here => {
             format!("{host} is the client's own machine, or the container it runs in.")
@@ -27,7 +29,7 @@ pub(super) fn remedy(checkup: &Checkup, listeners: &[ListenerSnapshot]) -> Strin
         true => format!(
             "If it runs in a container or behind a tunnel, {host} is another machine there."
         ),
-        false if advertised && is_here && is_of_containers(host) => {
+        false if advertised && is_here && is_container_host_alias(host) => {
             format!("Only containers know the name {host}.")
         }
         false if advertised => {
@@ -39,14 +41,14 @@ pub(super) fn remedy(checkup: &Checkup, listeners: &[ListenerSnapshot]) -> Strin
             );
         }
     };
-    let place = if is_here && !is_loopback(host) {
-        ClientPlace::ThisMachine
+    let location = if is_here && !is_loopback(host) {
+        ClientLocation::ThisMachine
     } else {
-        ClientPlace::Container
+        ClientLocation::Container
     };
-    let others = listeners.iter().filter(|l| l.name != checkup.listener);
-    let mut better = others.filter_map(|listener| match listener.way_from(place) {
-        Way::Bootstrap(string) => Some(format!(
+    let others = listeners.iter().filter(|l| l.name != diagnosis.listener);
+    let mut better = others.filter_map(|listener| match listener.route_from(location) {
+        Route::Bootstrap(string) => Some(format!(
             "Have it dial {string} (listener {})",
             listener.name
         )),
@@ -55,7 +57,7 @@ pub(super) fn remedy(checkup: &Checkup, listeners: &[ListenerSnapshot]) -> Strin
     let fix = better.next().unwrap_or_else(|| if advertised {
         format!(
             "Correct the host of {} in advertised.listeners, or start klar with --advertise and a host that the client reaches",
-            checkup.listener
+            diagnosis.listener
         )
     } else {
         "Start klar with --advertise host.docker.internal, or another name that the client has for this machine, and dial that".to_owned()
@@ -68,6 +70,6 @@ pub(super) fn remedy(checkup: &Checkup, listeners: &[ListenerSnapshot]) -> Strin
 }
 
 /// A host without the brackets of an IPv6 address.
-fn bare(host: &str) -> &str {
+fn strip_brackets(host: &str) -> &str {
     host.trim_start_matches('[').trim_end_matches(']')
 }

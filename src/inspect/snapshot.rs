@@ -1,4 +1,4 @@
-//! One immutable picture of a cluster.
+//! The immutable snapshot of a cluster, and its parts.
 
 use std::sync::Arc;
 
@@ -8,18 +8,18 @@ use klar_base::ids::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::known::{self, Known};
+use super::static_str::{self, StaticStr};
 use super::{
-    BrokerFiles, Browse, CleaningSnapshot, Event, GroupSnapshot, Lane, ListenerSnapshot, Made,
-    OpenTransaction, Outcome, ProducerPlan, RecordAnswer, SegmentDetail, TransactionSnapshot,
-    TransferSnapshot,
+    BrokerFiles, BrowseSnapshot, CleaningSnapshot, ClusterEvent, CommandOutcome, CreatedResources,
+    GroupSnapshot, ListenerSnapshot, OpenTransaction, ProducerPlan, RecordLane, RecordLookup,
+    SegmentDetail, TransactionSnapshot, TransferSnapshot,
 };
 
-/// Everything the window draws and `klar ctl snapshot` prints, at one moment. Counters only grow;
-/// rates are differences the reader makes.
+/// Everything that the window draws and `klar ctl snapshot` prints, at one point in time. Counters only grow; compute
+/// rates from the difference between two snapshots.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct ClusterSnapshot {
-    /// Number of the last event this picture includes.
+    /// The number of the last event that this snapshot includes.
     pub event_number: u64,
     pub time: Time,
     pub cluster_id: String,
@@ -30,52 +30,51 @@ pub struct ClusterSnapshot {
     pub durability: Durability,
     /// True when clients from other machines can connect.
     pub listens_beyond_loopback: bool,
-    /// The broker that decides about metadata, as the most advanced of the living ones sees it.
+    /// The active controller, as seen by the most up-to-date running broker.
     pub controller: Option<BrokerId>,
     /// `None` until a broker has reported it.
     pub quorum: Option<QuorumSnapshot>,
-    /// By number, the dead ones too.
+    /// Sorted by id, including brokers that are down.
     pub brokers: Vec<BrokerSnapshot>,
-    /// Directions between brokers that are not as good as new.
+    /// The link directions that are cut or delayed.
     pub links: Vec<LinkSnapshot>,
-    /// How time passes in it.
+    /// The speed of the cluster's clock.
     pub pace: PaceSnapshot,
     /// By name.
     pub topics: Vec<Arc<TopicSnapshot>>,
     /// By name.
     pub groups: Vec<Arc<GroupSnapshot>>,
-    pub totals: Totals,
+    pub totals: ClusterTotals,
     pub connections: Vec<ConnectionSnapshot>,
-    /// Clients' connections to running brokers that ended lately, at most [`GONE_KEPT`] of each broker.
-    ///
-    /// [`GONE_KEPT`]: super::GONE_KEPT
+    /// Recently closed client connections of running brokers, at most
+    /// [`MAX_CLOSED_CONNECTIONS`](super::MAX_CLOSED_CONNECTIONS) per broker.
     pub gone: Vec<ConnectionSnapshot>,
-    /// Which of their requests came while nothing happened.
-    pub polls: Vec<Polls>,
-    /// Requests without an answer yet, at most [`IN_FLIGHT_SHOWN`] of each broker.
-    pub in_flight: Vec<InFlight>,
+    /// Counts of idle requests on connections between brokers.
+    pub polls: Vec<IdleRequestCount>,
+    /// Requests without a response yet, at most [`IN_FLIGHT_SHOWN`] per broker.
+    pub in_flight: Vec<InFlightRequest>,
     /// The newest events, oldest first, at most [`EVENTS_KEPT`].
-    pub events: Vec<Arc<Event>>,
+    pub events: Vec<Arc<ClusterEvent>>,
     /// The newest outcomes of commands, oldest first, at most [`OUTCOMES_KEPT`].
-    pub outcomes: Vec<Outcome>,
+    pub outcomes: Vec<CommandOutcome>,
     /// Contents of the focused lanes.
-    pub lanes: Vec<Arc<Lane>>,
-    pub record: Option<Arc<RecordAnswer>>,
+    pub lanes: Vec<Arc<RecordLane>>,
+    pub record: Option<Arc<RecordLookup>>,
     pub segment: Option<Arc<SegmentDetail>>,
-    /// What the focused broker left on disk, once it has ended and that was read.
+    /// The files of the focused broker, once it is down and they have been read.
     pub files: Option<Arc<BrokerFiles>>,
-    pub browse: Option<Arc<Browse>>,
+    pub browse: Option<Arc<BrowseSnapshot>>,
     pub producers: Vec<ProducerSnapshot>,
     pub consumers: Vec<super::ConsumerSnapshot>,
-    /// Topics waiting out their undo time: name and the moment they go.
+    /// Topics in their undo period, with the time at which they will be deleted.
     pub deleting: Vec<(String, Time)>,
-    /// What start files made that were applied lately.
+    /// What recently applied start files created.
     #[serde(default)]
-    pub made: Vec<Made>,
-    /// Records on their way from files and to files.
+    pub made: Vec<CreatedResources>,
+    /// Imports and exports of records.
     #[serde(default)]
     pub transfers: Vec<TransferSnapshot>,
-    /// Those of every broker, as the setting `listeners` has them.
+    /// The listeners that every broker has, from the `listeners` setting.
     #[serde(default)]
     pub listeners: Vec<ListenerSnapshot>,
     /// By transactional id, at most [`TRANSACTIONS_SHOWN`] of each broker.
@@ -83,10 +82,10 @@ pub struct ClusterSnapshot {
     /// [`TRANSACTIONS_SHOWN`]: super::TRANSACTIONS_SHOWN
     #[serde(default)]
     pub transactions: Vec<Arc<TransactionSnapshot>>,
-    /// The partitions that coordinators are still reading.
+    /// The partitions that coordinators are still loading.
     #[serde(default)]
     pub loading: Vec<super::CoordinatorLoad>,
-    /// How klar is connected to a cluster of other brokers; `None` for its own.
+    /// The connection to a remote cluster; `None` for klar's own cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remote: Option<super::RemoteSnapshot>,
 }
@@ -95,7 +94,7 @@ impl ClusterSnapshot {
     /// The directory of a broker's logs; `None` for an ephemeral cluster.
     pub fn log_dir(&self, broker: BrokerId) -> Option<String> {
         let dir = self.data_dir.as_ref()?;
-        // The picture may come from another system than this one.
+        // The snapshot may come from another operating system.
         let slash = if dir.starts_with('/') || !dir.contains('\\') {
             '/'
         } else {
@@ -105,49 +104,49 @@ impl ClusterSnapshot {
     }
 }
 
-/// Events a snapshot carries.
+/// The most events that a snapshot carries.
 pub const EVENTS_KEPT: usize = 2_000;
-/// Outcomes a snapshot carries.
+/// The most command outcomes that a snapshot carries.
 pub const OUTCOMES_KEPT: usize = 64;
 
-/// Requests without an answer that a broker reports.
+/// The most in-flight requests that a broker reports.
 pub const IN_FLIGHT_SHOWN: usize = 256;
-/// Partitions an unanswered request names; it may be about more.
+/// The most partitions listed for an in-flight request.
 pub const IN_FLIGHT_PARTITIONS: usize = 8;
 
-/// When an acknowledged record is on the medium.
+/// When an acknowledged record reaches the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Durability {
     /// Written before the ack; synced on roll, clean stop and every second.
     #[default]
     Os,
-    /// Synced before the ack, many acks to a sync.
+    /// Synced before the ack. One sync covers many acks.
     Batch,
     /// Never written to a file.
     Memory,
 }
 
-/// Counters over everything, since the program started.
+/// Cluster-wide counters since the program started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Totals {
-    /// Records that clients produced; what groups commit is none.
+pub struct ClusterTotals {
+    /// Records that clients produced, excluding offset commits.
     pub records_in: u64,
     pub bytes_in: u64,
-    /// Records that clients fetched; what followers fetch is none.
+    /// Records that clients fetched, excluding replication.
     pub records_out: u64,
     pub bytes_out: u64,
     pub requests: u64,
-    /// Those of the requests that brokers made of each other.
+    /// How many of the requests were between brokers.
     pub between_brokers: u64,
     pub errors: u64,
     /// Partitions of Produce requests that were answered with an error.
     pub failed_produces: u64,
 }
 
-impl Totals {
-    /// Adds what another broker, or the same one before, has counted.
-    pub fn add(&mut self, other: Totals) {
+impl ClusterTotals {
+    /// Adds the counters of another broker, or of an earlier run of the same broker.
+    pub fn add(&mut self, other: ClusterTotals) {
         self.records_in += other.records_in;
         self.bytes_in += other.bytes_in;
         self.records_out += other.records_out;
@@ -159,7 +158,7 @@ impl Totals {
     }
 
     /// Requests that clients made.
-    pub fn of_clients(&self) -> u64 {
+    pub fn client_requests(&self) -> u64 {
         self.requests.saturating_sub(self.between_brokers)
     }
 }
@@ -183,7 +182,7 @@ pub struct BrokerSnapshot {
 
 #[doc(hidden)]
 impl BrokerSnapshot {
-    /// A broker that runs and is in use, for tests about something else.
+    /// A running, unfenced broker, for tests.
     pub fn running(id: BrokerId) -> BrokerSnapshot {
         BrokerSnapshot {
             id,
@@ -212,7 +211,7 @@ pub enum BrokerState {
     Running,
     /// It hands its leaderships over and closes its logs.
     Stopping,
-    /// Its thread stands still: it reads nothing, answers nothing, and no timer of it runs.
+    /// Its thread is suspended: it reads nothing, responds to nothing and runs no timers.
     Paused,
     /// Stopped cleanly.
     Stopped,
@@ -227,23 +226,23 @@ pub enum BrokerState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegistrationSnapshot {
     pub broker: BrokerId,
-    /// Of its newest incarnation: each start registers anew.
+    /// The epoch of its newest incarnation. Each start registers again.
     pub epoch: BrokerEpoch,
-    /// Not to be used: it leads nothing, is in no ISR, and clients do not learn of it.
+    /// A fenced broker leads nothing, is in no ISR and is not advertised to clients.
     pub fenced: bool,
     /// It hands its leaderships over to stop.
     pub in_controlled_shutdown: bool,
 }
 
-/// A request somebody has sent and nobody has answered yet.
+/// A request that was sent and has no response yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct InFlight {
-    pub from: Asker,
+pub struct InFlightRequest {
+    pub from: Requester,
     pub to: BrokerId,
     /// Name and version, such as `Fetch v18`.
     pub api: String,
     pub since: Time,
-    pub waits_for: WaitsFor,
+    pub waits_for: WaitReason,
     /// Topics and partitions it is about, the first [`IN_FLIGHT_PARTITIONS`]; empty where that is not known.
     pub partitions: Vec<(String, PartitionIndex)>,
 }
@@ -251,35 +250,35 @@ pub struct InFlight {
 /// Who sent a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Asker {
+pub enum Requester {
     Broker(BrokerId),
-    /// A client, by its connection to the broker it asked.
+    /// A client, identified by its connection to the receiving broker.
     Client(ConnectionId),
 }
 
 /// What a request waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum WaitsFor {
-    /// Only the asker reports it: it is on its way, being answered or held back there.
+pub enum WaitReason {
+    /// Only the sender reports the request: it is in transit, being handled or held back.
     Answer,
-    /// A long poll for records, or for its wait to be over.
+    /// A long poll that waits for records or for its timeout.
     Records,
-    /// Replicas that are to have what was written.
+    /// Replication of the written records.
     Replicas,
-    /// The disk, or the voters, that make a decision or a record durable.
+    /// A disk sync or a quorum commit.
     Durability,
-    /// The controller, to whom it was passed on.
+    /// The controller, to which it was forwarded.
     Controller,
     /// The other members of its group.
     Group,
-    /// The coordinator of its group, which is elected or reads its groups.
+    /// Its group's coordinator, which is being elected or is loading its groups.
     Coordinator,
-    /// The broker, which has started and reads the metadata.
+    /// The broker itself, which has just started and is catching up on metadata.
     Joining,
 }
 
-/// The metadata quorum, as its leader reports it or else the most advanced broker.
+/// The metadata quorum, as reported by its leader or else by the most up-to-date broker.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct QuorumSnapshot {
     pub leader: Option<BrokerId>,
@@ -287,34 +286,34 @@ pub struct QuorumSnapshot {
     /// Below this, metadata records are committed and applied.
     pub high_watermark: Offset,
     pub log_end: Offset,
-    /// Metadata before it is in the snapshots only.
+    /// Metadata before this offset exists only in metadata snapshots.
     pub log_start: Offset,
-    /// The newest snapshot of the metadata there.
-    pub snapshot: Option<MetadataSnapshot>,
-    /// By number: the voters, then the observers.
+    /// The newest metadata snapshot on that broker.
+    pub snapshot: Option<MetadataSnapshotId>,
+    /// The voters, then the observers, each sorted by id.
     pub replicas: Vec<QuorumReplica>,
 }
 
-/// What Kafka calls a snapshot id: all that is committed before an offset, of which the last record has this epoch.
+/// The id of a metadata snapshot: the offset that it ends before, and the epoch of its last record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MetadataSnapshot {
+pub struct MetadataSnapshotId {
     pub end_offset: Offset,
     pub epoch: LeaderEpoch,
 }
 
-/// One broker's place in the metadata quorum, as the leader sees it.
+/// One broker's state in the metadata quorum, as the leader sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuorumReplica {
     pub broker: BrokerId,
-    /// It votes; an observer only reads.
+    /// Whether it is a voter rather than an observer.
     pub voter: bool,
     /// −1 while the leader does not know.
     pub log_end: Offset,
-    /// Records it lacks of what the leader has.
+    /// How many records it is behind the leader.
     pub lag: Option<u64>,
     /// Milliseconds since its last fetch.
     pub fetched_ms: Option<u64>,
-    /// Milliseconds since it had everything the leader had.
+    /// Milliseconds since it was last caught up with the leader.
     pub caught_up_ms: Option<u64>,
 }
 
@@ -325,29 +324,29 @@ pub struct LinkSnapshot {
     pub to: BrokerId,
     /// Nothing arrives.
     pub cut: bool,
-    /// Everything takes this much longer, milliseconds.
+    /// The added delay in milliseconds.
     pub delay_ms: u64,
 }
 
 /// How fast time passes for the brokers and klar's own clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PaceSnapshot {
-    /// A second of the cluster takes so many seconds; 1 is real time.
+    /// How many times slower than real time the clock runs.
     pub slowdown: u32,
-    /// Time stands still.
+    /// Whether the clock is paused.
     pub paused: bool,
-    /// It does not, yet: a step found no message, and time goes on until a broker sends one.
+    /// Whether a step found no waiting message, so that time runs until a broker sends one.
     pub searching: bool,
-    /// What followers ask of leaders does not arrive.
+    /// Whether followers' requests to leaders are held back.
     pub replication_frozen: bool,
-    /// How far the cluster's clock is behind the system's because of all this, milliseconds.
+    /// How far slowdowns and pauses have put the cluster's clock behind the system clock, in milliseconds.
     pub behind_ms: u64,
-    /// Messages between brokers that a step would let through, in its order.
+    /// The held messages between brokers, in the order in which steps would release them.
     pub held: Vec<HeldMessage>,
 }
 
 impl PaceSnapshot {
-    /// Everything runs as it does by itself.
+    /// Whether time is neither slowed nor paused and replication is not frozen.
     pub fn is_real(&self) -> bool {
         self.slowdown == 1 && !self.paused && !self.replication_frozen
     }
@@ -366,20 +365,20 @@ impl Default for PaceSnapshot {
     }
 }
 
-/// A request or an answer between two brokers that is held back.
+/// A request or response between two brokers that is held back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldMessage {
     pub from: BrokerId,
     pub to: BrokerId,
     /// Name and version, such as `Fetch v18`.
     pub api: String,
-    /// It answers such a request.
+    /// Whether it is a response rather than a request.
     pub answer: bool,
 }
 
 impl HeldMessage {
     /// `Fetch v18 from broker 2 to broker 1`.
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         let answer = if self.answer { "The answer to " } else { "" };
         format!(
             "{answer}{} from broker {} to broker {}",
@@ -401,32 +400,32 @@ pub struct TopicSnapshot {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigValue {
-    #[serde(deserialize_with = "known::read")]
-    pub name: Known,
+    #[serde(deserialize_with = "static_str::read")]
+    pub name: StaticStr,
     pub value: String,
     /// True when the topic sets it; false when it is the broker's value.
     pub set: bool,
-    #[serde(deserialize_with = "known::read")]
-    pub doc: Known,
+    #[serde(deserialize_with = "static_str::read")]
+    pub doc: StaticStr,
 }
 
-/// One partition as its leader reports it; as the last leader did while there is none.
+/// One partition as its leader reports it, or as the last leader did while there is none.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PartitionSnapshot {
     pub index: PartitionIndex,
     pub leader: Option<BrokerId>,
     pub leader_epoch: LeaderEpoch,
-    /// Counts every change of the partition in metadata, those of its leader among them.
+    /// Counts every metadata change of the partition, including leader changes.
     pub partition_epoch: i32,
     /// In the order of the assignment: the first is the preferred leader.
     pub replicas: Vec<ReplicaSnapshot>,
     pub isr: Vec<BrokerId>,
-    /// Out of the ISR, yet with every committed record (KIP-966): they may lead.
+    /// Eligible leader replicas (KIP-966): outside the ISR, but with every committed record.
     pub elr: Vec<BrokerId>,
-    /// Replicas a reassignment adds and takes away; empty while nothing moves.
+    /// The replicas that a reassignment adds. This and `removing` are empty without one.
     pub adding: Vec<BrokerId>,
     pub removing: Vec<BrokerId>,
-    /// The leader was elected although records may have been lost, and has not said that it is done with that.
+    /// Whether the leader was elected uncleanly and has not yet reported that it has recovered.
     pub recovering: bool,
     pub log_start: Offset,
     pub high_watermark: Offset,
@@ -446,22 +445,22 @@ pub struct PartitionSnapshot {
     /// The oldest first, at most [`OPEN_TRANSACTIONS`](super::OPEN_TRANSACTIONS).
     #[serde(default)]
     pub open_transactions: Vec<OpenTransaction>,
-    /// Only of a compacted topic.
+    /// Set only for a compacted topic.
     #[serde(default)]
     pub cleaning: Option<CleaningSnapshot>,
     /// Set while a range of the log is known to be damaged, or its disk refuses writes.
     pub trouble: Option<String>,
     /// How much of all this is known.
-    #[serde(default, skip_serializing_if = "super::Reported::is_everything")]
-    pub reported: super::Reported,
+    #[serde(default, skip_serializing_if = "super::DetailLevel::is_everything")]
+    pub reported: super::DetailLevel,
 }
 
 /// One replica of a partition as the broker that holds it reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaSnapshot {
     pub broker: BrokerId,
-    /// Log start and log end were read from the files of a broker that does not run. Until they are, and where
-    /// there are no files, a dead broker's are the last it told.
+    /// Whether log start and log end were read from the files of a broker that is down. Until then, and if there are no
+    /// files, they are the last values that it reported.
     pub from_files: bool,
     /// Offsets are −1 while the broker has not reported them.
     pub log_start: Offset,
@@ -475,13 +474,14 @@ pub struct ReplicaSnapshot {
     pub epochs: Vec<(LeaderEpoch, Offset)>,
     /// It is in the partition's ISR.
     pub in_sync: bool,
-    /// The high watermark waits for it: in sync, or proposed to the controller, which may have agreed.
+    /// Whether the high watermark waits for it: it is in the ISR, or its addition was proposed to the controller and
+    /// may have been accepted.
     pub in_maximal_isr: bool,
-    /// Milliseconds since a follower had everything its leader had, as the leader sees it: 0 while it has,
-    /// `None` if it never had in this leader epoch. As of when its topic was shown last: a fresh picture shows
-    /// all, any other the focused topic and those that changed.
+    /// Milliseconds since a follower was last caught up, as the leader sees it: 0 while it is caught up, `None` if it
+    /// never was in this leader epoch. The value dates from the topic's last refresh: a fresh snapshot refreshes all
+    /// topics, any other only the focused topic and those that changed.
     pub caught_up_ms: Option<u64>,
-    /// Milliseconds until a follower that is behind leaves the ISR, as `caught_up_ms`.
+    /// Milliseconds until a lagging follower leaves the ISR. Refreshed like `caught_up_ms`.
     pub leaves_isr_ms: Option<u64>,
     pub state: ReplicaState,
 }
@@ -494,7 +494,7 @@ pub struct LogSize {
 }
 
 impl LogSize {
-    /// Of the log that stands for a partition.
+    /// The size of the log that represents the partition.
     pub fn of(partition: &PartitionSnapshot) -> LogSize {
         LogSize {
             bytes: partition.bytes,
@@ -503,10 +503,10 @@ impl LogSize {
     }
 }
 
-/// Leader epochs that a replica reports.
+/// The most leader epochs that a replica reports.
 pub const EPOCHS_SHOWN: usize = 32;
 
-/// What a replica does.
+/// The role or state of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReplicaState {
@@ -514,7 +514,7 @@ pub enum ReplicaState {
     Follower,
     /// Its log cannot be used.
     Failed,
-    /// Its broker does not run.
+    /// Its broker is down.
     Offline,
     /// Its broker has not reported it.
     Unknown,
@@ -568,27 +568,27 @@ pub struct ConnectionSnapshot {
     pub requests: u64,
     pub errors: u64,
     pub last_api: String,
-    /// True for klar's own panels.
+    /// Whether it belongs to one of klar's own clients.
     pub own: bool,
-    pub contact: super::Contact,
+    pub contact: super::ConnectionHistory,
 }
 
-/// Requests of another broker that came while nothing happened: fetches that brought nothing, and heartbeats.
+/// The number of idle requests from another broker: empty fetches and heartbeats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Polls {
+pub struct IdleRequestCount {
     pub broker: BrokerId,
-    /// The other broker's.
+    /// The connection from the other broker.
     pub connection: ConnectionId,
     pub requests: u64,
 }
 
-/// What brokers know one of klar's own producers by.
+/// The client id of one of klar's own producers.
 pub fn producer_client_id(id: u64) -> String {
     format!("klar-producer-{id}")
 }
 
 impl ProducerSnapshot {
-    /// What its connections call themselves.
+    /// The producer's client id.
     pub fn client_id(&self) -> String {
         producer_client_id(self.id)
     }
@@ -607,12 +607,12 @@ pub struct ProducerSnapshot {
     pub producer_id: ProducerId,
     /// Milliseconds from send to ack, of the newest acked batch.
     pub latency_ms: f64,
-    /// Of a producer that writes in transactions.
+    /// Set for a transactional producer.
     #[serde(default)]
     pub transactional: Option<TransactionalSnapshot>,
 }
 
-/// What a producer does with transactions.
+/// The transaction settings and counters of one of klar's own producers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransactionalSnapshot {
     /// `transactional.id`.
@@ -621,7 +621,7 @@ pub struct TransactionalSnapshot {
     pub began: Option<Time>,
     pub committed: u64,
     pub aborted: u64,
-    /// As its [`TransactionalPlan`](super::TransactionalPlan) has these.
+    /// This field and the following ones repeat its [`TransactionalPlan`](super::TransactionalPlan).
     #[serde(default)]
     pub timeout_ms: i32,
     #[serde(default)]

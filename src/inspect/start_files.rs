@@ -1,4 +1,4 @@
-//! Start files as the window and `klar ctl` ask for them, and what one made.
+//! References to start files in commands, and the record of what applying one created.
 
 use std::path::PathBuf;
 
@@ -9,14 +9,14 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StartFrom {
-    /// A path that means the same to klar and to whoever asks: an absolute one.
+    /// An absolute path, so that it means the same to klar and to the caller.
     File(PathBuf),
-    /// The text itself, under a name, as the window has its scenes. It can name no other files.
+    /// Inline text with a name, as used for the window's scenes. It cannot refer to other files.
     Text { name: String, text: String },
 }
 
 impl StartFrom {
-    /// What people call it: the file's name without its directories, or the scene's.
+    /// The display name: the file name without its directories, or the scene's name.
     pub fn name(&self) -> String {
         match self {
             StartFrom::Text { name, .. } => name.clone(),
@@ -28,23 +28,23 @@ impl StartFrom {
     }
 }
 
-/// How many start files klar remembers with what they made.
-pub const MADE_KEPT: usize = 16;
+/// How many applied start files klar remembers, with what they created.
+pub const MAX_APPLIED_START_FILES: usize = 16;
 
-/// What applying a start file made. Some of it may be gone meanwhile.
+/// What applying a start file created. Some of it may have been deleted since.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Made {
-    /// As [`StartFrom::name`] says.
+pub struct CreatedResources {
+    /// The result of [`StartFrom::name`].
     pub name: String,
     pub topics: Vec<(String, TopicId)>,
     pub groups: Vec<String>,
-    /// klar's own, by their numbers.
+    /// The ids of klar's own producers.
     pub producers: Vec<u64>,
     pub consumers: Vec<u64>,
 }
 
-impl Made {
-    /// It made nothing.
+impl CreatedResources {
+    /// Whether nothing was created.
     pub fn is_empty(&self) -> bool {
         self.topics.is_empty()
             && self.groups.is_empty()
@@ -52,8 +52,8 @@ impl Made {
             && self.consumers.is_empty()
     }
 
-    /// Adds what applying the same file again made.
-    pub fn extend(&mut self, more: Made) {
+    /// Adds what another application of the same file created.
+    pub fn extend(&mut self, more: CreatedResources) {
         self.topics.extend(more.topics);
         self.groups.extend(more.groups);
         self.producers.extend(more.producers);

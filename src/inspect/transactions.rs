@@ -1,17 +1,17 @@
-//! Transactions: as their coordinators and the partitions report them, and what klar's own clients may be asked to do.
+//! Transactions as coordinators and partitions report them, and the transaction settings of klar's own clients.
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::{Command, ConsumerPlan, ProduceOne, ProducerPlan};
 
-/// Transactional ids that one broker reports, those first whose transaction is under way.
+/// The most transactional ids that one broker reports. Those with a transaction in progress come first.
 pub const TRANSACTIONS_SHOWN: usize = 2_000;
 
-/// Partitions of one transaction that its coordinator reports.
+/// The most partitions that a coordinator reports for one transaction.
 pub const TRANSACTION_PARTITIONS: usize = 32;
 
-/// Open transactions of one partition that its leader reports, the oldest first.
+/// The most open transactions that a leader reports for one partition, oldest first.
 pub const OPEN_TRANSACTIONS: usize = 32;
 
 /// One transactional id with its newest transaction, as the coordinator has it.
@@ -84,7 +84,7 @@ impl TransactionState {
         }
     }
 
-    /// Whether readers of committed records may wait for it.
+    /// Whether a transaction is in progress, so that `read_committed` consumers may have to wait for it.
     pub const fn is_under_way(self) -> bool {
         matches!(
             self,
@@ -115,7 +115,7 @@ pub struct TransactionSpan {
     pub outcome: TransactionOutcome,
     /// Its batches in the lane, first offset and one past the last: other producers' records may lie between them.
     pub batches: Vec<(Offset, Offset)>,
-    /// Where its marker is; `None` while it is open or the marker lies behind the lane's end.
+    /// The offset of its marker; `None` while it is open or if the marker is beyond the lane's end.
     pub marker: Option<Offset>,
 }
 
@@ -143,12 +143,12 @@ pub struct PendingOffset {
 pub enum Isolation {
     #[default]
     ReadUncommitted,
-    /// Nothing that was aborted, and nothing behind the first open transaction.
+    /// Hides aborted records and everything from the first open transaction on.
     ReadCommitted,
 }
 
 impl Isolation {
-    /// As `isolation.level` has it.
+    /// The value of `isolation.level`.
     pub const fn name(self) -> &'static str {
         match self {
             Isolation::ReadUncommitted => "read_uncommitted",
@@ -167,7 +167,7 @@ pub struct TransactionalPlan {
     pub timeout_ms: i32,
     /// Milliseconds after which a transaction ends by itself; `None` leaves that to [`EndTransaction`].
     pub ends_after_ms: Option<u32>,
-    /// One of so many transactions that end by themselves aborts; 0 is none.
+    /// One in this many automatically ended transactions is aborted; 0 means none.
     pub aborts_one_in: u32,
 }
 
@@ -181,10 +181,10 @@ pub struct OneTransaction {
     pub transactional_id: String,
     /// `transaction.timeout.ms`.
     pub timeout_ms: i32,
-    /// All with the same settings; the first one's count.
+    /// All records are sent with the settings of the first.
     pub records: Vec<ProduceOne>,
-    /// `None` leaves it open: its producer goes on until [`super::Command::EndTransaction`], or until the coordinator
-    /// aborts it.
+    /// `None` leaves the transaction open: its producer keeps running until [`super::Command::EndTransaction`], or
+    /// until the coordinator aborts it.
     pub end: Option<EndTransaction>,
 }
 
@@ -194,7 +194,7 @@ pub struct OneTransaction {
 pub enum EndTransaction {
     Commit,
     Abort,
-    /// The producer ends as `kill -9` ends a process. Its transaction stays open until the coordinator aborts it.
+    /// The producer is killed, as by `kill -9`. Its transaction stays open until the coordinator aborts it.
     Crash,
 }
 
@@ -206,7 +206,7 @@ pub struct IsolatedPlan {
 }
 
 impl IsolatedPlan {
-    /// The command that starts so many of them.
+    /// The command that starts `members` such consumers.
     pub fn start(self, members: u32) -> Command {
         match self.isolation {
             Isolation::ReadUncommitted => Command::StartConsumer {
@@ -224,14 +224,14 @@ impl IsolatedPlan {
 /// How much of a compacted partition is clean, and what the cleaner does.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CleaningSnapshot {
-    /// Below it each key is there once.
+    /// Below this offset, each key occurs once.
     pub first_dirty: Offset,
     /// From here on nothing may be cleaned yet: the active segment, open transactions, `min.compaction.lag.ms`.
     pub first_uncleanable: Offset,
     pub clean_bytes: u64,
-    /// Bytes that a run would look through. Their share is compared with `min.cleanable.dirty.ratio`.
+    /// The bytes that a cleaner run would scan. Their share is compared with `min.cleanable.dirty.ratio`.
     pub dirty_bytes: u64,
-    /// How far a run is that is under way, in thousandths.
+    /// The progress of the current run, in thousandths.
     pub progress: Option<u16>,
     pub last_run: Option<CleaningRun>,
     /// What all runs since the broker's start have saved.

@@ -11,7 +11,7 @@ use super::{Failure, ProducerSettings};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FileFormat {
-    /// Rows whose fields a separator parts: CSV, TSV, and what spreadsheets save as text.
+    /// Delimited text: CSV, TSV, and what spreadsheets save as text.
     Table,
     /// A JSON object in each line.
     JsonLines,
@@ -41,7 +41,7 @@ pub enum ColumnUse {
 
 /// One column, by its position in the file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Column {
+pub struct ImportColumn {
     pub name: String,
     pub is: ColumnUse,
 }
@@ -54,19 +54,19 @@ pub enum DateOrder {
     MonthFirst,
 }
 
-/// How a file is read. klar finds out from its beginning what is not given here.
+/// How a file is read. Whatever is not set here is detected from the beginning of the file.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct FileReading {
+pub struct FileReadSettings {
     pub format: Option<FileFormat>,
     /// By its usual label, such as `utf-8` or `windows-1252`.
     pub encoding: Option<String>,
     pub separator: Option<char>,
     /// Whether a row names the columns.
     pub has_header: Option<bool>,
-    pub columns: Option<Vec<Column>>,
+    pub columns: Option<Vec<ImportColumn>>,
     pub date_order: Option<DateOrder>,
-    /// Of times that name none, such as `Europe/Berlin`; otherwise UTC.
+    /// The time zone for timestamps without one, such as `Europe/Berlin`. The default is UTC.
     pub time_zone: Option<String>,
 }
 
@@ -77,23 +77,24 @@ pub struct ImportPlan {
     pub file: PathBuf,
     pub topic: String,
     #[serde(default)]
-    pub reading: FileReading,
-    /// With acks from all replicas, records are written once and in order (idempotence) whatever this says of it.
+    pub reading: FileReadSettings,
+    /// With acks=all, the import is always idempotent, whatever `idempotence` says.
     #[serde(default)]
     pub settings: ProducerSettings,
-    /// Leave out so many records at the beginning of the file, to go on after an import that ended early.
+    /// Skips this many records at the beginning of the file, to resume an interrupted import.
     #[serde(default)]
     pub skip: u64,
-    /// Leave out what cannot become a record or what the topic would refuse, and count it. Otherwise nothing is written.
+    /// Skips and counts entries that are invalid or that the topic would reject. Otherwise such an entry fails the
+    /// import before anything is written.
     #[serde(default)]
     pub skip_wrong: bool,
 }
 
-/// One end of the records to write to a file.
+/// The start or end of the range of records to export.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ExportEnd {
-    /// The log's own end on this side, as it is when the export begins.
+    /// The start or end of the log, as it is when the export begins.
     #[default]
     Log,
     Offset(Offset),
@@ -125,10 +126,10 @@ pub struct ExportPlan {
     pub in_headers: bool,
     /// An absolute path.
     pub file: PathBuf,
-    /// `None` goes by the file's name.
+    /// `None` infers the format from the file name.
     #[serde(default)]
     pub format: Option<FileFormat>,
-    /// Between the fields of a table; `None` goes by the file's name.
+    /// The field separator of a table; `None` infers it from the file name.
     #[serde(default)]
     pub separator: Option<char>,
     /// Overwrite an existing file.
@@ -136,15 +137,15 @@ pub struct ExportPlan {
     pub replace: bool,
 }
 
-/// Which way records go.
+/// Whether a transfer is an import or an export.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum TransferWay {
+pub enum TransferDirection {
     Import,
     Export,
 }
 
-/// How far a transfer is.
+/// The state of a transfer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TransferState {
@@ -154,11 +155,11 @@ pub enum TransferState {
     Failed(Failure),
 }
 
-/// Records on their way from a file or to one, and those that arrived lately.
+/// A running or recently finished import or export.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransferSnapshot {
     pub id: u64,
-    pub way: TransferWay,
+    pub way: TransferDirection,
     pub topic: String,
     pub file: String,
     pub since: Time,

@@ -1,6 +1,7 @@
 //! A leader's configuration.
 
-/// `replica.lag.time.max.ms`, as in Kafka: nothing about one machine makes a follower's disk faster.
+/// The default of `replica.lag.time.max.ms`. It is Kafka's, because running on one machine does not make a follower's
+/// disk faster.
 pub const REPLICA_LAG_TIME_MAX_MS: i64 = 30_000;
 
 /// How a leader judges its followers.

@@ -1,13 +1,14 @@
 //! One Fetch request for all partitions that follow the same broker, with an incremental session (KIP-227).
 //!
-//! Verbs: [`Fetcher::put`] what a partition's follower asks, whenever that changed; [`Fetcher::remove`] a
-//! partition that has nothing to ask or follows somebody else; [`Fetcher::request`] when nothing is in flight;
-//! [`Fetcher::on_response`] or [`Fetcher::on_lost`] exactly once for each request, or [`Fetcher::abandon`].
+//! Usage: call [`ReplicaFetcher::set_position`] whenever a follower's fetch position changes;
+//! [`ReplicaFetcher::remove`] for a partition that has nothing to fetch or follows another leader;
+//! [`ReplicaFetcher::next_request`] when nothing is in flight; and exactly one of [`ReplicaFetcher::on_response`],
+//! [`ReplicaFetcher::on_lost`] and [`ReplicaFetcher::abandon`] for each request.
 //!
-//! Guarantees: one request in flight; an answer is given back with the question it answers, and not at all when the
-//! partition was removed or its question was replaced by then; after any doubt about the session the next request begins a
-//! new one and names everything. Costs grow with what changed, not with the partitions. Knows topics by id only (Fetch 13
-//! and up; KIP-903's replica state needs 15).
+//! Guarantees: one request is in flight at a time. A partition's response is returned with the position that was sent,
+//! and not at all if the partition was removed or its position was replaced by then. After any doubt about the session,
+//! the next request begins a new one and names every partition. The cost grows with what changed, not with the number
+//! of partitions. Topics are known by id only (Fetch 13 and up; KIP-903's replica state needs 15).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,23 +20,22 @@ use klar_wire::messages::fetch::{
     ReplicaState,
 };
 
-use super::follower::{Ask, Told};
+use super::follower::{FetchPosition, LeaderFetchReply};
 
-/// A partition's name.
-pub type PartitionKey = (TopicId, PartitionIndex);
+/// Identifies a partition: topic id and index.
+pub type FetcherPartitionKey = (TopicId, PartitionIndex);
 
-/// Milliseconds after a first loss before the leader is asked again.
+/// The backoff after the first failure.
 const FIRST_BACKOFF_MS: i64 = 20;
-/// Milliseconds after many losses before the leader is asked again (`replica.fetch.backoff.ms` in Kafka).
+/// The backoff after many failures (`replica.fetch.backoff.ms` in Kafka).
 const MAX_BACKOFF_MS: i64 = 1_000;
-/// Session id of no session.
 const NO_SESSION: i32 = 0;
 /// Session epoch of a request that begins a session.
 const FIRST_EPOCH: i32 = 0;
 
-/// How much a request may bring and how long it may wait; Kafka's `replica.fetch.*`.
+/// How much a request may return and how long it may wait; Kafka's `replica.fetch.*`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FetchLimits {
+pub struct ReplicaFetchLimits {
     pub max_wait_ms: i32,
     pub min_bytes: i32,
     /// `replica.fetch.response.max.bytes`.
@@ -44,10 +44,10 @@ pub struct FetchLimits {
     pub partition_max_bytes: i32,
 }
 
-impl Default for FetchLimits {
+impl Default for ReplicaFetchLimits {
     /// Kafka's defaults.
-    fn default() -> FetchLimits {
-        FetchLimits {
+    fn default() -> ReplicaFetchLimits {
+        ReplicaFetchLimits {
             max_wait_ms: 500,
             min_bytes: 1,
             max_bytes: 10 * 1024 * 1024,
@@ -56,51 +56,51 @@ impl Default for FetchLimits {
     }
 }
 
-/// What a leader answered about one partition.
+/// The leader's response for one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fetched {
-    pub key: PartitionKey,
-    /// What was asked.
-    pub asked: Ask,
-    pub told: Told,
+pub struct FetchedPartition {
+    pub key: FetcherPartitionKey,
+    /// The position that was sent.
+    pub position: FetchPosition,
+    pub reply: LeaderFetchReply,
     pub records: Bytes,
 }
 
 /// Fetches from one leader for all partitions that follow it.
 #[derive(Debug, Clone)]
-pub struct Fetcher {
+pub struct ReplicaFetcher {
     leader: BrokerId,
-    entries: BTreeMap<PartitionKey, Entry>,
-    /// Entries the leader's session does not know as they are.
-    changed: BTreeSet<PartitionKey>,
-    /// Partitions the leader's session knows and should not.
-    forgotten: BTreeSet<PartitionKey>,
+    entries: BTreeMap<FetcherPartitionKey, FetcherEntry>,
+    /// The entries whose current position the leader's session does not have.
+    changed: BTreeSet<FetcherPartitionKey>,
+    /// The partitions to remove from the leader's session.
+    forgotten: BTreeSet<FetcherPartitionKey>,
     session_id: i32,
-    /// Of the next request.
+    /// The session epoch of the next request.
     session_epoch: i32,
-    asked_at: Option<Time>,
-    losses: u32,
+    in_flight_since: Option<Time>,
+    failures: u32,
     retry_at: Option<Time>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Entry {
-    ask: Ask,
-    /// As the leader was told in this session.
-    sent: Option<Ask>,
+struct FetcherEntry {
+    position: FetchPosition,
+    /// The position last sent in this session.
+    sent: Option<FetchPosition>,
 }
 
-impl Fetcher {
-    pub fn new(leader: BrokerId) -> Fetcher {
-        Fetcher {
+impl ReplicaFetcher {
+    pub fn new(leader: BrokerId) -> ReplicaFetcher {
+        ReplicaFetcher {
             leader,
             entries: BTreeMap::new(),
             changed: BTreeSet::new(),
             forgotten: BTreeSet::new(),
             session_id: NO_SESSION,
             session_epoch: FIRST_EPOCH,
-            asked_at: None,
-            losses: 0,
+            in_flight_since: None,
+            failures: 0,
             retry_at: None,
         }
     }
@@ -109,37 +109,40 @@ impl Fetcher {
         self.leader
     }
 
-    /// Has a partition asked for from the next request on.
-    pub fn put(&mut self, key: PartitionKey, ask: Ask) {
-        let new = Entry { ask, sent: None };
+    /// Sets the position to fetch a partition from, starting with the next request.
+    pub fn set_position(&mut self, key: FetcherPartitionKey, position: FetchPosition) {
+        let new = FetcherEntry {
+            position,
+            sent: None,
+        };
         let entry = self.entries.entry(key).or_insert(new);
-        entry.ask = ask;
-        if entry.sent == Some(ask) {
+        entry.position = position;
+        if entry.sent == Some(position) {
             self.changed.remove(&key)
         } else {
             self.changed.insert(key)
         };
-        // Named again, it is replaced in the session instead of forgotten.
+        // A partition that is added again is replaced in the session instead of removed.
         self.forgotten.remove(&key);
     }
 
-    /// Has a partition no longer asked for; an answer about it that is under way is not given back.
-    pub fn remove(&mut self, key: PartitionKey) {
+    /// Stops fetching a partition. Its part of a response in flight is dropped.
+    pub fn remove(&mut self, key: FetcherPartitionKey) {
         self.changed.remove(&key);
         if self.entries.remove(&key).is_some_and(|e| e.sent.is_some()) {
             self.forgotten.insert(key);
         }
     }
 
-    /// The next request, if there is something to ask, nothing is in flight and no failure is being waited out.
-    pub fn request(
+    /// The next request, if there is something to fetch, nothing is in flight and no backoff is running.
+    pub fn next_request(
         &mut self,
         now: Time,
         me: BrokerId,
         broker_epoch: BrokerEpoch,
-        limits: FetchLimits,
+        limits: ReplicaFetchLimits,
     ) -> Option<FetchRequest> {
-        let waits = self.asked_at.is_some() || self.retry_at.is_some_and(|at| now < at);
+        let waits = self.in_flight_since.is_some() || self.retry_at.is_some_and(|at| now < at);
         if waits || self.entries.is_empty() {
             return None;
         }
@@ -148,18 +151,21 @@ impl Fetcher {
         if full {
             self.forgotten.clear();
             for (key, entry) in &mut self.entries {
-                entry.sent = Some(entry.ask);
-                name(&mut topics, *key, entry.ask, limits);
+                entry.sent = Some(entry.position);
+                add_fetch_partition(&mut topics, *key, entry.position, limits);
             }
         }
         for key in std::mem::take(&mut self.changed) {
-            let entry = self.entries.get_mut(&key).expect("what changed is asked");
+            let entry = self
+                .entries
+                .get_mut(&key)
+                .expect("every changed partition has an entry");
             if !full {
-                entry.sent = Some(entry.ask);
-                name(&mut topics, key, entry.ask, limits);
+                entry.sent = Some(entry.position);
+                add_fetch_partition(&mut topics, key, entry.position, limits);
             }
         }
-        self.asked_at = Some(now);
+        self.in_flight_since = Some(now);
         self.retry_at = None;
         Some(FetchRequest {
             replica_state: ReplicaState {
@@ -172,23 +178,23 @@ impl Fetcher {
             session_id: self.session_id,
             session_epoch: self.session_epoch,
             topics,
-            forgotten_topics_data: forget(std::mem::take(&mut self.forgotten)),
+            forgotten_topics_data: forgotten_topics(std::mem::take(&mut self.forgotten)),
             ..FetchRequest::default()
         })
     }
 
-    /// Takes the answer in: what it says of each partition, or the error of the whole request. After that error
-    /// [`Fetcher::request`] has the next request, at once if only the session was lost.
+    /// Handles the response. Returns the result for each partition, or the top-level error. After such an error
+    /// [`ReplicaFetcher::next_request`] retries, at once if only the session was lost.
     pub fn on_response(
         &mut self,
         now: Time,
         response: FetchResponse,
-    ) -> Result<Vec<Fetched>, ErrorCode> {
-        self.asked_at = None;
-        match ErrorCode::answered(response.error_code) {
+    ) -> Result<Vec<FetchedPartition>, ErrorCode> {
+        self.in_flight_since = None;
+        match ErrorCode::from_code_or_unknown(response.error_code) {
             ErrorCode::None => {}
             error => {
-                self.forget_session();
+                self.reset_session();
                 match error {
                     ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch => {}
                     _ => self.back_off(now),
@@ -196,53 +202,53 @@ impl Fetcher {
                 return Err(error);
             }
         }
-        self.losses = 0;
-        self.note_session(response.session_id);
+        self.failures = 0;
+        self.update_session(response.session_id);
         let mut fetched = Vec::new();
         for topic in response.responses {
             for partition in topic.partitions {
                 let key = (topic.topic_id, PartitionIndex(partition.partition_index));
-                if let Some(asked) = self.entries.get(&key).and_then(|entry| entry.sent) {
-                    fetched.push(digest(key, asked, partition));
+                if let Some(sent_position) = self.entries.get(&key).and_then(|entry| entry.sent) {
+                    fetched.push(to_fetched_partition(key, sent_position, partition));
                 }
             }
         }
         Ok(fetched)
     }
 
-    /// The connection is gone, or the answer could not be read.
+    /// Call it when the connection was lost or the response could not be decoded.
     pub fn on_lost(&mut self, now: Time) {
         self.abandon();
         self.back_off(now);
     }
 
-    /// Gives up what is in flight; whoever calls it drops the connection. The next request may go at once.
+    /// Abandons the request in flight; the caller drops the connection. The next request may be sent at once.
     pub fn abandon(&mut self) {
-        self.asked_at = None;
-        self.forget_session();
+        self.in_flight_since = None;
+        self.reset_session();
     }
 
-    /// Whether what is in flight, perhaps a long wait for records, holds up a partition's first fetch in its
-    /// leader epoch. Until that fetch a new leader commits nothing, so it is worth to [`Fetcher::abandon`].
-    pub fn holds_up_news(&self) -> bool {
-        let epoch_of = |ask: Ask| ask.leader_epoch;
+    /// Whether the request in flight, perhaps a long poll, delays a partition's first fetch in its leader epoch. A new
+    /// leader commits nothing until that fetch, so it is worth calling [`ReplicaFetcher::abandon`].
+    pub fn delays_first_fetch(&self) -> bool {
+        let epoch_of = |position: FetchPosition| position.leader_epoch;
         let mut changed = self.changed.iter().filter_map(|key| self.entries.get(key));
-        self.asked_at.is_some()
-            && changed.any(|entry| entry.sent.map(epoch_of) != Some(entry.ask.leader_epoch))
+        self.in_flight_since.is_some()
+            && changed.any(|entry| entry.sent.map(epoch_of) != Some(entry.position.leader_epoch))
     }
 
     /// When the request in flight was made; `None` without one.
-    pub fn asked_at(&self) -> Option<Time> {
-        self.asked_at
+    pub fn in_flight_since(&self) -> Option<Time> {
+        self.in_flight_since
     }
 
-    /// When to call [`Fetcher::request`] again after a failure.
+    /// When to call [`ReplicaFetcher::next_request`] again after a failure.
     pub fn next_wakeup(&self) -> Option<Time> {
         self.retry_at.filter(|_| !self.entries.is_empty())
     }
 
-    /// How many partitions are asked for.
-    pub fn partitions(&self) -> impl Iterator<Item = PartitionKey> {
+    /// The partitions that are being fetched.
+    pub fn partitions(&self) -> impl Iterator<Item = FetcherPartitionKey> {
         self.entries.keys().copied()
     }
 
@@ -250,7 +256,7 @@ impl Fetcher {
         self.entries.len()
     }
 
-    /// What must hold at any moment.
+    /// Asserts the invariants.
     pub fn check(&self) {
         assert!(
             self.changed
@@ -262,9 +268,9 @@ impl Fetcher {
         assert!(self.session_id != NO_SESSION || self.session_epoch == FIRST_EPOCH);
     }
 
-    fn note_session(&mut self, session_id: i32) {
+    fn update_session(&mut self, session_id: i32) {
         if session_id == NO_SESSION {
-            // The leader has no room for a session, or forgot the last partition of it.
+            // The leader has no room for a session, or has removed its last partition.
             self.session_id = NO_SESSION;
             self.session_epoch = FIRST_EPOCH;
         } else if self.session_epoch == FIRST_EPOCH || session_id == self.session_id {
@@ -274,44 +280,49 @@ impl Fetcher {
                 epoch => epoch + 1,
             };
         } else {
-            self.forget_session();
+            self.reset_session();
         }
     }
 
-    /// The next request names everything. It names the session, too, so that the leader ends it.
-    fn forget_session(&mut self) {
+    /// Makes the next request a full one. It keeps the session id, so that the leader closes the old session.
+    fn reset_session(&mut self) {
         self.session_epoch = FIRST_EPOCH;
     }
 
     fn back_off(&mut self, now: Time) {
-        let wait_ms = (FIRST_BACKOFF_MS << self.losses.min(10)).min(MAX_BACKOFF_MS);
-        self.losses = self.losses.saturating_add(1);
+        let wait_ms = (FIRST_BACKOFF_MS << self.failures.min(10)).min(MAX_BACKOFF_MS);
+        self.failures = self.failures.saturating_add(1);
         self.retry_at = Some(now.plus_ms(wait_ms));
     }
 }
 
-/// Adds a partition to the topics of a request; keys come in order.
-fn name(topics: &mut Vec<FetchTopic>, key: PartitionKey, ask: Ask, limits: FetchLimits) {
+/// Adds a partition to the topics of a request. Keys must come in order.
+fn add_fetch_partition(
+    topics: &mut Vec<FetchTopic>,
+    key: FetcherPartitionKey,
+    position: FetchPosition,
+    limits: ReplicaFetchLimits,
+) {
     if topics.last().is_none_or(|topic| topic.topic_id != key.0) {
         topics.push(FetchTopic {
             topic_id: key.0,
             ..FetchTopic::default()
         });
     }
-    let topic = topics.last_mut().expect("there is one by now");
+    let topic = topics.last_mut().expect("a topic was just pushed");
     topic.partitions.push(FetchPartition {
         partition: key.1.0,
-        current_leader_epoch: ask.leader_epoch.0,
-        fetch_offset: ask.fetch_offset.0,
-        last_fetched_epoch: ask.last_fetched_epoch.0,
-        log_start_offset: ask.log_start.0,
+        current_leader_epoch: position.leader_epoch.0,
+        fetch_offset: position.fetch_offset.0,
+        last_fetched_epoch: position.last_fetched_epoch.0,
+        log_start_offset: position.log_start.0,
         partition_max_bytes: limits.partition_max_bytes,
-        high_watermark: ask.high_watermark.0,
+        high_watermark: position.high_watermark.0,
         ..FetchPartition::default()
     });
 }
 
-fn forget(keys: BTreeSet<PartitionKey>) -> Vec<ForgottenTopic> {
+fn forgotten_topics(keys: BTreeSet<FetcherPartitionKey>) -> Vec<ForgottenTopic> {
     let mut topics: Vec<ForgottenTopic> = Vec::new();
     for (topic_id, index) in keys {
         if topics.last().is_none_or(|topic| topic.topic_id != topic_id) {
@@ -320,26 +331,30 @@ fn forget(keys: BTreeSet<PartitionKey>) -> Vec<ForgottenTopic> {
                 ..ForgottenTopic::default()
             });
         }
-        let topic = topics.last_mut().expect("there is one by now");
+        let topic = topics.last_mut().expect("a topic was just pushed");
         topic.partitions.push(index.0);
     }
     topics
 }
 
-fn digest(key: PartitionKey, asked: Ask, partition: PartitionData) -> Fetched {
+fn to_fetched_partition(
+    key: FetcherPartitionKey,
+    sent_position: FetchPosition,
+    partition: PartitionData,
+) -> FetchedPartition {
     let diverging = &partition.diverging_epoch;
-    let told = Told {
-        error: ErrorCode::answered(partition.error_code),
+    let reply = LeaderFetchReply {
+        error: ErrorCode::from_code_or_unknown(partition.error_code),
         high_watermark: Offset(partition.high_watermark),
         log_start: Offset(partition.log_start_offset),
         diverging: (diverging.end_offset >= 0)
             .then_some((LeaderEpoch(diverging.epoch), Offset(diverging.end_offset))),
     };
     let records = partition.records.map(|records| records.joined());
-    Fetched {
+    FetchedPartition {
         key,
-        asked,
-        told,
+        position: sent_position,
+        reply,
         records: records.unwrap_or_default(),
     }
 }
@@ -352,12 +367,12 @@ mod tests {
 
     const ME: BrokerId = BrokerId(2);
 
-    fn key(topic: u8, index: i32) -> PartitionKey {
+    fn key(topic: u8, index: i32) -> FetcherPartitionKey {
         (TopicId([topic; 16]), PartitionIndex(index))
     }
 
-    fn ask(epoch: i32, offset: i64) -> Ask {
-        Ask {
+    fn position(epoch: i32, offset: i64) -> FetchPosition {
+        FetchPosition {
             leader_epoch: LeaderEpoch(epoch),
             fetch_offset: Offset(offset),
             last_fetched_epoch: LeaderEpoch(epoch - 1),
@@ -366,12 +381,12 @@ mod tests {
         }
     }
 
-    fn request(fetcher: &mut Fetcher, now: Time) -> Option<FetchRequest> {
+    fn request(fetcher: &mut ReplicaFetcher, now: Time) -> Option<FetchRequest> {
         fetcher.check();
-        fetcher.request(now, ME, BrokerEpoch(77), FetchLimits::default())
+        fetcher.next_request(now, ME, BrokerEpoch(77), ReplicaFetchLimits::default())
     }
 
-    fn named(request: &FetchRequest) -> Vec<(u8, i32, i64)> {
+    fn named_partitions(request: &FetchRequest) -> Vec<(u8, i32, i64)> {
         let topics = request.topics.iter();
         let partitions = topics.flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
         partitions
@@ -379,7 +394,7 @@ mod tests {
             .collect()
     }
 
-    fn answer(session_id: i32, of: &[(u8, i32)]) -> FetchResponse {
+    fn response(session_id: i32, partitions: &[(u8, i32)]) -> FetchResponse {
         let topic = |(topic, index): &(u8, i32)| FetchableTopicResponse {
             topic_id: TopicId([*topic; 16]),
             partitions: vec![PartitionData {
@@ -391,49 +406,55 @@ mod tests {
         };
         FetchResponse {
             session_id,
-            responses: of.iter().map(topic).collect(),
+            responses: partitions.iter().map(topic).collect(),
             ..FetchResponse::default()
         }
     }
 
     #[test]
-    fn kip_227_a_session_is_told_everything_once_and_then_what_changed() {
-        let mut fetcher = Fetcher::new(BrokerId(1));
+    fn kip_227_a_session_gets_everything_once_and_then_what_changed() {
+        let mut fetcher = ReplicaFetcher::new(BrokerId(1));
         assert!(request(&mut fetcher, Time(0)).is_none());
         for (topic, index) in [(1, 0), (1, 1), (2, 0)] {
-            fetcher.put(key(topic, index), ask(5, 10));
+            fetcher.set_position(key(topic, index), position(5, 10));
         }
         let first = request(&mut fetcher, Time(0)).expect("there is something to ask");
         assert_eq!((first.session_id, first.session_epoch), (0, 0));
-        assert_eq!(named(&first), [(1, 0, 10), (1, 1, 10), (2, 0, 10)]);
+        assert_eq!(
+            named_partitions(&first),
+            [(1, 0, 10), (1, 1, 10), (2, 0, 10)]
+        );
         assert_eq!(first.replica_state.replica_id, 2);
         assert_eq!(first.replica_state.replica_epoch, 77);
         assert!(request(&mut fetcher, Time(0)).is_none());
-        let fetched = fetcher.on_response(Time(1), answer(9, &[(1, 1)]));
+        let fetched = fetcher.on_response(Time(1), response(9, &[(1, 1)]));
         let fetched = fetched.expect("no error");
         assert_eq!(fetched[0].key, key(1, 1));
-        assert_eq!(fetched[0].asked, ask(5, 10));
-        fetcher.put(key(1, 1), ask(5, 20));
-        fetcher.put(key(1, 0), ask(5, 10));
+        assert_eq!(fetched[0].position, position(5, 10));
+        fetcher.set_position(key(1, 1), position(5, 20));
+        fetcher.set_position(key(1, 0), position(5, 10));
         fetcher.remove(key(2, 0));
         let second = request(&mut fetcher, Time(1)).expect("a session goes on");
         assert_eq!((second.session_id, second.session_epoch), (9, 1));
-        assert_eq!(named(&second), [(1, 1, 20)]);
+        assert_eq!(named_partitions(&second), [(1, 1, 20)]);
         assert_eq!(second.forgotten_topics_data[0].partitions, [0]);
-        // Removed by then: the answer is nobody's.
-        let late = fetcher.on_response(Time(2), answer(9, &[(2, 0)]));
+        // The partition was removed meanwhile, so its response is dropped.
+        let late = fetcher.on_response(Time(2), response(9, &[(2, 0)]));
         assert_eq!(late.expect("no error"), []);
         let third = request(&mut fetcher, Time(2)).expect("a session goes on");
-        assert_eq!((third.session_epoch, named(&third).len()), (2, 0));
+        assert_eq!(
+            (third.session_epoch, named_partitions(&third).len()),
+            (2, 0)
+        );
         assert!(third.forgotten_topics_data.is_empty());
     }
 
     #[test]
-    fn after_any_doubt_everything_is_named_again() {
-        let mut fetcher = Fetcher::new(BrokerId(1));
-        fetcher.put(key(1, 0), ask(5, 10));
+    fn a_session_in_doubt_is_followed_by_a_full_request() {
+        let mut fetcher = ReplicaFetcher::new(BrokerId(1));
+        fetcher.set_position(key(1, 0), position(5, 10));
         let _ = request(&mut fetcher, Time(0));
-        let _ = fetcher.on_response(Time(0), answer(9, &[]));
+        let _ = fetcher.on_response(Time(0), response(9, &[]));
         let _ = request(&mut fetcher, Time(0));
         let lost = FetchResponse {
             error_code: ErrorCode::FetchSessionIdNotFound.code(),
@@ -443,40 +464,40 @@ mod tests {
         assert_eq!(lost, Err(ErrorCode::FetchSessionIdNotFound));
         let anew = request(&mut fetcher, Time(0)).expect("at once");
         assert_eq!((anew.session_id, anew.session_epoch), (9, 0));
-        assert_eq!(named(&anew), [(1, 0, 10)]);
+        assert_eq!(named_partitions(&anew), [(1, 0, 10)]);
         fetcher.on_lost(Time(0));
         let due = fetcher.next_wakeup().expect("it tries again");
         assert!(request(&mut fetcher, Time(0)).is_none());
         let anew = request(&mut fetcher, due).expect("it is due");
-        assert_eq!((anew.session_epoch, named(&anew).len()), (0, 1));
-        // No room for a session: full requests for ever.
-        let _ = fetcher.on_response(due, answer(0, &[]));
+        assert_eq!((anew.session_epoch, named_partitions(&anew).len()), (0, 1));
+        // The leader has no room for a session, so every request is a full one.
+        let _ = fetcher.on_response(due, response(0, &[]));
         let again = request(&mut fetcher, due).expect("it goes on");
         assert_eq!((again.session_id, again.session_epoch), (0, 0));
-        assert_eq!(named(&again).len(), 1);
+        assert_eq!(named_partitions(&again).len(), 1);
     }
 
     #[test]
-    fn a_new_leader_epoch_is_worth_dropping_a_long_wait() {
-        let mut fetcher = Fetcher::new(BrokerId(1));
-        fetcher.put(key(1, 0), ask(5, 10));
-        assert!(!fetcher.holds_up_news());
+    fn a_new_leader_epoch_abandons_a_long_poll() {
+        let mut fetcher = ReplicaFetcher::new(BrokerId(1));
+        fetcher.set_position(key(1, 0), position(5, 10));
+        assert!(!fetcher.delays_first_fetch());
         let _ = request(&mut fetcher, Time(0));
-        fetcher.put(key(1, 0), ask(5, 11));
-        assert!(!fetcher.holds_up_news());
-        fetcher.put(key(1, 1), ask(1, 0));
-        assert!(fetcher.holds_up_news());
+        fetcher.set_position(key(1, 0), position(5, 11));
+        assert!(!fetcher.delays_first_fetch());
+        fetcher.set_position(key(1, 1), position(1, 0));
+        assert!(fetcher.delays_first_fetch());
         fetcher.abandon();
         let anew = request(&mut fetcher, Time(0)).expect("at once");
-        assert_eq!(named(&anew), [(1, 0, 11), (1, 1, 0)]);
-        fetcher.put(key(1, 1), ask(2, 0));
-        assert!(fetcher.holds_up_news());
+        assert_eq!(named_partitions(&anew), [(1, 0, 11), (1, 1, 0)]);
+        fetcher.set_position(key(1, 1), position(2, 0));
+        assert!(fetcher.delays_first_fetch());
     }
 
     #[test]
-    fn losses_wait_longer_each_time_up_to_a_second() {
-        let mut fetcher = Fetcher::new(BrokerId(1));
-        fetcher.put(key(1, 0), ask(5, 10));
+    fn failures_back_off_up_to_a_second() {
+        let mut fetcher = ReplicaFetcher::new(BrokerId(1));
+        fetcher.set_position(key(1, 0), position(5, 10));
         let mut now = Time(0);
         let mut waits_ms = Vec::new();
         for _ in 0..8 {

@@ -1,30 +1,31 @@
-//! A partition's follower in one leader epoch: what to ask its leader, and what to do with the answer.
+//! A partition's follower in one leader epoch: what to fetch from its leader, and what to do with the response.
 //!
-//! Verbs, and when to call them: [`Follower::new`] when metadata named a leader, once per leader epoch;
-//! [`Follower::ask`] to know what to fetch; [`Follower::on_answer`] with the answer and the question it answers;
-//! then carry the step out and call [`Follower::on_step_done`] or [`Follower::on_step_failed`].
+//! Usage: call [`PartitionFollower::new`] once per leader epoch, when the metadata names a leader;
+//! [`PartitionFollower::fetch_position`] to learn what to fetch; [`PartitionFollower::on_response`] with the response
+//! and the position that was sent; then execute the step and call [`PartitionFollower::on_step_done`] or
+//! [`PartitionFollower::on_step_failed`].
 //!
-//! Guarantees: an answer to a question this follower would not ask now changes nothing; the log is cut only where the
-//! leader's epochs prove that it diverges, and a cut below the high watermark says so; the high watermark is never beyond
-//! the log and falls only with it. Retries back off, twice as long each time. The follower does not touch the log and knows
-//! no connections (`fetcher`).
+//! Guarantees: a response for a position that this follower would not fetch from now changes nothing. The log is
+//! truncated only where the leader's epochs prove that it diverges, and a truncation below the high watermark is
+//! flagged. The high watermark is never beyond the log end and falls only with it. The retry backoff doubles each time.
+//! The follower does not touch the log and knows no connections (`fetcher`).
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_wire::ErrorCode;
 use klar_wire::records::{BatchError, batches, begin_filler_at};
 
-use super::truncation::{Cut, LogFacts, cut};
+use super::truncation::{LogTruncation, ReplicaLogView, truncation_point};
 
-/// Milliseconds after the first failure before the leader is asked again.
+/// The backoff after the first failure.
 const FIRST_BACKOFF_MS: i64 = 20;
-/// Milliseconds after many failures before the leader is asked again (`replica.fetch.backoff.ms` in Kafka).
+/// The backoff after many failures (`replica.fetch.backoff.ms` in Kafka).
 const MAX_BACKOFF_MS: i64 = 1_000;
 
-/// What a follower asks its leader.
+/// The position that a follower sends in a fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Ask {
+pub struct FetchPosition {
     pub leader_epoch: LeaderEpoch,
     pub fetch_offset: Offset,
     pub last_fetched_epoch: LeaderEpoch,
@@ -32,53 +33,54 @@ pub struct Ask {
     pub high_watermark: Offset,
 }
 
-/// What a leader answered about one partition, beside records.
+/// The leader's response for one partition, without the records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Told {
+pub struct LeaderFetchReply {
     pub error: ErrorCode,
     pub high_watermark: Offset,
     pub log_start: Offset,
     pub diverging: Option<(LeaderEpoch, Offset)>,
 }
 
-/// What to do with the log.
+/// What to do with the follower's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
-    /// Nothing but [`Follower::on_step_done`]: the high watermark may have moved.
-    Settle,
-    /// Append as a follower (`Log::append_as_follower`); the bytes are checked.
+pub enum ReplicationStep {
+    /// Only call [`PartitionFollower::on_step_done`], because the high watermark may have moved.
+    UpdateHighWatermark,
+    /// Append as a follower (`Log::append_as_follower`). The bytes have been checked.
     Append(Bytes),
     /// Shorten the log (`Log::truncate_to`).
-    Truncate(Cut),
-    /// Empty the log and go on at this offset (`Log::restart_at`).
-    Restart(Cut),
-    /// As [`Step::Restart`] before the empty log's end, then append: the leader's log begins within a batch.
-    Begin(Offset, Bytes),
-    /// Nothing at all: the answer is of no use. [`Follower::trouble`] says whether the leader is to be left alone
-    /// for a while.
+    Truncate(LogTruncation),
+    /// Empty the log and continue at this offset (`Log::restart_at`).
+    Restart(LogTruncation),
+    /// Restart the empty log at this earlier offset, as with [`ReplicationStep::Restart`], then append. The leader's
+    /// log starts within a batch.
+    RestartAndAppend(Offset, Bytes),
+    /// Do nothing, because the response is of no use. [`PartitionFollower::error`] says whether the follower is backing
+    /// off.
     Ignore,
 }
 
-/// Why the leader is not asked for a while.
+/// Why the follower is backing off.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum FollowerTrouble {
-    /// The leader refused.
-    Refused(ErrorCode),
+pub enum FollowerError {
+    /// The leader responded with an error.
+    Rejected(ErrorCode),
     /// The leader sent records that cannot be appended.
-    Unsound(String),
+    InvalidRecords(String),
     /// The log could not be changed.
     Storage(String),
 }
 
-/// Records of a leader that must not be appended.
+/// Why a leader's records must not be appended.
 #[derive(Debug, thiserror::Error)]
-pub enum Unsound {
+pub enum FetchedRecordsError {
     #[error(transparent)]
     Malformed(#[from] BatchError),
     #[error("the batch at offset {0} fails its checksum")]
     Checksum(Offset),
-    #[error("the log goes on at {expected}, the batch begins at {found}")]
-    NotNext { expected: Offset, found: Offset },
+    #[error("the log ends at {expected}, but the batch begins at {found}")]
+    UnexpectedOffset { expected: Offset, found: Offset },
     #[error("the batch at offset {at} has leader epoch {found}, outside {least} to {most}")]
     Epoch {
         at: Offset,
@@ -90,47 +92,47 @@ pub enum Unsound {
 
 /// One partition this broker follows, in one leader epoch.
 #[derive(Debug, Clone)]
-pub struct Follower {
+pub struct PartitionFollower {
     leader: BrokerId,
     leader_epoch: LeaderEpoch,
     high_watermark: Offset,
-    /// As the leader told last; −1 before its first answer.
+    /// The last value from the leader; −1 before its first response.
     leader_high_watermark: Offset,
     leader_log_start: Offset,
-    /// When the leader last answered without an error.
-    heard: Option<Time>,
+    /// When the leader last responded without an error.
+    last_success: Option<Time>,
     failures: u32,
     retry_at: Option<Time>,
-    trouble: Option<FollowerTrouble>,
+    error: Option<FollowerError>,
 }
 
-impl Follower {
+impl PartitionFollower {
     /// Follows `leader` with a log of which everything below `high_watermark` is known to be committed.
     pub fn new(
         leader: BrokerId,
         leader_epoch: LeaderEpoch,
-        log: LogFacts<'_>,
+        log: ReplicaLogView<'_>,
         high_watermark: Offset,
-    ) -> Follower {
-        Follower {
+    ) -> PartitionFollower {
+        PartitionFollower {
             leader,
             leader_epoch,
             high_watermark: high_watermark.min(log.end),
             leader_high_watermark: Offset::NONE,
             leader_log_start: Offset::NONE,
-            heard: None,
+            last_success: None,
             failures: 0,
             retry_at: None,
-            trouble: None,
+            error: None,
         }
     }
 
-    /// What to fetch; `None` while it waits after a failure, until [`Follower::next_wakeup`].
-    pub fn ask(&self, now: Time, log: LogFacts<'_>) -> Option<Ask> {
+    /// The position to fetch from; `None` during the backoff after a failure, until [`PartitionFollower::next_wakeup`].
+    pub fn fetch_position(&self, now: Time, log: ReplicaLogView<'_>) -> Option<FetchPosition> {
         if self.retry_at.is_some_and(|at| now < at) {
             return None;
         }
-        Some(Ask {
+        Some(FetchPosition {
             leader_epoch: self.leader_epoch,
             fetch_offset: log.end,
             last_fetched_epoch: log.epochs.latest(),
@@ -139,55 +141,56 @@ impl Follower {
         })
     }
 
-    /// What an answer to `asked` calls for.
-    pub fn on_answer(
+    /// The step that follows from the leader's response to a fetch at `position`.
+    pub fn on_response(
         &mut self,
         now: Time,
-        asked: &Ask,
-        told: &Told,
+        position: &FetchPosition,
+        reply: &LeaderFetchReply,
         records: Bytes,
-        log: LogFacts<'_>,
-    ) -> Step {
-        let current = asked.leader_epoch == self.leader_epoch
-            && asked.fetch_offset == log.end
-            && asked.last_fetched_epoch == log.epochs.latest();
-        let accepts_any = planted(Plant::TakesLateAnswers);
-        let takes = current || (accepts_any && asked.fetch_offset == log.end);
-        if !takes {
-            return Step::Ignore;
+        log: ReplicaLogView<'_>,
+    ) -> ReplicationStep {
+        let current = position.leader_epoch == self.leader_epoch
+            && position.fetch_offset == log.end
+            && position.last_fetched_epoch == log.epochs.latest();
+        let accepts_any = is_planted(PlantedBug::TakesLateAnswers);
+        let is_accepted = current || (accepts_any && position.fetch_offset == log.end);
+        if !is_accepted {
+            return ReplicationStep::Ignore;
         }
-        match told.error {
+        match reply.error {
             ErrorCode::None => {}
-            ErrorCode::OffsetOutOfRange => return self.out_of_range(now, told, log),
-            error => return self.fail(now, FollowerTrouble::Refused(error)),
+            ErrorCode::OffsetOutOfRange => return self.on_out_of_range(now, reply, log),
+            error => return self.fail(now, FollowerError::Rejected(error)),
         }
-        if let Some(diverging) = told.diverging {
-            return self.diverge(now, diverging, log);
+        if let Some(diverging) = reply.diverging {
+            return self.on_divergence(now, diverging, log);
         }
         let records = begin_filler_at(records, log.end);
-        let begins = begins_before(&records, log);
-        let end = begins.unwrap_or(log.end);
-        if let Err(unsound) = check_records(&records, LogFacts { end, ..log }, self.leader_epoch)
+        let straddling_base = straddling_batch_base(&records, log);
+        let end = straddling_base.unwrap_or(log.end);
+        if let Err(invalid) =
+            check_fetched_records(&records, ReplicaLogView { end, ..log }, self.leader_epoch)
             && !accepts_any
         {
-            return self.fail(now, FollowerTrouble::Unsound(unsound.to_string()));
+            return self.fail(now, FollowerError::InvalidRecords(invalid.to_string()));
         }
-        self.heard = Some(now);
+        self.last_success = Some(now);
         self.failures = 0;
         self.retry_at = None;
-        self.trouble = None;
-        self.leader_high_watermark = told.high_watermark;
-        self.leader_log_start = told.log_start;
-        match begins {
-            Some(base) => Step::Begin(base, records),
-            None if records.is_empty() => Step::Settle,
-            None => Step::Append(records),
+        self.error = None;
+        self.leader_high_watermark = reply.high_watermark;
+        self.leader_log_start = reply.log_start;
+        match straddling_base {
+            Some(base) => ReplicationStep::RestartAndAppend(base, records),
+            None if records.is_empty() => ReplicationStep::UpdateHighWatermark,
+            None => ReplicationStep::Append(records),
         }
     }
 
-    /// The step was carried out and the log is now this. Returns where the log must begin, if the leader's begins
-    /// later by now (`Log::set_log_start`).
-    pub fn on_step_done(&mut self, log: LogFacts<'_>) -> Option<Offset> {
+    /// Call it with the log's state after the step was executed. Returns the new log start if the leader's is now later
+    /// (`Log::set_log_start`).
+    pub fn on_step_done(&mut self, log: ReplicaLogView<'_>) -> Option<Offset> {
         // What lies below a log's start was committed before it was deleted.
         let known = self.high_watermark.max(self.leader_high_watermark);
         self.high_watermark = known.max(log.start).min(log.end);
@@ -195,10 +198,10 @@ impl Follower {
         (start > log.start).then_some(start)
     }
 
-    /// The step could not be carried out, or not wholly.
-    pub fn on_step_failed(&mut self, now: Time, why: String, log: LogFacts<'_>) {
+    /// Call it when the step failed, even partly.
+    pub fn on_step_failed(&mut self, now: Time, why: String, log: ReplicaLogView<'_>) {
         self.high_watermark = self.high_watermark.min(log.end);
-        self.fail(now, FollowerTrouble::Storage(why));
+        self.fail(now, FollowerError::Storage(why));
     }
 
     pub fn leader(&self) -> BrokerId {
@@ -209,79 +212,92 @@ impl Follower {
         self.leader_epoch
     }
 
-    /// Where committed records of this log end, as far as it has heard.
+    /// The end of this log's committed records, as far as the follower knows.
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// When the leader last answered without an error.
-    pub fn heard(&self) -> Option<Time> {
-        self.heard
+    /// When the leader last responded without an error.
+    pub fn last_success(&self) -> Option<Time> {
+        self.last_success
     }
 
-    /// Why the leader is not being asked, if it is not.
-    pub fn trouble(&self) -> Option<&FollowerTrouble> {
-        self.trouble.as_ref()
+    /// Why the follower is backing off, if it is.
+    pub fn error(&self) -> Option<&FollowerError> {
+        self.error.as_ref()
     }
 
-    /// When [`Follower::ask`] has something again after a failure.
+    /// When the backoff after a failure ends.
     pub fn next_wakeup(&self) -> Option<Time> {
         self.retry_at
     }
 
-    /// What must hold with this log.
-    pub fn check(&self, log: LogFacts<'_>) {
+    /// Asserts the invariants against this log.
+    pub fn check(&self, log: ReplicaLogView<'_>) {
         assert!(self.high_watermark <= log.end, "{self:?}");
-        assert!(self.retry_at.is_none() || self.trouble.is_some());
+        assert!(self.retry_at.is_none() || self.error.is_some());
     }
 
-    fn diverge(&mut self, now: Time, told: (LeaderEpoch, Offset), log: LogFacts<'_>) -> Step {
-        let Some(mut cut) = cut(log, self.high_watermark, told) else {
-            let (epoch, end) = told;
-            let why = format!("epoch {epoch} ends at {end} there, which parts from nothing here");
-            return self.fail(now, FollowerTrouble::Unsound(why));
+    fn on_divergence(
+        &mut self,
+        now: Time,
+        reply: (LeaderEpoch, Offset),
+        log: ReplicaLogView<'_>,
+    ) -> ReplicationStep {
+        let Some(mut cut) = truncation_point(log, self.high_watermark, reply) else {
+            let (epoch, end) = reply;
+            let why = format!(
+                "epoch {epoch} ends at {end} on the leader, but this log does not diverge there"
+            );
+            return self.fail(now, FollowerError::InvalidRecords(why));
         };
-        if planted(Plant::TruncatesToHighWatermark) {
+        if is_planted(PlantedBug::TruncatesToHighWatermark) {
             cut.to = cut.to.min(self.high_watermark);
         }
         if cut.to < log.start {
-            Step::Restart(cut)
+            ReplicationStep::Restart(cut)
         } else {
-            Step::Truncate(cut)
+            ReplicationStep::Truncate(cut)
         }
     }
 
-    /// The log ends where the leader's has not begun or just begins, or it is empty and begins somewhere else.
-    fn out_of_range(&mut self, now: Time, told: &Told, log: LogFacts<'_>) -> Step {
-        let to = told.log_start;
+    /// Handles OFFSET_OUT_OF_RANGE: the log ends at or before the leader's log start, or it is empty and starts
+    /// somewhere else.
+    fn on_out_of_range(
+        &mut self,
+        now: Time,
+        reply: &LeaderFetchReply,
+        log: ReplicaLogView<'_>,
+    ) -> ReplicationStep {
+        let to = reply.log_start;
         let empty = log.start == log.end;
         let all_below = to > log.end || (to == log.end && !empty);
         let begins_elsewhere = empty && to != log.end;
         if to < Offset::ZERO || !(all_below || begins_elsewhere) {
-            let refused = FollowerTrouble::Refused(ErrorCode::OffsetOutOfRange);
+            let refused = FollowerError::Rejected(ErrorCode::OffsetOutOfRange);
             return self.fail(now, refused);
         }
-        // What lies below the leader's start is gone there as well: nothing committed is lost by it.
+        // The leader has deleted everything below its log start, too, so dropping that loses nothing committed.
         let high_watermark = self.high_watermark;
         let lost = (to < high_watermark).then_some(high_watermark);
-        Step::Restart(Cut {
+        ReplicationStep::Restart(LogTruncation {
             to,
             below_high_watermark: lost,
         })
     }
 
-    fn fail(&mut self, now: Time, trouble: FollowerTrouble) -> Step {
+    fn fail(&mut self, now: Time, follower_error: FollowerError) -> ReplicationStep {
         let doublings = self.failures.min(10);
         let wait_ms = (FIRST_BACKOFF_MS << doublings).min(MAX_BACKOFF_MS);
         self.failures = self.failures.saturating_add(1);
         self.retry_at = Some(now.plus_ms(wait_ms));
-        self.trouble = Some(trouble);
-        Step::Ignore
+        self.error = Some(follower_error);
+        ReplicationStep::Ignore
     }
 }
 
-/// Where the first batch begins, if an empty log ends within it: records were deleted up to its middle.
-fn begins_before(records: &[u8], log: LogFacts<'_>) -> Option<Offset> {
+/// The base offset of the first batch, if an empty log ends within it because records were deleted up to its middle.
+fn straddling_batch_base(records: &[u8], log: ReplicaLogView<'_>) -> Option<Offset> {
     if log.start < log.end {
         return None;
     }
@@ -291,13 +307,13 @@ fn begins_before(records: &[u8], log: LogFacts<'_>) -> Option<Offset> {
     within.then_some(header.base_offset)
 }
 
-/// Checks that records go on where the log ends, are what the leader wrote (CRC-32C), and are of epochs that do
-/// not fall and that this leader may have.
-pub fn check_records(
+/// Checks that the records continue at the log end, are intact (CRC-32C), and have non-decreasing leader epochs that
+/// this leader can have.
+pub fn check_fetched_records(
     records: &[u8],
-    log: LogFacts<'_>,
+    log: ReplicaLogView<'_>,
     leader_epoch: LeaderEpoch,
-) -> Result<(), Unsound> {
+) -> Result<(), FetchedRecordsError> {
     let mut next = log.end;
     let mut least = log.epochs.latest();
     for batch in batches(records) {
@@ -305,17 +321,17 @@ pub fn check_records(
         let header = batch.header();
         let at = header.base_offset;
         if at != next {
-            return Err(Unsound::NotNext {
+            return Err(FetchedRecordsError::UnexpectedOffset {
                 expected: next,
                 found: at,
             });
         }
         if !batch.crc_ok() {
-            return Err(Unsound::Checksum(at));
+            return Err(FetchedRecordsError::Checksum(at));
         }
         let found = header.leader_epoch;
         if found < least || found > leader_epoch {
-            return Err(Unsound::Epoch {
+            return Err(FetchedRecordsError::Epoch {
                 at,
                 found,
                 least,

@@ -1,82 +1,81 @@
 //! A follower's progress as its leader sees it, and whether the follower counts as in sync.
 //!
-//! A follower counts only with a fetch of this leader epoch and of its present incarnation: a position from before may be
-//! one it has lost. "Caught up" has Kafka's meaning: a follower that fetches from the leader's log end as of its previous
-//! fetch was caught up at that time (KIP-16), so a follower under steady load is not behind.
+//! A follower's position counts only if it comes from a fetch in this leader epoch by its current incarnation, because
+//! it may have lost an earlier one. "Caught up" has Kafka's meaning: a follower that fetches from the leader's log end
+//! as of its previous fetch was caught up at that time (KIP-16), so a follower under steady load is not behind.
 
 use klar_base::ids::{BrokerEpoch, BrokerId, Offset, Time};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 
-/// How long the high watermark waits for a follower that has caught up and is about to join. A fraction of the
-/// time between the fetches of an idle follower: it matters only under load, where fetches follow at once.
-const JOIN_PATIENCE_MS: i64 = 250;
+/// How long the high watermark waits for a follower that has caught up and is about to join. It is a fraction of the
+/// time between an idle follower's fetches, because it matters only under load, where fetches follow each other at
+/// once.
+const JOIN_WAIT_MS: i64 = 250;
 
-/// What committed metadata says of a broker.
+/// A broker's registration according to the committed metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Registration {
+pub struct ReplicaRegistration {
     pub broker_epoch: BrokerEpoch,
     pub fenced: bool,
     pub in_controlled_shutdown: bool,
 }
 
-/// A follower as pictures show it.
+/// A follower's state, for snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FollowerFacts {
+pub struct FollowerStatus {
     pub id: BrokerId,
     /// Its log end; `None` before its first fetch in this leader epoch.
     pub log_end: Option<Offset>,
     pub log_start: Option<Offset>,
     pub last_fetch: Option<Time>,
-    /// When it last had everything; `None` if never in this leader epoch.
+    /// When it was last caught up; `None` if never in this leader epoch.
     pub caught_up: Option<Time>,
     pub in_isr: bool,
-    /// The high watermark waits for it: in sync, or in a proposal that may have been accepted.
+    /// Whether the high watermark waits for it: it is in the ISR, or in a proposal that may have been accepted.
     pub in_maximal_isr: bool,
-    /// When it falls out of the in-sync replicas unless it catches up; `None` if it is not in them or has
-    /// everything.
-    pub leaves_at: Option<Time>,
+    /// When it drops out of the ISR unless it catches up; `None` if it is not in the ISR or has everything.
+    pub leaves_isr_at: Option<Time>,
 }
 
 /// One follower of a partition this broker leads.
 #[derive(Debug, Clone)]
-pub(super) struct Progress {
+pub(super) struct FollowerProgress {
     pub id: BrokerId,
-    /// In the last in-sync replicas the controller told.
+    /// Whether it is in the last ISR that the controller confirmed.
     pub in_isr: bool,
-    /// In the proposal now under way.
+    /// Whether it is in the proposal in flight.
     pub proposed: bool,
-    /// In a proposal whose outcome is not known: it may be in sync for all the controller knows (E7).
-    pub suspect: bool,
-    /// Of the incarnation that fetched; −1 if none did in this leader epoch.
+    /// Whether it is in a proposal with an unknown outcome, so that the controller may have it in the ISR (E7).
+    pub maybe_in_isr: bool,
+    /// The epoch of the incarnation that fetched; −1 if none did in this leader epoch.
     pub broker_epoch: BrokerEpoch,
     pub log_end: Option<Offset>,
     log_start: Offset,
     last_fetch: Time,
-    /// The leader's log end at the last fetch.
-    leader_end_then: Offset,
+    leader_end_at_last_fetch: Offset,
     caught_up: Option<Time>,
-    pub registration: Option<Registration>,
+    pub registration: Option<ReplicaRegistration>,
 }
 
-impl Progress {
-    pub fn new(id: BrokerId, in_isr: bool, now: Time) -> Progress {
-        Progress {
+impl FollowerProgress {
+    pub fn new(id: BrokerId, in_isr: bool, now: Time) -> FollowerProgress {
+        FollowerProgress {
             id,
             in_isr,
             proposed: false,
-            suspect: false,
+            maybe_in_isr: false,
             broker_epoch: BrokerEpoch::NONE,
             log_end: None,
             log_start: Offset::NONE,
             last_fetch: now,
-            leader_end_then: Offset(i64::MAX),
-            // A member has the time of a whole lag to show itself.
+            leader_end_at_last_fetch: Offset(i64::MAX),
+            // An ISR member gets a full lag time for its first fetch.
             caught_up: in_isr.then_some(now),
             registration: None,
         }
     }
 
-    /// Takes a fetch in: the follower has everything below `fetch_offset`.
+    /// Records a fetch: the follower has everything below `fetch_offset`.
     pub fn on_fetch(
         &mut self,
         now: Time,
@@ -86,59 +85,59 @@ impl Progress {
         leader_end: Offset,
     ) {
         if broker_epoch != self.broker_epoch {
-            self.forget_position();
+            self.reset_position();
             self.broker_epoch = broker_epoch;
         }
         if fetch_offset >= leader_end {
             self.caught_up = Some(now);
-        } else if self.log_end.is_some() && fetch_offset >= self.leader_end_then {
+        } else if self.log_end.is_some() && fetch_offset >= self.leader_end_at_last_fetch {
             self.caught_up = self.caught_up.max(Some(self.last_fetch));
         }
         self.log_end = Some(fetch_offset);
         self.log_start = log_start;
         self.last_fetch = now;
-        self.leader_end_then = leader_end;
+        self.leader_end_at_last_fetch = leader_end;
     }
 
-    /// What metadata says of its broker. A newer incarnation must show anew what it has.
-    pub fn set_registration(&mut self, registration: Option<Registration>) {
+    /// Updates its broker's registration. A newer incarnation must report its position again.
+    pub fn set_registration(&mut self, registration: Option<ReplicaRegistration>) {
         let newest = registration.map_or(BrokerEpoch::NONE, |r| r.broker_epoch);
         let newer = self.broker_epoch > BrokerEpoch::NONE && newest > self.broker_epoch;
-        if newer && !planted(Plant::NoIncarnationFence) {
-            self.forget_position();
+        if newer && !is_planted(PlantedBug::NoIncarnationFence) {
+            self.reset_position();
             self.broker_epoch = BrokerEpoch::NONE;
         }
         self.registration = registration;
     }
 
-    fn forget_position(&mut self) {
+    fn reset_position(&mut self) {
         self.log_end = None;
-        self.leader_end_then = Offset(i64::MAX);
+        self.leader_end_at_last_fetch = Offset(i64::MAX);
     }
 
-    /// The controller told whether it is in sync; any proposal before that is void.
-    pub fn settle(&mut self, in_isr: bool, now: Time) {
+    /// Applies the ISR that the controller confirmed. Earlier proposals are void.
+    pub fn confirm_isr_membership(&mut self, in_isr: bool, now: Time) {
         if in_isr && !self.in_isr {
             self.caught_up = Some(now);
         }
         self.in_isr = in_isr;
         self.proposed = false;
-        self.suspect = false;
+        self.maybe_in_isr = false;
     }
 
-    /// Takes so much time off its lag.
+    /// Subtracts `by_us` from its lag.
     pub fn postpone_deadlines(&mut self, now: Time, by_us: u64) {
         for time in self.caught_up.iter_mut().chain([&mut self.last_fetch]) {
             *time = time.plus_us(by_us).min(now);
         }
     }
 
-    /// The high watermark waits for it.
+    /// Whether the high watermark waits for it.
     pub fn in_maximal_isr(&self) -> bool {
-        self.in_isr || self.proposed || self.suspect
+        self.in_isr || self.proposed || self.maybe_in_isr
     }
 
-    /// It has everything, or had within the lag.
+    /// Whether it has everything, or had within the lag time.
     pub fn is_caught_up(&self, now: Time, leader_end: Offset, lag_ms: i64) -> bool {
         self.log_end == Some(leader_end)
             || self
@@ -146,14 +145,14 @@ impl Progress {
                 .is_some_and(|since| now <= since.plus_ms(lag_ms))
     }
 
-    /// The controller would let it in: registered, with the incarnation that fetched.
+    /// Whether the controller would admit it to the ISR: its broker is registered, with the incarnation that fetched.
     pub fn is_eligible(&self) -> bool {
         self.registration.is_some_and(|r| {
             !r.fenced && !r.in_controlled_shutdown && r.broker_epoch == self.broker_epoch
         })
     }
 
-    /// Its broker is up, as far as the controller knows.
+    /// Whether its broker is up, as far as the controller knows.
     pub fn is_live(&self) -> bool {
         self.registration.is_some_and(|r| !r.fenced)
     }
@@ -163,40 +162,40 @@ impl Progress {
         self.log_end.map_or(Offset::NONE, |_| self.log_start)
     }
 
-    /// The incarnation is not the newest known.
+    /// Whether this incarnation is older than the newest known one.
     pub fn is_stale(&self, broker_epoch: BrokerEpoch) -> bool {
         broker_epoch < self.registered_epoch().max(self.broker_epoch)
     }
 
-    /// Its position is that of an incarnation older than the one metadata knows (KIP-903).
-    pub fn counts_stale(&self) -> bool {
-        let told = self.log_end.is_some() && self.broker_epoch > BrokerEpoch::NONE;
-        told && self.broker_epoch < self.registered_epoch()
+    /// Whether its position comes from an older incarnation than the one in the metadata (KIP-903).
+    pub fn has_stale_position(&self) -> bool {
+        let has_position = self.log_end.is_some() && self.broker_epoch > BrokerEpoch::NONE;
+        has_position && self.broker_epoch < self.registered_epoch()
     }
 
-    /// Of the incarnation metadata knows.
+    /// The broker epoch in the metadata.
     pub fn registered_epoch(&self) -> BrokerEpoch {
         let registration = self.registration;
         registration.map_or(BrokerEpoch::NONE, |r| r.broker_epoch)
     }
 
-    /// The high watermark waits for it although it is not in sync yet: it has caught up, so it is about to join
-    /// and under load would never reach a high watermark that runs ahead of it.
+    /// Whether the high watermark waits for it although it is not in the ISR yet. It has caught up and is about to
+    /// join, and under load it would never reach a high watermark that runs ahead of it.
     pub fn is_joining(&self, now: Time, leader_end: Offset, lag_ms: i64) -> bool {
         !self.in_maximal_isr()
             && self.log_end.is_some()
-            && now < self.patience_ends()
+            && now < self.join_deadline()
             && self.is_eligible()
             && self.is_caught_up(now, leader_end, lag_ms)
     }
 
     /// When the high watermark no longer waits for it to join.
-    pub fn patience_ends(&self) -> Time {
-        self.last_fetch.plus_ms(JOIN_PATIENCE_MS)
+    pub fn join_deadline(&self) -> Time {
+        self.last_fetch.plus_ms(JOIN_WAIT_MS)
     }
 
-    /// When it falls out of the in-sync replicas if nothing comes from it.
-    pub fn leaves_at(&self, leader_end: Offset, lag_ms: i64) -> Option<Time> {
+    /// When it drops out of the ISR if it does not fetch again.
+    pub fn leaves_isr_at(&self, leader_end: Offset, lag_ms: i64) -> Option<Time> {
         if !self.in_isr || self.log_end == Some(leader_end) {
             return None;
         }
@@ -210,9 +209,9 @@ impl Progress {
         self.caught_up
     }
 
-    pub fn facts(&self, leader_end: Offset, lag_ms: i64) -> FollowerFacts {
+    pub fn status(&self, leader_end: Offset, lag_ms: i64) -> FollowerStatus {
         let fetched = self.log_end.is_some();
-        FollowerFacts {
+        FollowerStatus {
             id: self.id,
             log_end: self.log_end,
             log_start: fetched.then_some(self.log_start),
@@ -220,7 +219,7 @@ impl Progress {
             caught_up: self.caught_up,
             in_isr: self.in_isr,
             in_maximal_isr: self.in_maximal_isr(),
-            leaves_at: self.leaves_at(leader_end, lag_ms),
+            leaves_isr_at: self.leaves_isr_at(leader_end, lag_ms),
         }
     }
 }
@@ -235,7 +234,7 @@ mod tests {
         Time::from_ms(ms)
     }
 
-    fn fetch(progress: &mut Progress, at: i64, offset: i64, leader_end: i64) {
+    fn fetch(progress: &mut FollowerProgress, at: i64, offset: i64, leader_end: i64) {
         progress.on_fetch(
             ms(at),
             BrokerEpoch(7),
@@ -247,7 +246,7 @@ mod tests {
 
     #[test]
     fn kip_16_a_follower_under_load_is_caught_up_as_of_the_fetch_before() {
-        let mut follower = Progress::new(BrokerId(2), false, ms(0));
+        let mut follower = FollowerProgress::new(BrokerId(2), false, ms(0));
         fetch(&mut follower, 10, 0, 50);
         assert_eq!(follower.caught_up_since(), None);
         fetch(&mut follower, 20, 50, 90);
@@ -262,10 +261,10 @@ mod tests {
     }
 
     #[test]
-    fn a_new_incarnation_shows_anew_what_it_has() {
-        let mut follower = Progress::new(BrokerId(2), true, ms(0));
+    fn a_new_incarnation_must_report_its_position_again() {
+        let mut follower = FollowerProgress::new(BrokerId(2), true, ms(0));
         fetch(&mut follower, 10, 50, 50);
-        let registration = |epoch| Registration {
+        let registration = |epoch| ReplicaRegistration {
             broker_epoch: BrokerEpoch(epoch),
             fenced: false,
             in_controlled_shutdown: false,
@@ -278,13 +277,19 @@ mod tests {
     }
 
     #[test]
-    fn a_member_leaves_a_lag_after_it_last_had_everything() {
-        let mut follower = Progress::new(BrokerId(2), true, ms(5));
-        assert_eq!(follower.leaves_at(Offset(0), LAG_MS), Some(Time(105_001)));
+    fn a_member_leaves_one_lag_time_after_it_was_last_caught_up() {
+        let mut follower = FollowerProgress::new(BrokerId(2), true, ms(5));
+        assert_eq!(
+            follower.leaves_isr_at(Offset(0), LAG_MS),
+            Some(Time(105_001))
+        );
         fetch(&mut follower, 10, 50, 50);
-        assert_eq!(follower.leaves_at(Offset(50), LAG_MS), None);
-        assert_eq!(follower.leaves_at(Offset(51), LAG_MS), Some(Time(110_001)));
-        let facts = follower.facts(Offset(51), LAG_MS);
+        assert_eq!(follower.leaves_isr_at(Offset(50), LAG_MS), None);
+        assert_eq!(
+            follower.leaves_isr_at(Offset(51), LAG_MS),
+            Some(Time(110_001))
+        );
+        let facts = follower.status(Offset(51), LAG_MS);
         assert!(facts.in_isr && facts.in_maximal_isr);
     }
 }

@@ -1,42 +1,41 @@
-//! A partition's leader in one leader epoch: how far its followers are, the high watermark, the in-sync
-//! replicas.
+//! A partition's leader in one leader epoch: its followers' positions, the high watermark, and the ISR.
 //!
-//! Verbs, and when to call them: [`Leader::new`] when metadata made this broker the leader, once per leader
-//! epoch; [`Leader::on_brokers`] right after that and whenever a broker's registration changed;
-//! [`Leader::on_append`] (and [`Leader::on_synced`]) when the log grew; [`Leader::on_fetch`] for each partition of
-//! a follower's fetch, named in it or remembered by its session, before reading;
-//! [`Leader::on_metadata`] when a record about the partition was applied; [`Leader::wanted_isr`] after any of
-//! these, and [`Leader::on_alter_outcome`] exactly once per proposal; [`Leader::on_tick`] at
-//! [`Leader::next_wakeup`]. Those that return a bool say whether the high watermark moved.
+//! Usage: call [`PartitionLeader::new`] once per leader epoch, when the metadata makes this broker the leader;
+//! [`PartitionLeader::on_registrations`] right after that and whenever a broker's registration changes;
+//! [`PartitionLeader::on_append`] (and [`PartitionLeader::on_synced`]) when the log grows;
+//! [`PartitionLeader::on_fetch`] before reading, for each partition of a follower's fetch, whether named in it or
+//! cached by its session; [`PartitionLeader::on_metadata`] when a record about the partition is applied;
+//! [`PartitionLeader::next_isr_proposal`] after any of these, and [`PartitionLeader::on_proposal_outcome`] exactly once
+//! per proposal; [`PartitionLeader::on_tick`] at [`PartitionLeader::next_wakeup`]. Those that return a bool say whether
+//! the high watermark moved.
 //!
-//! Guarantees: H1, H3, H4 and E8, given that the controller grows the in-sync replicas only as a leader asks,
-//! and answers an AlterPartition only once it is committed. The maximal in-sync replicas (those in metadata and
-//! all a proposal named that may have been accepted) contain what the controller has (E4): only newer metadata,
-//! or a refusal that proves that no such proposal was or will be accepted, makes them smaller (E7). For the rare
-//! case of a lost answer followed by a refusal it asks again for what it already has: the controller must
-//! raise the partition epoch on every proposal it accepts, also one that changes nothing.
-//! Appending and fetching cost a walk over the followers and allocate nothing. Reads no log, knows no
-//! connections.
+//! Guarantees: H1, H3, H4 and E8, provided that the controller expands the ISR only at a leader's request, and responds
+//! to an AlterPartition only once it is committed. The maximal ISR (the ISR in the metadata plus all members of a
+//! proposal that may have been accepted) contains the controller's ISR (E4). It shrinks only through newer metadata, or
+//! through a rejection that proves that no such proposal was or will be accepted (E7). In the rare case of a lost
+//! response followed by a rejection, the leader proposes the ISR that it already has, so the controller must raise the
+//! partition epoch on every proposal it accepts, even one that changes nothing. An append or a fetch costs one pass
+//! over the followers and allocates nothing. The leader reads no log and knows no connections.
 
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_wire::ErrorCode;
 
 use super::config::LeaderConfig;
-use super::in_sync::{FollowerFacts, Progress, Registration};
-use super::truncation::{LogFacts, divergence, proves_common};
+use super::in_sync::{FollowerProgress, FollowerStatus, ReplicaRegistration};
+use super::truncation::{ReplicaLogView, divergence, has_matching_record};
 
-/// Milliseconds between a proposal that was refused, or whose answer did not come, and the next.
-const RETRY_MS: i64 = 100;
+/// The delay before the next proposal after one was rejected or got no response.
+const PROPOSAL_RETRY_MS: i64 = 100;
 
-/// What metadata says of the partition.
+/// The partition's state according to the metadata.
 #[derive(Debug, Clone, Copy)]
-pub struct Assignment<'a> {
+pub struct LeaderAndIsrState<'a> {
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: i32,
     pub replicas: &'a [BrokerId],
     pub isr: &'a [BrokerId],
-    /// The leader was elected although records may be lost, and has not said yet that it is done with that.
+    /// Whether the leader was elected uncleanly and has not yet reported that it has recovered.
     pub recovering: bool,
 }
 
@@ -44,110 +43,110 @@ pub struct Assignment<'a> {
 #[derive(Debug, Clone, Copy)]
 pub struct FollowerFetch {
     pub replica: BrokerId,
-    /// The sender's, from the request's replica state.
+    /// The sender's broker epoch, from the request's replica state.
     pub broker_epoch: BrokerEpoch,
-    /// The one the follower believes in (`current_leader_epoch`).
+    /// The follower's `current_leader_epoch`.
     pub leader_epoch: LeaderEpoch,
     pub fetch_offset: Offset,
     pub last_fetched_epoch: LeaderEpoch,
     pub log_start: Offset,
 }
 
-/// Why a follower's fetch reads nothing. It did not count either.
+/// Why a follower's fetch reads nothing. Its position is not recorded either.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FetchRefusal {
-    /// FENCED_LEADER_EPOCH: the follower has not heard of this leader epoch yet.
+pub enum FollowerFetchError {
+    /// FENCED_LEADER_EPOCH: the follower does not know this leader epoch yet.
     OldEpoch,
-    /// UNKNOWN_LEADER_EPOCH: this leader has not heard of the follower's leader epoch yet.
+    /// UNKNOWN_LEADER_EPOCH: this leader does not know the follower's leader epoch yet.
     NewerEpoch,
     /// NOT_LEADER_OR_FOLLOWER: it is no replica of this partition.
     NotReplica,
     /// NOT_LEADER_OR_FOLLOWER: a newer incarnation of the broker is registered.
     StaleIncarnation,
-    /// No error: answered as the diverging epoch.
+    /// Not an error code: the response carries the diverging epoch.
     Diverging { epoch: LeaderEpoch, end: Offset },
-    /// NOT_LEADER_OR_FOLLOWER: see [`Leader::leads`].
+    /// NOT_LEADER_OR_FOLLOWER: see [`PartitionLeader::is_active`].
     NotYetLeader,
-    /// OFFSET_OUT_OF_RANGE. The answer must carry the log start: the follower begins there, also when its log
-    /// ends just there and what it holds cannot be compared any more.
+    /// OFFSET_OUT_OF_RANGE. The response must carry the log start, where the follower restarts. That includes a
+    /// follower whose log ends exactly there and whose records can no longer be compared.
     OutOfRange,
 }
 
-/// A member of in-sync replicas to be, as AlterPartition names it.
+/// A member of a proposed ISR, as AlterPartition names it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct IsrMember {
+pub struct ProposedIsrMember {
     pub broker: BrokerId,
-    /// Of the incarnation the leader knows the position of; none if it has not fetched in this leader epoch.
+    /// The epoch of the incarnation whose position the leader knows; none if it has not fetched in this leader epoch.
     pub broker_epoch: BrokerEpoch,
 }
 
 /// Why a member leaves the in-sync replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Leaving {
-    /// It has not caught up since, for longer than `replica.lag.time.max.ms`.
-    Behind { caught_up: Option<Time> },
-    /// It asked for records it was known to have.
+pub enum IsrRemovalReason {
+    /// It has not been caught up for longer than `replica.lag.time.max.ms`.
+    Lagging { caught_up: Option<Time> },
+    /// It fetched records that it was known to have.
     LostRecords {
         log_end: Offset,
         high_watermark: Offset,
     },
 }
 
-/// Which proposal an outcome belongs to.
+/// Identifies the proposal that an outcome belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Attempt {
+pub struct IsrProposalId {
     pub leader_epoch: LeaderEpoch,
     /// Counts the proposals of one leader epoch.
     pub number: u64,
 }
 
-/// In-sync replicas to ask the controller for.
+/// An ISR to request from the controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Proposal {
-    /// To be given back with the outcome.
-    pub attempt: Attempt,
+pub struct IsrProposal {
+    /// The id to pass back with the outcome.
+    pub id: IsrProposalId,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: i32,
-    pub isr: Vec<IsrMember>,
-    pub joins: Vec<BrokerId>,
-    pub leaves: Vec<(BrokerId, Leaving)>,
+    pub isr: Vec<ProposedIsrMember>,
+    pub added: Vec<BrokerId>,
+    pub removed: Vec<(BrokerId, IsrRemovalReason)>,
 }
 
-/// What became of a proposal.
+/// The outcome of an ISR proposal.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
-    /// The controller's answer for the partition, with error 0.
+pub enum IsrProposalOutcome {
+    /// The controller's response for the partition has no error.
     Accepted {
         isr: Vec<BrokerId>,
         leader_epoch: LeaderEpoch,
         partition_epoch: i32,
     },
-    /// The controller's answer for the partition, or for the whole request, with an error.
-    Refused(ErrorCode),
-    /// No answer: the connection was lost, or it took too long.
+    /// The controller's response has an error for the partition or for the whole request.
+    Rejected(ErrorCode),
+    /// There was no response: the connection was lost, or the request timed out.
     Unknown,
 }
 
 /// Whether an acks=all produce is done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Acked {
+pub enum AckStatus {
     Waiting,
-    Yes,
+    Acknowledged,
     /// NOT_ENOUGH_REPLICAS_AFTER_APPEND.
-    TooFew,
+    NotEnoughReplicas,
 }
 
 /// NOT_ENOUGH_REPLICAS: an acks=all produce must not be appended now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{in_sync} replicas are in sync, fewer than min.insync.replicas = {needed}")]
-pub struct NotEnoughReplicas {
+pub struct NotEnoughReplicasError {
     pub in_sync: usize,
     pub needed: usize,
 }
 
 /// One partition this broker leads, in one leader epoch.
 #[derive(Debug, Clone)]
-pub struct Leader {
+pub struct PartitionLeader {
     me: BrokerId,
     config: LeaderConfig,
     leader_epoch: LeaderEpoch,
@@ -159,34 +158,34 @@ pub struct Leader {
     /// Up to where the leader's own copy counts.
     own_end: Offset,
     /// By id; this broker is not among them.
-    followers: Vec<Progress>,
-    /// Of this incarnation of this broker.
+    followers: Vec<FollowerProgress>,
+    /// The epoch of this broker's incarnation.
     broker_epoch: BrokerEpoch,
-    /// Metadata knows this incarnation.
+    /// Whether the metadata knows this incarnation.
     registered: bool,
-    /// Metadata still has it as elected uncleanly.
+    /// Whether the metadata still marks the leader as recovering from an unclean election.
     recovering: bool,
-    attempts: u64,
+    proposal_count: u64,
     in_flight: bool,
     /// No proposal before this moment.
     retry_at: Option<Time>,
 }
 
-impl Leader {
-    /// Takes up leadership with a log that ends at `log_end`, of which `high_watermark` is known to be committed.
+impl PartitionLeader {
+    /// Becomes the leader with a log that ends at `log_end` and is known to be committed below `high_watermark`.
     ///
-    /// `broker_epoch` is this incarnation's: see [`Leader::leads`].
+    /// `broker_epoch` is this incarnation's; see [`PartitionLeader::is_active`].
     pub fn new(
         me: BrokerId,
         broker_epoch: BrokerEpoch,
         config: LeaderConfig,
-        assignment: Assignment<'_>,
+        assignment: LeaderAndIsrState<'_>,
         log_end: Offset,
         high_watermark: Offset,
         now: Time,
-    ) -> Leader {
+    ) -> PartitionLeader {
         let high_watermark = high_watermark.min(log_end);
-        let mut leader = Leader {
+        let mut leader = PartitionLeader {
             me,
             config,
             leader_epoch: assignment.leader_epoch,
@@ -203,12 +202,12 @@ impl Leader {
             broker_epoch,
             registered: false,
             recovering: assignment.recovering,
-            attempts: 0,
+            proposal_count: 0,
             in_flight: false,
             retry_at: None,
         };
         leader.set_replicas(now, assignment.replicas, assignment.isr);
-        if planted(Plant::AssumesPositions) {
+        if is_planted(PlantedBug::AssumesPositions) {
             let members = leader.followers.iter_mut().filter(|f| f.in_isr);
             members.for_each(|f| f.log_end = Some(log_end));
         }
@@ -221,145 +220,160 @@ impl Leader {
         if !self.config.waits_for_sync {
             self.own_end = self.log_end;
         }
-        self.advance(now)
+        self.advance_high_watermark(now)
     }
 
     /// Everything below `synced` is on the disk. Matters only with [`LeaderConfig::waits_for_sync`]; call it right
-    /// after [`Leader::new`], too.
+    /// after [`PartitionLeader::new`], too.
     pub fn on_synced(&mut self, now: Time, synced: Offset) -> bool {
         if self.config.waits_for_sync {
             self.own_end = self.own_end.max(synced.min(self.log_end));
         }
-        self.advance(now)
+        self.advance_high_watermark(now)
     }
 
-    /// Judges and counts a follower's fetch. `Ok` lets it read from `fetch_offset` up to the log end, not just to
-    /// the high watermark.
+    /// Validates a follower's fetch and records its position. `Ok` lets it read from `fetch_offset` up to the log end,
+    /// not just to the high watermark.
     pub fn on_fetch(
         &mut self,
         now: Time,
-        asked: &FollowerFetch,
-        log: LogFacts<'_>,
-    ) -> Result<bool, FetchRefusal> {
-        if !self.leads() {
-            return Err(FetchRefusal::NotYetLeader);
+        requested: &FollowerFetch,
+        log: ReplicaLogView<'_>,
+    ) -> Result<bool, FollowerFetchError> {
+        if !self.is_active() {
+            return Err(FollowerFetchError::NotYetLeader);
         }
-        if !planted(Plant::NoEpochFence) {
-            self.check_leader_epoch(asked.leader_epoch)?;
+        if !is_planted(PlantedBug::NoEpochFence) {
+            self.check_leader_epoch(requested.leader_epoch)?;
         }
-        let follower = self.followers.iter_mut().find(|f| f.id == asked.replica);
-        let follower = follower.ok_or(FetchRefusal::NotReplica)?;
-        if follower.is_stale(asked.broker_epoch) && !planted(Plant::NoIncarnationFence) {
-            return Err(FetchRefusal::StaleIncarnation);
-        }
-        let from = asked.fetch_offset;
-        if let Some((epoch, end)) = divergence(log, from, asked.last_fetched_epoch)
-            && !planted(Plant::OverlooksDivergence)
+        let follower = self
+            .followers
+            .iter_mut()
+            .find(|f| f.id == requested.replica);
+        let follower = follower.ok_or(FollowerFetchError::NotReplica)?;
+        if follower.is_stale(requested.broker_epoch) && !is_planted(PlantedBug::NoIncarnationFence)
         {
-            return Err(FetchRefusal::Diverging { epoch, end });
+            return Err(FollowerFetchError::StaleIncarnation);
         }
-        if from < log.start || from > log.end || keeps_unproven(asked, log) {
-            return Err(FetchRefusal::OutOfRange);
+        let from = requested.fetch_offset;
+        if let Some((epoch, end)) = divergence(log, from, requested.last_fetched_epoch)
+            && !is_planted(PlantedBug::OverlooksDivergence)
+        {
+            return Err(FollowerFetchError::Diverging { epoch, end });
         }
-        follower.on_fetch(now, asked.broker_epoch, from, asked.log_start, log.end);
-        Ok(self.advance(now))
+        if from < log.start || from > log.end || has_unverifiable_records(requested, log) {
+            return Err(FollowerFetchError::OutOfRange);
+        }
+        follower.on_fetch(
+            now,
+            requested.broker_epoch,
+            from,
+            requested.log_start,
+            log.end,
+        );
+        Ok(self.advance_high_watermark(now))
     }
 
-    /// Whether a request that names this leader epoch means this leader. What a client's fetch may leave out
-    /// (−1), a follower's may not: its position would count in an epoch it has not heard of.
-    fn check_leader_epoch(&self, asked: LeaderEpoch) -> Result<(), FetchRefusal> {
-        match asked.cmp(&self.leader_epoch) {
-            std::cmp::Ordering::Less => Err(FetchRefusal::OldEpoch),
+    /// Checks the leader epoch of a follower's fetch. Unlike a consumer, a follower may not omit it (−1), because its
+    /// position would then count in an epoch that it does not know.
+    fn check_leader_epoch(&self, requested: LeaderEpoch) -> Result<(), FollowerFetchError> {
+        match requested.cmp(&self.leader_epoch) {
+            std::cmp::Ordering::Less => Err(FollowerFetchError::OldEpoch),
             std::cmp::Ordering::Equal => Ok(()),
-            std::cmp::Ordering::Greater => Err(FetchRefusal::NewerEpoch),
+            std::cmp::Ordering::Greater => Err(FollowerFetchError::NewerEpoch),
         }
     }
 
-    /// What committed metadata says of the brokers. `registered` is asked about each replica.
-    pub fn on_brokers(
+    /// Applies the brokers' committed registrations. `registered` is called for each replica.
+    pub fn on_registrations(
         &mut self,
         now: Time,
-        registered: impl Fn(BrokerId) -> Option<Registration>,
+        registered: impl Fn(BrokerId) -> Option<ReplicaRegistration>,
     ) -> bool {
         self.registered = registered(self.me).map(|r| r.broker_epoch) == Some(self.broker_epoch);
         for follower in &mut self.followers {
             follower.set_registration(registered(follower.id));
         }
-        self.advance(now)
+        self.advance_high_watermark(now)
     }
 
-    /// Takes in what metadata says of the partition now, in this leader epoch (another needs another
-    /// [`Leader`]). Replicas that are new need [`Leader::on_brokers`] before they can join.
-    pub fn on_metadata(&mut self, now: Time, assignment: Assignment<'_>) -> bool {
+    /// Applies the partition's new metadata within this leader epoch; another epoch needs another [`PartitionLeader`].
+    /// New replicas need [`PartitionLeader::on_registrations`] before they can join.
+    pub fn on_metadata(&mut self, now: Time, assignment: LeaderAndIsrState<'_>) -> bool {
         let ours = assignment.leader_epoch == self.leader_epoch;
         if !ours || assignment.partition_epoch <= self.partition_epoch {
             return false;
         }
         self.set_replicas(now, assignment.replicas, assignment.isr);
         self.recovering = assignment.recovering;
-        self.accept(now, assignment.partition_epoch, assignment.isr)
+        self.apply_confirmed_isr(now, assignment.partition_epoch, assignment.isr)
     }
 
     /// `min.insync.replicas` changed.
     pub fn set_min_insync(&mut self, now: Time, min_insync: usize) -> bool {
         self.config.min_insync = min_insync;
-        self.advance(now)
+        self.advance_high_watermark(now)
     }
 
     /// Lets time pass: the high watermark stops waiting for a follower that does not join after all.
     pub fn on_tick(&mut self, now: Time) -> bool {
-        self.advance(now)
+        self.advance_high_watermark(now)
     }
 
-    /// In-sync replicas to ask the controller for, if they should change and nothing is being asked.
-    pub fn wanted_isr(&mut self, now: Time) -> Option<Proposal> {
+    /// The ISR to request from the controller, if it should change and no proposal is in flight.
+    pub fn next_isr_proposal(&mut self, now: Time) -> Option<IsrProposal> {
         let too_early = self.retry_at.is_some_and(|at| now < at);
-        if self.in_flight || too_early || !self.leads() || !self.needs_proposal(now) {
+        if self.in_flight || too_early || !self.is_active() || !self.needs_proposal(now) {
             return None;
         }
         self.in_flight = true;
         self.retry_at = None;
-        self.attempts += 1;
-        let me = IsrMember {
+        self.proposal_count += 1;
+        let me = ProposedIsrMember {
             broker: self.me,
             broker_epoch: self.broker_epoch,
         };
-        let mut proposal = Proposal {
-            attempt: self.attempt(),
+        let mut proposal = IsrProposal {
+            id: self.current_proposal_id(),
             leader_epoch: self.leader_epoch,
             partition_epoch: self.partition_epoch,
             isr: vec![me],
-            joins: Vec::new(),
-            leaves: Vec::new(),
+            added: Vec::new(),
+            removed: Vec::new(),
         };
         for n in 0..self.followers.len() {
             let follower = &self.followers[n];
             let id = follower.id;
-            match self.belongs(follower, now) {
+            match self.belongs_in_isr(follower, now) {
                 Ok(true) => {
-                    proposal.isr.push(IsrMember {
+                    proposal.isr.push(ProposedIsrMember {
                         broker: id,
-                        broker_epoch: if planted(Plant::NoIncarnationFence) {
+                        broker_epoch: if is_planted(PlantedBug::NoIncarnationFence) {
                             follower.registered_epoch()
                         } else {
                             follower.broker_epoch
                         },
                     });
                     if !follower.in_isr {
-                        proposal.joins.push(id);
+                        proposal.added.push(id);
                     }
                     self.followers[n].proposed = true;
                 }
                 Ok(false) => {}
-                Err(why) => proposal.leaves.push((id, why)),
+                Err(reason) => proposal.removed.push((id, reason)),
             }
         }
         Some(proposal)
     }
 
-    /// Takes in what became of a proposal.
-    pub fn on_alter_outcome(&mut self, now: Time, attempt: Attempt, outcome: Outcome) -> bool {
-        if let Outcome::Accepted {
+    /// Applies the outcome of a proposal.
+    pub fn on_proposal_outcome(
+        &mut self,
+        now: Time,
+        proposal_id: IsrProposalId,
+        outcome: IsrProposalOutcome,
+    ) -> bool {
+        if let IsrProposalOutcome::Accepted {
             isr,
             leader_epoch,
             partition_epoch,
@@ -367,111 +381,114 @@ impl Leader {
             && *leader_epoch == self.leader_epoch
             && *partition_epoch > self.partition_epoch
         {
-            // Each proposal says that the leader is done with an unclean election: there is nothing to recover.
+            // Every proposal reports the leader as recovered from an unclean election, because there is nothing to
+            // recover.
             self.recovering = false;
-            // Also after a newer proposal was made: it is what the controller has.
-            return self.accept(now, *partition_epoch, isr);
+            // Apply it even if a newer proposal was made, because it is the controller's state.
+            return self.apply_confirmed_isr(now, *partition_epoch, isr);
         }
-        if !self.in_flight || attempt != self.attempt() {
+        if !self.in_flight || proposal_id != self.current_proposal_id() {
             return false;
         }
         let unchanged = matches!(
             &outcome,
-            Outcome::Accepted { leader_epoch, partition_epoch, .. }
+            IsrProposalOutcome::Accepted { leader_epoch, partition_epoch, .. }
                 if *leader_epoch == self.leader_epoch && *partition_epoch == self.partition_epoch
         );
-        // Both say that the partition epoch is right and that this request, sent once, was not carried out.
-        let untouched = matches!(
+        // Both errors mean that the partition epoch is right and that this request, sent once, was not executed.
+        let not_executed = matches!(
             outcome,
-            Outcome::Refused(ErrorCode::IneligibleReplica | ErrorCode::OperationNotAttempted)
+            IsrProposalOutcome::Rejected(
+                ErrorCode::IneligibleReplica | ErrorCode::OperationNotAttempted
+            )
         );
-        let void = unchanged || untouched || planted(Plant::RollsBackUnknown);
+        let had_no_effect = unchanged || not_executed || is_planted(PlantedBug::RollsBackUnknown);
         for follower in &mut self.followers {
-            follower.suspect |= follower.proposed && !void;
+            follower.maybe_in_isr |= follower.proposed && !had_no_effect;
             follower.proposed = false;
         }
         self.in_flight = false;
-        self.retry_at = Some(now.plus_ms(RETRY_MS));
-        self.advance(now)
+        self.retry_at = Some(now.plus_ms(PROPOSAL_RETRY_MS));
+        self.advance_high_watermark(now)
     }
 
-    /// Takes so much time off every follower's lag.
+    /// Subtracts `by_us` from every follower's lag.
     pub fn postpone_deadlines(&mut self, now: Time, by_us: u64) {
         for follower in &mut self.followers {
             follower.postpone_deadlines(now, by_us);
         }
     }
 
-    /// When [`Leader::on_tick`] and then [`Leader::wanted_isr`] are to be called next; `None` when only input
-    /// changes anything.
+    /// When to call [`PartitionLeader::on_tick`] and then [`PartitionLeader::next_isr_proposal`]; `None` when only
+    /// input changes anything.
     pub fn next_wakeup(&self, now: Time) -> Option<Time> {
         let lag_ms = self.config.lag_time_max_ms;
         let held_back = self.high_watermark < self.own_end;
-        let patience = self
+        let timeout = self
             .followers
             .iter()
             .filter(|f| held_back && f.is_joining(now, self.log_end, lag_ms))
-            .map(Progress::patience_ends)
+            .map(FollowerProgress::join_deadline)
             .min();
         if self.in_flight {
-            return patience;
+            return timeout;
         }
-        let proposal = if self.leads() && self.needs_proposal(now) {
+        let proposal = if self.is_active() && self.needs_proposal(now) {
             Some(self.retry_at.unwrap_or(now))
         } else {
-            let followers = self.followers.iter().filter(|_| self.leads());
-            let leaves = followers.filter_map(|f| f.leaves_at(self.log_end, lag_ms));
+            let followers = self.followers.iter().filter(|_| self.is_active());
+            let leaves = followers.filter_map(|f| f.leaves_isr_at(self.log_end, lag_ms));
             leaves.min()
         };
-        patience.into_iter().chain(proposal).min()
+        timeout.into_iter().chain(proposal).min()
     }
 
-    /// Whether metadata knows this incarnation of this broker. Until then it must answer everything about the
-    /// partition NOT_LEADER_OR_FOLLOWER, and append nothing. After a restart old metadata may name it the leader
-    /// of an epoch that it led before: what it had proposed in it is forgotten (E7), and if its log is shorter now
-    /// it would give an offset to a second record in the same epoch (D3), or have followers cut what is
-    /// committed (D1). Registering anew ends that epoch.
-    pub fn leads(&self) -> bool {
-        self.registered || planted(Plant::LeadsUnregistered)
+    /// Whether the metadata knows this incarnation of this broker. Until then it must respond to everything about the
+    /// partition with NOT_LEADER_OR_FOLLOWER, and append nothing. After a restart, old metadata may name it the leader
+    /// of an epoch that it led before. It has forgotten what it proposed in that epoch (E7), and if its log is shorter
+    /// now it would give an offset to a second record in the same epoch (D3), or make followers truncate committed
+    /// records (D1). Registering again ends that epoch.
+    pub fn is_active(&self) -> bool {
+        self.registered || is_planted(PlantedBug::LeadsUnregistered)
     }
 
-    /// Where committed records end.
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// Whether the high watermark covers everything from before this leader epoch. Until then it may be lower
-    /// than an earlier leader's, so no latest offset is answered: OFFSET_NOT_AVAILABLE (H4).
-    pub fn may_answer_latest(&self) -> bool {
+    /// Whether the high watermark covers everything from before this leader epoch. Until then it may be lower than an
+    /// earlier leader's, so a request for the latest offset gets OFFSET_NOT_AVAILABLE (H4).
+    pub fn is_latest_offset_available(&self) -> bool {
         self.high_watermark >= self.epoch_start
     }
 
     /// Whether an acks=all produce may be appended now.
-    pub fn judge_append(&self) -> Result<(), NotEnoughReplicas> {
-        let (in_sync, needed) = (self.isr_size(), self.needed());
+    pub fn check_min_isr(&self) -> Result<(), NotEnoughReplicasError> {
+        let (in_sync, needed) = (self.isr_size(), self.effective_min_isr());
         if in_sync >= needed {
             Ok(())
         } else {
-            Err(NotEnoughReplicas { in_sync, needed })
+            Err(NotEnoughReplicasError { in_sync, needed })
         }
     }
 
     /// Whether an acks=all produce whose records end before `next_offset` is done.
-    pub fn acked(&self, next_offset: Offset) -> Acked {
-        if self.high_watermark < next_offset && !planted(Plant::AcksUnreplicated) {
-            return Acked::Waiting;
+    pub fn ack_status(&self, next_offset: Offset) -> AckStatus {
+        if self.high_watermark < next_offset && !is_planted(PlantedBug::AcksUnreplicated) {
+            return AckStatus::Waiting;
         }
-        match self.judge_append() {
-            Ok(()) => Acked::Yes,
-            Err(_) => Acked::TooFew,
+        match self.check_min_isr() {
+            Ok(()) => AckStatus::Acknowledged,
+            Err(_) => AckStatus::NotEnoughReplicas,
         }
     }
 
-    /// The lowest log start of all live replicas, this one's being `own`: what lies below can come back from none. −1
-    /// while one has not fetched in this leader epoch.
+    /// The lowest log start of all live replicas, where `own` is this one's. No replica can bring back records below
+    /// it. It is −1 while a live replica has not fetched in this leader epoch.
     pub fn low_watermark(&self, own: Offset) -> Offset {
         let live = self.followers.iter().filter(|f| f.is_live());
-        live.map(Progress::known_log_start).fold(own, Offset::min)
+        live.map(FollowerProgress::known_log_start)
+            .fold(own, Offset::min)
     }
 
     pub fn leader_epoch(&self) -> LeaderEpoch {
@@ -482,7 +499,6 @@ impl Leader {
         self.partition_epoch
     }
 
-    /// Where the leader's log ends.
     pub fn log_end(&self) -> Offset {
         self.log_end
     }
@@ -492,31 +508,31 @@ impl Leader {
         self.epoch_start
     }
 
-    /// The in-sync replicas as the controller last told, this broker first.
+    /// The ISR as last confirmed by the controller, this broker first.
     pub fn isr(&self) -> impl Iterator<Item = BrokerId> {
         let followers = self.followers.iter().filter(|f| f.in_isr);
         std::iter::once(self.me).chain(followers.map(|f| f.id))
     }
 
-    /// Those the high watermark waits for, this broker first.
+    /// The replicas that the high watermark waits for, this broker first.
     pub fn maximal_isr(&self) -> impl Iterator<Item = BrokerId> {
         let followers = self.followers.iter().filter(|f| f.in_maximal_isr());
         std::iter::once(self.me).chain(followers.map(|f| f.id))
     }
 
-    /// Every follower as pictures show it, by id.
-    pub fn followers(&self) -> impl Iterator<Item = FollowerFacts> {
+    /// The status of every follower, by id.
+    pub fn followers(&self) -> impl Iterator<Item = FollowerStatus> {
         let lag_ms = self.config.lag_time_max_ms;
-        let facts = move |f: &Progress| f.facts(self.log_end, lag_ms);
+        let facts = move |f: &FollowerProgress| f.status(self.log_end, lag_ms);
         self.followers.iter().map(facts)
     }
 
-    /// Whether an AlterPartition is under way.
+    /// Whether an AlterPartition is in flight.
     pub fn is_proposing(&self) -> bool {
         self.in_flight
     }
 
-    /// What must hold at any moment.
+    /// Asserts the invariants.
     pub fn check(&self) {
         assert!(self.high_watermark <= self.log_end, "{self:?}");
         assert!(self.own_end <= self.log_end);
@@ -524,26 +540,27 @@ impl Leader {
         assert!(self.followers.iter().all(|f| f.id != self.me));
         assert!(self.in_flight || self.followers.iter().all(|f| !f.proposed));
         assert!(
-            self.followers.iter().all(|f| !f.counts_stale()),
-            "E6: what an incarnation had that is over counts for the next: {self:?}"
+            self.followers.iter().all(|f| !f.has_stale_position()),
+            "E6: an earlier incarnation's position counts for the current one: {self:?}"
         );
     }
 
-    /// Moves the high watermark up as far as every member of the maximal in-sync replicas has come (H3).
-    fn advance(&mut self, now: Time) -> bool {
-        let too_few = self.isr_size() < self.needed() && !planted(Plant::IgnoresMinInsync);
-        if too_few || !self.leads() {
+    /// Advances the high watermark to the lowest log end in the maximal ISR (H3).
+    fn advance_high_watermark(&mut self, now: Time) -> bool {
+        let too_few =
+            self.isr_size() < self.effective_min_isr() && !is_planted(PlantedBug::IgnoresMinInsync);
+        if too_few || !self.is_active() {
             return false;
         }
         let lag_ms = self.config.lag_time_max_ms;
         let mut to = self.own_end;
         for follower in &self.followers {
-            let waits_for = if planted(Plant::NoMaximalIsr) {
+            let waits_for = if is_planted(PlantedBug::NoMaximalIsr) {
                 follower.in_isr
             } else {
                 follower.in_maximal_isr() || follower.is_joining(now, self.log_end, lag_ms)
             };
-            if waits_for && !planted(Plant::HighWatermarkIsMax) {
+            if waits_for && !is_planted(PlantedBug::HighWatermarkIsMax) {
                 match follower.log_end {
                     Some(end) => to = to.min(end),
                     None => return false,
@@ -555,31 +572,31 @@ impl Leader {
         moves
     }
 
-    /// The in-sync replicas are these, and no proposal made for an older partition epoch can be accepted.
-    fn accept(&mut self, now: Time, partition_epoch: i32, isr: &[BrokerId]) -> bool {
+    /// Adopts a confirmed ISR. No proposal made for an older partition epoch can be accepted any more.
+    fn apply_confirmed_isr(&mut self, now: Time, partition_epoch: i32, isr: &[BrokerId]) -> bool {
         self.partition_epoch = partition_epoch;
         for follower in &mut self.followers {
-            follower.settle(isr.contains(&follower.id), now);
+            follower.confirm_isr_membership(isr.contains(&follower.id), now);
         }
         self.in_flight = false;
         self.retry_at = None;
-        self.advance(now)
+        self.advance_high_watermark(now)
     }
 
     fn set_replicas(&mut self, now: Time, replicas: &[BrokerId], isr: &[BrokerId]) {
         self.followers.retain(|f| replicas.contains(&f.id));
         for id in replicas.iter().filter(|id| **id != self.me) {
-            if let Err(place) = self.followers.binary_search_by_key(id, |f| f.id) {
-                let follower = Progress::new(*id, isr.contains(id), now);
-                self.followers.insert(place, follower);
+            if let Err(index) = self.followers.binary_search_by_key(id, |f| f.id) {
+                let follower = FollowerProgress::new(*id, isr.contains(id), now);
+                self.followers.insert(index, follower);
             }
         }
     }
 
-    fn attempt(&self) -> Attempt {
-        Attempt {
+    fn current_proposal_id(&self) -> IsrProposalId {
+        IsrProposalId {
             leader_epoch: self.leader_epoch,
-            number: self.attempts,
+            number: self.proposal_count,
         }
     }
 
@@ -588,22 +605,27 @@ impl Leader {
     }
 
     /// `min.insync.replicas`, at most the number of replicas.
-    fn needed(&self) -> usize {
+    fn effective_min_isr(&self) -> usize {
         self.config.min_insync.min(1 + self.followers.len())
     }
 
     fn needs_proposal(&self, now: Time) -> bool {
         let mut followers = self.followers.iter();
-        self.recovering || followers.any(|f| f.suspect || self.belongs(f, now) != Ok(f.in_isr))
+        self.recovering
+            || followers.any(|f| f.maybe_in_isr || self.belongs_in_isr(f, now) != Ok(f.in_isr))
     }
 
-    /// Whether a follower belongs to the in-sync replicas; an error is why a member no longer does.
-    fn belongs(&self, follower: &Progress, now: Time) -> Result<bool, Leaving> {
+    /// Whether a follower belongs in the ISR. An error is the reason why a current member no longer does.
+    fn belongs_in_isr(
+        &self,
+        follower: &FollowerProgress,
+        now: Time,
+    ) -> Result<bool, IsrRemovalReason> {
         if !follower.in_isr {
             return Ok(self.may_join(follower, now));
         }
         if let Some(log_end) = follower.log_end.filter(|end| *end < self.high_watermark) {
-            return Err(Leaving::LostRecords {
+            return Err(IsrRemovalReason::LostRecords {
                 log_end,
                 high_watermark: self.high_watermark,
             });
@@ -612,22 +634,23 @@ impl Leader {
         if follower.is_caught_up(now, self.log_end, lag_ms) {
             Ok(true)
         } else {
-            Err(Leaving::Behind {
+            Err(IsrRemovalReason::Lagging {
                 caught_up: follower.caught_up_since(),
             })
         }
     }
 
-    /// Whether a follower may come in: with every committed record, and as close to the end as a member has to be.
-    /// One that fell silent before a high watermark that waits for others would be let in again and again, each
-    /// time for a whole lag, and with two of them nothing would be committed any more.
-    fn may_join(&self, follower: &Progress, now: Time) -> bool {
-        let least = if planted(Plant::JoinsBelow) {
+    /// Whether a follower may join the ISR: it needs every committed record, and must be as caught up as a member has
+    /// to be. Otherwise a follower that stopped fetching at a high watermark held back by others would be admitted
+    /// again and again, each time for a whole lag time, and with two such followers nothing would be committed any
+    /// more.
+    fn may_join(&self, follower: &FollowerProgress, now: Time) -> bool {
+        let least = if is_planted(PlantedBug::JoinsBelow) {
             Offset::ZERO
         } else {
             self.high_watermark.max(self.epoch_start)
         };
-        let registered = follower.is_eligible() || planted(Plant::NoIncarnationFence);
+        let registered = follower.is_eligible() || is_planted(PlantedBug::NoIncarnationFence);
         let lag_ms = self.config.lag_time_max_ms;
         registered
             && follower.log_end.is_some_and(|end| end >= least)
@@ -635,11 +658,11 @@ impl Leader {
     }
 }
 
-/// Whether all a follower has lies below the log start, and may be something else than what was deleted here. It
-/// would count as in sync before it hears of the log start, and might be elected with it.
-fn keeps_unproven(asked: &FollowerFetch, log: LogFacts<'_>) -> bool {
-    asked.fetch_offset == log.start
-        && asked.log_start < asked.fetch_offset
-        && asked.last_fetched_epoch >= LeaderEpoch(0)
-        && !proves_common(log, asked.fetch_offset, asked.last_fetched_epoch)
+/// Whether all of a follower's records lie below the log start and may differ from what was deleted here. It would
+/// count as in sync before it learns of the log start, and might be elected with those records.
+fn has_unverifiable_records(requested: &FollowerFetch, log: ReplicaLogView<'_>) -> bool {
+    requested.fetch_offset == log.start
+        && requested.log_start < requested.fetch_offset
+        && requested.last_fetched_epoch >= LeaderEpoch(0)
+        && !has_matching_record(log, requested.fetch_offset, requested.last_fetched_epoch)
 }

@@ -1,12 +1,12 @@
-//! One partition on one broker: what a leader and a follower know and decide.
+//! The replication rules for one partition on one broker: the state and decisions of a leader and of a follower.
 //!
-//! In reading order: `truncation` (where two logs diverge), `in_sync` (how far a follower is, and who counts), `leader`
-//! (the high watermark and the in-sync replicas), `follower` (what to do with an answer of the leader), `fetcher` (one
+//! Reading order: `truncation` (where two logs diverge), `in_sync` (a follower's position, and which followers count),
+//! `leader` (the high watermark and the ISR), `follower` (what to do with the leader's response), `fetcher` (one
 //! request for all partitions that follow the same broker).
 //!
-//! Nothing here reads a log, sends a frame or looks at a clock: facts of the log, answers and the time come in, positions
-//! and steps go out. Guarantees H1 to H4, E4, E7 and E8 of docs/architecture.md; `tests/` checks them with a controller,
-//! messages that are lost, delayed and duplicated, and brokers that die.
+//! Nothing here reads a log, sends a frame or looks at a clock: log state, responses and the time come in, positions
+//! and steps go out. It implements guarantees H1 to H4, E4, E7 and E8 of docs/architecture.md. `tests/` checks them
+//! with a controller, messages that are lost, delayed and duplicated, and brokers that crash.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -21,11 +21,15 @@ mod truncation;
 mod tests;
 
 pub use config::{LeaderConfig, REPLICA_LAG_TIME_MAX_MS};
-pub use fetcher::{FetchLimits, Fetched, Fetcher, PartitionKey};
-pub use follower::{Ask, Follower, FollowerTrouble, Step, Told, Unsound, check_records};
-pub use in_sync::{FollowerFacts, Registration};
-pub use leader::{
-    Acked, Assignment, Attempt, FetchRefusal, FollowerFetch, IsrMember, Leader, Leaving,
-    NotEnoughReplicas, Outcome, Proposal,
+pub use fetcher::{FetchedPartition, FetcherPartitionKey, ReplicaFetchLimits, ReplicaFetcher};
+pub use follower::{
+    FetchPosition, FetchedRecordsError, FollowerError, LeaderFetchReply, PartitionFollower,
+    ReplicationStep, check_fetched_records,
 };
-pub use truncation::{Cut, LogFacts, divergence, epoch_end};
+pub use in_sync::{FollowerStatus, ReplicaRegistration};
+pub use leader::{
+    AckStatus, FollowerFetch, FollowerFetchError, IsrProposal, IsrProposalId, IsrProposalOutcome,
+    IsrRemovalReason, LeaderAndIsrState, NotEnoughReplicasError, PartitionLeader,
+    ProposedIsrMember,
+};
+pub use truncation::{LogTruncation, ReplicaLogView, divergence, epoch_end};

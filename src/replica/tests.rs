@@ -1,27 +1,27 @@
 //! Leaders and followers of one partition under a controller, a network and a disk that misbehave.
 //!
-//! `world` holds the model: real [`super::Leader`]s and [`super::Follower`]s, logs in memory, a controller that
-//! fences and elects. Here are the seeds, the counters that show the model is not blind, the planted bugs, and
-//! single steps by hand.
+//! `world` holds the model: real [`super::PartitionLeader`]s and [`super::PartitionFollower`]s, logs in memory, and a
+//! controller that fences and elects. This file has the seeded runs, the counters that show that the model exercises
+//! every case, and the planted bugs; `steps` has hand-written scenarios.
 
 mod controller;
 mod oracle;
 mod steps;
 mod world;
 
-use klar_base::plants::{Plant, plant};
-use world::{Counters, World};
+use klar_base::plants::{PlantedBug, plant_bug};
+use world::{CoverageCounters, ReplicationModel};
 
-/// Runs of the model as it should be.
+/// How many runs without a planted bug are made.
 const SEEDS: u64 = 400;
-/// Runs a planted bug may take until it is caught.
-const PLANT_BUDGET: u64 = 400;
+/// How many runs may be needed to catch a planted bug.
+const MAX_RUNS_PER_PLANTED_BUG: u64 = 400;
 
 #[test]
-fn h1_to_h4_e4_e7_e8_and_d1_hold_whatever_is_lost_late_or_dead() {
-    let mut all = Counters::default();
+fn h1_to_h4_e4_e7_e8_and_d1_hold_under_loss_delay_and_crashes() {
+    let mut all = CoverageCounters::default();
     for seed in 0..SEEDS {
-        let ended = World::new(seed).run();
+        let ended = ReplicationModel::new(seed).run();
         match ended {
             Ok(counters) => all.add(&counters),
             Err(violation) => panic!("seed {seed}: {violation}"),
@@ -36,34 +36,33 @@ fn h1_to_h4_e4_e7_e8_and_d1_hold_whatever_is_lost_late_or_dead() {
 #[test]
 fn the_same_seed_runs_the_same() {
     for seed in [3, 77] {
-        let first = World::new(seed).run();
-        assert_eq!(first, World::new(seed).run());
+        let first = ReplicationModel::new(seed).run();
+        assert_eq!(first, ReplicationModel::new(seed).run());
     }
 }
 
-/// All but `NoEpochFence` and `TakesLateAnswers`: what they break heals in nearly every run of this model, because
-/// the comparison of epochs catches it one step later. `steps` shows that such a fetch and such an answer are
-/// refused.
+/// All but `NoEpochFence` and `TakesLateAnswers`. Their damage heals in nearly every run of this model, because the
+/// comparison of epochs catches it one step later. `steps` shows that such a fetch and such a response are rejected.
 #[test]
 fn every_planted_bug_is_caught() {
     let plants = [
-        Plant::HighWatermarkIsMax,
-        Plant::NoMaximalIsr,
-        Plant::IgnoresMinInsync,
-        Plant::AssumesPositions,
-        Plant::JoinsBelow,
-        Plant::RollsBackUnknown,
-        Plant::NoIncarnationFence,
-        Plant::LeadsUnregistered,
-        Plant::OverlooksDivergence,
-        Plant::TruncatesToHighWatermark,
+        PlantedBug::HighWatermarkIsMax,
+        PlantedBug::NoMaximalIsr,
+        PlantedBug::IgnoresMinInsync,
+        PlantedBug::AssumesPositions,
+        PlantedBug::JoinsBelow,
+        PlantedBug::RollsBackUnknown,
+        PlantedBug::NoIncarnationFence,
+        PlantedBug::LeadsUnregistered,
+        PlantedBug::OverlooksDivergence,
+        PlantedBug::TruncatesToHighWatermark,
     ];
     let mut missed = Vec::new();
     for bug in plants {
-        let _planted = plant(bug);
-        let caught = (0..PLANT_BUDGET).find_map(|seed| {
-            // What a leader asserts of itself catches some.
-            let ended = std::panic::catch_unwind(|| World::new(seed).run());
+        let _planted = plant_bug(bug);
+        let caught = (0..MAX_RUNS_PER_PLANTED_BUG).find_map(|seed| {
+            // The leader's own assertions catch some of them.
+            let ended = std::panic::catch_unwind(|| ReplicationModel::new(seed).run());
             let violation = match ended {
                 Ok(ended) => ended.err()?,
                 Err(_) => "a panic".to_owned(),
@@ -75,5 +74,9 @@ fn every_planted_bug_is_caught() {
             None => missed.push(bug),
         }
     }
-    assert_eq!(missed, [], "not caught within {PLANT_BUDGET} seeds");
+    assert_eq!(
+        missed,
+        [],
+        "not caught within {MAX_RUNS_PER_PLANTED_BUG} seeds"
+    );
 }

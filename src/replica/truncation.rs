@@ -1,23 +1,23 @@
 //! Finds where two logs of a partition diverge, and where the follower truncates its log (KIP-101, KIP-279, KIP-595).
 //!
-//! A pair of leader epoch and offset names one record: a replica that has it has everything before it. So two logs are
-//! equal up to the end of the newest epoch they share, and it is found by comparing epochs alone. Each cut shortens the
-//! follower's log, so the repeated requests terminate. Nothing here changes a log.
+//! A pair of leader epoch and offset identifies one record, and a replica that has it has everything before it. So two
+//! logs are equal up to the end of the newest epoch they share, which is found by comparing epochs alone. Each
+//! truncation shortens the follower's log, so the repeated requests terminate. Nothing here changes a log.
 
 use klar_base::ids::{LeaderEpoch, Offset};
-use klar_storage::{Epochs, Log};
+use klar_storage::{LeaderEpochCache, Log};
 
-/// What is to be known of a log to compare it with another.
+/// The parts of a log's state that are needed to compare it with another.
 #[derive(Debug, Clone, Copy)]
-pub struct LogFacts<'a> {
+pub struct ReplicaLogView<'a> {
     pub start: Offset,
     pub end: Offset,
-    pub epochs: &'a Epochs,
+    pub epochs: &'a LeaderEpochCache,
 }
 
-impl<'a> From<&'a Log> for LogFacts<'a> {
-    fn from(log: &'a Log) -> LogFacts<'a> {
-        LogFacts {
+impl<'a> From<&'a Log> for ReplicaLogView<'a> {
+    fn from(log: &'a Log) -> ReplicaLogView<'a> {
+        ReplicaLogView {
             start: log.log_start(),
             end: log.log_end(),
             epochs: log.epochs(),
@@ -25,30 +25,30 @@ impl<'a> From<&'a Log> for LogFacts<'a> {
     }
 }
 
-/// How a follower must shorten its log to go on as its leader's does.
+/// How a follower must truncate its log to match its leader's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Cut {
-    /// Where the log ends afterwards; below its start it is emptied and begins here (`Log::restart_at`).
+pub struct LogTruncation {
+    /// The new log end. If it is below the log start, the log is emptied and restarts there (`Log::restart_at`).
     pub to: Offset,
-    /// The high watermark, if the cut goes below it. Then records that were committed are gone: after an
-    /// unclean election, or after every replica lost what it had. Say so.
+    /// The high watermark, if the truncation goes below it. Committed records are then lost, after an unclean election
+    /// or after every replica lost its data, and that must be reported.
     pub below_high_watermark: Option<Offset>,
 }
 
-/// The largest epoch in the log not after `epoch`, and where it ended. What a leader answers about an epoch that
-/// is not newer than its own: of one that left no records here it says what came before (the log's epochs do not
-/// hold a leader's epoch before its first record). The end may lie below the log start: a follower that shares
+/// The largest epoch in the log not after `epoch`, and its end offset. This is a leader's response about an epoch that
+/// is not newer than its own. For an epoch without records here it returns the one before, because the log's epochs do
+/// not include a leader's epoch before its first record. The end may lie below the log start: a follower that shares
 /// nothing above it must not keep what it has below.
-pub fn epoch_end(log: LogFacts<'_>, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
-    let end = log.epochs.end_of(epoch, log.end);
+pub fn epoch_end(log: ReplicaLogView<'_>, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
+    let end = log.epochs.end_offset_for(epoch, log.end);
     end.unwrap_or((log.epochs.latest(), log.end))
 }
 
-/// Where the leader's log ends what a fetch from `fetch_offset` on, behind a record of `last_fetched_epoch`,
-/// takes for common; `None` if the fetch may go on there. Without an epoch ([`LeaderEpoch::NONE`], an empty
-/// log or an old client) nothing can be said.
+/// The diverging epoch and its end offset for a fetch from `fetch_offset` whose previous record has
+/// `last_fetched_epoch`; `None` if the fetch may continue there. Without an epoch ([`LeaderEpoch::NONE`], an empty log
+/// or an old client) no divergence can be detected.
 pub fn divergence(
-    log: LogFacts<'_>,
+    log: ReplicaLogView<'_>,
     fetch_offset: Offset,
     last_fetched_epoch: LeaderEpoch,
 ) -> Option<(LeaderEpoch, Offset)> {
@@ -59,32 +59,32 @@ pub fn divergence(
     (epoch < last_fetched_epoch || end < fetch_offset).then_some((epoch, end))
 }
 
-/// Whether a log has the record before `fetch_offset`, of `last_fetched_epoch`, and so everything before it.
-/// Not the case where it was deleted and its epoch with it, although nothing diverges that can be seen.
-pub(super) fn proves_common(
-    log: LogFacts<'_>,
+/// Whether a log has the record before `fetch_offset` with `last_fetched_epoch`, and therefore everything before it.
+/// This is false where the record was deleted together with its epoch, although no divergence is visible.
+pub(super) fn has_matching_record(
+    log: ReplicaLogView<'_>,
     fetch_offset: Offset,
     last_fetched_epoch: LeaderEpoch,
 ) -> bool {
     log.epochs.at(fetch_offset + -1) == last_fetched_epoch
 }
 
-/// Where a follower whose leader found divergence cuts: the end of the newest epoch both may share. `None` if
-/// that would not shorten the log, so that the leader's answer makes no sense.
-pub(super) fn cut(
-    log: LogFacts<'_>,
+/// Where a follower truncates after its leader found divergence: at the end of the newest epoch that both may share.
+/// `None` if that would not shorten the log, in which case the leader's response makes no sense.
+pub(super) fn truncation_point(
+    log: ReplicaLogView<'_>,
     high_watermark: Offset,
     (epoch, end): (LeaderEpoch, Offset),
-) -> Option<Cut> {
-    // Not clamped to the log start: below it the log begins anew.
-    let own_end = match log.epochs.end_of(epoch, log.end) {
+) -> Option<LogTruncation> {
+    // This is not clamped to the log start, because below it the log restarts.
+    let own_end = match log.epochs.end_offset_for(epoch, log.end) {
         Some((_, own_end)) => own_end,
         None => log.end,
     };
     let to = own_end.min(end);
     let shortens = to < log.end && to >= Offset::ZERO;
     let below = (to < high_watermark).then_some(high_watermark);
-    shortens.then_some(Cut {
+    shortens.then_some(LogTruncation {
         to,
         below_high_watermark: below,
     })
@@ -94,24 +94,25 @@ pub(super) fn cut(
 mod tests {
     use super::*;
 
-    fn epochs(starts: &[(i32, i64)]) -> Epochs {
-        let mut epochs = Epochs::default();
+    fn epochs(starts: &[(i32, i64)]) -> LeaderEpochCache {
+        let mut epochs = LeaderEpochCache::default();
         for (epoch, start) in starts {
             epochs.assign(LeaderEpoch(*epoch), Offset(*start));
         }
         epochs
     }
 
-    fn facts(epochs: &Epochs, start: i64, end: i64) -> LogFacts<'_> {
-        LogFacts {
+    fn facts(epochs: &LeaderEpochCache, start: i64, end: i64) -> ReplicaLogView<'_> {
+        ReplicaLogView {
             start: Offset(start),
             end: Offset(end),
             epochs,
         }
     }
 
-    /// Asks and cuts until the leader has nothing to object; the follower's log end after each cut.
-    fn converge(leader: LogFacts<'_>, follower: &mut Epochs, end: i64) -> Vec<i64> {
+    /// Fetches and truncates until the leader finds no divergence. Returns the follower's log end after each
+    /// truncation.
+    fn converge(leader: ReplicaLogView<'_>, follower: &mut LeaderEpochCache, end: i64) -> Vec<i64> {
         let mut ends = vec![end];
         loop {
             let end = ends[ends.len() - 1];
@@ -119,8 +120,9 @@ mod tests {
             let Some(told) = divergence(leader, own.end, follower.latest()) else {
                 return ends;
             };
-            let cut = cut(own, Offset::ZERO, told).expect("the leader's answer makes sense");
-            follower.truncate(cut.to);
+            let cut =
+                truncation_point(own, Offset::ZERO, told).expect("the leader's answer makes sense");
+            follower.truncate_from_end(cut.to);
             ends.push(cut.to.0);
         }
     }
@@ -154,8 +156,8 @@ mod tests {
         let told = divergence(facts(&empty, 0, 0), Offset(3), LeaderEpoch(5));
         assert_eq!(told, Some((LeaderEpoch::NONE, Offset(0))));
         let own = epochs(&[(5, 0)]);
-        let whole = cut(facts(&own, 0, 3), Offset(2), told.expect("it diverges"));
-        let told = Cut {
+        let whole = truncation_point(facts(&own, 0, 3), Offset(2), told.expect("it diverges"));
+        let told = LogTruncation {
             to: Offset(0),
             below_high_watermark: Some(Offset(2)),
         };
@@ -163,19 +165,25 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_said_of_an_empty_log_and_nothing_done_about_nonsense() {
+    fn an_empty_log_never_diverges_and_an_impossible_response_truncates_nothing() {
         let leader = epochs(&[(4, 20)]);
         let leader = facts(&leader, 20, 30);
         assert_eq!(divergence(leader, Offset(0), LeaderEpoch::NONE), None);
-        // The epoch went with the log start: only its end is known.
+        // The epoch was deleted when the log start moved; only its end is known.
         assert_eq!(divergence(leader, Offset(20), LeaderEpoch(3)), None);
-        assert!(!proves_common(leader, Offset(20), LeaderEpoch(3)));
-        assert!(proves_common(leader, Offset(21), LeaderEpoch(4)));
+        assert!(!has_matching_record(leader, Offset(20), LeaderEpoch(3)));
+        assert!(has_matching_record(leader, Offset(21), LeaderEpoch(4)));
         let told = divergence(leader, Offset(25), LeaderEpoch(3));
         assert_eq!(told, Some((LeaderEpoch(3), Offset(20))));
         let own = epochs(&[(4, 0)]);
         let own = facts(&own, 0, 9);
-        assert_eq!(cut(own, Offset(9), (LeaderEpoch(4), Offset(9))), None);
-        assert_eq!(cut(own, Offset(9), (LeaderEpoch(4), Offset(-1))), None);
+        assert_eq!(
+            truncation_point(own, Offset(9), (LeaderEpoch(4), Offset(9))),
+            None
+        );
+        assert_eq!(
+            truncation_point(own, Offset(9), (LeaderEpoch(4), Offset(-1))),
+            None
+        );
     }
 }

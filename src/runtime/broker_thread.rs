@@ -1,7 +1,7 @@
-//! One broker on one OS thread: opens it, accepts clients, stops, pauses or kills it, survives its panic.
+//! One broker on one OS thread: opens it, accepts clients, stops, pauses or kills it, and survives its panic.
 //!
-//! Guarantees that the thread ends with exactly one [`Report::Ended`], whatever happened. It shares no
-//! memory with other threads: orders come in and reports go out over bounded queues.
+//! The thread always ends with exactly one [`BrokerThreadEvent::Exited`], whatever happened. It shares no memory with
+//! other threads: commands come in and reports go out over bounded queues.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -12,206 +12,223 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use klar_broker::{Broker, BrokerConfig};
-use klar_inspect::Focus;
-use klar_storage::{Disk, MemoryDisk, MemoryFiles, SyncMarks, Unsynced, WatchedDisk};
+use klar_inspect::SnapshotFocus;
+use klar_storage::{Disk, MemoryDisk, MemoryFiles, SyncMarks, SyncTrackingDisk, UnsyncedFiles};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::mpsc::{self, Receiver, Sender, UnboundedReceiver};
 use tokio::sync::{oneshot, watch};
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
-use super::cleaner::{self, CleanerQueue, Orders};
-use super::clock::{Clock, Course};
-use super::driver::Driver;
-use super::flush::{FlushThread, Flushed};
+use super::cleaner::{self, CleanerQueue, CleaningJobReceiver};
+use super::clock::{ClusterClock, TimeScale};
+use super::driver::BrokerDriver;
+use super::flush::{FlushResult, FlushThread};
 use super::kill::KillSwitch;
-use super::limits::{HAND_OVER_WAIT, JOIN_WAIT, STOP_WAIT, SYNC_POLL, SYNC_WAIT};
-use super::peers::Neighbours;
+use super::limits::{
+    CONTROLLED_SHUTDOWN_TIMEOUT, JOIN_TIMEOUT, RESPONSE_DRAIN_TIMEOUT, SYNC_DRAIN_TIMEOUT,
+    SYNC_POLL_INTERVAL,
+};
+use super::peers::PeerDirectory;
 use super::stalls::{StallBoard, StallWatch};
-use super::{Ended, Listeners, Report, Reports, Told, crash_message, listener, pictures};
+use super::{
+    BrokerExit, BrokerReport, BrokerThreadEvent, ListenSockets, ReportSender, crash_message,
+    listener, snapshots,
+};
 
-/// Orders a broker's thread has not yet taken.
-const ORDERS_QUEUED: usize = 256;
-/// The broker's stack, bytes: what its decoders and the panic machinery need, with room.
+/// The capacity of a broker thread's command queue.
+const COMMAND_QUEUE_CAPACITY: usize = 256;
+/// The stack size: what the decoders and the panic machinery need, with a margin.
 const STACK_BYTES: usize = 2 * 1024 * 1024;
 
-/// Addresses of klar's own clients announced and not yet seen.
-const OWN_ANNOUNCED: usize = 1_024;
+/// How many addresses of klar's own clients may be announced and not yet seen.
+const OWN_CLIENT_QUEUE_CAPACITY: usize = 1_024;
 
-/// The receiving ends of what a broker's thread is told, and where it tells.
-struct Queues {
-    orders: Receiver<Order>,
-    own: Receiver<SocketAddr>,
-    switch: Arc<KillSwitch>,
-    reports: Reports,
+/// The broker thread's ends of its channels.
+struct BrokerThreadChannels {
+    commands: Receiver<BrokerThreadCommand>,
+    own_clients: Receiver<SocketAddr>,
+    kill_switch: Arc<KillSwitch>,
+    reports: ReportSender,
 }
 
 /// Everything a broker's thread is started with.
 #[derive(Debug)]
-pub struct BrokerStart {
+pub struct BrokerThreadConfig {
     pub config: BrokerConfig,
-    /// Comes back with every report.
+    /// Identifies this run in every report.
     pub run: u64,
     /// The cluster's other brokers.
-    pub neighbours: watch::Receiver<Arc<Neighbours>>,
+    pub peer_directory: watch::Receiver<Arc<PeerDirectory>>,
     /// How time passes in the cluster.
-    pub courses: watch::Receiver<Course>,
+    pub time_scales: watch::Receiver<TimeScale>,
     pub stalls: Arc<StallBoard>,
-    pub listeners: Listeners,
-    pub medium: Medium,
+    pub listeners: ListenSockets,
+    pub storage: StorageMode,
     pub seed: u64,
-    /// Connections at a time.
+    /// The limit on open connections.
     pub connections_allowed: usize,
-    /// Brokers, itself included, that the cluster must count on before this one says that it has joined.
-    pub awaits: usize,
+    /// How many brokers, including this one, must be live before it reports that it has joined.
+    pub expected_brokers: usize,
 }
 
-/// What the broker's files are. It outlives the broker and comes back with its last report.
+/// Where a broker's files are stored. It outlives the broker and comes back with its last report.
 #[derive(Debug)]
-pub enum Medium {
-    /// The operating system's, and which of their bytes are not synced.
-    Files(Unsynced),
+pub enum StorageMode {
+    /// Real files, with a record of which bytes are not synced.
+    Files(UnsyncedFiles),
     Memory(MemoryFiles),
 }
 
-/// The same while the broker runs.
-enum Mounted {
+/// A `StorageMode` while the broker runs.
+enum MountedStorage {
     Files(SyncMarks),
     Memory(MemoryDisk),
 }
 
-impl Mounted {
-    fn new(medium: Medium) -> Mounted {
-        match medium {
-            Medium::Files(unsynced) => Mounted::Files(Rc::new(RefCell::new(unsynced))),
-            Medium::Memory(files) => Mounted::Memory(MemoryDisk::holding(files)),
+impl MountedStorage {
+    fn new(storage: StorageMode) -> MountedStorage {
+        match storage {
+            StorageMode::Files(unsynced) => MountedStorage::Files(Rc::new(RefCell::new(unsynced))),
+            StorageMode::Memory(files) => MountedStorage::Memory(MemoryDisk::from_files(files)),
         }
     }
 
     fn disk(&self) -> Box<dyn Disk> {
         match self {
-            Mounted::Files(marks) => Box::new(WatchedDisk::new(Rc::clone(marks))),
-            Mounted::Memory(disk) => Box::new(disk.clone()),
+            MountedStorage::Files(marks) => Box::new(SyncTrackingDisk::new(Rc::clone(marks))),
+            MountedStorage::Memory(disk) => Box::new(disk.clone()),
         }
     }
 
-    /// Its files where they are in memory: nobody reads those from another thread.
-    fn memory(&self) -> Option<MemoryDisk> {
+    /// The files if they are in memory, where no other thread can read them.
+    fn memory_disk(&self) -> Option<MemoryDisk> {
         match self {
-            Mounted::Files(_) => None,
-            Mounted::Memory(disk) => Some(disk.clone()),
+            MountedStorage::Files(_) => None,
+            MountedStorage::Memory(disk) => Some(disk.clone()),
         }
     }
 
-    fn marks(&self) -> SyncMarks {
+    fn sync_marks(&self) -> SyncMarks {
         match self {
-            Mounted::Files(marks) => Rc::clone(marks),
-            Mounted::Memory(_) => SyncMarks::default(),
+            MountedStorage::Files(marks) => Rc::clone(marks),
+            MountedStorage::Memory(_) => SyncMarks::default(),
         }
     }
 
-    /// Takes it from under whoever still uses it.
-    fn unmount(&self) -> Medium {
+    /// Takes the files away, even if they are still in use.
+    fn unmount(&self) -> StorageMode {
         match self {
-            Mounted::Files(marks) => Medium::Files(marks.take().abandoned()),
-            Mounted::Memory(disk) => Medium::Memory(disk.take_files()),
+            MountedStorage::Files(marks) => StorageMode::Files(marks.take().abandon_syncs()),
+            MountedStorage::Memory(disk) => StorageMode::Memory(disk.take_files()),
         }
     }
 }
 
-/// What the cluster tells a broker's thread.
+/// A command from the cluster to a broker's thread.
 #[derive(Debug)]
-pub enum Order {
-    /// A picture is wanted: of this focus from now on. With a number it is built anew in any case, and says that number.
-    Look {
-        focus: Option<Focus>,
+pub enum BrokerThreadCommand {
+    /// Requests a snapshot, with this focus from now on. If `fresh` has a request id, the snapshot is rebuilt in any
+    /// case and carries that id.
+    RequestSnapshot {
+        focus: Option<SnapshotFocus>,
         fresh: Option<u64>,
     },
-    /// Stop cleanly, after handing leaderships over to those that go on, if any do.
-    Stop { cause: String, others: bool },
-    /// Apply retention at once, to one topic or to all, and say how many bytes went; `None` if there is no such topic.
-    Retain {
+    /// Stop cleanly, after handing leaderships over if other brokers keep running.
+    Stop {
+        cause: String,
+        others_keep_running: bool,
+    },
+    /// Apply retention at once, to one topic or to all, and reply with the bytes deleted; `None` if there is no such
+    /// topic.
+    ApplyRetention {
         topic: Option<String>,
         deleted: oneshot::Sender<Option<u64>>,
     },
-    /// Compact at once, one topic or all compacted ones, and say how many bytes went, or why nothing is compacted.
+    /// Compact one topic or all compacted ones at once, and reply with the bytes saved, or why nothing is compacted.
     Compact {
         topic: Option<String>,
         saved: oneshot::Sender<Result<u64, String>>,
     },
-    /// Stand still, as after SIGSTOP, until the other end of this is dropped.
+    /// Freeze, as after SIGSTOP, until the sender of this channel is dropped.
     Pause(std::sync::mpsc::Receiver<()>),
 }
 
 /// A broker's running thread.
 #[derive(Debug)]
 pub struct BrokerThread {
-    pub orders: Sender<Order>,
+    pub commands: Sender<BrokerThreadCommand>,
     /// Addresses klar's own clients are about to connect from.
-    pub own: Sender<SocketAddr>,
-    switch: Arc<KillSwitch>,
-    /// Holds the thread still while it is here.
+    pub own_clients: Sender<SocketAddr>,
+    kill_switch: Arc<KillSwitch>,
+    /// The thread stays frozen while this is set.
     paused: Option<std::sync::mpsc::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl BrokerThread {
-    /// Starts the thread; what it has to say goes to `reports`.
+    /// Starts the thread, which sends its reports to `reports`.
     ///
     /// # Errors
-    /// The system refuses another thread.
-    pub fn start(start: BrokerStart, reports: Sender<Told>) -> std::io::Result<BrokerThread> {
-        let (orders, queued_orders) = mpsc::channel(ORDERS_QUEUED);
-        let (own, announced) = mpsc::channel(OWN_ANNOUNCED);
-        let switch = Arc::new(KillSwitch::default());
-        let reports = Reports {
+    /// The system cannot spawn another thread.
+    pub fn start(
+        start: BrokerThreadConfig,
+        reports: Sender<BrokerReport>,
+    ) -> std::io::Result<BrokerThread> {
+        let (commands, command_receiver) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
+        let (own_clients, announced) = mpsc::channel(OWN_CLIENT_QUEUE_CAPACITY);
+        let kill_switch = Arc::new(KillSwitch::default());
+        let reports = ReportSender {
             broker: start.config.id,
             run: start.run,
             queue: reports,
         };
-        let queues = Queues {
-            orders: queued_orders,
-            own: announced,
-            switch: Arc::clone(&switch),
+        let channels = BrokerThreadChannels {
+            commands: command_receiver,
+            own_clients: announced,
+            kill_switch: Arc::clone(&kill_switch),
             reports: reports.clone(),
         };
         let thread = std::thread::Builder::new()
             .name(format!("broker-{}", start.config.id))
             .stack_size(STACK_BYTES)
             .spawn(move || {
-                let (ended, medium) = run(start, queues);
-                let last = reports.tell(Report::Ended(ended, medium));
-                // Nobody listens when the whole program ends.
+                let (exit, storage) = run_thread(start, channels);
+                let last = reports.wrap(BrokerThreadEvent::Exited(exit, storage));
+                // The receiver is gone when the whole program is exiting.
                 let _ = reports.queue.blocking_send(last);
             })?;
         Ok(BrokerThread {
-            orders,
-            own,
-            switch,
+            commands,
+            own_clients,
+            kill_switch,
             paused: None,
             thread: Some(thread),
         })
     }
 
-    /// Ends the broker as `kill -9` ends a process: nothing is flushed, no answer leaves any more, its
-    /// connections are reset. Its last report says when it is gone.
+    /// Kills the broker as `kill -9` kills a process: nothing is flushed, no more responses are sent, and its
+    /// connections are reset. Its last report signals that it is dead.
     pub fn kill(&mut self) {
-        self.switch.throw();
+        self.kill_switch.trigger();
         self.paused = None;
     }
 
-    /// Has the thread stand still: it reads nothing, answers nothing, and no timer of it runs. False when
-    /// it cannot be told so now.
+    /// Freezes the thread: it reads nothing, responds to nothing, and runs no timers. Returns false if the command
+    /// could not be queued.
     pub fn pause(&mut self) -> bool {
         let (hold, held) = std::sync::mpsc::channel();
-        let told = self.orders.try_send(Order::Pause(held)).is_ok();
-        if told {
+        let sent = self
+            .commands
+            .try_send(BrokerThreadCommand::Pause(held))
+            .is_ok();
+        if sent {
             self.paused = Some(hold);
         }
-        told
+        sent
     }
 
-    /// Lets it go on.
+    /// Unfreezes the thread.
     pub fn resume(&mut self) {
         self.paused = None;
     }
@@ -219,70 +236,85 @@ impl BrokerThread {
     /// Waits for the thread's end.
     pub fn join(&mut self) {
         if let Some(thread) = self.thread.take() {
-            // Its panic went out as a report.
+            // A panic has already been sent as a report.
             let _ = thread.join();
         }
     }
 }
 
-/// Runs a broker until its end; returns its files, too.
-fn run(mut start: BrokerStart, queues: Queues) -> (Ended, Medium) {
-    let none = Medium::Files(Unsynced::default());
-    let mounted = Mounted::new(std::mem::replace(&mut start.medium, none));
-    // Its files outlive even a panic of the thread: with them would go its vote, and it could give it twice.
-    let ended = catch_unwind(AssertUnwindSafe(|| run_on(&mounted, start, queues)));
-    let ended = ended.unwrap_or_else(|payload| Ended::Crashed {
+/// Runs a broker until it exits, and returns its files, too.
+fn run_thread(
+    mut start: BrokerThreadConfig,
+    channels: BrokerThreadChannels,
+) -> (BrokerExit, StorageMode) {
+    let none = StorageMode::Files(UnsyncedFiles::default());
+    let mounted = MountedStorage::new(std::mem::replace(&mut start.storage, none));
+    // The files must survive even a panic of the thread. Otherwise the broker would lose its vote and could vote twice.
+    let exit = catch_unwind(AssertUnwindSafe(|| {
+        run_event_loop(&mounted, start, channels)
+    }));
+    let exit = exit.unwrap_or_else(|payload| BrokerExit::Crashed {
         message: crash_message(payload.as_ref()),
     });
-    // Whoever used the disk went with the event loop.
-    (ended, mounted.unmount())
+    // All users of the disk were dropped with the event loop.
+    (exit, mounted.unmount())
 }
 
-fn run_on(mounted: &Mounted, start: BrokerStart, queues: Queues) -> Ended {
-    let disks = (mounted.disk(), mounted.marks(), mounted.memory());
+fn run_event_loop(
+    mounted: &MountedStorage,
+    start: BrokerThreadConfig,
+    channels: BrokerThreadChannels,
+) -> BrokerExit {
+    let disks = (mounted.disk(), mounted.sync_marks(), mounted.memory_disk());
     let runtime = Builder::new_current_thread()
         .enable_all()
         .build_local(LocalOptions::default());
     match runtime {
-        // As a task: to wake what `block_on` itself polls costs a write to the event loop, even from within.
+        // Spawn it as a task, because waking what `block_on` itself polls costs a write to the event loop, even from
+        // within.
         Ok(runtime) => runtime.block_on(async {
-            let life = spawn_local(live(disks, start, queues)).await;
-            life.unwrap_or_else(|error| resume_unwind(error.into_panic()))
+            let result = spawn_local(run_broker(disks, start, channels)).await;
+            result.unwrap_or_else(|error| resume_unwind(error.into_panic()))
         }),
-        Err(error) => Ended::Failed {
-            message: format!("no event loop: {error}"),
+        Err(error) => BrokerExit::Failed {
+            message: format!("cannot start the event loop: {error}"),
         },
     }
 }
 
-/// A broker's whole life.
-async fn live(
+/// Runs a broker from startup to exit.
+async fn run_broker(
     (disk, marks, memory): (Box<dyn Disk>, SyncMarks, Option<MemoryDisk>),
-    start: BrokerStart,
-    queues: Queues,
-) -> Ended {
-    let opened = open((disk, marks), &start, queues.reports, queues.switch);
+    start: BrokerThreadConfig,
+    channels: BrokerThreadChannels,
+) -> BrokerExit {
+    let opened = open(
+        (disk, marks),
+        &start,
+        channels.reports,
+        channels.kill_switch,
+    );
     let (driver, flushed, cleanings) = match opened {
         Ok(opened) => opened,
-        Err(message) => return Ended::Failed { message },
+        Err(message) => return BrokerExit::Failed { message },
     };
     let listeners = start.listeners.into_iter();
     let listeners = listeners.map(tokio::net::TcpListener::from_std);
     let listeners: Vec<_> = match listeners.collect::<Result<_, _>>() {
         Ok(listeners) => listeners,
         Err(error) => {
-            return Ended::Failed {
+            return BrokerExit::Failed {
                 message: format!("cannot listen: {error}"),
             };
         }
     };
-    let own = Rc::new(OwnClients {
-        announced: RefCell::new(queues.own),
+    let own = Rc::new(OwnClientAddresses {
+        announced: RefCell::new(channels.own_clients),
         expected: RefCell::default(),
     });
     let accept = |on| {
         let (driver, own) = (Rc::clone(&driver), Rc::clone(&own));
-        let is_own = move |peer| own.knows(peer);
+        let is_own = move |peer| own.take_announced(peer);
         spawn_local(listener::accept(
             on,
             driver,
@@ -291,57 +323,61 @@ async fn live(
         ))
     };
     let accepting: Vec<_> = listeners.into_iter().map(accept).collect();
-    let mut orders = queues.orders;
-    driver.report(Report::Ready);
-    driver.expect_to_join(start.awaits);
+    let mut commands = channels.commands;
+    driver.report(BrokerThreadEvent::Ready);
+    driver.report_when_joined(start.expected_brokers);
     let cause = tokio::select! {
-        ended = driver.died() => return ended,
-        cause = obey(&driver, &mut orders) => cause,
-        () = wait_to_join(&driver) => String::new(),
+        exit = driver.wait_for_death() => return exit,
+        cause = run_until_stop(&driver, &mut commands) => cause,
+        () = report_join_timeout(&driver) => String::new(),
         () = driver.run_timer() => String::new(),
         () = driver.watch_for_stalls() => String::new(),
-        () = pictures::publish(&driver) => String::new(),
-        () = pass_flushed(&driver, flushed) => String::new(),
+        () = snapshots::publish(&driver) => String::new(),
+        () = forward_flush_results(&driver, flushed) => String::new(),
         () = cleaner::run(&driver, cleanings, memory) => String::new(),
     };
     accepting.iter().for_each(tokio::task::JoinHandle::abort);
     stop(&driver, cause).await
 }
 
-type Opened = (Rc<Driver>, UnboundedReceiver<Flushed>, Orders);
+type OpenedBroker = (
+    Rc<BrokerDriver>,
+    UnboundedReceiver<FlushResult>,
+    CleaningJobReceiver,
+);
 
 fn open(
     (disk, marks): (Box<dyn Disk>, SyncMarks),
-    start: &BrokerStart,
-    reports: Reports,
-    switch: Arc<KillSwitch>,
-) -> Result<Opened, String> {
+    start: &BrokerThreadConfig,
+    reports: ReportSender,
+    kill_switch: Arc<KillSwitch>,
+) -> Result<OpenedBroker, String> {
     let (done, flushed) = mpsc::unbounded_channel();
     let name = format!("flush-{}", start.config.id);
     let flush = FlushThread::start(name, marks, done).map_err(|error| error.to_string())?;
-    let clock = Clock::following(start.courses.clone());
+    let clock = ClusterClock::following(start.time_scales.clone());
     let mut broker = Broker::open(start.config.clone(), disk, start.seed, clock.now())
         .map_err(|error| error.to_string())?;
-    broker.start_with_cluster(start.awaits);
-    let neighbours = start.neighbours.clone();
+    broker.start_with_cluster(start.expected_brokers);
+    let peer_directory = start.peer_directory.clone();
     let (cleaner, cleanings) = CleanerQueue::new();
     let threads = (flush, cleaner);
     let time = (clock, StallWatch::new(Arc::clone(&start.stalls)));
-    let driver = Driver::new(broker, time, threads, reports, neighbours, switch);
-    // Carries out what opening left to do and arms the timer.
+    let driver = BrokerDriver::new(broker, time, threads, reports, peer_directory, kill_switch);
+    // Executes the effects of opening and arms the timer.
     let _ = driver.drive(|_, _| ());
     Ok((driver, flushed, cleanings))
 }
 
 /// Addresses klar's own clients announced before they connected.
-struct OwnClients {
+struct OwnClientAddresses {
     announced: RefCell<Receiver<SocketAddr>>,
     expected: RefCell<BTreeSet<SocketAddr>>,
 }
 
-impl OwnClients {
-    /// True once for each announced address.
-    fn knows(&self, peer: SocketAddr) -> bool {
+impl OwnClientAddresses {
+    /// Returns true once for each announced address.
+    fn take_announced(&self, peer: SocketAddr) -> bool {
         let mut expected = self.expected.borrow_mut();
         let mut announced = self.announced.borrow_mut();
         while let Ok(address) = announced.try_recv() {
@@ -351,70 +387,87 @@ impl OwnClients {
     }
 }
 
-/// Says in time that the broker has not become one of its cluster, then waits for ever.
-async fn wait_to_join(driver: &Driver) {
-    tokio::time::sleep(JOIN_WAIT).await;
-    driver.tell_joined(false);
+/// Reports a timeout if the broker has not joined its cluster in time, then waits forever.
+async fn report_join_timeout(driver: &BrokerDriver) {
+    tokio::time::sleep(JOIN_TIMEOUT).await;
+    driver.report_joined(false);
     std::future::pending().await
 }
 
-/// Follows orders until the broker is to end; returns the cause.
-async fn obey(driver: &Driver, orders: &mut Receiver<Order>) -> String {
-    let (cause, others) = follow(driver, orders).await;
-    if others && driver.drive(Broker::begin_stop).is_ok() {
+/// Handles commands until the broker must stop, prepares the shutdown, and returns its cause.
+async fn run_until_stop(
+    driver: &BrokerDriver,
+    commands: &mut Receiver<BrokerThreadCommand>,
+) -> String {
+    let (cause, others_keep_running) = handle_commands(driver, commands).await;
+    if others_keep_running && driver.drive(Broker::begin_controlled_shutdown).is_ok() {
         let handed_over = async {
             tokio::select! {
-                () = driver.may_stop() => {}
-                // The whole program stops meanwhile: there is nobody to hand anything to.
-                (_, _) = follow(driver, orders) => {}
+                () = driver.wait_until_shutdown_allowed() => {}
+                // The whole program is stopping, so there is no broker to hand over to.
+                (_, _) = handle_commands(driver, commands) => {}
             }
         };
-        if timeout(HAND_OVER_WAIT, handed_over).await.is_err() {
-            tracing::warn!("not everything was handed over in time");
+        if timeout(CONTROLLED_SHUTDOWN_TIMEOUT, handed_over)
+            .await
+            .is_err()
+        {
+            tracing::warn!("controlled shutdown timed out before all leaderships were handed over");
         }
     }
-    if timeout(SYNC_WAIT, end_syncs(driver)).await.is_err() {
-        tracing::warn!("a sync does not end: the next start checks its logs");
+    if timeout(SYNC_DRAIN_TIMEOUT, wait_for_background_io(driver))
+        .await
+        .is_err()
+    {
+        tracing::warn!("timed out waiting for a sync; the next start will check the logs");
     }
     cause
 }
 
-/// Waits until the syncs under way are answered, and nothing is written for the cleaner any more.
-async fn end_syncs(driver: &Driver) {
-    let mut under_way = driver.drive(|broker, _| {
-        broker.end_syncs();
+/// Waits until the syncs in progress have finished and the cleaner has stopped writing.
+async fn wait_for_background_io(driver: &BrokerDriver) {
+    let mut is_syncing = driver.drive(|broker, _| {
+        broker.stop_background_io();
         broker.is_syncing()
     });
-    while under_way == Ok(true) || under_way.is_ok() && driver.cleaner.is_busy() {
-        tokio::time::sleep(SYNC_POLL).await;
-        under_way = driver.drive(|broker, _| broker.is_syncing());
+    while is_syncing == Ok(true) || is_syncing.is_ok() && driver.cleaner.is_busy() {
+        tokio::time::sleep(SYNC_POLL_INTERVAL).await;
+        is_syncing = driver.drive(|broker, _| broker.is_syncing());
     }
 }
 
-/// Follows orders until one to stop; returns its cause, and whether others go on.
-async fn follow(driver: &Driver, orders: &mut Receiver<Order>) -> (String, bool) {
+/// Handles commands until a stop. Returns its cause, and whether other brokers keep running.
+async fn handle_commands(
+    driver: &BrokerDriver,
+    commands: &mut Receiver<BrokerThreadCommand>,
+) -> (String, bool) {
     loop {
-        match orders.recv().await {
-            Some(Order::Look { focus, fresh }) => {
-                if !driver.pictures.look(focus, fresh) {
-                    driver.report(Report::Same);
+        match commands.recv().await {
+            Some(BrokerThreadCommand::RequestSnapshot { focus, fresh }) => {
+                if !driver.snapshots.request(focus, fresh) {
+                    driver.report(BrokerThreadEvent::Unchanged);
                 }
             }
-            Some(Order::Retain { topic, deleted }) => {
-                let bytes = driver.drive(|broker, now| broker.retain_now(now, topic.as_deref()));
-                // Whoever asked may have given up.
+            Some(BrokerThreadCommand::ApplyRetention { topic, deleted }) => {
+                let bytes =
+                    driver.drive(|broker, now| broker.apply_retention_now(now, topic.as_deref()));
+                // The requester may have stopped waiting.
                 let _ = deleted.send(bytes.ok().flatten());
             }
-            Some(Order::Compact { topic, saved }) => {
-                let begun = driver.drive(|broker, now| broker.compact_now(now, topic.as_deref()));
+            Some(BrokerThreadCommand::Compact { topic, saved }) => {
+                let begun =
+                    driver.drive(|broker, now| broker.request_compaction(now, topic.as_deref()));
                 if let Ok(begun) = begun {
-                    driver.cleaner.expect(begun, saved);
+                    driver.cleaner.register_waiter(begun, saved);
                 }
             }
-            Some(Order::Stop { cause, others }) => return (cause, others),
-            Some(Order::Pause(held)) => {
-                driver.cleaner.let_others();
-                // An error is how it ends: the other end was dropped. Blocking is the point.
+            Some(BrokerThreadCommand::Stop {
+                cause,
+                others_keep_running,
+            }) => return (cause, others_keep_running),
+            Some(BrokerThreadCommand::Pause(held)) => {
+                driver.cleaner.release_permit();
+                // This blocks on purpose, until the sender is dropped and `recv` fails.
                 driver.pause(|| held.recv().unwrap_or(()));
             }
             None => return ("the program ends".to_owned(), false),
@@ -422,11 +475,11 @@ async fn follow(driver: &Driver, orders: &mut Receiver<Order>) -> (String, bool)
     }
 }
 
-/// Hands results of syncing back to the broker; returns when it crashed.
-async fn pass_flushed(driver: &Driver, mut flushed: UnboundedReceiver<Flushed>) {
+/// Passes sync results to the broker. Returns when the broker has crashed.
+async fn forward_flush_results(driver: &BrokerDriver, mut flushed: UnboundedReceiver<FlushResult>) {
     while let Some(flushed) = flushed.recv().await {
-        driver.flush.ended(&flushed);
-        let Flushed { token, result, .. } = flushed;
+        driver.flush.on_finished(&flushed);
+        let FlushResult { token, result, .. } = flushed;
         let passed = driver.drive(|broker, now| broker.on_flushed(now, token, result));
         if passed.is_err() {
             return;
@@ -434,17 +487,17 @@ async fn pass_flushed(driver: &Driver, mut flushed: UnboundedReceiver<Flushed>) 
     }
 }
 
-/// Stops a broker whose clients no longer come in.
-async fn stop(driver: &Driver, cause: String) -> Ended {
+/// Stops a broker that no longer accepts clients.
+async fn stop(driver: &BrokerDriver, cause: String) -> BrokerExit {
     tracing::info!("stopping: {cause}");
-    if driver.finish(Broker::stop_clean).is_err() {
-        return driver.died().await;
+    if driver.finish(Broker::shut_down_cleanly).is_err() {
+        return driver.wait_for_death().await;
     }
-    let deadline = tokio::time::Instant::now() + STOP_WAIT;
-    // Answers given by stopping, and those under way, get their chance to leave.
+    let deadline = tokio::time::Instant::now() + RESPONSE_DRAIN_TIMEOUT;
+    // Give the responses caused by stopping, and those being written, time to be sent.
     tokio::task::yield_now().await;
-    while driver.writing.get() > 0 && tokio::time::Instant::now() < deadline {
+    while driver.writes_in_progress.get() > 0 && tokio::time::Instant::now() < deadline {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
-    Ended::Clean
+    BrokerExit::Clean
 }

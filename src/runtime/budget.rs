@@ -1,8 +1,8 @@
-//! The memory budget for incoming frames, over all connections of one broker.
+//! The memory budget for incoming frames, across all connections of one broker.
 //!
-//! Guarantees that bytes received but not yet handed to the broker stay under a limit, whatever clients declare or how
-//! slowly they send, and that a few large frames leave room for small ones. A waiting connection puts pressure on the slow
-//! ones; the budget does not choose which to close.
+//! Bytes that were received but not yet passed to the broker stay under a limit, whatever lengths clients declare and
+//! however slowly they send, and a few large frames leave room for small ones. A waiting connection puts pressure on
+//! the slow ones; the budget does not choose which to close.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -18,15 +18,15 @@ pub struct FrameBudget {
     limit: usize,
     used: Cell<usize>,
     waiting: Cell<u32>,
-    /// Somebody gave bytes back.
+    /// Notified when bytes are returned.
     freed: Notify,
-    /// Somebody began to wait.
-    pressed: Notify,
+    /// Notified when a connection begins to wait.
+    pressure: Notify,
 }
 
 /// Bytes taken from the budget, given back when dropped.
 #[derive(Debug)]
-pub struct Lease {
+pub struct BudgetLease {
     budget: Rc<FrameBudget>,
     bytes: usize,
 }
@@ -38,36 +38,34 @@ impl FrameBudget {
             used: Cell::new(0),
             waiting: Cell::new(0),
             freed: Notify::new(),
-            pressed: Notify::new(),
+            pressure: Notify::new(),
         })
     }
 
-    /// True while somebody waits for bytes.
-    pub fn under_pressure(&self) -> bool {
+    /// Whether a connection is waiting for bytes.
+    pub fn is_under_pressure(&self) -> bool {
         self.waiting.get() > 0
     }
 
-    /// Returns when somebody begins to wait.
-    pub async fn pressed(&self) {
-        self.pressed.notified().await;
+    /// Returns when a connection begins to wait.
+    pub async fn wait_for_pressure(&self) {
+        self.pressure.notified().await;
     }
 }
 
-impl Lease {
-    /// A lease of nothing yet.
-    pub fn empty(budget: &Rc<FrameBudget>) -> Lease {
-        Lease {
+impl BudgetLease {
+    pub fn empty(budget: &Rc<FrameBudget>) -> BudgetLease {
+        BudgetLease {
             budget: Rc::clone(budget),
             bytes: 0,
         }
     }
 
-    /// Bytes it holds.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Makes the lease hold `total` bytes if they are there now.
+    /// Grows the lease to `total` bytes if they are available now.
     pub fn try_grow_to(&mut self, total: usize) -> bool {
         let more = total.saturating_sub(self.bytes);
         let used = self.budget.used.get() + more;
@@ -84,14 +82,14 @@ impl Lease {
         true
     }
 
-    /// Makes the lease hold `total` bytes, waiting for others to finish; false after `patience`.
-    pub async fn grow_to(&mut self, total: usize, patience: Duration) -> bool {
+    /// Grows the lease to `total` bytes, waiting for others to finish. Returns false after `timeout`.
+    pub async fn grow_to(&mut self, total: usize, timeout: Duration) -> bool {
         if self.try_grow_to(total) {
             return true;
         }
         let budget = Rc::clone(&self.budget);
-        let _waiting = Waiting::begin(&budget);
-        let deadline = tokio::time::Instant::now() + patience;
+        let _waiting = BudgetWaiterGuard::begin(&budget);
+        let deadline = tokio::time::Instant::now() + timeout;
         loop {
             let freed = budget.freed.notified();
             if self.try_grow_to(total) {
@@ -104,30 +102,30 @@ impl Lease {
     }
 }
 
-impl Drop for Lease {
+impl Drop for BudgetLease {
     fn drop(&mut self) {
         if self.bytes == 0 {
             return;
         }
         self.budget.used.set(self.budget.used.get() - self.bytes);
-        if self.budget.under_pressure() {
+        if self.budget.is_under_pressure() {
             self.budget.freed.notify_waiters();
         }
     }
 }
 
-/// Counts one waiter, also when its connection goes away meanwhile.
-struct Waiting<'a>(&'a FrameBudget);
+/// Counts one waiter for as long as it lives, even if its connection is dropped meanwhile.
+struct BudgetWaiterGuard<'a>(&'a FrameBudget);
 
-impl Waiting<'_> {
-    fn begin(budget: &FrameBudget) -> Waiting<'_> {
+impl BudgetWaiterGuard<'_> {
+    fn begin(budget: &FrameBudget) -> BudgetWaiterGuard<'_> {
         budget.waiting.set(budget.waiting.get() + 1);
-        budget.pressed.notify_waiters();
-        Waiting(budget)
+        budget.pressure.notify_waiters();
+        BudgetWaiterGuard(budget)
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for BudgetWaiterGuard<'_> {
     fn drop(&mut self) {
         self.0.waiting.set(self.0.waiting.get() - 1);
     }
@@ -141,14 +139,14 @@ mod tests {
     fn large_frames_leave_room_for_small_ones() {
         const MIB: usize = 1024 * 1024;
         let budget = FrameBudget::new(256 * MIB);
-        let mut large: Vec<Lease> = (0..5).map(|_| Lease::empty(&budget)).collect();
+        let mut large: Vec<BudgetLease> = (0..5).map(|_| BudgetLease::empty(&budget)).collect();
         let granted = large.iter_mut().map(|lease| lease.try_grow_to(68 * MIB));
         assert_eq!(granted.filter(|granted| *granted).count(), 3);
-        let mut rest = Lease::empty(&budget);
+        let mut rest = BudgetLease::empty(&budget);
         assert!(rest.try_grow_to(20 * MIB) && !rest.try_grow_to(21 * MIB));
-        let small: Vec<Lease> = (0..32)
+        let small: Vec<BudgetLease> = (0..32)
             .map(|_| {
-                let mut lease = Lease::empty(&budget);
+                let mut lease = BudgetLease::empty(&budget);
                 assert!(lease.try_grow_to(MIB));
                 lease
             })
@@ -161,15 +159,15 @@ mod tests {
     #[tokio::test]
     async fn a_lease_waits_until_another_is_dropped() {
         let budget = FrameBudget::new(100);
-        let mut first = Lease::empty(&budget);
+        let mut first = BudgetLease::empty(&budget);
         assert!(first.try_grow_to(80));
-        let mut second = Lease::empty(&budget);
+        let mut second = BudgetLease::empty(&budget);
         assert!(!second.try_grow_to(30));
         assert!(!second.grow_to(30, Duration::from_millis(5)).await);
-        assert!(!budget.under_pressure(), "nobody waits any more");
+        assert!(!budget.is_under_pressure(), "nobody waits any more");
         let (granted, ()) = tokio::join!(second.grow_to(30, Duration::from_secs(5)), async {
             tokio::task::yield_now().await;
-            assert!(budget.under_pressure());
+            assert!(budget.is_under_pressure());
             drop(first);
         });
         assert!(granted);

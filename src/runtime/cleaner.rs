@@ -1,8 +1,8 @@
-//! Does the cleaner's work away from the broker's thread.
+//! Runs the log cleaner's work off the broker's thread.
 //!
-//! The broker sends a run, a thread advances it by one step and returns it, and this repeats until the broker stops sending
-//! it. Records that are only in memory belong to the broker's thread: there the steps are short, and other work runs
-//! between them. All brokers of the program share one machine, so only one run is active at a time.
+//! The broker sends a run, a thread advances it by one step and returns it, and this repeats until the broker stops
+//! sending it. In-memory files belong to the broker's thread, so their steps run there; they are short, and other work
+//! runs between them. All brokers of the program share one machine, so only one run is active at a time.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -10,201 +10,210 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klar_storage::{Cleaning, MemoryDisk, RealDisk};
+use klar_storage::{CleanerRun, MemoryDisk, RealDisk};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
-use super::driver::{Driver, Gone};
+use super::driver::{BrokerDown, BrokerDriver};
 use super::kill::KillSwitch;
 
-/// Held by the run that has the word.
-static WORD: Semaphore = Semaphore::const_new(1);
+/// Held by the one run that is active in the whole program.
+static CLEANER_PERMIT: Semaphore = Semaphore::const_new(1);
 
 /// Bytes read in a step on a thread.
 const STEP_BYTES: u64 = 16 * 1024 * 1024;
 /// Bytes read in a step on the broker's thread, which does nothing else meanwhile.
 const SHORT_STEP_BYTES: u64 = 128 * 1024;
-/// How often a pause looks whether the broker stops.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-/// Longest pause between two steps, seconds, however few bytes a second are allowed.
-const MOST_PAUSE_S: f64 = 60.0;
-/// The thread's stack, bytes.
+/// How often a throttled run checks whether the broker is stopping.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The longest pause between two steps, however low the rate limit is.
+const MAX_PAUSE_S: f64 = 60.0;
 const STACK_BYTES: usize = 1024 * 1024;
 
-/// A run, and how many bytes a second it may move.
-type Order = (Box<Cleaning>, f64);
-/// Runs to carry on.
-pub type Orders = UnboundedReceiver<Order>;
+/// A run and its rate limit in bytes per second.
+type CleaningJob = (Box<CleanerRun>, f64);
+/// The queue of runs to continue.
+pub type CleaningJobReceiver = UnboundedReceiver<CleaningJob>;
 
-/// Where the broker's runs go, and who waits for them. There is one run at a time.
+/// The queue for the broker's runs, and the requests that wait for them. There is one run at a time.
 pub struct CleanerQueue {
-    orders: UnboundedSender<Order>,
-    word: RefCell<Option<SemaphorePermit<'static>>>,
-    /// A step is under way, or its result is on its way back.
+    jobs: UnboundedSender<CleaningJob>,
+    permit: RefCell<Option<SemaphorePermit<'static>>>,
+    /// Whether a step is running or its result is being returned.
     busy: Cell<bool>,
-    askers: RefCell<HashMap<u64, oneshot::Sender<Result<u64, String>>>>,
-    /// What was done before its asker was known.
-    early: RefCell<HashMap<u64, u64>>,
+    waiters: RefCell<HashMap<u64, oneshot::Sender<Result<u64, String>>>>,
+    /// Results that arrived before their waiter was registered.
+    early_results: RefCell<HashMap<u64, u64>>,
 }
 
 impl CleanerQueue {
-    pub fn new() -> (CleanerQueue, Orders) {
-        let (orders, queue) = unbounded_channel();
+    pub fn new() -> (CleanerQueue, CleaningJobReceiver) {
+        let (jobs, queue) = unbounded_channel();
         let cleaner = CleanerQueue {
-            orders,
-            word: RefCell::default(),
+            jobs,
+            permit: RefCell::default(),
             busy: Cell::new(false),
-            askers: RefCell::default(),
-            early: RefCell::default(),
+            waiters: RefCell::default(),
+            early_results: RefCell::default(),
         };
         (cleaner, queue)
     }
 
     /// Queues a run.
-    pub fn put(&self, cleaning: Box<Cleaning>, bytes_per_s: f64) {
-        // Nobody takes it any more when the broker ends.
-        let _ = self.orders.send((cleaning, bytes_per_s));
+    pub fn enqueue(&self, cleaning: Box<CleanerRun>, bytes_per_s: f64) {
+        // The receiver is gone when the broker has stopped.
+        let _ = self.jobs.send((cleaning, bytes_per_s));
     }
 
-    /// Whether something may be written for the cleaner now.
+    /// Whether the cleaner may be writing now.
     pub fn is_busy(&self) -> bool {
         self.busy.get()
     }
 
-    /// Lets other brokers compact while this one stands still.
-    pub fn let_others(&self) {
-        self.word.take();
+    /// Releases the permit, so that other brokers can compact while this one is paused.
+    pub fn release_permit(&self) {
+        self.permit.take();
     }
 
-    /// Has somebody wait for what the broker began for them.
-    pub fn expect(&self, begun: Result<u64, String>, saved: oneshot::Sender<Result<u64, String>>) {
-        // Whoever asked may have given up.
-        let answer = match begun {
+    /// Registers a waiter for a requested compaction.
+    pub fn register_waiter(
+        &self,
+        begun: Result<u64, String>,
+        saved: oneshot::Sender<Result<u64, String>>,
+    ) {
+        // The requester may have stopped waiting.
+        let result = match begun {
             Err(why) => Err(why),
-            Ok(token) => match self.early.borrow_mut().remove(&token) {
+            Ok(token) => match self.early_results.borrow_mut().remove(&token) {
                 Some(bytes) => Ok(bytes),
                 None => {
-                    self.askers.borrow_mut().insert(token, saved);
+                    self.waiters.borrow_mut().insert(token, saved);
                     return;
                 }
             },
         };
-        let _ = saved.send(answer);
+        let _ = saved.send(result);
     }
 
-    /// Answers who waits for this.
-    pub fn done(&self, token: u64, saved_bytes: u64) {
-        match self.askers.borrow_mut().remove(&token) {
-            Some(asker) => drop(asker.send(Ok(saved_bytes))),
-            None => drop(self.early.borrow_mut().insert(token, saved_bytes)),
+    /// Sends the result of a requested compaction to its waiter.
+    pub fn complete(&self, token: u64, saved_bytes: u64) {
+        match self.waiters.borrow_mut().remove(&token) {
+            Some(waiter) => drop(waiter.send(Ok(saved_bytes))),
+            None => drop(self.early_results.borrow_mut().insert(token, saved_bytes)),
         }
     }
 
-    async fn take_word(&self) {
-        if self.word.borrow().is_none() {
-            let word = WORD.acquire().await;
-            self.word.replace(Some(word.expect("it is never closed")));
+    async fn acquire_permit(&self) {
+        if self.permit.borrow().is_none() {
+            let permit = CLEANER_PERMIT.acquire().await;
+            self.permit
+                .replace(Some(permit.expect("the semaphore is never closed")));
         }
     }
 }
 
-/// Carries on the runs that come. `memory`: the broker's files, where they are no files.
-pub async fn run(driver: &Driver, mut orders: Orders, memory: Option<MemoryDisk>) {
+/// Executes the queued runs. `memory` holds the broker's files if they are in memory.
+pub async fn run(driver: &BrokerDriver, mut jobs: CleaningJobReceiver, memory: Option<MemoryDisk>) {
     let mut next = None;
     loop {
-        let order = match next.take() {
-            Some(order) => Some(order),
-            None => orders.recv().await,
+        let job = match next.take() {
+            Some(job) => Some(job),
+            None => jobs.recv().await,
         };
-        let Some(order) = order else {
+        let Some(job) = job else {
             return;
         };
-        driver.cleaner.take_word().await;
+        driver.cleaner.acquire_permit().await;
         driver.cleaner.busy.set(true);
-        next = carry_on(driver, order, &mut orders, memory.as_ref()).await;
+        next = run_to_end(driver, job, &mut jobs, memory.as_ref()).await;
         driver.cleaner.busy.set(false);
-        driver.cleaner.let_others();
+        driver.cleaner.release_permit();
     }
 }
 
-/// Carries one run on until it is over; returns the next one, if it is here already.
-async fn carry_on(
-    driver: &Driver,
-    (mut cleaning, mut bytes_per_s): Order,
-    orders: &mut Orders,
+/// Continues one run until it is over. Returns the next one if it is already queued.
+async fn run_to_end(
+    driver: &BrokerDriver,
+    (mut cleaning, mut bytes_per_s): CleaningJob,
+    jobs: &mut CleaningJobReceiver,
     memory: Option<&MemoryDisk>,
-) -> Option<Order> {
-    let run = cleaning.run();
+) -> Option<CleaningJob> {
+    let run = cleaning.run_id();
     loop {
-        // Another one may have had it while this broker stood still.
-        driver.cleaner.take_word().await;
+        // Another broker may have taken the permit while this one was paused.
+        driver.cleaner.acquire_permit().await;
         let began = Instant::now();
-        // A broker that stops gets the run back as it is, and removes what it has written.
+        // A stopping broker gets the run back unchanged, and removes what it has written.
         if may_clean(driver) {
             cleaning = match memory {
-                Some(disk) => step_here(cleaning, disk.clone()).await,
-                None => step_on_thread(cleaning, Arc::clone(&driver.switch)).await,
+                Some(disk) => step_in_memory(cleaning, disk.clone()).await,
+                None => step_on_thread(cleaning, Arc::clone(&driver.kill_switch)).await,
             };
         }
-        let moved = cleaning.take_moved_bytes();
-        let taken = driver.drive(|broker, now| broker.on_cleaned(now, cleaning));
-        if taken == Err(Gone) {
+        let moved = cleaning.take_io_bytes();
+        let delivered = driver.drive(|broker, now| broker.apply_cleaning_step(now, cleaning));
+        if delivered == Err(BrokerDown) {
             return None;
         }
-        pause(driver, moved, bytes_per_s, began).await;
-        match orders.try_recv() {
-            Ok(order) if order.0.run() == run => (cleaning, bytes_per_s) = order,
+        throttle(driver, moved, bytes_per_s, began).await;
+        match jobs.try_recv() {
+            Ok(job) if job.0.run_id() == run => (cleaning, bytes_per_s) = job,
             Ok(another) => return Some(another),
             Err(_) => return None,
         }
     }
 }
 
-fn may_clean(driver: &Driver) -> bool {
+fn may_clean(driver: &BrokerDriver) -> bool {
     driver.drive(|broker, _| broker.may_clean()) == Ok(true)
 }
 
-/// Waits as long as these bytes must take, counted from the step's begin.
-async fn pause(driver: &Driver, moved: u64, bytes_per_s: f64, began: Instant) {
-    let due = Duration::from_secs_f64((moved as f64 / bytes_per_s.max(1.0)).min(MOST_PAUSE_S));
+/// Waits as long as these bytes must take at the rate limit, counted from the start of the step.
+async fn throttle(driver: &BrokerDriver, moved: u64, bytes_per_s: f64, began: Instant) {
+    let due = Duration::from_secs_f64((moved as f64 / bytes_per_s.max(1.0)).min(MAX_PAUSE_S));
     while let Some(left) = due
         .checked_sub(began.elapsed())
         .filter(|left| !left.is_zero())
     {
-        sleep(left.min(LOOK_INTERVAL)).await;
+        sleep(left.min(STOP_CHECK_INTERVAL)).await;
         if !may_clean(driver) {
             return;
         }
     }
 }
 
-async fn step_here(mut cleaning: Box<Cleaning>, mut disk: MemoryDisk) -> Box<Cleaning> {
+async fn step_in_memory(mut cleaning: Box<CleanerRun>, mut disk: MemoryDisk) -> Box<CleanerRun> {
     yield_now().await;
     cleaning.step(&mut disk, SHORT_STEP_BYTES, || true);
     cleaning
 }
 
 /// A step on a thread of its own, which ends early when the broker is killed.
-async fn step_on_thread(mut cleaning: Box<Cleaning>, switch: Arc<KillSwitch>) -> Box<Cleaning> {
+async fn step_on_thread(
+    mut cleaning: Box<CleanerRun>,
+    kill_switch: Arc<KillSwitch>,
+) -> Box<CleanerRun> {
     let (done, stepped) = oneshot::channel();
     let thread = std::thread::Builder::new()
         .name("cleaner".to_owned())
         .stack_size(STACK_BYTES);
     let thread = thread.spawn(move || {
-        // A disk of its own: nothing stays open when the log's owner renames files.
-        cleaning.step(&mut RealDisk::new(), STEP_BYTES, || !switch.is_thrown());
-        // Nobody waits when the broker is gone.
+        // The thread uses its own disk handle, so that no file stays open when the log's owner renames files.
+        cleaning.step(&mut RealDisk::new(), STEP_BYTES, || {
+            !kill_switch.is_triggered()
+        });
+        // The receiver is gone when the broker has stopped.
         drop(done.send(cleaning));
     });
-    let thread = thread.expect("the system has room for another thread");
+    let thread = thread.expect("the cleaner thread can be spawned");
     match stepped.await {
         Ok(cleaning) => cleaning,
-        // What it ran into ends the broker, as any panic in it does.
+        // A panic in the cleaner crashes the broker, like any other panic in it.
         Err(_) => match thread.join() {
             Err(payload) => resume_unwind(payload),
-            Ok(()) => unreachable!("it sends before it ends"),
+            Ok(()) => unreachable!("the thread sends its result before it exits"),
         },
     }
 }

@@ -1,7 +1,7 @@
-//! One client's connection: read a request, let the broker answer, write the answer, again.
+//! One client's connection: read a request, pass it to the broker, write the response, repeat.
 //!
-//! Guarantees one request in flight, answers in request order, one vectored write per answer, and that the broker always
-//! hears of the end. It decides nothing: the broker interprets the bytes.
+//! There is one request in flight, responses are in request order, each takes one vectored write, and the broker is
+//! always told when the connection ends. This module decides nothing: the broker interprets the bytes.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,144 +10,162 @@ use std::rc::Rc;
 use klar_base::ids::ConnectionId;
 use tokio::time::timeout;
 
-use super::driver::{Driver, Gone};
-use super::frame_reader::{FrameError, FrameReader};
-use super::limits::{HALF_CLOSED_WAIT, PARKED_LOOK, TURN_BYTES};
-use super::response::Response;
-use super::slot::{Answer, Ready, Slot};
+use super::driver::{BrokerDown, BrokerDriver};
+use super::frame_reader::{FrameReadError, FrameReader};
+use super::limits::{HALF_CLOSED_WAIT, PARKED_CHECK_INTERVAL, YIELD_AFTER_BYTES};
+use super::response::FrameWriter;
+use super::slot::{ConnectionSlot, SlotReadiness, SlotResponse};
 use super::transport::Transport;
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
-enum End {
+enum DisconnectReason {
     #[error(transparent)]
-    Frame(#[from] FrameError),
+    Frame(#[from] FrameReadError),
     #[error("{0}")]
     ClosedByBroker(String),
-    #[error("it went away before its answer")]
-    Left,
-    #[error("writing its answer failed: {0}")]
+    #[error("the client disconnected before its response was ready")]
+    ClientLeft,
+    #[error("writing the response failed: {0}")]
     Write(io::Error),
-    #[error("the broker is gone")]
-    BrokerGone,
+    #[error("the broker is down")]
+    BrokerDown,
 }
 
-impl From<Gone> for End {
-    fn from(_: Gone) -> End {
-        End::BrokerGone
+impl From<BrokerDown> for DisconnectReason {
+    fn from(_: BrokerDown) -> DisconnectReason {
+        DisconnectReason::BrokerDown
     }
 }
 
 /// Serves one client until either side ends it.
-pub async fn serve(driver: Rc<Driver>, stream: Transport, peer: SocketAddr, own: bool) {
+pub async fn serve(driver: Rc<BrokerDriver>, stream: Transport, peer: SocketAddr, own: bool) {
     let Ok(local) = stream.local_addr() else {
         return;
     };
     let Ok((id, slot)) = driver.connect(peer, local, own) else {
         return;
     };
-    let end = converse(&driver, &stream, &slot, id).await;
+    let reason = serve_requests(&driver, &stream, &slot, id).await;
     drop(slot);
-    if let End::Frame(error) = &end
-        && !matches!(error, FrameError::Closed)
+    if let DisconnectReason::Frame(error) = &reason
+        && !matches!(error, FrameReadError::Closed)
     {
-        driver.tell_bad_frame(id, &error.to_string());
+        driver.on_bad_frame(id, &error.to_string());
     }
     driver.disconnect(id);
     drop(stream);
-    match end {
-        End::ClosedByBroker(why) => tracing::debug!("closed {peer}: {why}"),
-        End::Frame(error) if !error.is_ordinary() => driver.note_refusal(peer, error.to_string()),
-        end => tracing::trace!("{peer}: {end}"),
+    match reason {
+        DisconnectReason::ClosedByBroker(why) => tracing::debug!("closed {peer}: {why}"),
+        DisconnectReason::Frame(error) if !error.is_benign() => {
+            driver.report_refused_connection(peer, error.to_string())
+        }
+        reason => tracing::trace!("{peer}: {reason}"),
     }
 }
 
-/// Requests and answers in turns, until something ends it.
-async fn converse(driver: &Driver, stream: &Transport, slot: &Slot, id: ConnectionId) -> End {
+/// Serves requests one after the other until the connection ends.
+async fn serve_requests(
+    driver: &BrokerDriver,
+    stream: &Transport,
+    slot: &ConnectionSlot,
+    id: ConnectionId,
+) -> DisconnectReason {
     let mut reader = FrameReader::default();
-    let mut turn = 0;
+    let mut bytes_since_yield = 0;
     loop {
-        match exchange(driver, stream, slot, id, &mut reader).await {
-            Ok(moved) => turn += moved,
-            Err(end) => return slot.closing().map_or(end, End::ClosedByBroker),
+        match serve_request(driver, stream, slot, id, &mut reader).await {
+            Ok(moved) => bytes_since_yield += moved,
+            Err(reason) => {
+                return slot
+                    .close_reason()
+                    .map_or(reason, DisconnectReason::ClosedByBroker);
+            }
         }
-        if turn >= TURN_BYTES {
-            turn = 0;
+        if bytes_since_yield >= YIELD_AFTER_BYTES {
+            bytes_since_yield = 0;
             tokio::task::yield_now().await;
         }
     }
 }
 
-/// One request and its answer; returns the bytes moved.
-async fn exchange(
-    driver: &Driver,
+/// Serves one request and returns the bytes transferred.
+async fn serve_request(
+    driver: &BrokerDriver,
     stream: &Transport,
-    slot: &Slot,
+    slot: &ConnectionSlot,
     id: ConnectionId,
     reader: &mut FrameReader,
-) -> Result<usize, End> {
+) -> Result<usize, DisconnectReason> {
     let frame = reader.next(stream, slot, &driver.frames).await?;
     let received = frame.len();
     driver.drive(|broker, now| broker.on_frame(now, id, frame))?;
-    let answer = match slot.take() {
-        Some(answer) => answer,
+    let outcome = match slot.take() {
+        Some(outcome) => outcome,
         // Boxed, so that the task of an idle connection stays small.
-        None => Box::pin(wait_for_answer(stream, slot)).await?,
+        None => Box::pin(wait_for_response(stream, slot)).await?,
     };
-    let written = match answer {
-        Answer::NoReply => 0,
-        Answer::Reply(parts) => {
-            let _writing = Writing::begin(driver);
-            Response::new(parts)
+    let written = match outcome {
+        SlotResponse::NoReply => 0,
+        SlotResponse::Reply(parts) => {
+            let _writing = WriteGuard::begin(driver);
+            FrameWriter::new(parts)
                 .write_to(stream)
                 .await
-                .map_err(End::Write)?
+                .map_err(DisconnectReason::Write)?
         }
     };
-    // A connection that asks much in small pieces gives way, too.
-    Ok(received + written + TURN_BYTES / 64)
+    // Add a fixed cost, so that a connection with many small requests yields, too.
+    Ok(received + written + YIELD_AFTER_BYTES / 64)
 }
 
-/// Waits for a parked answer. A client that closes meanwhile is forgotten, after a short grace for one
-/// that only closed its sending side.
-async fn wait_for_answer(stream: &Transport, slot: &Slot) -> Result<Answer, End> {
+/// Waits for the response to a parked request. A client that closes meanwhile is dropped, after a short grace period
+/// for one that only closed its sending side.
+async fn wait_for_response(
+    stream: &Transport,
+    slot: &ConnectionSlot,
+) -> Result<SlotResponse, DisconnectReason> {
     let mut pipelined = false;
     loop {
         tokio::select! {
             biased;
-            answer = slot.answered() => return answer.ok_or(End::Left),
+            outcome = slot.wait_for_response() => return outcome.ok_or(DisconnectReason::ClientLeft),
             ready = slot.readable_or_closed(stream), if !pipelined => {
-                match ready.map_err(FrameError::Io)? {
-                    // The answer or the closing is found by the other branch.
-                    Ready::Closing => continue,
-                    Ready::Readable if stream.is_read_closed() => {
-                        return timeout(HALF_CLOSED_WAIT, slot.answered())
+                match ready.map_err(FrameReadError::Io)? {
+                    // The other branch picks up the response or the close.
+                    SlotReadiness::Closing => continue,
+                    SlotReadiness::Readable if stream.is_read_closed() => {
+                        return timeout(HALF_CLOSED_WAIT, slot.wait_for_response())
                             .await
                             .ok()
                             .flatten()
-                            .ok_or(End::Left);
+                            .ok_or(DisconnectReason::ClientLeft);
                     }
-                    Ready::Readable => pipelined = true,
+                    SlotReadiness::Readable => pipelined = true,
                 }
             }
-            () = tokio::time::sleep(PARKED_LOOK), if pipelined => pipelined = false,
+            () = tokio::time::sleep(PARKED_CHECK_INTERVAL), if pipelined => pipelined = false,
         }
     }
 }
 
-/// Counts one answer on its way out.
-struct Writing<'a>(&'a Driver);
+/// Counts one response that is being written.
+struct WriteGuard<'a>(&'a BrokerDriver);
 
-impl Writing<'_> {
-    fn begin(driver: &Driver) -> Writing<'_> {
-        driver.writing.set(driver.writing.get() + 1);
-        Writing(driver)
+impl WriteGuard<'_> {
+    fn begin(driver: &BrokerDriver) -> WriteGuard<'_> {
+        driver
+            .writes_in_progress
+            .set(driver.writes_in_progress.get() + 1);
+        WriteGuard(driver)
     }
 }
 
-impl Drop for Writing<'_> {
+impl Drop for WriteGuard<'_> {
     fn drop(&mut self) {
-        self.0.writing.set(self.0.writing.get() - 1);
+        self.0
+            .writes_in_progress
+            .set(self.0.writes_in_progress.get() - 1);
     }
 }
 

@@ -1,7 +1,7 @@
-//! One broker between its connections: every call into it goes through [`Driver::drive`].
+//! Connects one broker to its sockets, timers and threads. Every call into it goes through [`BrokerDriver::drive`].
 //!
-//! Guarantees that effects are carried out in the order the broker gave them, that its timer is armed
-//! after each call, and that a panic inside it ends the broker and nothing else. Lives on one thread.
+//! Effects are executed in the order in which the broker emitted them, its timer is armed after each call, and a panic
+//! inside it stops the broker and nothing else. The driver lives on one thread.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -11,88 +11,88 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use klar_base::ids::{ConnectionId, Time};
-use klar_broker::effect::Effect;
-use klar_broker::{Broker, ConnectionFacts, EventRate};
+use klar_broker::effect::BrokerEffect;
+use klar_broker::{Broker, ConnectionInfo, EventRateLimiter};
 use klar_inspect::EventKind;
 use tokio::sync::Notify;
 use tokio::sync::watch;
 
 use super::cleaner::CleanerQueue;
-use super::clock::{self, Clock};
-use super::flush::{FlushOrder, FlushThread};
-use super::frame_reader::Shared;
+use super::clock::{self, ClusterClock};
+use super::flush::{FlushRequest, FlushThread};
+use super::frame_reader::FrameReadContext;
 use super::kill::KillSwitch;
-use super::peers::{Neighbours, PeerEvent, Peers};
-use super::pictures::Pictures;
-use super::slot::{Answer, Slot};
+use super::peers::{PeerConnections, PeerDirectory, PeerEvent};
+use super::slot::{ConnectionSlot, SlotResponse};
+use super::snapshots::SnapshotScheduler;
 use super::stalls::StallWatch;
-use super::{Ended, Report, Reports, crash_message};
+use super::{BrokerExit, BrokerThreadEvent, ReportSender, crash_message};
 
-/// A broker and what its thread gives it.
-pub struct Driver {
+/// A broker and the resources of its thread.
+pub struct BrokerDriver {
     broker: RefCell<Broker>,
-    clock: Rc<Clock>,
-    slots: RefCell<HashMap<ConnectionId, Rc<Slot>>>,
+    clock: Rc<ClusterClock>,
+    slots: RefCell<HashMap<ConnectionId, Rc<ConnectionSlot>>>,
     pub(super) flush: FlushThread,
     pub(super) cleaner: CleanerQueue,
-    reports: Reports,
-    peers: Rc<Peers>,
-    pub(super) switch: Arc<KillSwitch>,
-    pub(super) pictures: Pictures,
-    pub(super) frames: Shared,
-    timer: Timer,
+    reports: ReportSender,
+    peers: Rc<PeerConnections>,
+    pub(super) kill_switch: Arc<KillSwitch>,
+    pub(super) snapshots: SnapshotScheduler,
+    pub(super) frames: FrameReadContext,
+    timer: WakeupTimer,
     stalls: StallWatch,
-    crash: Crash,
-    /// Of clients turned away.
-    refusals: RefCell<EventRate>,
+    crash: CrashSignal,
+    /// Limits the events about refused connections.
+    refusals: RefCell<EventRateLimiter>,
     next_connection: Cell<u64>,
     finished: Cell<bool>,
-    /// Brokers the cluster must count on before this one says that it has joined; 0 when nobody waits for that.
-    awaits: Cell<usize>,
-    /// The broker may end as far as others are concerned; looked at after each call once a stop has begun.
-    may_stop: Notify,
+    /// How many brokers must be live before this one reports that it has joined; 0 when no report is expected.
+    expected_brokers: Cell<usize>,
+    /// Notified when the cluster allows the broker to shut down. This is checked after each call once a stop has begun.
+    shutdown_allowed: Notify,
     /// Responses being written.
-    pub(super) writing: Cell<u32>,
+    pub(super) writes_in_progress: Cell<u32>,
 }
 
-/// The broker panicked, was killed or was stopped: nothing may be asked of it any more.
+/// The broker panicked, was killed or was stopped, and accepts no more calls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Gone;
+pub struct BrokerDown;
 
 #[derive(Default)]
-struct Timer {
+struct WakeupTimer {
     armed: Cell<Option<Time>>,
     moved: Notify,
 }
 
 #[derive(Default)]
-struct Crash {
+struct CrashSignal {
     message: RefCell<Option<String>>,
     happened: Notify,
 }
 
-impl Driver {
+impl BrokerDriver {
     pub fn new(
         broker: Broker,
-        (clock, stalls): (Clock, StallWatch),
+        (clock, stalls): (ClusterClock, StallWatch),
         (flush, cleaner): (FlushThread, CleanerQueue),
-        reports: Reports,
-        neighbours: watch::Receiver<Arc<Neighbours>>,
-        switch: Arc<KillSwitch>,
-    ) -> Rc<Driver> {
-        let frames = Shared::new(broker.request_max_bytes());
+        reports: ReportSender,
+        peer_directory: watch::Receiver<Arc<PeerDirectory>>,
+        kill_switch: Arc<KillSwitch>,
+    ) -> Rc<BrokerDriver> {
+        let frames = FrameReadContext::new(broker.request_max_bytes());
         let clock = Rc::new(clock);
-        Rc::new_cyclic(|me: &Weak<Driver>| {
+        Rc::new_cyclic(|me: &Weak<BrokerDriver>| {
             let me = Weak::clone(me);
-            let tell = move |event| me.upgrade().ok_or(Gone)?.on_peer(event);
-            Driver {
-                peers: Peers::new(
+            let on_event = move |event| me.upgrade().ok_or(BrokerDown)?.on_peer(event);
+            BrokerDriver {
+                peers: PeerConnections::new(
                     broker.id(),
-                    neighbours,
+                    peer_directory,
                     Rc::clone(&clock),
                     reports.clone(),
-                    Arc::clone(&switch),
-                    tell,
+                    Arc::clone(&kill_switch),
+                    on_event,
                 ),
                 broker: RefCell::new(broker),
                 clock,
@@ -100,26 +100,26 @@ impl Driver {
                 flush,
                 cleaner,
                 reports,
-                switch,
-                pictures: Pictures::default(),
+                kill_switch,
+                snapshots: SnapshotScheduler::default(),
                 frames,
-                timer: Timer::default(),
+                timer: WakeupTimer::default(),
                 stalls,
-                crash: Crash::default(),
+                crash: CrashSignal::default(),
                 refusals: RefCell::default(),
                 next_connection: Cell::new(1),
                 finished: Cell::new(false),
-                awaits: Cell::new(0),
-                may_stop: Notify::new(),
-                writing: Cell::new(0),
+                expected_brokers: Cell::new(0),
+                shutdown_allowed: Notify::new(),
+                writes_in_progress: Cell::new(0),
             }
         })
     }
 
-    /// Calls into the broker, then carries out what it wants done.
-    pub fn drive<R>(&self, call: impl FnOnce(&mut Broker, Time) -> R) -> Result<R, Gone> {
+    /// Calls into the broker, then executes its effects.
+    pub fn drive<R>(&self, call: impl FnOnce(&mut Broker, Time) -> R) -> Result<R, BrokerDown> {
         if self.finished.get() || self.is_dead() {
-            return Err(Gone);
+            return Err(BrokerDown);
         }
         let called = catch_unwind(AssertUnwindSafe(|| {
             let mut broker = self.broker.borrow_mut();
@@ -128,13 +128,14 @@ impl Driver {
                 broker.on_stall(now, stalled_us);
             }
             let result = call(&mut broker, now);
-            let effects = broker.effects();
-            self.pictures.broker_changed(broker.changed());
-            let awaits = self.awaits.get();
-            let joined =
-                awaits > 0 && broker.is_joined(awaits) && !broker.is_starting_with_cluster();
-            if broker.may_stop() {
-                self.may_stop.notify_one();
+            let effects = broker.take_effects();
+            self.snapshots.broker_changed(broker.change_count());
+            let expected_brokers = self.expected_brokers.get();
+            let joined = expected_brokers > 0
+                && broker.is_live_in_cluster(expected_brokers)
+                && !broker.is_starting_with_cluster();
+            if broker.may_shut_down() {
+                self.shutdown_allowed.notify_one();
             }
             (result, effects, broker.next_wakeup(), now, joined)
         }));
@@ -142,103 +143,103 @@ impl Driver {
             Ok((result, effects, wakeup, now, joined)) => {
                 self.timer.set(wakeup);
                 for effect in effects {
-                    if self.switch.is_thrown() {
-                        return Err(Gone);
+                    if self.kill_switch.is_triggered() {
+                        return Err(BrokerDown);
                     }
-                    self.carry_out(effect, now);
+                    self.execute(effect, now);
                 }
                 if joined {
-                    self.tell_joined(true);
+                    self.report_joined(true);
                 }
                 Ok(result)
             }
             Err(payload) => {
                 *self.crash.message.borrow_mut() = Some(crash_message(payload.as_ref()));
                 self.crash.happened.notify_one();
-                Err(Gone)
+                Err(BrokerDown)
             }
         }
     }
 
-    /// Has it say when the cluster counts on this broker and on so many in all.
-    pub fn expect_to_join(&self, awaits: usize) {
-        self.awaits.set(awaits);
-        // After a crash there is nothing to say.
+    /// Requests a report once this broker, and `expected_brokers` in all, are live.
+    pub fn report_when_joined(&self, expected_brokers: usize) {
+        self.expected_brokers.set(expected_brokers);
+        // After a crash there is nothing to report.
         let _ = self.drive(|_, _| ());
     }
 
-    /// Says once that the broker is one of its cluster, or that this has taken too long.
-    pub fn tell_joined(&self, known: bool) {
-        if self.awaits.get() > 0 && self.report(Report::Joined { known }) {
-            self.awaits.set(0);
+    /// Reports once that the broker has joined its cluster, or that this has timed out.
+    pub fn report_joined(&self, known: bool) {
+        if self.expected_brokers.get() > 0 && self.report(BrokerThreadEvent::Joined { known }) {
+            self.expected_brokers.set(0);
         }
     }
 
-    /// Waits until the broker may end as far as others are concerned.
-    pub async fn may_stop(&self) {
-        self.may_stop.notified().await;
+    /// Waits until the cluster allows the broker to shut down.
+    pub async fn wait_until_shutdown_allowed(&self) {
+        self.shutdown_allowed.notified().await;
     }
 
-    /// The broker's last call: nobody reaches it afterwards.
-    pub fn finish(&self, call: impl FnOnce(&mut Broker, Time)) -> Result<(), Gone> {
+    /// Makes the last call into the broker; later ones fail.
+    pub fn finish(&self, call: impl FnOnce(&mut Broker, Time)) -> Result<(), BrokerDown> {
         let result = self.drive(call);
         self.finished.set(true);
         result
     }
 
-    /// Tells the broker of a new connection and makes the slot its task waits at.
+    /// Registers a new connection with the broker and creates the slot that its task waits on.
     pub fn connect(
         &self,
         peer: SocketAddr,
         local: SocketAddr,
         own: bool,
-    ) -> Result<(ConnectionId, Rc<Slot>), Gone> {
+    ) -> Result<(ConnectionId, Rc<ConnectionSlot>), BrokerDown> {
         let id = ConnectionId(self.next_connection.get());
         self.next_connection.set(id.0 + 1);
-        let slot = Rc::new(Slot::default());
+        let slot = Rc::new(ConnectionSlot::default());
         self.slots.borrow_mut().insert(id, Rc::clone(&slot));
         self.drive(|broker, now| {
-            broker.on_connected(now, id, ConnectionFacts { peer, local, own });
+            broker.on_connected(now, id, ConnectionInfo { peer, local, own });
         })?;
         Ok((id, slot))
     }
 
-    /// Tells the broker what was wrong with what a connection sent, before it is gone.
-    pub fn tell_bad_frame(&self, id: ConnectionId, why: &str) {
-        // After a crash there is nobody left to tell.
-        let _ = self.drive(|broker, _| broker.on_bad_frame(id, why));
+    /// Tells the broker why a connection's bytes were rejected, before the disconnect.
+    pub fn on_bad_frame(&self, id: ConnectionId, reason: &str) {
+        // This fails only after a crash, when it no longer matters.
+        let _ = self.drive(|broker, _| broker.on_bad_frame(id, reason));
     }
 
-    /// Tells the broker that a connection is gone.
+    /// Tells the broker that a connection is closed.
     pub fn disconnect(&self, id: ConnectionId) {
         self.slots.borrow_mut().remove(&id);
-        // After a crash there is nobody left to tell.
+        // This fails only after a crash, when it no longer matters.
         let _ = self.drive(|broker, now| broker.on_disconnected(now, id));
     }
 
-    pub fn connections(&self) -> usize {
+    pub fn connection_count(&self) -> usize {
         self.slots.borrow().len()
     }
 
-    /// Notes that a client was turned away; beyond a few per second only their number is told.
-    pub fn note_refusal(&self, peer: SocketAddr, cause: String) {
-        self.tell_refusal(self.clock.now(), peer.to_string(), &cause);
+    /// Reports a refused connection. Beyond a few per second, only their number is reported.
+    pub fn report_refused_connection(&self, peer: SocketAddr, cause: String) {
+        self.emit_refusal_event(self.clock.now(), peer.to_string(), &cause);
     }
 
     /// Calls `on_tick` whenever the broker wants to be woken; returns when it crashed.
     pub async fn run_timer(&self) {
-        let mut courses = self.clock.courses();
+        let mut time_scales = self.clock.time_scales();
         loop {
             let moved = self.timer.moved.notified();
             let Some(due) = self.timer.armed.get() else {
                 moved.await;
                 continue;
             };
-            courses.mark_unchanged();
-            let sleep = clock::at(self.clock.instant_of(due));
+            time_scales.mark_unchanged();
+            let sleep = clock::sleep_until_or_forever(self.clock.instant_of(due));
             tokio::select! {
                 () = moved => {}
-                () = clock::turned(&mut courses) => {}
+                () = clock::time_scale_changed(&mut time_scales) => {}
                 () = sleep => {
                     if self.clock.now() >= due && self.drive(Broker::on_tick).is_err() {
                         return;
@@ -250,7 +251,7 @@ impl Driver {
 
     /// Shows the other brokers' threads that this one runs, until the future is dropped.
     pub async fn watch_for_stalls(&self) {
-        struct StopOnDrop<'a>(&'a Driver);
+        struct StopOnDrop<'a>(&'a BrokerDriver);
         impl Drop for StopOnDrop<'_> {
             fn drop(&mut self) {
                 self.0.stalls.stop(self.0.clock.now());
@@ -262,7 +263,7 @@ impl Driver {
             self.clock.sleep_until(due).await;
             let now = self.clock.now();
             if let Some(overload) = self.stalls.on_wakeup(now) {
-                self.note(now, overload);
+                self.emit_event(now, overload);
             }
         }
         std::future::pending().await
@@ -276,98 +277,109 @@ impl Driver {
     }
 
     /// Waits for the broker to panic or to be killed.
-    pub async fn died(&self) -> Ended {
+    pub async fn wait_for_death(&self) -> BrokerExit {
         loop {
             if let Some(message) = self.crash.message.borrow().clone() {
-                return Ended::Crashed { message };
+                return BrokerExit::Crashed { message };
             }
             tokio::select! {
                 () = self.crash.happened.notified() => {}
-                () = self.switch.wait() => {
+                () = self.kill_switch.wait() => {
                     self.flush.abandon();
-                    self.show_last();
-                    return Ended::Killed;
+                    self.publish_final_snapshot();
+                    return BrokerExit::Killed;
                 }
             }
         }
     }
 
-    /// Shows what the broker was when it was killed, however long ago somebody looked at it. It does nothing more.
-    fn show_last(&self) {
+    /// Publishes a snapshot of the broker as it was when it was killed, however long ago one was last requested.
+    fn publish_final_snapshot(&self) {
         let Ok(mut broker) = self.broker.try_borrow_mut() else {
             return;
         };
-        let focus = self.pictures.focus();
+        let focus = self.snapshots.focus();
         let built = catch_unwind(AssertUnwindSafe(|| {
-            broker.picture(self.clock.now(), &focus)
+            broker.build_snapshot(self.clock.now(), &focus)
         }));
-        if let Ok(picture) = built {
-            let picture = Box::new(picture);
-            let look = self.pictures.asked();
-            self.report(Report::Picture { picture, look });
+        if let Ok(snapshot) = built {
+            let snapshot = Box::new(snapshot);
+            let request_id = self.snapshots.requested_id();
+            self.report(BrokerThreadEvent::Snapshot {
+                snapshot,
+                request_id,
+            });
         }
     }
 
     fn is_dead(&self) -> bool {
-        self.switch.is_thrown() || self.crash.message.borrow().is_some()
+        self.kill_switch.is_triggered() || self.crash.message.borrow().is_some()
     }
 
-    fn on_peer(&self, event: PeerEvent) -> Result<(), Gone> {
+    fn on_peer(&self, event: PeerEvent) -> Result<(), BrokerDown> {
         self.drive(|broker, now| match event {
-            PeerEvent::Frame(from, lane, frame) => broker.on_peer_frame(now, from, lane, frame),
-            PeerEvent::Lost(peer, lane, why) => broker.on_peer_lost(now, peer, lane, &why),
+            PeerEvent::Frame(from, channel, frame) => {
+                broker.on_peer_frame(now, from, channel, frame)
+            }
+            PeerEvent::Lost(peer, channel, reason) => {
+                broker.on_peer_lost(now, peer, channel, &reason)
+            }
         })
     }
 
-    pub(super) fn report(&self, report: Report) -> bool {
+    pub(super) fn report(&self, report: BrokerThreadEvent) -> bool {
         self.reports.send(report)
     }
 
-    fn carry_out(&self, effect: Effect, now: Time) {
+    fn execute(&self, effect: BrokerEffect, now: Time) {
         match effect {
-            Effect::Reply { to, parts } => {
-                self.with_slot(to, |slot| slot.put(Answer::Reply(parts)))
+            BrokerEffect::Reply { to, parts } => {
+                self.with_slot(to, |slot| slot.put(SlotResponse::Reply(parts)))
             }
-            Effect::NoReply { to } => self.with_slot(to, |slot| slot.put(Answer::NoReply)),
-            Effect::Close { to, why } => self.with_slot(to, |slot| slot.close(&why)),
-            Effect::Send { to, lane, frame } => self.peers.send(to, lane, frame),
-            Effect::Hangup { to, lane } => self.peers.hang_up(to, lane),
-            Effect::Flush { token, files } => self.flush.send(FlushOrder { token, files }),
-            Effect::Clean {
+            BrokerEffect::NoReply { to } => {
+                self.with_slot(to, |slot| slot.put(SlotResponse::NoReply))
+            }
+            BrokerEffect::Close { to, reason } => self.with_slot(to, |slot| slot.close(&reason)),
+            BrokerEffect::Send { to, channel, frame } => self.peers.send(to, channel, frame),
+            BrokerEffect::Disconnect { to, channel } => self.peers.disconnect(to, channel),
+            BrokerEffect::Flush { token, files } => self.flush.send(FlushRequest { token, files }),
+            BrokerEffect::Clean {
                 cleaning,
                 bytes_per_s,
-            } => self.cleaner.put(cleaning, bytes_per_s),
-            Effect::Compacted { token, saved_bytes } => self.cleaner.done(token, saved_bytes),
-            Effect::Note(EventKind::ConnectionRefused { peer, cause }) => {
-                self.tell_refusal(now, peer, &cause);
+            } => self.cleaner.enqueue(cleaning, bytes_per_s),
+            BrokerEffect::Compacted { token, saved_bytes } => {
+                self.cleaner.complete(token, saved_bytes)
             }
-            Effect::Note(kind) => self.note(now, kind),
+            BrokerEffect::Event(EventKind::ConnectionRefused { peer, cause }) => {
+                self.emit_refusal_event(now, peer, &cause);
+            }
+            BrokerEffect::Event(kind) => self.emit_event(now, kind),
         }
     }
 
-    fn tell_refusal(&self, now: Time, peer: String, cause: &str) {
+    fn emit_refusal_event(&self, now: Time, peer: String, cause: &str) {
         let admitted = self.refusals.borrow_mut().admit(now, cause);
         if let Some(cause) = admitted {
-            self.note(now, EventKind::ConnectionRefused { peer, cause });
+            self.emit_event(now, EventKind::ConnectionRefused { peer, cause });
         }
     }
 
-    /// A connection may be gone before its answer is there: then the answer is for nobody.
-    fn with_slot(&self, id: ConnectionId, act: impl FnOnce(&Slot)) {
+    /// Runs `act` on a connection's slot. If the connection is already closed, nothing happens.
+    fn with_slot(&self, id: ConnectionId, act: impl FnOnce(&ConnectionSlot)) {
         if let Some(slot) = self.slots.borrow().get(&id) {
             act(slot);
         }
     }
 
-    fn note(&self, time: Time, kind: EventKind) {
+    fn emit_event(&self, time: Time, kind: EventKind) {
         tracing::info!("broker {}: {}", self.reports.broker, kind.sentence());
-        if !self.report(Report::Note { time, kind }) {
-            tracing::warn!("an event was not kept: more came than could be taken");
+        if !self.report(BrokerThreadEvent::Event { time, kind }) {
+            tracing::warn!("dropped an event: the report queue is full");
         }
     }
 }
 
-impl Timer {
+impl WakeupTimer {
     fn set(&self, wakeup: Option<Time>) {
         let armed = self.armed.get();
         self.armed.set(wakeup);

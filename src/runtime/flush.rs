@@ -1,6 +1,6 @@
 //! The thread that syncs files, because `fdatasync` blocks for milliseconds.
 //!
-//! One order at a time, in order. A failed sync is reported once and never retried: the broker decides
+//! It handles one request at a time, in order. A failed sync is reported once and never retried; the broker decides
 //! what it means.
 
 use std::io;
@@ -15,50 +15,49 @@ use tokio::sync::mpsc::UnboundedSender;
 
 /// Files to sync, and the token that the broker knows them by.
 #[derive(Debug)]
-pub struct FlushOrder {
+pub struct FlushRequest {
     pub token: u64,
     pub files: Vec<PathBuf>,
 }
 
-/// The result of an order.
 #[derive(Debug)]
-pub struct Flushed {
+pub struct FlushResult {
     pub token: u64,
     pub files: Vec<PathBuf>,
     pub result: Result<(), String>,
 }
 
-/// The running thread. It ends when this is dropped and its orders are done or abandoned.
+/// The running thread. It ends when this is dropped and its requests are done or abandoned.
 #[derive(Debug)]
 pub struct FlushThread {
     abandoned: Arc<AtomicBool>,
     marks: SyncMarks,
-    orders: Option<mpsc::Sender<FlushOrder>>,
+    requests: Option<mpsc::Sender<FlushRequest>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl FlushThread {
-    /// Starts the thread. Results go to `done`, and `marks` notes what is synced. The broker keeps the queue short: one
-    /// order a second, or one at a time when acks wait for it.
+    /// Starts the thread. Results go to `done`, and `marks` records what is synced. The broker keeps the queue short:
+    /// one request a second, or one at a time when acks wait for it.
     ///
     /// # Errors
-    /// The system refuses another thread.
+    /// The system cannot spawn another thread.
     pub fn start(
         name: String,
         marks: SyncMarks,
-        done: UnboundedSender<Flushed>,
+        done: UnboundedSender<FlushResult>,
     ) -> io::Result<FlushThread> {
-        let (orders, queue) = mpsc::channel::<FlushOrder>();
+        let (requests, queue) = mpsc::channel::<FlushRequest>();
         let abandoned = Arc::new(AtomicBool::new(false));
-        let gone = Arc::clone(&abandoned);
+        let thread_abandoned = Arc::clone(&abandoned);
         let thread = std::thread::Builder::new()
             .name(name)
             .stack_size(128 * 1024)
             .spawn(move || {
-                for order in queue {
-                    let FlushOrder { token, files } = order;
-                    let result = sync_all(&files, &gone);
-                    let flushed = Flushed {
+                for request in queue {
+                    let FlushRequest { token, files } = request;
+                    let result = sync_all(&files, &thread_abandoned);
+                    let flushed = FlushResult {
                         token,
                         files,
                         result,
@@ -71,28 +70,31 @@ impl FlushThread {
         Ok(FlushThread {
             abandoned,
             marks,
-            orders: Some(orders),
+            requests: Some(requests),
             thread: Some(thread),
         })
     }
 
-    /// Syncs nothing more: the broker is dead. Nobody waits for a sync under way.
+    /// Stops syncing, because the broker is dead. A sync in progress is not waited for.
     pub fn abandon(&self) {
         self.abandoned.store(true, Ordering::Release);
     }
 
-    /// Queues an order.
-    pub fn send(&self, order: FlushOrder) {
-        self.marks.borrow_mut().begin_sync(&order.files);
-        let orders = self.orders.as_ref().expect("only drop takes it");
-        // A thread that is gone has panicked: the broker hears of no flush and acks nothing.
-        if orders.send(order).is_err() {
-            tracing::error!("the flush thread is gone");
+    /// Queues a request.
+    pub fn send(&self, request: FlushRequest) {
+        self.marks.borrow_mut().begin_sync(&request.files);
+        let requests = self
+            .requests
+            .as_ref()
+            .expect("the sender is taken only on drop");
+        // The thread has panicked. The broker gets no flush result and acknowledges nothing.
+        if requests.send(request).is_err() {
+            tracing::error!("the flush thread has exited");
         }
     }
 
-    /// Takes in how an order ended.
-    pub fn ended(&self, flushed: &Flushed) {
+    /// Records the result of a request in the sync marks.
+    pub fn on_finished(&self, flushed: &FlushResult) {
         let done = flushed.result.is_ok();
         self.marks.borrow_mut().end_sync(&flushed.files, done);
     }
@@ -100,7 +102,7 @@ impl FlushThread {
 
 impl Drop for FlushThread {
     fn drop(&mut self) {
-        self.orders = None;
+        self.requests = None;
         if self.abandoned.load(Ordering::Acquire) {
             return;
         }
@@ -125,17 +127,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn orders_are_answered_in_order_and_a_failure_names_its_file() {
+    fn results_come_in_order_and_a_failure_names_its_file() {
         let dir = tempfile::tempdir().unwrap();
         let real = dir.path().join("real");
         std::fs::write(&real, b"x").unwrap();
         let (done, mut results) = tokio::sync::mpsc::unbounded_channel();
         let thread = FlushThread::start("flush-test".into(), SyncMarks::default(), done).unwrap();
-        thread.send(FlushOrder {
+        thread.send(FlushRequest {
             token: 1,
             files: vec![real.clone(), dir.path().join("gone")],
         });
-        thread.send(FlushOrder {
+        thread.send(FlushRequest {
             token: 2,
             files: vec![real.join("not-a-directory")],
         });

@@ -1,8 +1,8 @@
-//! Cuts what a socket delivers into frames.
+//! Splits a socket's bytes into frames.
 //!
-//! Guarantees that memory grows with what was received, never with what was declared; that an idle
-//! connection owns no buffer; that a foreign protocol is named at its fourth byte. It does not look
-//! into a frame further than its API key, and not even that far into the answers of other brokers.
+//! Memory grows with what was received, never with what was declared. An idle connection owns no buffer. A foreign
+//! protocol is recognized at its fourth byte. The reader looks no further into a request than its API key, and not at
+//! all into the responses of other brokers.
 
 use std::cell::RefCell;
 use std::io;
@@ -11,10 +11,10 @@ use std::rc::Rc;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::time::Instant;
 
-use super::budget::{FrameBudget, Lease};
+use super::budget::{BudgetLease, FrameBudget};
+use super::foreign_protocols::foreign_protocol;
 use super::limits::*;
-use super::opening::foreign_protocol;
-use super::slot::{Ready, Slot};
+use super::slot::{ConnectionSlot, SlotReadiness};
 use super::transport::Transport;
 
 /// API key of Produce, the one API whose requests may be as long as the broker's setting says.
@@ -22,110 +22,110 @@ const PRODUCE: i16 = 0;
 /// Bytes of the length before each frame.
 const PREFIX_BYTES: usize = 4;
 
-/// What all connections of a broker read with.
+/// The buffer, budget and limits that all connections of a broker share for reading.
 #[derive(Debug)]
-pub struct Shared {
+pub struct FrameReadContext {
     scratch: RefCell<Box<[u8]>>,
     budget: Rc<FrameBudget>,
-    /// `socket.request.max.bytes`, or what is taken from another broker.
+    /// `socket.request.max.bytes`, or the limit for responses from another broker.
     max_bytes: usize,
-    expects: Expects,
+    kind: FrameKind,
 }
 
-/// What frames are, which decides what their first bytes may be.
+/// The kind of frames to expect, which decides what their first bytes may be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Expects {
-    /// From anybody: a foreign protocol is named, a long frame must be a Produce.
+enum FrameKind {
+    /// Requests from any client. A foreign protocol is recognized, and a long frame must be a Produce.
     Requests,
-    /// From a broker that was asked something.
-    Answers,
+    /// Responses from another broker.
+    Responses,
 }
 
 /// Why a connection's frames ended.
 #[derive(Debug, thiserror::Error)]
-pub enum FrameError {
+pub enum FrameReadError {
     /// The client closed between two frames, or the broker wants the connection closed.
     #[error("the client closed the connection")]
     Closed,
     #[error("the client closed the connection inside a request of {declared} bytes")]
-    ClosedInside { declared: usize },
+    ClosedMidFrame { declared: usize },
     #[error("it spoke {0}, this port speaks Kafka's protocol")]
-    Foreign(&'static str),
+    ForeignProtocol(&'static str),
     #[error("it declared a request of {declared} bytes, the limit is {limit}")]
     TooLong { declared: i64, limit: usize },
-    #[error("it sent nothing of a request of {declared} bytes for {} s", FRAME_STALL.as_secs())]
+    #[error("it sent nothing of a request of {declared} bytes for {} s", FRAME_STALL_TIMEOUT.as_secs())]
     Stalled { declared: usize },
     #[error("it sent a request of {declared} bytes too slowly while others waited for memory")]
     TooSlow { declared: usize },
-    #[error("a request of {declared} bytes found no memory within {} s", BUDGET_WAIT.as_secs())]
+    #[error("a request of {declared} bytes found no memory within {} s", BUDGET_TIMEOUT.as_secs())]
     NoMemory { declared: usize },
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-impl FrameError {
+impl FrameReadError {
     /// True when the client did nothing wrong.
-    pub fn is_ordinary(&self) -> bool {
+    pub fn is_benign(&self) -> bool {
         matches!(
             self,
-            FrameError::Closed | FrameError::ClosedInside { .. } | FrameError::Io(_)
+            FrameReadError::Closed | FrameReadError::ClosedMidFrame { .. } | FrameReadError::Io(_)
         )
     }
 }
 
-/// One connection's place between two frames.
+/// One connection's read state between frames.
 #[derive(Debug, Default)]
 pub struct FrameReader {
-    /// Received beyond the last frame handed out; less than a prefix when nothing else is known.
-    ahead: Bytes,
-    partial: Option<Box<Partial>>,
-    /// The longest frame this client has really sent, bytes.
-    proven: usize,
-    /// How long frames are lately: as the last one or half of what it was before, bytes.
-    usual: usize,
-    /// The first four bytes have been seen.
-    opened: bool,
+    /// Bytes received beyond the last returned frame.
+    read_ahead: Bytes,
+    partial: Option<Box<PartialFrame>>,
+    /// The size of the longest frame that this client has actually sent.
+    max_frame_seen: usize,
+    /// The recent frame size: that of the last frame or half the previous value, whichever is larger.
+    recent_frame_bytes: usize,
+    /// Whether the first four bytes have been checked.
+    protocol_checked: bool,
 }
 
-/// A frame under way.
+/// A frame that is partly received.
 #[derive(Debug)]
-struct Partial {
+struct PartialFrame {
     buffer: BytesMut,
     declared: usize,
-    expects: Expects,
-    lease: Lease,
-    pace: Pace,
+    kind: FrameKind,
+    lease: BudgetLease,
+    rate: ReceiveRate,
 }
 
-/// How fast a frame comes: bytes received at two moments, the older at least a window ago.
+/// A frame's receive rate: the bytes received at two instants, the older at least a window ago.
 #[derive(Debug)]
-struct Pace {
+struct ReceiveRate {
     older: (Instant, usize),
     newer: (Instant, usize),
 }
 
-impl Shared {
+impl FrameReadContext {
     /// For the requests of clients and other brokers.
-    pub fn new(request_max_bytes: usize) -> Shared {
-        Shared::of(
-            Expects::Requests,
+    pub fn new(request_max_bytes: usize) -> FrameReadContext {
+        FrameReadContext::with_budget(
+            FrameKind::Requests,
             request_max_bytes,
             FrameBudget::new(FRAMES_BUDGET_BYTES),
         )
     }
 
-    /// For answers of other brokers, with a budget of their own: clients cannot starve replication.
-    pub fn for_answers() -> Shared {
+    /// For responses from other brokers, with a separate budget so that clients cannot starve replication.
+    pub fn for_responses() -> FrameReadContext {
         let budget = FrameBudget::new(FRAMES_BUDGET_BYTES);
-        Shared::of(Expects::Answers, PEER_ANSWER_BYTES, budget)
+        FrameReadContext::with_budget(FrameKind::Responses, MAX_PEER_RESPONSE_BYTES, budget)
     }
 
-    fn of(expects: Expects, max_bytes: usize, budget: Rc<FrameBudget>) -> Shared {
-        Shared {
+    fn with_budget(kind: FrameKind, max_bytes: usize, budget: Rc<FrameBudget>) -> FrameReadContext {
+        FrameReadContext {
             scratch: RefCell::new(vec![0; SCRATCH_BYTES].into_boxed_slice()),
             budget,
             max_bytes,
-            expects,
+            kind,
         }
     }
 }
@@ -135,22 +135,22 @@ impl FrameReader {
     pub async fn next(
         &mut self,
         stream: &Transport,
-        slot: &Slot,
-        shared: &Shared,
-    ) -> Result<Bytes, FrameError> {
+        slot: &ConnectionSlot,
+        read_context: &FrameReadContext,
+    ) -> Result<Bytes, FrameReadError> {
         loop {
-            if let Some(frame) = self.take_ahead(shared)? {
+            if let Some(frame) = self.take_buffered_frame(read_context)? {
                 return Ok(frame);
             }
             if self.partial.is_some() {
                 // Boxed, so that the task of an idle connection stays small.
-                return Box::pin(self.finish_partial(stream, slot, shared)).await;
+                return Box::pin(self.finish_partial(stream, slot, read_context)).await;
             }
             match slot.readable_or_closed(stream).await? {
-                Ready::Closing => return Err(FrameError::Closed),
-                Ready::Readable => {}
+                SlotReadiness::Closing => return Err(FrameReadError::Closed),
+                SlotReadiness::Readable => {}
             }
-            if let Some(frame) = self.receive(stream, shared)? {
+            if let Some(frame) = self.receive(stream, read_context)? {
                 return Ok(frame);
             }
         }
@@ -160,145 +160,153 @@ impl FrameReader {
     fn receive(
         &mut self,
         stream: &Transport,
-        shared: &Shared,
-    ) -> Result<Option<Bytes>, FrameError> {
-        let mut scratch = shared.scratch.borrow_mut();
-        // Of a long frame little comes this way: the rest is read to where it stays.
-        let room = if self.usual > SCRATCH_BYTES {
+        read_context: &FrameReadContext,
+    ) -> Result<Option<Bytes>, FrameReadError> {
+        let mut scratch = read_context.scratch.borrow_mut();
+        // When frames are long, read only a little through this buffer; the rest goes directly to the frame's own.
+        let capacity = if self.recent_frame_bytes > SCRATCH_BYTES {
             LONG_FRAME_HEAD_BYTES
         } else {
             SCRATCH_BYTES
         };
-        let received = match stream.try_read(&mut scratch[..room]) {
-            Ok(0) if self.ahead.is_empty() => return Err(FrameError::Closed),
-            Ok(0) => return Err(FrameError::ClosedInside { declared: 0 }),
+        let received = match stream.try_read(&mut scratch[..capacity]) {
+            Ok(0) if self.read_ahead.is_empty() => return Err(FrameReadError::Closed),
+            Ok(0) => return Err(FrameReadError::ClosedMidFrame { declared: 0 }),
             Ok(received) => received,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
             Err(error) => return Err(error.into()),
         };
         let chunk = &scratch[..received];
-        if self.ahead.is_empty() && chunk.len() >= PREFIX_BYTES {
-            let declared = self.declared(chunk, shared)?;
+        if self.read_ahead.is_empty() && chunk.len() >= PREFIX_BYTES {
+            let declared = self.declared_length(chunk, read_context)?;
             if chunk.len() == PREFIX_BYTES + declared {
-                self.note_frame(declared);
+                self.record_frame_size(declared);
                 return Ok(Some(Bytes::copy_from_slice(&chunk[PREFIX_BYTES..])));
             }
         }
-        if self.ahead.is_empty() {
-            self.ahead = Bytes::copy_from_slice(chunk);
+        if self.read_ahead.is_empty() {
+            self.read_ahead = Bytes::copy_from_slice(chunk);
         } else {
-            let mut joined = BytesMut::with_capacity(self.ahead.len() + chunk.len());
-            joined.extend_from_slice(&self.ahead);
+            let mut joined = BytesMut::with_capacity(self.read_ahead.len() + chunk.len());
+            joined.extend_from_slice(&self.read_ahead);
             joined.extend_from_slice(chunk);
-            self.ahead = joined.freeze();
+            self.read_ahead = joined.freeze();
         }
         Ok(None)
     }
 
-    /// Takes a whole frame from what was read ahead, or makes it the beginning of a partial one.
-    fn take_ahead(&mut self, shared: &Shared) -> Result<Option<Bytes>, FrameError> {
-        if self.ahead.len() < PREFIX_BYTES {
+    /// Takes a whole frame from what was read ahead, or starts a partial one with it.
+    fn take_buffered_frame(
+        &mut self,
+        read_context: &FrameReadContext,
+    ) -> Result<Option<Bytes>, FrameReadError> {
+        if self.read_ahead.len() < PREFIX_BYTES {
             return Ok(None);
         }
-        let declared = self.declared(&self.ahead.clone(), shared)?;
-        self.ahead.advance(PREFIX_BYTES);
-        if self.ahead.len() >= declared {
+        let declared = self.declared_length(&self.read_ahead.clone(), read_context)?;
+        self.read_ahead.advance(PREFIX_BYTES);
+        if self.read_ahead.len() >= declared {
             // Copied, so that a small frame kept for long does not keep its neighbours.
-            let frame = Bytes::copy_from_slice(&self.ahead[..declared]);
-            self.ahead.advance(declared);
-            if self.ahead.is_empty() {
-                self.ahead = Bytes::new();
+            let frame = Bytes::copy_from_slice(&self.read_ahead[..declared]);
+            self.read_ahead.advance(declared);
+            if self.read_ahead.is_empty() {
+                self.read_ahead = Bytes::new();
             }
-            self.note_frame(declared);
+            self.record_frame_size(declared);
             return Ok(Some(frame));
         }
-        let begun = std::mem::take(&mut self.ahead);
-        self.partial = Some(Box::new(Partial {
+        let begun = std::mem::take(&mut self.read_ahead);
+        self.partial = Some(Box::new(PartialFrame {
             buffer: BytesMut::from(&begun[..]),
             declared,
-            expects: shared.expects,
-            lease: Lease::empty(&shared.budget),
-            pace: Pace::begin(begun.len()),
+            kind: read_context.kind,
+            lease: BudgetLease::empty(&read_context.budget),
+            rate: ReceiveRate::begin(begun.len()),
         }));
         Ok(None)
     }
 
-    /// The length a frame declares, if it may be that long.
-    fn declared(&mut self, bytes: &[u8], shared: &Shared) -> Result<usize, FrameError> {
+    /// The length that a frame declares, if it is allowed.
+    fn declared_length(
+        &mut self,
+        bytes: &[u8],
+        read_context: &FrameReadContext,
+    ) -> Result<usize, FrameReadError> {
         let prefix = [bytes[0], bytes[1], bytes[2], bytes[3]];
-        if !self.opened && shared.expects == Expects::Requests {
+        if !self.protocol_checked && read_context.kind == FrameKind::Requests {
             if let Some(name) = foreign_protocol(prefix) {
-                return Err(FrameError::Foreign(name));
+                return Err(FrameReadError::ForeignProtocol(name));
             }
-            self.opened = true;
+            self.protocol_checked = true;
         }
         let declared = i32::from_be_bytes(prefix);
         match usize::try_from(declared) {
-            Ok(length) if length <= shared.max_bytes => Ok(length),
-            _ => Err(FrameError::TooLong {
+            Ok(length) if length <= read_context.max_bytes => Ok(length),
+            _ => Err(FrameReadError::TooLong {
                 declared: i64::from(declared),
-                limit: shared.max_bytes,
+                limit: read_context.max_bytes,
             }),
         }
     }
 
-    /// Receives the rest of the frame under way, straight into its own buffer.
+    /// Receives the rest of the partial frame directly into its own buffer.
     async fn finish_partial(
         &mut self,
         stream: &Transport,
-        slot: &Slot,
-        shared: &Shared,
-    ) -> Result<Bytes, FrameError> {
-        let proven = self.proven;
-        let partial = self
-            .partial
-            .as_mut()
-            .expect("called with a frame under way");
+        slot: &ConnectionSlot,
+        read_context: &FrameReadContext,
+    ) -> Result<Bytes, FrameReadError> {
+        let max_frame_seen = self.max_frame_seen;
+        let partial = self.partial.as_mut().expect("called with a partial frame");
         while partial.buffer.len() < partial.declared {
-            partial.make_room(proven).await?;
+            partial.grow_buffer(max_frame_seen).await?;
             match partial.receive(stream) {
                 Ok(0) => {
-                    return Err(FrameError::ClosedInside {
+                    return Err(FrameReadError::ClosedMidFrame {
                         declared: partial.declared,
                     });
                 }
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    partial.wait(stream, slot, &shared.budget).await?;
+                    partial.wait(stream, slot, &read_context.budget).await?;
                 }
                 Err(error) => return Err(error.into()),
             }
         }
-        let partial = self.partial.take().expect("still under way");
-        self.note_frame(partial.declared);
+        let partial = self
+            .partial
+            .take()
+            .expect("the partial frame is still there");
+        self.record_frame_size(partial.declared);
         Ok(partial.buffer.freeze())
     }
 
-    fn note_frame(&mut self, bytes: usize) {
-        self.proven = self.proven.max(bytes);
-        self.usual = bytes.max(self.usual / 2);
+    fn record_frame_size(&mut self, bytes: usize) {
+        self.max_frame_seen = self.max_frame_seen.max(bytes);
+        self.recent_frame_bytes = bytes.max(self.recent_frame_bytes / 2);
     }
 }
 
-impl Partial {
-    /// Makes sure there is room for more: four times what has come, or what this client has proven to
-    /// send, never more than declared.
-    async fn make_room(&mut self, proven: usize) -> Result<(), FrameError> {
+impl PartialFrame {
+    /// Grows a full buffer to four times what has arrived, or to the longest frame that this client has sent, but never
+    /// beyond the declared length.
+    async fn grow_buffer(&mut self, max_frame_seen: usize) -> Result<(), FrameReadError> {
         let received = self.buffer.len();
         if received < self.buffer.capacity() {
             return Ok(());
         }
         self.check_api()?;
-        let unproven = received.saturating_mul(4).max(FREE_FRAME_BYTES);
-        let target = self.declared.min(unproven.max(proven));
-        let granted = target <= FREE_FRAME_BYTES || self.lease.grow_to(target, BUDGET_WAIT).await;
+        let unproven = received.saturating_mul(4).max(UNBUDGETED_FRAME_BYTES);
+        let target = self.declared.min(unproven.max(max_frame_seen));
+        let granted =
+            target <= UNBUDGETED_FRAME_BYTES || self.lease.grow_to(target, BUDGET_TIMEOUT).await;
         if !granted {
-            return Err(FrameError::NoMemory {
+            return Err(FrameReadError::NoMemory {
                 declared: self.declared,
             });
         }
-        // Time spent waiting for memory is not the client's.
-        self.pace = Pace::begin(received);
+        // Time spent waiting for memory does not count against the client.
+        self.rate = ReceiveRate::begin(received);
         let mut larger = BytesMut::with_capacity(target);
         larger.extend_from_slice(&self.buffer);
         self.buffer = larger;
@@ -306,83 +314,83 @@ impl Partial {
     }
 
     /// Refuses a long frame whose API has only short ones.
-    fn check_api(&self) -> Result<(), FrameError> {
-        let short = self.declared <= UNKNOWN_FRAME_BYTES || self.buffer.len() < 2;
-        if short || self.expects == Expects::Answers {
+    fn check_api(&self) -> Result<(), FrameReadError> {
+        let short = self.declared <= MAX_UNCHECKED_FRAME_BYTES || self.buffer.len() < 2;
+        if short || self.kind == FrameKind::Responses {
             return Ok(());
         }
         let api = i16::from_be_bytes([self.buffer[0], self.buffer[1]]);
-        if api == PRODUCE || self.declared <= PLAIN_FRAME_BYTES {
+        if api == PRODUCE || self.declared <= MAX_NON_PRODUCE_FRAME_BYTES {
             return Ok(());
         }
-        Err(FrameError::TooLong {
+        Err(FrameReadError::TooLong {
             declared: i64::try_from(self.declared).unwrap_or(i64::MAX),
-            limit: PLAIN_FRAME_BYTES,
+            limit: MAX_NON_PRODUCE_FRAME_BYTES,
         })
     }
 
     fn receive(&mut self, stream: &Transport) -> io::Result<usize> {
-        let room =
+        let capacity =
             (self.buffer.capacity() - self.buffer.len()).min(self.declared - self.buffer.len());
-        stream.try_read_buf(&mut (&mut self.buffer).limit(room))
+        stream.try_read_buf(&mut (&mut self.buffer).limit(capacity))
     }
 
     /// Waits for more bytes, unless the client sends nothing, or too little while others need memory.
     async fn wait(
         &mut self,
         stream: &Transport,
-        slot: &Slot,
+        slot: &ConnectionSlot,
         budget: &FrameBudget,
-    ) -> Result<(), FrameError> {
+    ) -> Result<(), FrameReadError> {
         let declared = self.declared;
-        let deadline = Instant::now() + FRAME_STALL;
+        let deadline = Instant::now() + FRAME_STALL_TIMEOUT;
         loop {
-            if self.is_slow() && budget.under_pressure() {
-                return Err(FrameError::TooSlow { declared });
+            if self.is_slow() && budget.is_under_pressure() {
+                return Err(FrameReadError::TooSlow { declared });
             }
             tokio::select! {
                 ready = slot.readable_or_closed(stream) => return match ready? {
-                    Ready::Readable => Ok(()),
-                    Ready::Closing => Err(FrameError::Closed),
+                    SlotReadiness::Readable => Ok(()),
+                    SlotReadiness::Closing => Err(FrameReadError::Closed),
                 },
                 () = tokio::time::sleep_until(deadline) => {
-                    return Err(FrameError::Stalled { declared });
+                    return Err(FrameReadError::Stalled { declared });
                 }
-                () = budget.pressed() => {}
-                () = tokio::time::sleep(PACE_WINDOW), if budget.under_pressure() => {}
+                () = budget.wait_for_pressure() => {}
+                () = tokio::time::sleep(RATE_WINDOW), if budget.is_under_pressure() => {}
             }
         }
     }
 
-    /// Whether it holds memory and comes too slowly to keep it while others wait.
+    /// Whether the frame holds memory and arrives too slowly to keep it while others wait.
     fn is_slow(&mut self) -> bool {
         let held = self.lease.bytes() as u64;
-        let needed = SLOW_FRAME_RATE.max(held / PRESSED_FILL_S);
+        let needed = MIN_FRAME_BYTES_PER_S.max(held / MAX_FILL_TIME_S);
         held > 0
             && self
-                .pace
+                .rate
                 .is_below(needed, Instant::now(), self.buffer.len())
     }
 }
 
-impl Pace {
-    fn begin(received: usize) -> Pace {
+impl ReceiveRate {
+    fn begin(received: usize) -> ReceiveRate {
         let now = (Instant::now(), received);
-        Pace {
+        ReceiveRate {
             older: now,
             newer: now,
         }
     }
 
-    /// Whether less than `needed` bytes per second came lately. Nothing is said of the first window.
+    /// Whether fewer than `needed` bytes per second arrived recently. It is always false in the first window.
     fn is_below(&mut self, needed: u64, now: Instant, received: usize) -> bool {
-        if now - self.newer.0 >= PACE_WINDOW {
+        if now - self.newer.0 >= RATE_WINDOW {
             self.older = self.newer;
             self.newer = (now, received);
         }
         let (since, before) = self.older;
         let expected = u128::from(needed) * (now - since).as_millis() / 1000;
-        now - since >= PACE_WINDOW && ((received - before) as u128) < expected
+        now - since >= RATE_WINDOW && ((received - before) as u128) < expected
     }
 }
 
@@ -411,7 +419,11 @@ mod tests {
     }
 
     /// Sends `bytes` in pieces of `step`, reads until an error, returns the frames and the error.
-    async fn read_all(bytes: Vec<u8>, step: usize, shared: &Shared) -> (Vec<Bytes>, FrameError) {
+    async fn read_all(
+        bytes: Vec<u8>,
+        step: usize,
+        read_context: &FrameReadContext,
+    ) -> (Vec<Bytes>, FrameReadError) {
         let (mut client, server) = Transport::pair().await;
         let sending = async move {
             for piece in bytes.chunks(step) {
@@ -423,11 +435,11 @@ mod tests {
             }
         };
         let reading = async {
-            let slot = Slot::default();
+            let slot = ConnectionSlot::default();
             let mut reader = FrameReader::default();
             let mut frames = Vec::new();
             loop {
-                match reader.next(&server, &slot, shared).await {
+                match reader.next(&server, &slot, read_context).await {
                     Ok(frame) => frames.push(frame),
                     Err(error) => return (frames, error),
                 }
@@ -438,29 +450,29 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn frames_of_all_sizes_arrive_whole_however_they_are_cut() {
+    async fn frames_of_all_sizes_arrive_whole_however_they_are_split() {
         let bodies: Vec<Vec<u8>> = [8, 9, 70_000, 12, 300_000, 8, 65_532, 65_536, 2_000_000]
             .map(body)
             .into();
         let bytes: Vec<u8> = bodies.iter().flat_map(|body| framed(body)).collect();
         for step in [7_919, 65_540, 1_000_000, bytes.len()] {
-            let shared = Shared::new(REQUEST_MAX_BYTES);
-            let (frames, end) = read_all(bytes.clone(), step, &shared).await;
-            assert!(matches!(end, FrameError::Closed), "{end}");
+            let read_context = FrameReadContext::new(REQUEST_MAX_BYTES);
+            let (frames, end) = read_all(bytes.clone(), step, &read_context).await;
+            assert!(matches!(end, FrameReadError::Closed), "{end}");
             assert!(frames.iter().eq(bodies.iter()), "step {step}");
         }
     }
 
     #[tokio::test]
     async fn a_frame_byte_by_byte_is_still_one_frame() {
-        let shared = Shared::new(REQUEST_MAX_BYTES);
-        let (frames, _) = read_all(framed(&body(40)), 1, &shared).await;
+        let read_context = FrameReadContext::new(REQUEST_MAX_BYTES);
+        let (frames, _) = read_all(framed(&body(40)), 1, &read_context).await;
         assert_eq!(frames, [body(40)]);
     }
 
     #[tokio::test]
     async fn foreign_protocols_and_long_frames_are_refused_at_their_fourth_byte() {
-        let shared = Shared::new(1_000_000);
+        let read_context = FrameReadContext::new(1_000_000);
         let cases: [(&[u8], &str); 4] = [
             (b"GET ", "HTTP"),
             (&[0x16, 3, 1, 2], "TLS"),
@@ -468,46 +480,48 @@ mod tests {
             (&[0xff, 0xff, 0xff, 0xff], "-1 bytes"),
         ];
         for (bytes, expected) in cases {
-            let (frames, error) = read_all(bytes.to_vec(), 4, &shared).await;
+            let (frames, error) = read_all(bytes.to_vec(), 4, &read_context).await;
             assert!(frames.is_empty());
             assert!(error.to_string().contains(expected), "{error}");
-            assert!(!error.is_ordinary());
+            assert!(!error.is_benign());
         }
     }
 
     #[tokio::test]
     async fn a_long_frame_of_an_api_with_short_ones_is_refused_once_its_header_is_there() {
-        let shared = Shared::new(REQUEST_MAX_BYTES);
-        let mut bytes = (PLAIN_FRAME_BYTES as u32 + 1).to_be_bytes().to_vec();
+        let read_context = FrameReadContext::new(REQUEST_MAX_BYTES);
+        let mut bytes = (MAX_NON_PRODUCE_FRAME_BYTES as u32 + 1)
+            .to_be_bytes()
+            .to_vec();
         bytes.extend_from_slice(&[0, 3, 0, 12, 0, 0, 0, 1]);
-        let (_, error) = read_all(bytes, 12, &shared).await;
-        assert!(matches!(error, FrameError::TooLong { .. }), "{error}");
+        let (_, error) = read_all(bytes, 12, &read_context).await;
+        assert!(matches!(error, FrameReadError::TooLong { .. }), "{error}");
     }
 
     #[tokio::test]
-    async fn an_answer_may_be_long_and_begin_with_any_number() {
-        let shared = Shared::for_answers();
-        let long = vec![3; PLAIN_FRAME_BYTES + 1];
+    async fn a_response_may_be_long_and_begin_with_any_number() {
+        let read_context = FrameReadContext::for_responses();
+        let long = vec![3; MAX_NON_PRODUCE_FRAME_BYTES + 1];
         let mut bytes = framed(&long);
-        // A length that would be a foreign greeting among requests.
+        // In a request this length would be taken for a foreign protocol.
         bytes.extend_from_slice(b"GET ");
-        let (frames, end) = read_all(bytes, 1_000_000, &shared).await;
+        let (frames, end) = read_all(bytes, 1_000_000, &read_context).await;
         assert_eq!(frames, [long]);
-        assert!(matches!(end, FrameError::TooLong { .. }), "{end}");
+        assert!(matches!(end, FrameReadError::TooLong { .. }), "{end}");
     }
 
     #[tokio::test]
     async fn what_is_only_declared_is_not_allocated() {
         let (mut client, server) = Transport::pair().await;
-        let shared = Shared::new(REQUEST_MAX_BYTES);
-        let slot = Slot::default();
+        let read_context = FrameReadContext::new(REQUEST_MAX_BYTES);
+        let slot = ConnectionSlot::default();
         let mut reader = FrameReader::default();
         let mut bytes = (REQUEST_MAX_BYTES as u32).to_be_bytes().to_vec();
         bytes.extend_from_slice(&body(20_000));
         client.write_all(&bytes).await.unwrap();
         let waited = tokio::time::timeout(
             Duration::from_millis(50),
-            reader.next(&server, &slot, &shared),
+            reader.next(&server, &slot, &read_context),
         );
         assert!(waited.await.is_err(), "the rest never comes");
         let partial = reader.partial.as_ref().unwrap();
@@ -518,28 +532,28 @@ mod tests {
 
     #[test]
     fn a_frame_that_came_quickly_once_is_slow_a_window_after_it_stalled() {
-        let mut pace = Pace::begin(0);
+        let mut pace = ReceiveRate::begin(0);
         let begun = pace.older.0;
         let at = |ms: u64| begun + Duration::from_millis(ms);
         let received = 17 << 20;
-        assert!(!pace.is_below(SLOW_FRAME_RATE, at(900), received));
-        assert!(!pace.is_below(SLOW_FRAME_RATE, at(1_100), received));
-        assert!(!pace.is_below(SLOW_FRAME_RATE, at(1_900), received + 1));
-        assert!(pace.is_below(SLOW_FRAME_RATE, at(2_200), received + 2));
-        // One that goes on is not.
-        let mut pace = Pace::begin(0);
+        assert!(!pace.is_below(MIN_FRAME_BYTES_PER_S, at(900), received));
+        assert!(!pace.is_below(MIN_FRAME_BYTES_PER_S, at(1_100), received));
+        assert!(!pace.is_below(MIN_FRAME_BYTES_PER_S, at(1_900), received + 1));
+        assert!(pace.is_below(MIN_FRAME_BYTES_PER_S, at(2_200), received + 2));
+        // A frame that keeps arriving is not slow.
+        let mut pace = ReceiveRate::begin(0);
         let begun = pace.older.0;
         for tenth in 0..100 {
             let now = begun + Duration::from_millis(100 * tenth);
-            assert!(!pace.is_below(SLOW_FRAME_RATE, now, 7_000 * tenth as usize));
+            assert!(!pace.is_below(MIN_FRAME_BYTES_PER_S, now, 7_000 * tenth as usize));
         }
     }
 
     /// Three clients send the beginning of a long frame and then a byte now and then.
     #[tokio::test]
     async fn clients_that_hold_memory_and_stall_give_way_to_one_that_sends() {
-        let shared = Shared::of(
-            Expects::Requests,
+        let read_context = FrameReadContext::with_budget(
+            FrameKind::Requests,
             REQUEST_MAX_BYTES,
             FrameBudget::new(1_000_000),
         );
@@ -554,13 +568,13 @@ mod tests {
                     let _ = client.write_all(&[0]).await;
                 }
             };
-            let slot = Slot::default();
+            let slot = ConnectionSlot::default();
             let mut reader = FrameReader::default();
             tokio::select! {
                 () = trickle => {}
-                read = reader.next(&server, &slot, &shared) => {
+                read = reader.next(&server, &slot, &read_context) => {
                     let error = read.expect_err("it never comes whole");
-                    assert!(matches!(error, FrameError::TooSlow { .. }), "{error}");
+                    assert!(matches!(error, FrameReadError::TooSlow { .. }), "{error}");
                     drop(reader);
                     std::future::pending::<()>().await;
                 }
@@ -569,10 +583,10 @@ mod tests {
         let honest = async {
             tokio::time::sleep(Duration::from_millis(300)).await;
             assert!(
-                shared.budget.under_pressure()
-                    || !Lease::empty(&shared.budget).try_grow_to(300_000)
+                read_context.budget.is_under_pressure()
+                    || !BudgetLease::empty(&read_context.budget).try_grow_to(300_000)
             );
-            let read = read_all(framed(&body(500_000)), 50_000, &shared);
+            let read = read_all(framed(&body(500_000)), 50_000, &read_context);
             tokio::time::timeout(Duration::from_secs(5), read).await
         };
         tokio::select! {

@@ -1,33 +1,33 @@
-//! A broker's death from outside, as `kill -9` ends a process.
+//! Kills a broker from outside, as `kill -9` kills a process.
 //!
-//! Guarantees that none of the broker's effects is carried out after the kill, and that its sockets are reset instead of
-//! closed gracefully. It cannot interrupt a call into the broker; the end comes at the call's return, before its effects.
+//! None of the broker's effects is executed after the kill, and its sockets are reset instead of closed gracefully. A
+//! call into the broker cannot be interrupted; the kill takes effect when the call returns, before its effects.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::Notify;
 
-/// Thrown once by whoever started the broker.
+/// Triggered once by the owner of the broker's thread.
 #[derive(Debug, Default)]
 pub struct KillSwitch {
-    thrown: AtomicBool,
-    rung: Notify,
+    triggered: AtomicBool,
+    notify: Notify,
 }
 
 impl KillSwitch {
-    pub fn throw(&self) {
-        self.thrown.store(true, Ordering::Release);
-        self.rung.notify_one();
+    pub fn trigger(&self) {
+        self.triggered.store(true, Ordering::Release);
+        self.notify.notify_one();
     }
 
-    pub fn is_thrown(&self) -> bool {
-        self.thrown.load(Ordering::Acquire)
+    pub fn is_triggered(&self) -> bool {
+        self.triggered.load(Ordering::Acquire)
     }
 
-    /// Waits until it is thrown. One at a time may wait.
+    /// Waits until the switch is triggered. Only one task may wait at a time.
     pub async fn wait(&self) {
-        while !self.is_thrown() {
-            self.rung.notified().await;
+        while !self.is_triggered() {
+            self.notify.notified().await;
         }
     }
 }

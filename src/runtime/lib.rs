@@ -10,101 +10,101 @@ mod clock;
 mod connection;
 mod driver;
 mod flush;
+mod foreign_protocols;
 mod frame_reader;
 mod kill;
 mod limits;
 mod listener;
 mod open_files;
-mod opening;
 mod peers;
-mod pictures;
 mod response;
 mod slot;
+mod snapshots;
 mod stalls;
 mod transport;
 
 use std::any::Any;
 
-pub use broker_thread::{BrokerStart, BrokerThread, Medium, Order};
-pub use clock::{Clock, Course, Pace};
+pub use broker_thread::{BrokerThread, BrokerThreadCommand, BrokerThreadConfig, StorageMode};
+pub use clock::{ClockSpeed, ClusterClock, TimeScale};
 use klar_base::ids::{BrokerId, Time};
-use klar_broker::BrokerPicture;
+use klar_broker::BrokerStateSnapshot;
 use klar_inspect::{EventKind, HeldMessage};
-pub use limits::PICTURE_INTERVAL;
-pub use listener::{BindError, Listeners, Port, PortRow, bind_row};
+pub use limits::SNAPSHOT_INTERVAL;
+pub use listener::{BindError, BoundPortRange, ListenSockets, ReservedPort, bind_port_range};
 pub use open_files::{connections_allowed, raise_limit};
-pub use peers::{Gate, Neighbours};
+pub use peers::{HoldPolicy, PeerDirectory};
 pub use stalls::StallBoard;
 use tokio::sync::mpsc;
 
-/// What a broker's thread says.
+/// A message from a broker's thread to the cluster.
 #[derive(Debug)]
-pub enum Report {
+pub enum BrokerThreadEvent {
     /// Clients are served from now on.
     Ready,
-    /// The cluster counts on this broker. Not `known`: it has waited long enough for that.
+    /// The broker is live in the cluster, or, if `known` is false, has timed out waiting for that.
     Joined {
         known: bool,
     },
-    Note {
+    Event {
         time: Time,
         kind: EventKind,
     },
-    /// `look` is the newest numbered look before it was built.
-    Picture {
-        picture: Box<BrokerPicture>,
-        look: u64,
+    /// `request_id` is the newest numbered snapshot request before the snapshot was built.
+    Snapshot {
+        snapshot: Box<BrokerStateSnapshot>,
+        request_id: u64,
     },
-    /// Somebody looked, and nothing has changed since the last picture.
-    Same,
-    /// A message to or from another broker waits until it is let through. Tickets count up.
+    /// A snapshot was requested, and nothing has changed since the last one.
+    Unchanged,
+    /// A message to or from another broker is held until it is released. Tickets count up.
     Held {
         ticket: u64,
         message: HeldMessage,
     },
-    /// It does not wait any more.
-    LetGo {
+    /// A held message was released.
+    Released {
         ticket: u64,
     },
-    /// The thread's last word, and the broker's files.
-    Ended(Ended, Medium),
+    /// The thread's last message, with the broker's files.
+    Exited(BrokerExit, StorageMode),
 }
 
-/// A report and whose it is.
+/// An event from a broker's thread, with its sender.
 #[derive(Debug)]
-pub struct Told {
+pub struct BrokerReport {
     pub broker: BrokerId,
-    /// Tells a broker from the one that ran before it under the same number.
+    /// Distinguishes a broker from the one that ran before it under the same id.
     pub run: u64,
-    pub report: Report,
+    pub event: BrokerThreadEvent,
 }
 
-/// Where a broker's thread reports to.
+/// Sends a broker thread's reports to the cluster.
 #[derive(Debug, Clone)]
-struct Reports {
+struct ReportSender {
     broker: BrokerId,
     run: u64,
-    queue: mpsc::Sender<Told>,
+    queue: mpsc::Sender<BrokerReport>,
 }
 
-impl Reports {
-    /// False when the report was not taken.
-    fn send(&self, report: Report) -> bool {
-        self.queue.try_send(self.tell(report)).is_ok()
+impl ReportSender {
+    /// Returns false if the queue did not accept the report.
+    fn send(&self, report: BrokerThreadEvent) -> bool {
+        self.queue.try_send(self.wrap(report)).is_ok()
     }
 
-    fn tell(&self, report: Report) -> Told {
-        Told {
+    fn wrap(&self, event: BrokerThreadEvent) -> BrokerReport {
+        BrokerReport {
             broker: self.broker,
             run: self.run,
-            report,
+            event,
         }
     }
 }
 
 /// How a broker's thread ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Ended {
+pub enum BrokerExit {
     Clean,
     /// It never served: its directory or port could not be opened.
     Failed {
@@ -114,7 +114,7 @@ pub enum Ended {
     Crashed {
         message: String,
     },
-    /// Somebody threw its switch.
+    /// Its kill switch was triggered.
     Killed,
 }
 

@@ -1,24 +1,24 @@
-//! The port clients connect to.
+//! Binds the ports that clients connect to, and accepts their connections.
 //!
-//! `localhost` is `::1` to some clients and 127.0.0.1 to others, so a port on one loopback address is one on the
-//! other, too, if this machine has both.
+//! `localhost` is `::1` to some clients and 127.0.0.1 to others, so a port on one loopback address is also bound on the
+//! other, if this machine has both.
 //!
-//! Guarantees a backlog that takes 10,000 clients at once, and that running out of file descriptors
-//! slows accepting down instead of spinning. It closes what is over the limit; it never ends by itself.
+//! The backlog takes 10,000 clients at once, and running out of file descriptors slows accepting down instead of
+//! spinning. The accept loop closes connections over the limit and never ends by itself.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
 
 use klar_base::ids::BrokerId;
-use klar_system::{HOLD, Hold};
+use klar_system::{PORT_RESERVATION, PortReservation};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpListener;
 use tokio::task::spawn_local;
 
 use super::connection;
-use super::driver::Driver;
-use super::limits::{ACCEPT_REST, LISTEN_BACKLOG, PORTS_TRIED};
+use super::driver::BrokerDriver;
+use super::limits::{ACCEPT_BACKOFF, LISTEN_BACKLOG, PORTS_TRIED};
 use super::transport::Transport;
 
 /// Why no port could be opened.
@@ -49,31 +49,32 @@ pub enum BindError {
 }
 
 /// The sockets that listen on one port, one per address.
-pub type Listeners = Vec<std::net::TcpListener>;
+pub type ListenSockets = Vec<std::net::TcpListener>;
 
-/// A port that stays ours while nobody listens on it, so that a broker that died comes back on it.
+/// A port that stays reserved while nothing listens on it, so that a dead broker can come back on it.
 #[derive(Debug)]
-pub struct Port {
+pub struct ReservedPort {
     address: SocketAddr,
     /// The same port on the other loopback address.
     other: Option<SocketAddr>,
-    /// Bound and not listening: whoever connects is refused, whoever wants the port is turned away.
+    /// Sockets that are bound but not listening, so that connections are refused and other programs cannot bind the
+    /// port.
     held: Vec<Socket>,
 }
 
-impl Port {
-    /// Takes a port and listens on it; 0 is any free one.
+impl ReservedPort {
+    /// Binds a port and listens on it; 0 is any free one.
     ///
     /// # Errors
-    /// Another program has the port, on the address itself or on the other loopback address; or the address is not
-    /// this machine's.
-    pub fn take(wished: SocketAddr) -> io::Result<(Port, Listeners)> {
-        let mut port = Port {
-            address: wished,
+    /// Another program has the port, on the address itself or on the other loopback address; or the address is not this
+    /// machine's.
+    pub fn bind(requested: SocketAddr) -> io::Result<(ReservedPort, ListenSockets)> {
+        let mut port = ReservedPort {
+            address: requested,
             other: None,
             held: Vec::new(),
         };
-        let listener = port.reserve(wished).and_then(listen)?;
+        let listener = port.reserve(requested).and_then(listen)?;
         port.address = listener.local_addr()?;
         let mut listeners = vec![listener];
         let other = other_loopback(port.address.ip());
@@ -83,32 +84,32 @@ impl Port {
                     port.other = Some(other);
                     listeners.push(listener);
                 }
-                // A client that looks there would find the other program.
+                // A client that tries that address would reach the other program.
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err(error),
-                Err(error) => tracing::debug!("nobody can connect to {other}: {error}"),
+                Err(error) => tracing::debug!("cannot listen on {other}: {error}"),
             }
         }
         Ok((port, listeners))
     }
 
-    /// Keeps an address from other programs, where the system allows to listen on it all the same.
-    fn reserve(&mut self, wished: SocketAddr) -> io::Result<SocketAddr> {
-        if HOLD != Hold::Beside {
-            return Ok(wished);
+    /// Reserves an address against other programs, on systems that still allow listening on it.
+    fn reserve(&mut self, requested: SocketAddr) -> io::Result<SocketAddr> {
+        if PORT_RESERVATION != PortReservation::Alongside {
+            return Ok(requested);
         }
-        let held = bound(wished)?;
-        let address = held.local_addr()?.as_socket().unwrap_or(wished);
+        let held = bind_socket(requested)?;
+        let address = held.local_addr()?.as_socket().unwrap_or(requested);
         self.held.push(held);
         Ok(address)
     }
 
-    /// Keeps the port from other programs from now on: to be called once nobody listens on it any more.
+    /// Reserves the port against other programs. Call it once nothing listens on it any more.
     pub fn hold(&mut self) {
-        if HOLD != Hold::Between {
+        if PORT_RESERVATION != PortReservation::WhileClosed {
             return;
         }
         for address in self.addresses() {
-            match bound(address) {
+            match bind_socket(address) {
                 Ok(held) => self.held.push(held),
                 Err(error) => tracing::warn!("another program may take {address}: {error}"),
             }
@@ -120,12 +121,12 @@ impl Port {
         self.address
     }
 
-    /// Listens on it again.
+    /// Listens on the port again.
     ///
     /// # Errors
-    /// Somebody listens on it: the broker itself, or a program that was quicker.
-    pub fn listen(&mut self) -> io::Result<Listeners> {
-        if HOLD == Hold::Between {
+    /// The port is in use, by the broker itself or by a program that was quicker.
+    pub fn listen(&mut self) -> io::Result<ListenSockets> {
+        if PORT_RESERVATION == PortReservation::WhileClosed {
             self.held.clear();
         }
         self.addresses().map(listen).collect()
@@ -136,7 +137,7 @@ impl Port {
     }
 }
 
-/// Where clients may look for `localhost` if they do not find it at this address.
+/// The other address at which clients may look for `localhost`.
 fn other_loopback(address: IpAddr) -> Option<IpAddr> {
     match address {
         IpAddr::V4(ip) if ip == Ipv4Addr::LOCALHOST || ip.is_unspecified() => {
@@ -148,35 +149,38 @@ fn other_loopback(address: IpAddr) -> Option<IpAddr> {
     }
 }
 
-/// Ports in a row, and those other programs have that were tried before.
+/// Consecutive bound ports, and the ports tried before that other programs have.
 #[derive(Debug)]
-pub struct PortRow {
-    pub ports: Vec<(Port, Listeners)>,
+pub struct BoundPortRange {
+    pub ports: Vec<(ReservedPort, ListenSockets)>,
     pub taken: Vec<u16>,
 }
 
-/// Listens on as many ports in a row, beginning at `port` or as soon after it as they are free; 0 is
-/// anywhere.
+/// Listens on `count` consecutive ports, starting at `port` or at the first free range after it; 0 is anywhere.
 ///
 /// # Errors
-/// The address is not ours, or there is no such row among the ports tried.
-pub fn bind_row(address: IpAddr, port: u16, count: u16) -> Result<PortRow, BindError> {
+/// The address is not this machine's, or no such range is free among the ports tried.
+pub fn bind_port_range(
+    address: IpAddr,
+    port: u16,
+    count: u16,
+) -> Result<BoundPortRange, BindError> {
     if port.checked_add(count.saturating_sub(1)).is_none() {
         return Err(BindError::NoRoom { first: port, count });
     }
     let mut first = port;
     let mut tried = Vec::new();
     for _ in 0..=PORTS_TRIED {
-        match row(address, first, count) {
+        match bind_exact_range(address, first, count) {
             Ok(ports) => {
                 let taken = tried;
-                return Ok(PortRow { ports, taken });
+                return Ok(BoundPortRange { ports, taken });
             }
             Err((taken, cause)) if cause.kind() == io::ErrorKind::AddrInUse => {
                 if port != 0 {
                     tried.push(taken);
                 }
-                // Behind the one that is taken; without a wish, anywhere else.
+                // Continue after the port that is taken, or anywhere if no port was requested.
                 first = match port {
                     0 => 0,
                     _ => taken.saturating_add(1),
@@ -198,13 +202,13 @@ pub fn bind_row(address: IpAddr, port: u16, count: u16) -> Result<PortRow, BindE
     })
 }
 
-/// Listens on exactly these ports; or which of them cannot be had, and why.
-fn row(
+/// Listens on exactly these ports, or returns the one that failed and why.
+fn bind_exact_range(
     address: IpAddr,
     first: u16,
     count: u16,
-) -> Result<Vec<(Port, Listeners)>, (u16, io::Error)> {
-    let mut ports: Vec<(Port, Listeners)> = Vec::new();
+) -> Result<Vec<(ReservedPort, ListenSockets)>, (u16, io::Error)> {
+    let mut ports: Vec<(ReservedPort, ListenSockets)> = Vec::new();
     for _ in 0..count {
         let next = match ports.last() {
             Some((port, _)) => port.address().port().checked_add(1),
@@ -212,19 +216,20 @@ fn row(
         };
         let taken = || (u16::MAX, io::ErrorKind::AddrInUse.into());
         let next = next.ok_or_else(taken)?;
-        let port = Port::take(SocketAddr::new(address, next)).map_err(|error| (next, error))?;
+        let port =
+            ReservedPort::bind(SocketAddr::new(address, next)).map_err(|error| (next, error))?;
         ports.push(port);
     }
     Ok(ports)
 }
 
 fn listen(address: SocketAddr) -> io::Result<std::net::TcpListener> {
-    let socket = bound(address)?;
+    let socket = bind_socket(address)?;
     socket.listen(LISTEN_BACKLOG)?;
     Ok(socket.into())
 }
 
-fn bound(address: SocketAddr) -> io::Result<Socket> {
+fn bind_socket(address: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(
         Domain::for_address(address),
         Type::STREAM,
@@ -238,26 +243,32 @@ fn bound(address: SocketAddr) -> io::Result<Socket> {
 /// Accepts clients until dropped, at most `allowed` at a time. `is_own` tells klar's own from others.
 pub async fn accept(
     listener: TcpListener,
-    driver: Rc<Driver>,
+    driver: Rc<BrokerDriver>,
     allowed: usize,
     is_own: impl Fn(SocketAddr) -> bool,
 ) {
     loop {
-        match Transport::accept(&listener, &driver.switch).await {
-            Ok((stream, peer)) => welcome(&driver, stream, peer, allowed, is_own(peer)),
-            Err(error) if is_of_one_client(&error) => {}
+        match Transport::accept(&listener, &driver.kill_switch).await {
+            Ok((stream, peer)) => admit_connection(&driver, stream, peer, allowed, is_own(peer)),
+            Err(error) if is_per_connection_error(&error) => {}
             Err(error) => {
                 tracing::warn!("cannot accept: {error}");
-                tokio::time::sleep(ACCEPT_REST).await;
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
 }
 
-fn welcome(driver: &Rc<Driver>, stream: Transport, peer: SocketAddr, allowed: usize, own: bool) {
-    if driver.connections() >= allowed && !own {
+fn admit_connection(
+    driver: &Rc<BrokerDriver>,
+    stream: Transport,
+    peer: SocketAddr,
+    allowed: usize,
+    own: bool,
+) {
+    if driver.connection_count() >= allowed && !own {
         drop(stream);
-        driver.note_refusal(
+        driver.report_refused_connection(
             peer,
             format!("{allowed} connections are open, as many as the limit on open files allows"),
         );
@@ -266,8 +277,8 @@ fn welcome(driver: &Rc<Driver>, stream: Transport, peer: SocketAddr, allowed: us
     spawn_local(connection::serve(Rc::clone(driver), stream, peer, own));
 }
 
-/// The client went away between its knock and our answer.
-fn is_of_one_client(error: &io::Error) -> bool {
+/// Whether the error concerns only one client, which disconnected before it was accepted.
+fn is_per_connection_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::ConnectionAborted
@@ -283,10 +294,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_begins_behind_a_taken_port() {
-        let taken = bind_row(Ipv4Addr::LOCALHOST.into(), 0, 1).unwrap().ports;
+    fn a_port_range_starts_after_a_taken_port() {
+        let taken = bind_port_range(Ipv4Addr::LOCALHOST.into(), 0, 1)
+            .unwrap()
+            .ports;
         let port = taken[0].0.address().port();
-        let row = bind_row(Ipv4Addr::LOCALHOST.into(), port, 3).unwrap();
+        let row = bind_port_range(Ipv4Addr::LOCALHOST.into(), port, 3).unwrap();
         assert_eq!(row.taken[0], port);
         let ports = row.ports.iter().map(|(port, _)| port.address().port());
         let ports: Vec<u16> = ports.collect();
@@ -296,13 +309,13 @@ mod tests {
 
     #[test]
     fn a_port_nobody_listens_on_refuses_and_can_be_listened_on_again() {
-        let (mut port, listeners) = Port::take((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        let (mut port, listeners) = ReservedPort::bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
         assert!(port.listen().is_err(), "it is listened on");
         drop(listeners);
         port.hold();
         for address in port.addresses() {
             assert!(std::net::TcpStream::connect(address).is_err());
-            if HOLD == Hold::Between {
+            if PORT_RESERVATION == PortReservation::WhileClosed {
                 assert!(std::net::TcpListener::bind(address).is_err());
             }
         }
@@ -317,31 +330,31 @@ mod tests {
     fn a_port_is_on_both_loopback_addresses_or_on_neither() {
         let (v4, v6) = (Ipv4Addr::LOCALHOST, Ipv6Addr::LOCALHOST);
         if std::net::TcpListener::bind((v6, 0)).is_err() {
-            let (port, listeners) = Port::take((v4, 0).into()).unwrap();
+            let (port, listeners) = ReservedPort::bind((v4, 0).into()).unwrap();
             assert_eq!((port.other, listeners.len()), (None, 1), "there is no IPv6");
             return;
         }
-        for wished in [SocketAddr::from((v4, 0)), (v6, 0).into()] {
-            let (port, _listeners) = Port::take(wished).unwrap();
+        for requested in [SocketAddr::from((v4, 0)), (v6, 0).into()] {
+            let (port, _listeners) = ReservedPort::bind(requested).unwrap();
             let number = port.address().port();
             std::net::TcpStream::connect((v4, number)).unwrap();
             std::net::TcpStream::connect((v6, number)).unwrap();
         }
         let other = std::net::TcpListener::bind((v6, 0)).unwrap();
         let taken = other.local_addr().unwrap().port();
-        let error = Port::take((v4, taken).into()).unwrap_err();
+        let error = ReservedPort::bind((v4, taken).into()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
     }
 
     #[test]
-    fn a_row_ends_with_the_last_port() {
-        let error = bind_row(Ipv4Addr::LOCALHOST.into(), 65_535, 3).unwrap_err();
+    fn a_port_range_cannot_pass_the_last_port() {
+        let error = bind_port_range(Ipv4Addr::LOCALHOST.into(), 65_535, 3).unwrap_err();
         assert!(error.to_string().contains("no room for 3"), "{error}");
     }
 
     #[test]
     fn an_address_of_another_machine_is_refused_with_its_name() {
-        let error = bind_row("192.0.2.1".parse().unwrap(), 9092, 1).unwrap_err();
+        let error = bind_port_range("192.0.2.1".parse().unwrap(), 9092, 1).unwrap_err();
         assert!(error.to_string().contains("192.0.2.1:9092"), "{error}");
     }
 }

@@ -4,7 +4,7 @@
 
 use super::limits::{RESERVED_FILES, WANTED_FILES};
 
-/// What this process may have open when the system does not say.
+/// The assumed limit when the system does not report one.
 const UNKNOWN_LIMIT: u64 = 1_024;
 
 /// Raises the soft limit to the hard one and returns what it is now.

@@ -1,12 +1,12 @@
-//! Connections to other brokers: one per peer and lane, made when something is to be sent.
+//! Connections to other brokers: one per peer and channel, made when there is something to send.
 //!
-//! Guarantees that requests leave in order, that each answer is reported once, and that a connection that cannot be made or
-//! is lost is reported exactly once, after it was forgotten: whatever is sent from then on goes over a new one. A line that
-//! was hung up reports nothing more. It never calls back from inside a call. `passage` applies the faults of the wires
-//! between two brokers (`links`) and all delays, to whole requests and answers. This module does not try again by itself
-//! and knows no timeouts but that of connecting.
+//! Requests are sent in order, and each response is reported once. A connection that cannot be made or is lost is
+//! reported exactly once, after it was removed, so that later requests use a new one. A connection that was dropped on
+//! purpose reports nothing more. Callbacks never run from inside a call. `link_shaper` applies the faults of the links
+//! between two brokers (`links`) and all delays, to whole requests and responses. This module does not retry, and its
+//! only timeout is for connecting.
 
-mod passage;
+mod link_shaper;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -17,250 +17,271 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klar_base::ids::BrokerId;
-use klar_base::links::Links;
-use klar_broker::effect::PeerLane;
-pub use passage::Gate;
-use passage::{Cargo, Passage, WireFailed};
+use klar_base::links::LinkTable;
+use klar_broker::effect::PeerChannel;
+pub use link_shaper::HoldPolicy;
+use link_shaper::{LinkFailed, LinkShaper, LinkTraffic};
 use tokio::sync::{Notify, watch};
 use tokio::task::{AbortHandle, spawn_local};
 
-use super::Reports;
-use super::clock::Clock;
-use super::driver::Gone;
-use super::frame_reader::{FrameError, FrameReader, Shared};
+use super::ReportSender;
+use super::clock::ClusterClock;
+use super::driver::BrokerDown;
+use super::frame_reader::{FrameReadContext, FrameReadError, FrameReader};
 use super::kill::KillSwitch;
-use super::limits::{PEER_CONNECT_WAIT_US, TURN_BYTES};
-use super::response::Response;
-use super::slot::Slot;
+use super::limits::{PEER_CONNECT_TIMEOUT_US, YIELD_AFTER_BYTES};
+use super::response::FrameWriter;
+use super::slot::ConnectionSlot;
 use super::transport::Transport;
 
-/// What a broker's thread knows of its cluster's other brokers. Kept by whoever starts them.
+/// What a broker's thread knows of the other brokers in its cluster. The cluster keeps it up to date.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Neighbours {
-    /// Where each listens; a change is seen by the next connection.
+pub struct PeerDirectory {
+    /// Each broker's address. A change applies to the next connection.
     pub addresses: BTreeMap<BrokerId, SocketAddr>,
-    /// The wires between them; a change is seen by the next request or answer, and by those that wait.
-    pub links: Links,
-    /// What else holds back what goes between them; seen as soon.
-    pub gate: Gate,
+    /// The links between them. A change applies to the next request or response, and to those that wait.
+    pub links: LinkTable,
+    /// What else holds messages between them back. A change applies just as soon.
+    pub hold_policy: HoldPolicy,
 }
 
-/// What happened on a line.
+/// An event on a peer connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PeerEvent {
-    /// An answer, without its length prefix.
-    Frame(BrokerId, PeerLane, Bytes),
+    /// A response, without its length prefix.
+    Frame(BrokerId, PeerChannel, Bytes),
     /// The connection could not be made or is lost, with all that was in flight on it, and why.
-    Lost(BrokerId, PeerLane, String),
+    Lost(BrokerId, PeerChannel, String),
 }
 
-/// Who takes in events.
-type Tell = Box<dyn Fn(PeerEvent) -> Result<(), Gone>>;
+/// The callback that receives events.
+type PeerEventHandler = Box<dyn Fn(PeerEvent) -> Result<(), BrokerDown>>;
 
-/// All lines of one broker.
-pub struct Peers {
+/// All peer connections of one broker.
+pub struct PeerConnections {
     me: BrokerId,
-    neighbours: watch::Receiver<Arc<Neighbours>>,
-    clock: Rc<Clock>,
-    passage: Passage,
-    lines: RefCell<BTreeMap<(BrokerId, PeerLane), Rc<Line>>>,
-    answers: Shared,
-    switch: Arc<KillSwitch>,
-    tell: Tell,
+    peer_directory: watch::Receiver<Arc<PeerDirectory>>,
+    clock: Rc<ClusterClock>,
+    shaper: LinkShaper,
+    connections: RefCell<BTreeMap<(BrokerId, PeerChannel), Rc<PeerConnection>>>,
+    read_context: FrameReadContext,
+    kill_switch: Arc<KillSwitch>,
+    on_event: PeerEventHandler,
 }
 
 /// One connection, and what is still to be written to it.
 #[derive(Default)]
-struct Line {
+struct PeerConnection {
     queue: RefCell<VecDeque<Vec<Bytes>>>,
     queued: Notify,
-    /// What was asked last.
-    asked: Cell<Option<Cargo>>,
+    /// The last request that was sent.
+    last_request: Cell<Option<LinkTraffic>>,
     task: Cell<Option<AbortHandle>>,
 }
 
-/// Why a line ended.
+/// Why a peer connection ended.
 #[derive(Debug, thiserror::Error)]
-enum Loss {
-    #[error("nobody knows where broker {0} is")]
-    Unknown(BrokerId),
+enum PeerConnectionError {
+    #[error("the address of broker {0} is unknown")]
+    UnknownAddress(BrokerId),
     #[error("cannot connect: {0}")]
     Refused(io::Error),
-    #[error("no connection within {} ms", PEER_CONNECT_WAIT_US / 1_000)]
+    #[error("no connection within {} ms", PEER_CONNECT_TIMEOUT_US / 1_000)]
     ConnectTimedOut,
     #[error("it closed the connection")]
     Closed,
-    #[error("reading its answer failed: {0}")]
-    Read(FrameError),
+    #[error("reading its response failed: {0}")]
+    Read(FrameReadError),
     #[error("writing to it failed: {0}")]
     Write(io::Error),
-    #[error("the connection was reset: its wire failed")]
-    WireFailed,
-    /// Not a loss: nobody wants to hear of this line any more.
-    #[error("hung up")]
-    HungUp,
+    #[error("the connection was reset: its link failed")]
+    LinkFailed,
+    /// The connection was dropped on purpose, and nothing is reported.
+    #[error("disconnected on purpose")]
+    Disconnected,
 }
 
-impl From<WireFailed> for Loss {
-    fn from(_: WireFailed) -> Loss {
-        Loss::WireFailed
+impl From<LinkFailed> for PeerConnectionError {
+    fn from(_: LinkFailed) -> PeerConnectionError {
+        PeerConnectionError::LinkFailed
     }
 }
 
-impl From<FrameError> for Loss {
-    fn from(error: FrameError) -> Loss {
+impl From<FrameReadError> for PeerConnectionError {
+    fn from(error: FrameReadError) -> PeerConnectionError {
         match error {
-            FrameError::Closed | FrameError::ClosedInside { .. } => Loss::Closed,
-            other => Loss::Read(other),
+            FrameReadError::Closed | FrameReadError::ClosedMidFrame { .. } => {
+                PeerConnectionError::Closed
+            }
+            other => PeerConnectionError::Read(other),
         }
     }
 }
 
-impl Peers {
-    /// No lines yet. `tell` is called from the lines' own tasks.
+impl PeerConnections {
+    /// Starts without connections. `on_event` is called from the connections' own tasks.
     pub fn new(
         me: BrokerId,
-        neighbours: watch::Receiver<Arc<Neighbours>>,
-        clock: Rc<Clock>,
-        reports: Reports,
-        switch: Arc<KillSwitch>,
-        tell: impl Fn(PeerEvent) -> Result<(), Gone> + 'static,
-    ) -> Rc<Peers> {
-        Rc::new(Peers {
+        peer_directory: watch::Receiver<Arc<PeerDirectory>>,
+        clock: Rc<ClusterClock>,
+        reports: ReportSender,
+        kill_switch: Arc<KillSwitch>,
+        on_event: impl Fn(PeerEvent) -> Result<(), BrokerDown> + 'static,
+    ) -> Rc<PeerConnections> {
+        Rc::new(PeerConnections {
             me,
-            passage: Passage::new(me, neighbours.clone(), Rc::clone(&clock), reports),
-            neighbours,
+            shaper: LinkShaper::new(me, peer_directory.clone(), Rc::clone(&clock), reports),
+            peer_directory,
             clock,
-            lines: RefCell::default(),
-            answers: Shared::for_answers(),
-            switch,
-            tell: Box::new(tell),
+            connections: RefCell::default(),
+            read_context: FrameReadContext::for_responses(),
+            kill_switch,
+            on_event: Box::new(on_event),
         })
     }
 
-    /// Writes a whole request to a peer, over the lane's connection or a new one.
-    pub fn send(self: &Rc<Peers>, to: BrokerId, lane: PeerLane, frame: Vec<Bytes>) {
-        let mut lines = self.lines.borrow_mut();
-        let line = lines.entry((to, lane)).or_insert_with(|| {
-            let line = Rc::new(Line::default());
-            let task = spawn_local(Rc::clone(self).serve(Rc::clone(&line), to, lane));
-            line.task.set(Some(task.abort_handle()));
-            line
+    /// Writes a whole request to a peer, over the channel's connection or a new one.
+    pub fn send(self: &Rc<PeerConnections>, to: BrokerId, channel: PeerChannel, frame: Vec<Bytes>) {
+        let mut connections = self.connections.borrow_mut();
+        let connection = connections.entry((to, channel)).or_insert_with(|| {
+            let connection = Rc::new(PeerConnection::default());
+            let task = spawn_local(Rc::clone(self).serve(Rc::clone(&connection), to, channel));
+            connection.task.set(Some(task.abort_handle()));
+            connection
         });
-        line.queue.borrow_mut().push_back(frame);
-        line.queued.notify_one();
+        connection.queue.borrow_mut().push_back(frame);
+        connection.queued.notify_one();
     }
 
-    /// Drops the lane's connection, if there is one; nothing is reported of it any more.
-    pub fn hang_up(&self, to: BrokerId, lane: PeerLane) {
-        let line = self.lines.borrow_mut().remove(&(to, lane));
-        if let Some(task) = line.and_then(|line| line.task.take()) {
+    /// Drops the channel's connection, if there is one. Nothing more is reported about it.
+    pub fn disconnect(&self, to: BrokerId, channel: PeerChannel) {
+        let connection = self.connections.borrow_mut().remove(&(to, channel));
+        if let Some(task) = connection.and_then(|connection| connection.task.take()) {
             task.abort();
         }
     }
 
-    fn is_current(&self, line: &Rc<Line>, to: BrokerId, lane: PeerLane) -> bool {
-        let lines = self.lines.borrow();
-        lines.get(&(to, lane)).is_some_and(|l| Rc::ptr_eq(l, line))
+    fn is_current(
+        &self,
+        connection: &Rc<PeerConnection>,
+        to: BrokerId,
+        channel: PeerChannel,
+    ) -> bool {
+        let connections = self.connections.borrow();
+        connections
+            .get(&(to, channel))
+            .is_some_and(|l| Rc::ptr_eq(l, connection))
     }
 
-    /// A line's whole life.
-    async fn serve(self: Rc<Peers>, line: Rc<Line>, to: BrokerId, lane: PeerLane) {
-        let loss = match self.connect(to).await {
-            Ok(stream) => self.converse(&stream, &line, to, lane).await,
-            Err(loss) => loss,
+    /// Runs one connection from connecting to its end.
+    async fn serve(
+        self: Rc<PeerConnections>,
+        connection: Rc<PeerConnection>,
+        to: BrokerId,
+        channel: PeerChannel,
+    ) {
+        let reason = match self.connect(to).await {
+            Ok(stream) => {
+                self.exchange_frames(&stream, &connection, to, channel)
+                    .await
+            }
+            Err(reason) => reason,
         };
-        if !self.is_current(&line, to, lane) {
+        if !self.is_current(&connection, to, channel) {
             return;
         }
-        self.lines.borrow_mut().remove(&(to, lane));
-        tracing::debug!("the {lane:?} connection to broker {to} ended: {loss}");
-        // A broker that is gone need not hear of it.
-        let _ = (self.tell)(PeerEvent::Lost(to, lane, loss.to_string()));
+        self.connections.borrow_mut().remove(&(to, channel));
+        tracing::debug!("the {channel:?} connection to broker {to} ended: {reason}");
+        // This fails only if the broker is down, when it no longer matters.
+        let _ = (self.on_event)(PeerEvent::Lost(to, channel, reason.to_string()));
     }
 
-    async fn connect(&self, to: BrokerId) -> Result<Transport, Loss> {
-        let address = self.neighbours.borrow().addresses.get(&to).copied();
-        let address = address.ok_or(Loss::Unknown(to))?;
+    async fn connect(&self, to: BrokerId) -> Result<Transport, PeerConnectionError> {
+        let address = self.peer_directory.borrow().addresses.get(&to).copied();
+        let address = address.ok_or(PeerConnectionError::UnknownAddress(to))?;
         let connecting = async {
-            let passage = &self.passage;
-            passage.pass(self.me, to, Cargo::Connection).await?;
-            let stream = Transport::connect(address, &self.switch).await;
-            let stream = stream.map_err(Loss::Refused)?;
-            passage.pass(to, self.me, Cargo::Connection).await?;
+            let shaper = &self.shaper;
+            shaper
+                .transmit(self.me, to, LinkTraffic::Connection)
+                .await?;
+            let stream = Transport::connect(address, &self.kill_switch).await;
+            let stream = stream.map_err(PeerConnectionError::Refused)?;
+            shaper
+                .transmit(to, self.me, LinkTraffic::Connection)
+                .await?;
             Ok(stream)
         };
-        let given_up = self.clock.now().plus_us(PEER_CONNECT_WAIT_US);
+        let deadline = self.clock.now().plus_us(PEER_CONNECT_TIMEOUT_US);
         tokio::select! {
-            // After a stall both are ready.
+            // After a stall both branches are ready, and the connection should win.
             biased;
             connected = connecting => connected,
-            () = self.clock.sleep_until(given_up) => Err(Loss::ConnectTimedOut),
+            () = self.clock.sleep_until(deadline) => Err(PeerConnectionError::ConnectTimedOut),
         }
     }
 
-    /// Writes what is queued and tells what comes, until something ends it.
-    async fn converse(
+    /// Writes queued requests and reports responses until the connection ends.
+    async fn exchange_frames(
         &self,
         stream: &Transport,
-        line: &Rc<Line>,
+        connection: &Rc<PeerConnection>,
         to: BrokerId,
-        lane: PeerLane,
-    ) -> Loss {
+        channel: PeerChannel,
+    ) -> PeerConnectionError {
         let mut reader = FrameReader::default();
-        let slot = Slot::default();
-        let mut turn = 0;
+        let slot = ConnectionSlot::default();
+        let mut bytes_since_yield = 0;
         loop {
-            match self.write_queued(stream, line, to, lane).await {
-                Ok(written) => turn += written,
-                Err(loss) => return loss,
+            match self.write_queued(stream, connection, to, channel).await {
+                Ok(written) => bytes_since_yield += written,
+                Err(reason) => return reason,
             }
             let frame = tokio::select! {
                 biased;
-                () = line.queued.notified() => continue,
-                frame = reader.next(stream, &slot, &self.answers) => frame,
+                () = connection.queued.notified() => continue,
+                frame = reader.next(stream, &slot, &self.read_context) => frame,
             };
             match frame {
                 Ok(frame) => {
-                    let answer = line.asked.get().map(Cargo::answer);
-                    let answer = answer.unwrap_or(Cargo::Connection);
-                    if let Err(failed) = self.passage.pass(to, self.me, answer).await {
+                    let response = connection.last_request.get().map(LinkTraffic::response);
+                    let response = response.unwrap_or(LinkTraffic::Connection);
+                    if let Err(failed) = self.shaper.transmit(to, self.me, response).await {
                         return failed.into();
                     }
-                    turn += frame.len() + TURN_BYTES / 64;
-                    let told = (self.tell)(PeerEvent::Frame(to, lane, frame));
-                    if told.is_err() || !self.is_current(line, to, lane) {
-                        return Loss::HungUp;
+                    bytes_since_yield += frame.len() + YIELD_AFTER_BYTES / 64;
+                    let delivered = (self.on_event)(PeerEvent::Frame(to, channel, frame));
+                    if delivered.is_err() || !self.is_current(connection, to, channel) {
+                        return PeerConnectionError::Disconnected;
                     }
                 }
                 Err(error) => return error.into(),
             }
-            if turn >= TURN_BYTES {
-                turn = 0;
+            if bytes_since_yield >= YIELD_AFTER_BYTES {
+                bytes_since_yield = 0;
                 tokio::task::yield_now().await;
             }
         }
     }
 
-    /// Writes everything that waits, in order; returns the bytes written.
+    /// Writes all queued requests in order, and returns the bytes written.
     async fn write_queued(
         &self,
         stream: &Transport,
-        line: &Line,
+        connection: &PeerConnection,
         to: BrokerId,
-        lane: PeerLane,
-    ) -> Result<usize, Loss> {
+        channel: PeerChannel,
+    ) -> Result<usize, PeerConnectionError> {
         let mut written = 0;
         loop {
-            let next = line.queue.borrow_mut().pop_front();
+            let next = connection.queue.borrow_mut().pop_front();
             let Some(frame) = next else {
                 return Ok(written);
             };
-            let request = Cargo::request(lane, &frame);
-            line.asked.set(Some(request));
-            self.passage.pass(self.me, to, request).await?;
-            let sent = Response::new(frame).write_to(stream).await;
-            written += sent.map_err(Loss::Write)?;
+            let request = LinkTraffic::request(channel, &frame);
+            connection.last_request.set(Some(request));
+            self.shaper.transmit(self.me, to, request).await?;
+            let sent = FrameWriter::new(frame).write_to(stream).await;
+            written += sent.map_err(PeerConnectionError::Write)?;
         }
     }
 }

@@ -1,35 +1,35 @@
 //! Writes a response's parts to its socket.
 //!
-//! One vectored write takes the whole response when the socket has room; a slow reader gets it in
-//! turns and is cut off when it takes nothing for [`WRITE_STALL`]. Parts are never copied.
+//! One vectored write takes the whole response when the socket has room. A slow reader gets it in several writes, and
+//! is disconnected when it reads nothing for [`WRITE_STALL_TIMEOUT`]. Parts are never copied.
 
 use std::io::{self, IoSlice};
 
 use bytes::{Buf, Bytes};
 use tokio::time::timeout;
 
-use super::limits::{TURN_BYTES, WRITE_PARTS, WRITE_STALL};
+use super::limits::{MAX_WRITE_PARTS, WRITE_STALL_TIMEOUT, YIELD_AFTER_BYTES};
 use super::transport::Transport;
 
-/// What is left of one response.
+/// The unwritten parts of one frame.
 #[derive(Debug)]
-pub struct Response {
+pub struct FrameWriter {
     parts: Vec<Bytes>,
     /// The first part not wholly written.
     next: usize,
 }
 
-impl Response {
-    pub fn new(parts: Vec<Bytes>) -> Response {
-        let mut response = Response { parts, next: 0 };
+impl FrameWriter {
+    pub fn new(parts: Vec<Bytes>) -> FrameWriter {
+        let mut response = FrameWriter { parts, next: 0 };
         response.skip_empty();
         response
     }
 
-    /// Writes everything, waiting as often as the socket wants.
+    /// Writes everything, waiting for the socket as needed.
     ///
     /// # Errors
-    /// The socket's, and `TimedOut` when the client takes nothing for too long.
+    /// The socket's errors, and `TimedOut` when the client reads nothing for too long.
     pub async fn write_to(mut self, stream: &Transport) -> io::Result<usize> {
         let written = match self.try_write(stream) {
             Ok(written) => written,
@@ -39,26 +39,26 @@ impl Response {
         if self.is_done() {
             return Ok(written);
         }
-        // What waits for a slow reader is boxed, so that the task of an idle connection stays small.
+        // The slow path is boxed, so that the task of an idle connection stays small.
         Box::pin(self.write_rest(stream, written)).await
     }
 
     async fn write_rest(mut self, stream: &Transport, mut written: usize) -> io::Result<usize> {
-        let mut turn = written;
+        let mut bytes_since_yield = written;
         while !self.is_done() {
             match self.try_write(stream) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(taken) => {
                     written += taken;
-                    turn += taken;
-                    if turn >= TURN_BYTES && !self.is_done() {
-                        turn = 0;
+                    bytes_since_yield += taken;
+                    if bytes_since_yield >= YIELD_AFTER_BYTES && !self.is_done() {
+                        bytes_since_yield = 0;
                         tokio::task::yield_now().await;
                     }
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    turn = 0;
-                    timeout(WRITE_STALL, stream.writable()).await??;
+                    bytes_since_yield = 0;
+                    timeout(WRITE_STALL_TIMEOUT, stream.writable()).await??;
                 }
                 Err(error) => return Err(error),
             }
@@ -74,7 +74,7 @@ impl Response {
         if self.is_done() {
             return Ok(0);
         }
-        let mut slices = [IoSlice::new(&[]); WRITE_PARTS];
+        let mut slices = [IoSlice::new(&[]); MAX_WRITE_PARTS];
         let mut used = 0;
         for (slice, part) in slices.iter_mut().zip(&self.parts[self.next..]) {
             *slice = IoSlice::new(part);
@@ -121,7 +121,7 @@ mod tests {
         let expected = parts.concat();
         let mut got = vec![0; expected.len()];
         let (written, read) = tokio::join!(
-            Response::new(parts).write_to(&writer),
+            FrameWriter::new(parts).write_to(&writer),
             reader.read_exact(&mut got)
         );
         assert_eq!(written.unwrap(), expected.len());
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn empty_parts_are_never_offered_to_the_socket() {
         let mut response =
-            Response::new(vec![Bytes::new(), Bytes::from_static(b"ab"), Bytes::new()]);
+            FrameWriter::new(vec![Bytes::new(), Bytes::from_static(b"ab"), Bytes::new()]);
         assert_eq!(response.next, 1);
         response.advance(1);
         assert!(!response.is_done());

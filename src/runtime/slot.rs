@@ -1,7 +1,7 @@
-//! Where a connection's task waits: for bytes of its client, for the broker's answer, or for the end.
+//! Where a connection's task waits: for its client's bytes, for the broker's response, or for a close.
 //!
-//! A slot takes one answer at a time; the order of answers is the order of requests because a
-//! connection has one request in flight. It holds no buffer, so that idle connections stay small.
+//! A slot holds one response at a time. Responses are in request order because a connection has one request in flight.
+//! The slot has no buffer, so that idle connections stay small.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -12,9 +12,9 @@ use bytes::Bytes;
 
 use super::transport::Transport;
 
-/// The broker's answer to the request in flight.
+/// The broker's response to the request in flight.
 #[derive(Debug)]
-pub enum Answer {
+pub enum SlotResponse {
     /// A whole response, length prefix included.
     Reply(Vec<Bytes>),
     /// acks=0: nothing to write.
@@ -23,49 +23,51 @@ pub enum Answer {
 
 /// What ended a wait for the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ready {
+pub enum SlotReadiness {
     /// Bytes or the end of the stream can be read.
     Readable,
     /// The broker wants the connection closed.
     Closing,
 }
 
-/// One connection's meeting point of its task and its broker.
+/// The handover point between a connection's task and its broker.
 #[derive(Debug, Default)]
-pub struct Slot {
-    answer: RefCell<Option<Answer>>,
-    closing: RefCell<Option<Box<str>>>,
+pub struct ConnectionSlot {
+    response: RefCell<Option<SlotResponse>>,
+    close_reason: RefCell<Option<Box<str>>>,
     waker: RefCell<Option<Waker>>,
 }
 
-impl Slot {
-    /// Puts the answer to the request in flight and wakes the task.
-    pub fn put(&self, answer: Answer) {
-        *self.answer.borrow_mut() = Some(answer);
+impl ConnectionSlot {
+    /// Stores the response to the request in flight and wakes the task.
+    pub fn put(&self, response: SlotResponse) {
+        *self.response.borrow_mut() = Some(response);
         self.wake();
     }
 
     /// Asks the task to close the connection.
-    pub fn close(&self, why: &str) {
-        self.closing.borrow_mut().get_or_insert_with(|| why.into());
+    pub fn close(&self, reason: &str) {
+        self.close_reason
+            .borrow_mut()
+            .get_or_insert_with(|| reason.into());
         self.wake();
     }
 
     /// Why the broker wants the connection closed, if it does.
-    pub fn closing(&self) -> Option<String> {
-        self.closing.borrow().as_deref().map(str::to_owned)
+    pub fn close_reason(&self) -> Option<String> {
+        self.close_reason.borrow().as_deref().map(str::to_owned)
     }
 
-    /// The answer, if it is here already.
-    pub fn take(&self) -> Option<Answer> {
-        self.answer.borrow_mut().take()
+    /// Takes the response if it has arrived.
+    pub fn take(&self) -> Option<SlotResponse> {
+        self.response.borrow_mut().take()
     }
 
-    /// Waits for an answer; `None` when the connection is to be closed instead.
-    pub async fn answered(&self) -> Option<Answer> {
+    /// Waits for the response; `None` when the connection is to be closed instead.
+    pub async fn wait_for_response(&self) -> Option<SlotResponse> {
         poll_fn(|cx| {
-            if let Some(answer) = self.take() {
-                return Poll::Ready(Some(answer));
+            if let Some(response) = self.take() {
+                return Poll::Ready(Some(response));
             }
             self.poll_closing(cx).map(|()| None)
         })
@@ -73,20 +75,20 @@ impl Slot {
     }
 
     /// Waits until the client's side has something to read, or the connection is to be closed.
-    pub async fn readable_or_closed(&self, stream: &Transport) -> io::Result<Ready> {
+    pub async fn readable_or_closed(&self, stream: &Transport) -> io::Result<SlotReadiness> {
         poll_fn(|cx| {
             if self.poll_closing(cx).is_ready() {
-                return Poll::Ready(Ok(Ready::Closing));
+                return Poll::Ready(Ok(SlotReadiness::Closing));
             }
             stream
                 .poll_read_ready(cx)
-                .map(|ready| ready.map(|()| Ready::Readable))
+                .map(|ready| ready.map(|()| SlotReadiness::Readable))
         })
         .await
     }
 
     fn poll_closing(&self, cx: &mut Context<'_>) -> Poll<()> {
-        if self.closing.borrow().is_some() {
+        if self.close_reason.borrow().is_some() {
             return Poll::Ready(());
         }
         *self.waker.borrow_mut() = Some(cx.waker().clone());

@@ -17,20 +17,21 @@ use klar_inspect::EventKind;
 const INTERVAL_US: u64 = 50_000;
 /// A thread that wakes no later than this is on time.
 const TOLERATED_US: u64 = 20_000;
-/// One part in so many of the other threads' stalls still counts, so a dead broker is detected however often they stall.
+/// One part in this many of the other threads' stalls still counts, so that a dead broker is detected however often
+/// they stall.
 const COUNTED_SHARE: u64 = 20;
 /// The others wait for no more than this of one stall, so a thread that hangs for good is fenced about as late as in Kafka.
 const MAX_SHARED_STALL_US: u64 = 10_000_000;
 /// Stalls are passed to the broker once they add up to this, because postponing visits every partition and group member.
-const REPORTED_FROM_US: u64 = 50_000;
+const MIN_REPORTED_STALL_US: u64 = 50_000;
 /// A busy broker reads the other threads' state at most this often.
 const READ_INTERVAL_US: u64 = 1_000;
 
-/// The machine is overloaded if, within this time, …
+/// The window within which stalls are counted to detect an overloaded machine.
 const OVERLOAD_WINDOW_US: u64 = 10_000_000;
-/// … a thread stalls this often …
+/// How many stalls of one thread within the window indicate overload.
 const OVERLOAD_STALLS: u32 = 5;
-/// … and for this long in all. A single long stall is a suspended process instead.
+/// How long those stalls must last in total. A single long stall indicates a suspended process instead.
 const OVERLOAD_STALLED_US: u64 = 2_000_000;
 
 /// The due time of a slot that no thread uses.
@@ -74,7 +75,7 @@ struct RecentStalls {
 }
 
 impl StallBoard {
-    /// A board for so many threads at a time; further ones are not watched.
+    /// A board for `threads` threads at a time; further ones are not watched.
     pub fn new(threads: usize) -> Arc<StallBoard> {
         let slot = |_| ThreadSlot {
             due_us: AtomicI64::new(UNUSED),
@@ -123,7 +124,7 @@ impl StallWatch {
         }
     }
 
-    /// Has this thread watched from now on. Earlier stalls do not concern it.
+    /// Starts to watch this thread. Earlier stalls do not concern it.
     pub fn start(&self, now: Time) {
         self.stop(now);
         let due_us = now.plus_us(INTERVAL_US).0;
@@ -146,7 +147,7 @@ impl StallWatch {
         }
     }
 
-    /// From now on this thread is silent on purpose.
+    /// Stops watching this thread, which is silent on purpose from now on.
     pub fn stop(&self, now: Time) {
         if let Some(own) = self.own_slot.take() {
             self.board.slots[own].replace_due(now, UNUSED);
@@ -208,7 +209,7 @@ impl StallWatch {
             longest_us = longest_us.max(new_us - counted_us);
         }
         self.unreported_us.update(|before| before + longest_us);
-        (self.unreported_us.get() >= REPORTED_FROM_US).then(|| self.unreported_us.take())
+        (self.unreported_us.get() >= MIN_REPORTED_STALL_US).then(|| self.unreported_us.take())
     }
 }
 

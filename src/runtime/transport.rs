@@ -95,7 +95,7 @@ impl Transport {
 
 impl Drop for Transport {
     fn drop(&mut self) {
-        if self.kill_switch.is_thrown() {
+        if self.kill_switch.is_triggered() {
             // If the socket refuses this option, the other side sees an orderly close instead of a reset.
             let _ = SockRef::from(&self.socket).set_linger(Some(Duration::ZERO));
         }
@@ -113,7 +113,7 @@ mod tests {
         for (is_killed, expected) in [(false, Ok(0)), (true, Err(io::ErrorKind::ConnectionReset))] {
             let (mut client, server) = Transport::pair().await;
             if is_killed {
-                server.kill_switch.throw();
+                server.kill_switch.trigger();
             }
             drop(server);
             let read = client.read(&mut [0]).await;

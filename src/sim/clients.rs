@@ -1,93 +1,97 @@
-//! The clients of a run: klar's own machines, with something to do.
+//! The clients of a run: klar's own client state machines, each with a workload.
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, ConnectionId, Time};
-use klar_client::{Address, LinkId, LinksConfig, Machine};
+use klar_client::{BrokerAddress, ClientConfig, ClientMachine, LinkId};
 
-use super::chores::Chores;
-use super::history::History;
-use super::member::Member;
-use super::reader::Reader;
-use super::report::Tally;
-use super::transactor::Transactor;
-use super::writer::Writer;
+use super::admin_workload::AdminWorkload;
+use super::consumer::SimConsumer;
+use super::history::ClientHistory;
+use super::member::SimGroupMember;
+use super::producer::SimProducer;
+use super::report::SimCounters;
+use super::txn_producer::SimTxnProducer;
 
-/// The port of the broker with this number.
+/// A broker's port is this plus its id.
 const FIRST_PORT: i32 = 9091;
 /// Where all brokers listen.
 const HOST: &str = "127.0.0.1";
 
-/// One client: a machine and what it is there for.
-pub(super) struct Client {
-    pub role: Role,
+/// One simulated client and its connections.
+pub(super) struct SimClient {
+    pub role: SimWorkload,
     /// Its open connections.
     pub links: BTreeMap<LinkId, ConnectionId>,
     pub wake: Option<Time>,
 }
 
-/// What a client is there for.
-pub(super) enum Role {
-    Writer(Box<Writer>),
-    Reader(Box<Reader>),
-    Member(Box<Member>),
-    Transactor(Box<Transactor>),
-    Chores(Box<Chores>),
+/// The workload that a client runs.
+pub(super) enum SimWorkload {
+    Producer(Box<SimProducer>),
+    Consumer(Box<SimConsumer>),
+    Member(Box<SimGroupMember>),
+    TxnProducer(Box<SimTxnProducer>),
+    Admin(Box<AdminWorkload>),
 }
 
-/// What a client may touch while it takes its results.
-pub(super) struct Books<'a> {
+/// The current time, and the history and counters in which a client records its results.
+pub(super) struct WorkloadContext<'a> {
     pub now: Time,
-    pub history: &'a mut History,
-    pub tally: &'a mut Tally,
+    pub history: &'a mut ClientHistory,
+    pub counters: &'a mut SimCounters,
 }
 
-impl Client {
-    pub fn new(role: Role) -> Client {
-        Client {
+impl SimClient {
+    pub fn new(role: SimWorkload) -> SimClient {
+        SimClient {
             role,
             links: BTreeMap::new(),
             wake: None,
         }
     }
 
-    pub fn machine(&mut self) -> &mut dyn Machine {
+    pub fn machine(&mut self) -> &mut dyn ClientMachine {
         match &mut self.role {
-            Role::Writer(writer) => &mut writer.producer,
-            Role::Reader(reader) => &mut reader.consumer,
-            Role::Member(member) => &mut member.consumer,
-            Role::Transactor(transactor) => &mut transactor.process,
-            Role::Chores(chores) => chores.admin(),
+            SimWorkload::Producer(producer) => &mut producer.producer,
+            SimWorkload::Consumer(consumer) => &mut consumer.consumer,
+            SimWorkload::Member(member) => &mut member.consumer,
+            SimWorkload::TxnProducer(txn_producer) => &mut txn_producer.process,
+            SimWorkload::Admin(admin) => admin.admin(),
         }
     }
 
-    /// Does what is due and takes the results there are; whether there was anything.
-    pub fn work(&mut self, books: &mut Books<'_>) -> bool {
+    /// Does the work that is due and records the results. Returns whether there was any.
+    pub fn work(&mut self, context: &mut WorkloadContext<'_>) -> bool {
         match &mut self.role {
-            Role::Writer(writer) => writer.work(books),
-            Role::Reader(reader) => reader.work(books),
-            Role::Member(member) => member.work(books),
-            Role::Transactor(transactor) => transactor.work(books),
-            Role::Chores(chores) => chores.work(books),
+            SimWorkload::Producer(producer) => producer.work(context),
+            SimWorkload::Consumer(consumer) => consumer.work(context),
+            SimWorkload::Member(member) => member.work(context),
+            SimWorkload::TxnProducer(txn_producer) => txn_producer.work(context),
+            SimWorkload::Admin(admin) => admin.work(context),
         }
     }
 
     /// When it wants to do something next.
     pub fn next_wakeup(&mut self) -> Option<Time> {
         let due = match &self.role {
-            Role::Writer(writer) => writer.due(),
-            Role::Reader(reader) => reader.due(),
-            Role::Member(member) => member.due(),
-            Role::Transactor(transactor) => transactor.due(),
-            Role::Chores(chores) => chores.due(),
+            SimWorkload::Producer(producer) => producer.due(),
+            SimWorkload::Consumer(consumer) => consumer.due(),
+            SimWorkload::Member(member) => member.due(),
+            SimWorkload::TxnProducer(txn_producer) => txn_producer.due(),
+            SimWorkload::Admin(admin) => admin.due(),
         };
         due.into_iter().chain(self.machine().next_wakeup()).min()
     }
 }
 
-/// How a client of this cluster finds it.
-pub(super) fn links_config(brokers: u32, client_id: &str, request_timeout_ms: i64) -> LinksConfig {
-    LinksConfig {
+/// The client configuration for this cluster.
+pub(super) fn client_config(
+    brokers: u32,
+    client_id: &str,
+    request_timeout_ms: i64,
+) -> ClientConfig {
+    ClientConfig {
         bootstrap: (1..=brokers.cast_signed())
             .map(|id| address(BrokerId(id)))
             .collect(),
@@ -103,12 +107,12 @@ pub(super) fn port(broker: BrokerId) -> u16 {
 }
 
 /// The broker that listens on a port.
-pub(super) fn broker_at(to: &Address) -> BrokerId {
+pub(super) fn broker_at(to: &BrokerAddress) -> BrokerId {
     BrokerId(i32::from(to.port) - FIRST_PORT)
 }
 
-fn address(broker: BrokerId) -> Address {
-    Address {
+fn address(broker: BrokerId) -> BrokerAddress {
+    BrokerAddress {
         host: HOST.to_owned(),
         port: port(broker),
     }

@@ -1,35 +1,35 @@
-//! Connections between clients, brokers and brokers: pieces in order, over wires that may be bad.
+//! Simulated connections from clients and brokers to brokers: ordered messages over links that may be faulty.
 //!
-//! A connection has two halves. The caller's opens it, sends requests and closes it; the broker's answers one request at a
-//! time and may reset it. Bytes in flight to a half are dropped when it closes.
+//! A connection has two halves. The caller's half opens it, sends requests and closes it. The broker's half handles one
+//! request at a time and may reset it. Bytes in flight to a half are dropped when it closes.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
-use klar_base::links::{End, Fate, Links};
-use klar_broker::effect::PeerLane;
+use klar_base::links::{DeliveryOutcome, LinkEndpoint, LinkTable};
+use klar_broker::effect::PeerChannel;
 use klar_client::LinkId;
 use klar_wire::ApiKey;
 
-use super::dice::between;
-use super::world::{Happening, Part, World};
+use super::rng::between;
+use super::world::{SimEvent, SimPhase, SimWorld};
 
 /// How long a broker waits for a connection to another one, milliseconds.
 const CONNECT_TIMEOUT_MS: i64 = 1_000;
-/// How much later the copy of a request arrives, microseconds: from, to.
+/// The range of the delay of a duplicated request, in microseconds.
 const LATE_US: (u64, u64) = (20_000, 1_500_000);
 
 /// Who opened a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Caller {
+pub(super) enum ConnectionOwner {
     Client { number: usize, link: LinkId },
-    Peer { broker: BrokerId, lane: PeerLane },
+    Peer { broker: BrokerId, lane: PeerChannel },
 }
 
 /// From the caller to the broker.
 #[derive(Debug, Clone)]
-pub(super) enum Piece {
+pub(super) enum CallerMessage {
     Open,
     Request(Bytes),
     Close,
@@ -37,59 +37,58 @@ pub(super) enum Piece {
 
 /// From the broker to the caller.
 #[derive(Debug, Clone)]
-pub(super) enum Return {
+pub(super) enum BrokerMessage {
     Accepted,
-    Answer(Bytes),
+    Response(Bytes),
     /// Refused, closed or reset.
-    Gone(&'static str),
+    Closed(&'static str),
 }
 
-/// One connection.
-pub(super) struct Connection {
-    pub caller: Caller,
+pub(super) struct SimConnection {
+    pub caller: ConnectionOwner,
     pub to: BrokerId,
     pub caller_open: bool,
     pub broker_open: bool,
-    /// A request is being answered.
+    /// Whether the broker is handling a request.
     pub busy: bool,
     /// Requests that arrived and wait for their turn.
     pub waiting: VecDeque<Bytes>,
     /// Requests of a peer that wait for the connection to be made.
     outbox: Vec<Bytes>,
     accepted: bool,
-    /// Something was lost on it: nothing arrives any more.
+    /// Whether a message was lost, after which nothing more arrives.
     stalled: bool,
-    there: Time,
-    back: Time,
-    held_there: VecDeque<Piece>,
-    held_back: VecDeque<Return>,
+    last_forward_arrival: Time,
+    last_return_arrival: Time,
+    held_forward: VecDeque<CallerMessage>,
+    held_back: VecDeque<BrokerMessage>,
 }
 
-/// All connections and the wires they run over.
+/// All connections and the links that they run over.
 #[derive(Default)]
-pub(super) struct Net {
-    pub links: Links,
-    pub open: BTreeMap<ConnectionId, Connection>,
-    pub lanes: BTreeMap<(BrokerId, BrokerId, PeerLane), ConnectionId>,
-    last: u64,
+pub(super) struct SimNetwork {
+    pub links: LinkTable,
+    pub open: BTreeMap<ConnectionId, SimConnection>,
+    pub lanes: BTreeMap<(BrokerId, BrokerId, PeerChannel), ConnectionId>,
+    last_connection_id: u64,
 }
 
-impl Connection {
-    fn ends(&self) -> (End, End) {
+impl SimConnection {
+    fn ends(&self) -> (LinkEndpoint, LinkEndpoint) {
         let caller = match self.caller {
-            Caller::Client { .. } => End::Clients,
-            Caller::Peer { broker, .. } => End::Broker(broker),
+            ConnectionOwner::Client { .. } => LinkEndpoint::Clients,
+            ConnectionOwner::Peer { broker, .. } => LinkEndpoint::Broker(broker),
         };
-        (caller, End::Broker(self.to))
+        (caller, LinkEndpoint::Broker(self.to))
     }
 }
 
-impl World {
-    /// Begins a connection; its caller hears of it.
-    pub(super) fn connect(&mut self, caller: Caller, to: BrokerId) -> ConnectionId {
-        self.net.last += 1;
-        let id = ConnectionId(self.net.last);
-        let connection = Connection {
+impl SimWorld {
+    /// Starts opening a connection. The result is delivered to the caller later.
+    pub(super) fn connect(&mut self, caller: ConnectionOwner, to: BrokerId) -> ConnectionId {
+        self.net.last_connection_id += 1;
+        let id = ConnectionId(self.net.last_connection_id);
+        let connection = SimConnection {
             caller,
             to,
             caller_open: true,
@@ -99,15 +98,15 @@ impl World {
             outbox: Vec::new(),
             accepted: false,
             stalled: false,
-            there: self.now,
-            back: self.now,
-            held_there: VecDeque::new(),
+            last_forward_arrival: self.now,
+            last_return_arrival: self.now,
+            held_forward: VecDeque::new(),
             held_back: VecDeque::new(),
         };
         self.net.open.insert(id, connection);
-        self.send_there(id, Piece::Open);
-        if matches!(caller, Caller::Peer { .. }) {
-            self.after_ms(CONNECT_TIMEOUT_MS, Happening::ConnectTimeout(id));
+        self.send_to_broker(id, CallerMessage::Open);
+        if matches!(caller, ConnectionOwner::Peer { .. }) {
+            self.schedule_after_ms(CONNECT_TIMEOUT_MS, SimEvent::ConnectTimeout(id));
         }
         id
     }
@@ -117,14 +116,14 @@ impl World {
         &mut self,
         from: BrokerId,
         to: BrokerId,
-        lane: PeerLane,
+        lane: PeerChannel,
         frame: Bytes,
     ) {
         let key = (from, to, lane);
         let id = match self.net.lanes.get(&key) {
             Some(id) => *id,
             None => {
-                let id = self.connect(Caller::Peer { broker: from, lane }, to);
+                let id = self.connect(ConnectionOwner::Peer { broker: from, lane }, to);
                 self.net.lanes.insert(key, id);
                 id
             }
@@ -133,117 +132,120 @@ impl World {
             return;
         };
         if connection.accepted {
-            self.send_there(id, Piece::Request(frame));
+            self.send_to_broker(id, CallerMessage::Request(frame));
         } else {
             connection.outbox.push(frame);
         }
     }
 
-    /// Has some requests that end a transaction arrive again, like an attempt that its sender gave up on (T4). A bad wire
-    /// cannot do that: it delays the retry as long as the first attempt.
+    /// Duplicates some requests that end a transaction and delivers them late, like an attempt that its sender timed
+    /// out (T4). A faulty link cannot cause this, because it delays the retry as much as the first attempt.
     pub(super) fn repeat_late(&mut self, id: ConnectionId, frame: &Bytes) {
         let key = frame.first_chunk().map(|key| i16::from_be_bytes(*key));
         let api = key.and_then(ApiKey::from_code);
         let ends = matches!(api, Some(ApiKey::EndTxn | ApiKey::WriteTxnMarkers));
         let percent = u64::from(self.schedule.late_ends);
-        if !ends || percent == 0 || self.part != Part::Faults {
+        if !ends || percent == 0 || self.phase != SimPhase::Faults {
             return;
         }
         let Some(first) = self.net.open.get(&id).filter(|first| first.caller_open) else {
             return;
         };
-        if between(&mut self.dice.net, (1, 100)) > percent {
+        if between(&mut self.rng.net, (1, 100)) > percent {
             return;
         }
         let again = self.connect(first.caller, first.to);
         if let Some(connection) = self.net.open.get_mut(&again) {
             (connection.caller_open, connection.accepted) = (false, true);
         }
-        self.tally.count("end of a transaction repeated late");
-        let late_us = between(&mut self.dice.net, LATE_US);
-        let at = self.arrival(late_us);
-        self.at(at, Happening::There(again, Piece::Request(frame.clone())));
-        self.at(at, Happening::There(again, Piece::Close));
+        self.counters.count("end of a transaction repeated late");
+        let late_us = between(&mut self.rng.net, LATE_US);
+        let at = self.arrival_time(late_us);
+        self.schedule_at(
+            at,
+            SimEvent::ToBroker(again, CallerMessage::Request(frame.clone())),
+        );
+        self.schedule_at(at, SimEvent::ToBroker(again, CallerMessage::Close));
     }
 
-    /// The caller lets go of a connection.
+    /// Closes the caller's half of a connection.
     pub(super) fn hang_up(&mut self, id: ConnectionId) {
         let Some(connection) = self.net.open.get_mut(&id) else {
             return;
         };
         connection.caller_open = false;
-        if let Caller::Peer { broker, lane } = connection.caller {
+        if let ConnectionOwner::Peer { broker, lane } = connection.caller {
             let key = (broker, connection.to, lane);
             if self.net.lanes.get(&key) == Some(&id) {
                 self.net.lanes.remove(&key);
             }
         }
-        self.send_there(id, Piece::Close);
+        self.send_to_broker(id, CallerMessage::Close);
     }
 
-    /// A connection's caller hears that the broker took it: what waited is sent.
-    pub(super) fn accepted(&mut self, id: ConnectionId) {
+    /// Marks a connection as accepted and sends its queued requests.
+    pub(super) fn on_accepted(&mut self, id: ConnectionId) {
         let Some(connection) = self.net.open.get_mut(&id) else {
             return;
         };
         connection.accepted = true;
         for frame in std::mem::take(&mut connection.outbox) {
-            self.send_there(id, Piece::Request(frame));
+            self.send_to_broker(id, CallerMessage::Request(frame));
         }
     }
 
-    /// Whether a connection of a peer has come about.
+    /// Whether a peer connection has been established.
     pub(super) fn is_accepted(&self, id: ConnectionId) -> bool {
         self.net.open.get(&id).is_none_or(|c| c.accepted)
     }
 
-    pub(super) fn send_there(&mut self, id: ConnectionId, piece: Piece) {
+    pub(super) fn send_to_broker(&mut self, id: ConnectionId, message: CallerMessage) {
         let Some(connection) = self.net.open.get(&id) else {
             return;
         };
         let (from, to) = connection.ends();
-        match self.fate(from, to, connection.stalled) {
-            Fate::Lost => self.stall(id),
-            Fate::Reset => self.reset(id),
-            Fate::Held => {
-                self.tally.count("piece held on a wire");
+        match self.decide_delivery(from, to, connection.stalled) {
+            DeliveryOutcome::Lost => self.stall(id),
+            DeliveryOutcome::Reset => self.reset(id),
+            DeliveryOutcome::Held => {
+                self.counters.count("piece held on a wire");
                 if let Some(connection) = self.net.open.get_mut(&id) {
-                    connection.held_there.push_back(piece);
+                    connection.held_forward.push_back(message);
                 }
             }
-            Fate::Arrives { after_us } => {
-                let at = self.arrival(after_us);
+            DeliveryOutcome::Arrives { after_us } => {
+                let at = self.arrival_time(after_us);
                 let Some(connection) = self.net.open.get_mut(&id) else {
                     return;
                 };
-                // Behind what is held back, nothing overtakes.
-                if !connection.held_there.is_empty() {
-                    connection.held_there.push_back(piece);
+                // Nothing overtakes a held message.
+                if !connection.held_forward.is_empty() {
+                    connection.held_forward.push_back(message);
                     return;
                 }
-                connection.there = connection.there.max(at);
-                let at = connection.there;
-                self.at(at, Happening::There(id, piece));
+                connection.last_forward_arrival = connection.last_forward_arrival.max(at);
+                let at = connection.last_forward_arrival;
+                self.schedule_at(at, SimEvent::ToBroker(id, message));
             }
         }
     }
 
-    pub(super) fn send_back(&mut self, id: ConnectionId, back: Return) {
+    pub(super) fn send_to_caller(&mut self, id: ConnectionId, back: BrokerMessage) {
         let Some(connection) = self.net.open.get(&id) else {
             return;
         };
         let (to, from) = connection.ends();
-        match self.fate(from, to, connection.stalled) {
-            Fate::Lost => self.stall(id),
-            Fate::Reset => self.reset(id),
-            Fate::Held => {
-                self.tally.count("piece held on a wire");
+        match self.decide_delivery(from, to, connection.stalled) {
+            DeliveryOutcome::Lost => self.stall(id),
+            DeliveryOutcome::Reset => self.reset(id),
+            DeliveryOutcome::Held => {
+                self.counters.count("piece held on a wire");
                 if let Some(connection) = self.net.open.get_mut(&id) {
                     connection.held_back.push_back(back);
                 }
             }
-            Fate::Arrives { after_us } => {
-                let at = self.arrival(after_us);
+            DeliveryOutcome::Arrives { after_us } => {
+                let at = self.arrival_time(after_us);
                 let Some(connection) = self.net.open.get_mut(&id) else {
                     return;
                 };
@@ -251,78 +253,86 @@ impl World {
                     connection.held_back.push_back(back);
                     return;
                 }
-                connection.back = connection.back.max(at);
-                let at = connection.back;
-                self.at(at, Happening::Back(id, back));
+                connection.last_return_arrival = connection.last_return_arrival.max(at);
+                let at = connection.last_return_arrival;
+                self.schedule_at(at, SimEvent::ToCaller(id, back));
             }
         }
     }
 
-    fn fate(&mut self, from: End, to: End, stalled: bool) -> Fate {
+    fn decide_delivery(
+        &mut self,
+        from: LinkEndpoint,
+        to: LinkEndpoint,
+        stalled: bool,
+    ) -> DeliveryOutcome {
         use rand::Rng as _;
-        let throws = (self.dice.net.random(), self.dice.net.random());
+        let draws = (self.rng.net.random(), self.rng.net.random());
         if stalled {
-            Fate::Lost
+            DeliveryOutcome::Lost
         } else {
-            self.net.links.wire(from, to).fate(throws)
+            self.net.links.link(from, to).delivery(draws)
         }
     }
 
-    fn arrival(&mut self, after_us: u64) -> Time {
-        let latency_us = between(&mut self.dice.net, self.schedule.latency_us);
+    fn arrival_time(&mut self, after_us: u64) -> Time {
+        let latency_us = between(&mut self.rng.net, self.schedule.latency_us);
         Time(self.now.0 + (latency_us + after_us).cast_signed())
     }
 
     fn stall(&mut self, id: ConnectionId) {
-        self.tally.count("piece lost on a wire");
+        self.counters.count("piece lost on a wire");
         if let Some(connection) = self.net.open.get_mut(&id) {
             connection.stalled = true;
         }
     }
 
-    /// Both ends see the connection reset, whatever its wires are like.
+    /// Resets the connection at both ends, whatever the state of its links.
     pub(super) fn reset(&mut self, id: ConnectionId) {
-        let at = self.arrival(0);
+        let at = self.arrival_time(0);
         let Some(connection) = self.net.open.get_mut(&id) else {
             return;
         };
-        connection.held_there.clear();
+        connection.held_forward.clear();
         connection.held_back.clear();
         connection.stalled = true;
-        let (there, back) = (connection.there.max(at), connection.back.max(at));
-        self.at(there, Happening::There(id, Piece::Close));
-        self.at(back, Happening::Back(id, Return::Gone("reset")));
+        let (there, back) = (
+            connection.last_forward_arrival.max(at),
+            connection.last_return_arrival.max(at),
+        );
+        self.schedule_at(there, SimEvent::ToBroker(id, CallerMessage::Close));
+        self.schedule_at(back, SimEvent::ToCaller(id, BrokerMessage::Closed("reset")));
     }
 
-    /// A wire may have become better: what was held goes on, what was lost is found out.
-    pub(super) fn release_wires(&mut self) {
+    /// Call this after a link was repaired. Sends held messages, and resets connections that lost one.
+    pub(super) fn on_links_repaired(&mut self) {
         let open: Vec<ConnectionId> = self.net.open.keys().copied().collect();
         for id in open {
             let Some(connection) = self.net.open.get_mut(&id) else {
                 continue;
             };
             let (from, to) = connection.ends();
-            let (there, back) = (self.net.links.wire(from, to), self.net.links.wire(to, from));
+            let (there, back) = (self.net.links.link(from, to), self.net.links.link(to, from));
             if connection.stalled && !there.cut && !back.cut {
                 self.reset(id);
                 continue;
             }
             if !there.held && !there.cut {
-                for piece in std::mem::take(&mut connection.held_there) {
-                    self.send_there(id, piece);
+                for message in std::mem::take(&mut connection.held_forward) {
+                    self.send_to_broker(id, message);
                 }
             }
             if !back.held && !back.cut {
                 let connection = self.net.open.get_mut(&id);
                 let held = connection.map(|c| std::mem::take(&mut c.held_back));
-                for piece in held.unwrap_or_default() {
-                    self.send_back(id, piece);
+                for message in held.unwrap_or_default() {
+                    self.send_to_caller(id, message);
                 }
             }
         }
     }
 
-    /// A broker's process is gone: so are its halves of all connections.
+    /// Closes a dead broker's halves of all connections.
     pub(super) fn drop_connections_of(&mut self, broker: BrokerId) {
         let open: Vec<ConnectionId> = self.net.open.keys().copied().collect();
         for id in open {
@@ -332,10 +342,10 @@ impl World {
             if connection.to == broker && connection.broker_open {
                 connection.broker_open = false;
                 connection.waiting.clear();
-                self.send_back(id, Return::Gone("connection reset by peer"));
+                self.send_to_caller(id, BrokerMessage::Closed("connection reset by peer"));
             }
             let caller = self.net.open.get(&id).map(|c| (c.caller, c.caller_open));
-            if let Some((Caller::Peer { broker: from, .. }, true)) = caller
+            if let Some((ConnectionOwner::Peer { broker: from, .. }, true)) = caller
                 && from == broker
             {
                 self.hang_up(id);
@@ -343,25 +353,25 @@ impl World {
         }
     }
 
-    /// The power is gone: nothing under way arrives anywhere, and clients find their connections reset.
-    pub(super) fn drop_everything_under_way(&mut self) {
+    /// Handles a power loss: all messages in flight are lost, and clients see their connections reset.
+    pub(super) fn drop_all_in_flight(&mut self) {
         self.queue
-            .retain(|_, what| !matches!(what, Happening::There(..) | Happening::Back(..)));
+            .retain(|_, what| !matches!(what, SimEvent::ToBroker(..) | SimEvent::ToCaller(..)));
         let open: Vec<ConnectionId> = self.net.open.keys().copied().collect();
         for id in open {
             let Some(connection) = self.net.open.get_mut(&id) else {
                 continue;
             };
             connection.broker_open = false;
-            connection.held_there.clear();
+            connection.held_forward.clear();
             connection.held_back.clear();
             connection.waiting.clear();
             match (connection.caller, connection.caller_open) {
-                (Caller::Client { .. }, true) => {
-                    let at = self.arrival(0);
-                    self.at(
+                (ConnectionOwner::Client { .. }, true) => {
+                    let at = self.arrival_time(0);
+                    self.schedule_at(
                         at,
-                        Happening::Back(id, Return::Gone("connection reset by peer")),
+                        SimEvent::ToCaller(id, BrokerMessage::Closed("connection reset by peer")),
                     );
                 }
                 _ => self.forget(id),
@@ -369,7 +379,7 @@ impl World {
         }
     }
 
-    /// Forgets a connection that both halves have let go of.
+    /// Removes a connection once both halves are closed.
     pub(super) fn forget_if_closed(&mut self, id: ConnectionId) {
         if let Some(connection) = self.net.open.get(&id)
             && !connection.caller_open
@@ -383,7 +393,7 @@ impl World {
         let Some(connection) = self.net.open.remove(&id) else {
             return;
         };
-        if let Caller::Peer { broker, lane } = connection.caller {
+        if let ConnectionOwner::Peer { broker, lane } = connection.caller {
             let key = (broker, connection.to, lane);
             if self.net.lanes.get(&key) == Some(&id) {
                 self.net.lanes.remove(&key);

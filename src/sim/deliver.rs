@@ -1,32 +1,32 @@
-//! Delivers to brokers and clients, and handles the clients' reactions.
+//! Delivers messages to brokers and clients, and executes the clients' resulting actions.
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId};
-use klar_broker::ConnectionFacts;
-use klar_broker::effect::PeerLane;
-use klar_client::{Action, LinkId};
+use klar_broker::ConnectionInfo;
+use klar_broker::effect::PeerChannel;
+use klar_client::{ClientAction, LinkId};
 
-use super::clients::{Books, Role, broker_at, port};
-use super::connections::{Caller, Piece, Return};
-use super::snoop::Snoop;
-use super::world::World;
+use super::clients::{SimWorkload, WorkloadContext, broker_at, port};
+use super::connections::{BrokerMessage, CallerMessage, ConnectionOwner};
+use super::produce_sniffer::ProduceSniffer;
+use super::world::SimWorld;
 
 /// Bytes of a frame's length prefix.
 const PREFIX_BYTES: usize = 4;
 
-impl World {
-    /// Something reaches a broker.
-    pub(super) fn arrive(&mut self, id: ConnectionId, piece: Piece) {
+impl SimWorld {
+    /// Delivers a message to a broker.
+    pub(super) fn deliver_to_broker(&mut self, id: ConnectionId, message: CallerMessage) {
         let Some(connection) = self.net.open.get_mut(&id) else {
             return;
         };
         let to = connection.to;
-        match piece {
-            Piece::Open => {
+        match message {
+            CallerMessage::Open => {
                 let up = self
-                    .seats
+                    .nodes
                     .get(&to)
-                    .is_some_and(|seat| seat.broker.is_some());
+                    .is_some_and(|node| node.broker.is_some());
                 self.trace
                     .event(self.now, &[3, id.0, u64::from(up)], None, || {
                         format!(
@@ -35,23 +35,23 @@ impl World {
                         )
                     });
                 if !up {
-                    self.send_back(id, Return::Gone("connection refused"));
+                    self.send_to_caller(id, BrokerMessage::Closed("connection refused"));
                     return;
                 }
                 connection.broker_open = true;
-                self.send_back(id, Return::Accepted);
-                let facts = facts(to, id);
+                self.send_to_caller(id, BrokerMessage::Accepted);
+                let facts = connection_facts(to, id);
                 self.drive(to, |broker, now| broker.on_connected(now, id, facts));
             }
-            Piece::Request(frame) if connection.broker_open => {
+            CallerMessage::Request(frame) if connection.broker_open => {
                 if connection.busy {
                     connection.waiting.push_back(frame);
                 } else {
-                    self.take_request(id, frame);
+                    self.handle_request(id, frame);
                 }
             }
-            Piece::Request(_) => {}
-            Piece::Close => {
+            CallerMessage::Request(_) => {}
+            CallerMessage::Close => {
                 if std::mem::take(&mut connection.broker_open) {
                     self.trace.event(self.now, &[4, id.0], None, || {
                         format!("connection {id} ends at broker {to}")
@@ -63,38 +63,38 @@ impl World {
         }
     }
 
-    fn take_request(&mut self, id: ConnectionId, frame: Bytes) {
+    fn handle_request(&mut self, id: ConnectionId, frame: Bytes) {
         let Some(connection) = self.net.open.get_mut(&id) else {
             return;
         };
         connection.busy = true;
         let to = connection.to;
         self.repeat_late(id, &frame);
-        self.snoop.request(id, &frame, &mut self.tally);
+        self.sniffer.on_request(id, &frame, &mut self.counters);
         self.trace.event(self.now, &[5, id.0], Some(&frame), || {
             format!(
                 "connection {id}: {} to broker {to}",
-                Snoop::describe(&frame)
+                ProduceSniffer::describe(&frame)
             )
         });
         self.drive(to, |broker, now| broker.on_frame(now, id, frame));
     }
 
-    /// Lets connections whose request was answered go on with their next one.
-    pub(super) fn answer_ready(&mut self) {
+    /// Starts the next request on each connection whose previous one was answered.
+    pub(super) fn resume_ready_connections(&mut self) {
         while let Some(id) = self.ready.pop_front() {
             let next = self.net.open.get_mut(&id).and_then(|connection| {
                 connection.busy = false;
                 connection.waiting.pop_front()
             });
             if let Some(frame) = next {
-                self.take_request(id, frame);
+                self.handle_request(id, frame);
             }
         }
     }
 
-    /// Something comes back to a caller.
-    pub(super) fn come_back(&mut self, id: ConnectionId, back: Return) {
+    /// Delivers a message to the owner of a connection.
+    pub(super) fn deliver_to_caller(&mut self, id: ConnectionId, message: BrokerMessage) {
         let Some(connection) = self.net.open.get_mut(&id) else {
             return;
         };
@@ -102,57 +102,61 @@ impl World {
             return;
         }
         let (caller, from) = (connection.caller, connection.to);
-        if matches!(back, Return::Gone(_)) {
+        if matches!(message, BrokerMessage::Closed(_)) {
             connection.caller_open = false;
-            self.tally.count("reset seen by a client");
+            self.counters.count("reset seen by a client");
             self.forget_if_closed(id);
         }
-        let bytes = match &back {
-            Return::Answer(frame) => Some(frame.clone()),
+        let bytes = match &message {
+            BrokerMessage::Response(frame) => Some(frame.clone()),
             _ => None,
         };
         self.trace.event(self.now, &[6, id.0], bytes.as_ref(), || {
-            let what = match &back {
-                Return::Accepted => "accepted".to_owned(),
-                Return::Answer(frame) => format!("an answer of {} bytes", frame.len()),
-                Return::Gone(why) => (*why).to_owned(),
+            let what = match &message {
+                BrokerMessage::Accepted => "accepted".to_owned(),
+                BrokerMessage::Response(frame) => format!("an answer of {} bytes", frame.len()),
+                BrokerMessage::Closed(why) => (*why).to_owned(),
             };
             format!("connection {id} from broker {from}: {what}")
         });
         match caller {
-            Caller::Client { number, link } => self.client_hears(number, link, back),
-            Caller::Peer { broker, lane } => self.peer_hears(broker, id, from, lane, back),
+            ConnectionOwner::Client { number, link } => {
+                self.deliver_to_client(number, link, message)
+            }
+            ConnectionOwner::Peer { broker, lane } => {
+                self.deliver_to_peer(broker, id, from, lane, message)
+            }
         }
     }
 
-    fn client_hears(&mut self, number: usize, link: LinkId, back: Return) {
+    fn deliver_to_client(&mut self, number: usize, link: LinkId, message: BrokerMessage) {
         let now = self.now;
         let client = &mut self.clients[number];
-        match back {
-            Return::Accepted => client.machine().on_connected(now, link),
-            Return::Answer(frame) => client.machine().on_frame(now, link, frame),
-            Return::Gone(why) => {
+        match message {
+            BrokerMessage::Accepted => client.machine().on_connected(now, link),
+            BrokerMessage::Response(frame) => client.machine().on_frame(now, link, frame),
+            BrokerMessage::Closed(why) => {
                 client.links.remove(&link);
                 client.machine().on_disconnected(now, link, why);
             }
         }
-        self.pump(number);
+        self.run_client(number);
     }
 
-    fn peer_hears(
+    fn deliver_to_peer(
         &mut self,
         broker: BrokerId,
         id: ConnectionId,
         from: BrokerId,
-        lane: PeerLane,
-        back: Return,
+        lane: PeerChannel,
+        message: BrokerMessage,
     ) {
-        match back {
-            Return::Accepted => self.accepted(id),
-            Return::Answer(frame) => {
+        match message {
+            BrokerMessage::Accepted => self.on_accepted(id),
+            BrokerMessage::Response(frame) => {
                 self.drive(broker, |b, now| b.on_peer_frame(now, from, lane, frame));
             }
-            Return::Gone(why) => {
+            BrokerMessage::Closed(why) => {
                 if self.net.lanes.get(&(broker, from, lane)) == Some(&id) {
                     self.net.lanes.remove(&(broker, from, lane));
                 }
@@ -161,73 +165,73 @@ impl World {
         }
     }
 
-    /// Lets a client do all it can do now.
-    pub(super) fn pump(&mut self, number: usize) {
+    /// Runs a client until it has nothing more to do at the current time.
+    pub(super) fn run_client(&mut self, number: usize) {
         loop {
             let now = self.now;
             while let Some(action) = self.clients[number].machine().poll_action(now) {
-                self.act(number, action);
+                self.execute_client_action(number, action);
             }
-            let mut books = Books {
+            let mut context = WorkloadContext {
                 now,
                 history: &mut self.history,
-                tally: &mut self.tally,
+                counters: &mut self.counters,
             };
-            if !self.clients[number].work(&mut books) {
+            if !self.clients[number].work(&mut context) {
                 break;
             }
         }
         let client = &mut self.clients[number];
         client.wake = client.next_wakeup();
         let (mut done, mut failed) = (Vec::new(), Vec::new());
-        if let Role::Chores(chores) = &mut client.role {
-            done = std::mem::take(&mut chores.done);
-            failed = std::mem::take(&mut chores.failed);
+        if let SimWorkload::Admin(admin) = &mut client.role {
+            done = std::mem::take(&mut admin.done);
+            failed = std::mem::take(&mut admin.failed);
         }
         let (mut early, mut broken, mut over) = (Vec::new(), Vec::new(), false);
-        if let Role::Reader(reader) = &mut client.role {
-            failed.append(&mut reader.damage);
-            early.append(&mut reader.early);
+        if let SimWorkload::Consumer(consumer) = &mut client.role {
+            failed.append(&mut consumer.damage);
+            early.append(&mut consumer.uncommitted_reads);
         }
-        if let Role::Transactor(transactor) = &mut client.role {
-            failed.append(&mut transactor.damage);
-            early.append(&mut transactor.early);
-            over = transactor.is_over(self.now);
+        if let SimWorkload::TxnProducer(txn_producer) = &mut client.role {
+            failed.append(&mut txn_producer.damage);
+            early.append(&mut txn_producer.uncommitted_reads);
+            over = txn_producer.is_over(self.now);
         }
-        if let Role::Member(member) = &mut client.role {
+        if let SimWorkload::Member(member) = &mut client.role {
             failed.append(&mut member.damage);
-            broken = std::mem::take(&mut member.broken);
+            broken = std::mem::take(&mut member.violations);
             over = member.is_over(self.now);
         }
         for what in broken {
-            self.violation("group", what);
+            self.report_violation("group", what);
         }
         for what in early {
-            self.violation("T1", what);
+            self.report_violation("T1", what);
         }
         if over {
             self.replace_client(u32::try_from(number - 1).unwrap_or(0));
         }
-        for chore in done {
-            self.on_done(chore);
+        for task in done {
+            self.on_admin_task_done(task);
         }
         for what in failed {
-            self.violation("damage", what);
+            self.report_violation("damage", what);
         }
     }
 
-    fn act(&mut self, number: usize, action: Action) {
+    fn execute_client_action(&mut self, number: usize, action: ClientAction) {
         match action {
-            Action::Connect { link, to } => {
-                let id = self.connect(Caller::Client { number, link }, broker_at(&to));
+            ClientAction::Connect { link, to } => {
+                let id = self.connect(ConnectionOwner::Client { number, link }, broker_at(&to));
                 self.clients[number].links.insert(link, id);
             }
-            Action::Send { link, parts } => {
+            ClientAction::Send { link, parts } => {
                 if let Some(id) = self.clients[number].links.get(&link).copied() {
-                    self.send_there(id, Piece::Request(unframe(parts)));
+                    self.send_to_broker(id, CallerMessage::Request(strip_length_prefix(parts)));
                 }
             }
-            Action::Close { link } => {
+            ClientAction::Close { link } => {
                 if let Some(id) = self.clients[number].links.remove(&link) {
                     self.hang_up(id);
                 }
@@ -236,11 +240,11 @@ impl World {
     }
 }
 
-/// What a broker is told of a connection.
-fn facts(to: BrokerId, id: ConnectionId) -> ConnectionFacts {
+/// The addresses that a broker sees for a connection.
+fn connection_facts(to: BrokerId, id: ConnectionId) -> ConnectionInfo {
     let local = format!("127.0.0.1:{}", port(to));
     let peer = format!("127.0.0.1:{}", 20_000 + id.0 % 40_000);
-    ConnectionFacts {
+    ConnectionInfo {
         peer: peer.parse().expect("an address and a port"),
         local: local.parse().expect("an address and a port"),
         own: false,
@@ -248,6 +252,6 @@ fn facts(to: BrokerId, id: ConnectionId) -> ConnectionFacts {
 }
 
 /// A whole frame without its length prefix.
-pub(super) fn unframe(parts: Vec<Bytes>) -> Bytes {
+pub(super) fn strip_length_prefix(parts: Vec<Bytes>) -> Bytes {
     Bytes::from(parts.concat()).split_off(PREFIX_BYTES)
 }

@@ -1,113 +1,114 @@
-//! Calls into brokers, and carries out their effects.
+//! Calls into brokers and executes their effects.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use klar_base::ids::{BrokerId, Time};
-use klar_broker::effect::Effect;
-use klar_broker::{Broker, STOPS_ITSELF};
+use klar_broker::effect::BrokerEffect;
+use klar_broker::{Broker, FATAL_STOP_PREFIX};
 use klar_inspect::{Durability, EventKind};
-use klar_storage::Cleaning;
+use klar_storage::CleanerRun;
 
-use super::across::Partition;
-use super::connections::Return;
-use super::deliver::unframe;
-use super::dice::between;
-use super::history::Place;
-use super::snoop::Snoop;
-use super::world::{Happening, SyncWork, World, panic_message};
+use super::connections::BrokerMessage;
+use super::deliver::strip_length_prefix;
+use super::history::SimPartitionId;
+use super::invariants::SimPartitionName;
+use super::produce_sniffer::ProduceSniffer;
+use super::rng::between;
+use super::world::{SimEvent, SimWorld, SyncWork, panic_message};
 
-/// What coordinators of groups write.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
-/// What coordinators of transactions write.
 const STATE_TOPIC: &str = "__transaction_state";
-/// Milliseconds before a broker that ended itself starts again.
+/// Milliseconds before a broker that stopped itself is restarted.
 const STOPPED_MS: i64 = 500;
 
-impl World {
-    /// Calls into a broker and carries out what it wants done. A panic is a violation, unless the disk left it no
-    /// choice.
+impl SimWorld {
+    /// Calls into a broker and executes its effects. A panic is a violation, unless a disk failure forced the broker to
+    /// stop.
     pub(super) fn drive(&mut self, id: BrokerId, call: impl FnOnce(&mut Broker, Time)) {
         let now = self.now;
-        let Some(seat) = self.seats.get_mut(&id) else {
+        let Some(node) = self.nodes.get_mut(&id) else {
             return;
         };
-        let Some(broker) = seat.broker.as_mut() else {
+        let Some(broker) = node.broker.as_mut() else {
             return;
         };
         let called = catch_unwind(AssertUnwindSafe(|| {
             call(broker, now);
-            broker.check();
-            (broker.effects(), broker.next_wakeup())
+            broker.check_invariants();
+            (broker.take_effects(), broker.next_wakeup())
         }));
-        if seat.died_in_disk() {
-            // Whatever it did after that operation, nobody saw.
-            self.die_in_disk(id);
+        if node.died_in_disk() {
+            // The broker died in a disk operation, so whatever it did afterwards is discarded.
+            self.kill_in_disk_operation(id);
             return;
         }
         match called {
             Ok((effects, wake)) => {
-                seat.wake = wake;
+                node.wake = wake;
                 for effect in effects {
-                    self.carry_out(id, effect);
+                    self.execute(id, effect);
                 }
             }
             Err(payload) => {
                 let what = panic_message(payload.as_ref());
-                if what.starts_with(STOPS_ITSELF) {
-                    self.tally.count("stopped itself");
+                if what.starts_with(FATAL_STOP_PREFIX) {
+                    self.counters.count("stopped itself");
                     self.trace.text(self.now, &format!("broker {id}: {what}"));
                     return self.kill(id, STOPPED_MS);
                 }
-                self.violation("panic", format!("broker {id} panicked: {what}"));
+                self.report_violation("panic", format!("broker {id} panicked: {what}"));
             }
         }
     }
 
-    fn carry_out(&mut self, from: BrokerId, effect: Effect) {
+    fn execute(&mut self, from: BrokerId, effect: BrokerEffect) {
         match effect {
-            Effect::Reply { to, parts } => {
-                let frame = unframe(parts);
-                if let Some(answer) = self.snoop.answer(to, &frame, &mut self.tally) {
+            BrokerEffect::Reply { to, parts } => {
+                let frame = strip_length_prefix(parts);
+                if let Some(answer) = self.sniffer.on_response(to, &frame, &mut self.counters) {
                     self.trace.event(self.now, &[15, to.0], None, || {
-                        format!("connection {to} {}", Snoop::outcomes(&answer))
+                        format!(
+                            "connection {to} {}",
+                            ProduceSniffer::describe_response(&answer)
+                        )
                     });
                 }
-                self.send_back(to, Return::Answer(frame));
+                self.send_to_caller(to, BrokerMessage::Response(frame));
                 self.ready.push_back(to);
             }
-            Effect::NoReply { to } => self.ready.push_back(to),
-            Effect::Close { to, why } => {
+            BrokerEffect::NoReply { to } => self.ready.push_back(to),
+            BrokerEffect::Close { to, reason } => {
                 self.trace.text(
                     self.now,
-                    &format!("broker {from} closes connection {to}: {why}"),
+                    &format!("broker {from} closes connection {to}: {reason}"),
                 );
                 if let Some(connection) = self.net.open.get_mut(&to) {
                     connection.broker_open = false;
                     connection.waiting.clear();
-                    self.send_back(to, Return::Gone("closed by the broker"));
+                    self.send_to_caller(to, BrokerMessage::Closed("closed by the broker"));
                 }
             }
-            Effect::Send { to, lane, frame } => {
-                let frame = unframe(frame);
+            BrokerEffect::Send { to, channel, frame } => {
+                let frame = strip_length_prefix(frame);
                 self.trace.event(
                     self.now,
                     &[7, from.0 as u64, to.0 as u64],
                     Some(&frame),
                     || {
                         format!(
-                            "broker {from} asks broker {to} ({lane:?}): {}",
-                            Snoop::describe(&frame)
+                            "broker {from} asks broker {to} ({channel:?}): {}",
+                            ProduceSniffer::describe(&frame)
                         )
                     },
                 );
-                self.send_to_peer(from, to, lane, frame);
+                self.send_to_peer(from, to, channel, frame);
             }
-            Effect::Hangup { to, lane } => {
-                if let Some(id) = self.net.lanes.get(&(from, to, lane)).copied() {
+            BrokerEffect::Disconnect { to, channel } => {
+                if let Some(id) = self.net.lanes.get(&(from, to, channel)).copied() {
                     self.hang_up(id);
                 }
             }
-            Effect::Flush { token, files } => {
+            BrokerEffect::Flush { token, files } => {
                 let work = SyncWork {
                     token,
                     files: files.into(),
@@ -115,15 +116,15 @@ impl World {
                 };
                 self.queue_sync(from, work);
             }
-            Effect::Clean { cleaning, .. } => self.queue_cleaning(from, cleaning),
-            Effect::Compacted { .. } => self.tally.count("compacted when asked"),
-            Effect::Note(kind) => self.note(from, &kind),
+            BrokerEffect::Clean { cleaning, .. } => self.queue_cleaning(from, cleaning),
+            BrokerEffect::Compacted { .. } => self.counters.count("compacted when asked"),
+            BrokerEffect::Event(kind) => self.on_broker_event(from, &kind),
         }
     }
 
-    fn note(&mut self, from: BrokerId, kind: &EventKind) {
-        if let Some(name) = counted(kind) {
-            self.tally.count(name);
+    fn on_broker_event(&mut self, from: BrokerId, kind: &EventKind) {
+        if let Some(name) = counter_name(kind) {
+            self.counters.count(name);
         }
         match kind {
             EventKind::ReplicaRenewed {
@@ -132,8 +133,8 @@ impl World {
                 aside: Some(_),
                 ..
             } => {
-                self.across
-                    .rotten
+                self.invariants
+                    .corrupted
                     .remove(&(from, (topic.clone(), *partition)));
             }
             EventKind::LeaderElected {
@@ -151,84 +152,88 @@ impl World {
             .text(self.now, &format!("broker {from}: {}", kind.sentence()));
     }
 
-    /// Records that a follower of a compacted partition gave up records, which a power loss may have taken from its leader. Its
-    /// cleaner may have removed earlier values of their keys, so the replicas differ and no promise holds.
-    fn on_truncated(&mut self, partition: &Partition) {
+    /// Records that a follower of a compacted partition truncated records, which a power loss may have taken from its
+    /// leader. Its cleaner may have removed earlier values of their keys, so the replicas differ and no guarantee
+    /// holds.
+    fn on_truncated(&mut self, partition: &SimPartitionName) {
         let lost_power = self.history.era > 0 && self.schedule.durability != Durability::Batch;
-        let mut places = (0..).map(Place).zip(&self.history.places);
+        let mut places = (0..).map(SimPartitionId).zip(&self.history.partitions);
         if let Some((place, _)) = places.find(|(_, name)| *name == partition)
             && lost_power
-            && self.history.keyed.places.contains(&place)
+            && self.history.compaction.partitions.contains(&place)
         {
             self.history.unclean.insert(place);
         }
     }
 
-    /// Records an unclean election. If the topic also had bit rot, the elected replica may lack records, and no promise holds.
-    fn on_unclean_election(&mut self, partition: Partition) {
+    /// Records an unclean election. If the topic also had bit rot, the elected replica may lack records, and no
+    /// guarantee holds.
+    fn on_unclean_election(&mut self, partition: SimPartitionName) {
         let topic = partition.0.as_str();
         let transactions = &mut self.history.transactions;
         transactions.elected_uncleanly.insert(topic.to_owned());
         let mut topics = (0..).zip(&self.schedule.topics);
         if topics.any(|(at, plan)| plan.name == topic && self.schedule.may_lose_by_election(at)) {
-            transactions.cut.insert(partition.clone(), self.now);
+            transactions
+                .last_unclean_election
+                .insert(partition.clone(), self.now);
         }
-        let mut rotten = self.across.rotten.iter();
-        if !rotten.any(|(_, (name, _))| name == topic) {
+        let mut corrupted = self.invariants.corrupted.iter();
+        if !corrupted.any(|(_, (name, _))| name == topic) {
             return;
         }
         self.history.groups.unclean |= topic == OFFSETS_TOPIC;
         self.history.transactions.unclean |= topic == STATE_TOPIC;
-        self.across.may_lose(topic);
-        for (number, (name, _)) in (0..).zip(&self.history.places) {
+        self.invariants.mark_lossy(topic);
+        for (number, (name, _)) in (0..).zip(&self.history.partitions) {
             if name == topic {
-                self.history.unclean.insert(Place(number));
+                self.history.unclean.insert(SimPartitionId(number));
             }
         }
     }
 
     /// Queues the next step of a sync.
     pub(super) fn queue_sync(&mut self, id: BrokerId, work: SyncWork) {
-        let took_us = between(&mut self.dice.disk, self.schedule.sync_us);
-        let seat = &self.seats[&id];
-        let at = Time(self.now.0 + (took_us + seat.slow_sync_us).cast_signed());
-        self.at(at, Happening::Sync(id, seat.incarnation, work));
+        let took_us = between(&mut self.rng.disk, self.schedule.sync_us);
+        let node = &self.nodes[&id];
+        let at = Time(self.now.0 + (took_us + node.slow_sync_us).cast_signed());
+        self.schedule_at(at, SimEvent::Sync(id, node.incarnation, work));
     }
 }
 
-/// How long a piece of the cleaner's work takes, microseconds: from, to.
+/// The range of the duration of one cleaner step, in microseconds.
 const CLEANING_US: (u64, u64) = (100, 20_000);
 
-/// Bytes the cleaner reads at once, at most: few, so that much can happen meanwhile.
+/// The most bytes that the cleaner reads in one step. It is small, so that much can happen between steps.
 const CLEANED_BYTES: u64 = 4_000;
 
-impl World {
-    /// Has the cleaner's run go on after a while.
-    fn queue_cleaning(&mut self, id: BrokerId, cleaning: Box<Cleaning>) {
-        let took_us = between(&mut self.dice.disk, CLEANING_US);
-        let Some(seat) = self.seats.get_mut(&id) else {
+impl SimWorld {
+    /// Schedules the cleaner's next step.
+    fn queue_cleaning(&mut self, id: BrokerId, cleaning: Box<CleanerRun>) {
+        let took_us = between(&mut self.rng.disk, CLEANING_US);
+        let Some(node) = self.nodes.get_mut(&id) else {
             return;
         };
-        seat.cleaning = Some(cleaning);
-        let incarnation = seat.incarnation;
+        node.cleaning = Some(cleaning);
+        let incarnation = node.incarnation;
         let at = Time(self.now.0 + took_us.cast_signed());
-        self.at(at, Happening::Clean(id, incarnation));
+        self.schedule_at(at, SimEvent::Clean(id, incarnation));
     }
 
-    /// The next piece of the cleaner's work.
+    /// Runs the cleaner's next step.
     pub(super) fn clean(&mut self, id: BrokerId, incarnation: u32) {
-        let bytes = between(&mut self.dice.disk, (1, CLEANED_BYTES));
-        let Some(seat) = self.seats.get_mut(&id) else {
+        let bytes = between(&mut self.rng.disk, (1, CLEANED_BYTES));
+        let Some(node) = self.nodes.get_mut(&id) else {
             return;
         };
-        let lives = seat.incarnation == incarnation && seat.broker.is_some();
-        let Some(mut cleaning) = seat.cleaning.take_if(|_| lives) else {
+        let is_same_run = node.incarnation == incarnation && node.broker.is_some();
+        let Some(mut cleaning) = node.cleaning.take_if(|_| is_same_run) else {
             return;
         };
-        cleaning.step(&mut *seat.failing_disk(), bytes, || true);
-        if seat.died_in_disk() {
-            self.tally.count("died while compacting");
-            self.die_in_disk(id);
+        cleaning.step(&mut *node.failing_disk(), bytes, || true);
+        if node.died_in_disk() {
+            self.counters.count("died while compacting");
+            self.kill_in_disk_operation(id);
             return;
         }
         let progress = u64::from(cleaning.progress());
@@ -236,12 +241,12 @@ impl World {
             .event(self.now, &[16, id.0 as u64, progress], None, || {
                 format!("broker {id} compacts: {cleaning:?}")
             });
-        self.drive(id, |broker, now| broker.on_cleaned(now, cleaning));
+        self.drive(id, |broker, now| broker.apply_cleaning_step(now, cleaning));
     }
 }
 
-/// Under which name an event is counted.
-fn counted(kind: &EventKind) -> Option<&'static str> {
+/// The counter name for an event, if it is counted.
+fn counter_name(kind: &EventKind) -> Option<&'static str> {
     match kind {
         EventKind::SegmentRolled { .. } => Some("segment rolled"),
         EventKind::LogRecovered { cut_bytes, .. } if *cut_bytes > 0 => Some("torn tail recovered"),

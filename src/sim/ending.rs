@@ -1,54 +1,60 @@
-//! How a run ends: when every call is answered and every group has reached its assignment, everything is read.
+//! The end of a run: once every request is complete and every group has its assignment, all partitions are read.
 
 use std::collections::BTreeMap;
 
-use klar_inspect::Focus;
+use klar_inspect::SnapshotFocus;
 
-use super::clients::{Client, Role};
-use super::faults::{LAST_CALL_MS, PROBE_MS};
-use super::group_history::Group;
-use super::history::{Ended, Place};
-use super::reader::Reader;
-use super::schedule::ReaderPlan;
-use super::world::{Part, World};
+use super::clients::{SimClient, SimWorkload};
+use super::consumer::SimConsumer;
+use super::faults::{FINAL_REQUEST_TIMEOUT_MS, PROBE_MS};
+use super::group_history::SimGroupId;
+use super::history::{SendOutcome, SimPartitionId};
+use super::schedule::SimConsumerPlan;
+use super::world::{SimPhase, SimWorld};
 
-impl World {
-    /// Goes on to the next part of the run when this one is done.
-    pub(super) fn look_at_progress(&mut self) {
-        match self.part {
-            Part::Settling => {
-                let idle = |client: &Client| match &client.role {
-                    Role::Writer(writer) => writer.is_idle(),
-                    Role::Chores(chores) => chores.is_idle(),
-                    Role::Reader(_) => true,
-                    Role::Member(member) => member.is_settled(),
-                    Role::Transactor(transactor) => transactor.is_settled(),
+impl SimWorld {
+    /// Moves to the next phase of the run when the current one is complete.
+    pub(super) fn advance_phase(&mut self) {
+        match self.phase {
+            SimPhase::Settling => {
+                let idle = |client: &SimClient| match &client.role {
+                    SimWorkload::Producer(writer) => writer.is_idle(),
+                    SimWorkload::Admin(admin) => admin.is_idle(),
+                    SimWorkload::Consumer(_) => true,
+                    SimWorkload::Member(member) => member.is_settled(),
+                    SimWorkload::TxnProducer(txn_producer) => txn_producer.is_settled(),
                 };
-                let idle = self.clients.iter().all(idle) && self.groups_are_whole();
-                if idle && self.leaders_are_known() && self.transactions_are_over() {
-                    self.begin_reading();
+                let idle = self.clients.iter().all(idle) && self.groups_own_all_partitions();
+                if idle && self.leaders_agree() && self.transactions_are_over() {
+                    self.begin_final_read();
                 }
             }
-            Part::Reading => {
-                let unread = |client: &Client| match &client.role {
-                    Role::Reader(reader) => reader.is_last() && !reader.unread().is_empty(),
+            SimPhase::Reading => {
+                let unread = |client: &SimClient| match &client.role {
+                    SimWorkload::Consumer(reader) => {
+                        reader.is_final() && !reader.unread().is_empty()
+                    }
                     _ => false,
                 };
                 if !self.clients.iter().any(unread) {
-                    self.part = Part::Over;
+                    self.phase = SimPhase::Over;
                 }
             }
-            Part::Faults | Part::Over => {}
+            SimPhase::Faults | SimPhase::Over => {}
         }
     }
 
-    /// Whether all brokers that run name the same leaders. One that has not heard of its successor yet would tell the
-    /// last reader of an end before what the successor acknowledged.
-    fn leaders_are_known(&mut self) -> bool {
+    /// Whether all running brokers agree on the leaders. A deposed leader that does not know it yet would give the
+    /// final consumer an end offset before records that its successor acknowledged.
+    fn leaders_agree(&mut self) -> bool {
         let mut known = BTreeMap::new();
-        let brokers = self.seats.values_mut().filter_map(|s| s.broker.as_mut());
+        let brokers = self.nodes.values_mut().filter_map(|s| s.broker.as_mut());
         for broker in brokers {
-            for topic in broker.picture(self.now, &Focus::default()).topics.iter() {
+            for topic in broker
+                .build_snapshot(self.now, &SnapshotFocus::default())
+                .topics
+                .iter()
+            {
                 for partition in &topic.partitions {
                     let leader = (partition.leader, partition.leader_epoch);
                     let place = (topic.name.clone(), partition.index);
@@ -61,53 +67,61 @@ impl World {
         true
     }
 
-    fn begin_reading(&mut self) {
+    fn begin_final_read(&mut self) {
         let probe = self.probe;
-        let of_probe = self.history.sent.iter().filter(|sent| sent.writer == probe);
-        let mut stuck = of_probe.filter(|s| !matches!(s.ended, Some((_, _, Ended::Acked(_)))));
+        let of_probe = self
+            .history
+            .sent
+            .iter()
+            .filter(|sent| sent.producer == probe);
+        let mut stuck =
+            of_probe.filter(|s| !matches!(s.outcome, Some((_, _, SendOutcome::Acked(_)))));
         if let Some(sent) = stuck.next() {
-            let (place, of) = (self.history.name(sent.place), sent.place);
-            self.trace_place(of);
+            let (place, of) = (self.history.name(sent.partition), sent.partition);
+            self.trace_partition(of);
             let what = format!("{place} takes no record {PROBE_MS} ms after everything was healed");
-            self.violation("no progress", what);
+            self.report_violation("no progress", what);
             return;
         }
         self.trace
             .event(self.now, &[14], None, || "every call has ended".to_owned());
-        self.part = Part::Reading;
-        self.retire_readers();
-        self.read_everything(false);
+        self.phase = SimPhase::Reading;
+        self.stop_consumers();
+        self.start_final_consumer(false);
         if !self.schedule.transactors.is_empty() {
-            self.read_everything(true);
+            self.start_final_consumer(true);
         }
     }
 
-    /// Has somebody read every partition to its end.
-    fn read_everything(&mut self, read_committed: bool) {
-        let plan = ReaderPlan {
+    /// Starts a consumer that reads every partition to its end.
+    fn start_final_consumer(&mut self, read_committed: bool) {
+        let plan = SimConsumerPlan {
             max_wait_ms: 50,
             partition_max_bytes: 1 << 20,
-            request_timeout_ms: LAST_CALL_MS,
+            request_timeout_ms: FINAL_REQUEST_TIMEOUT_MS,
             read_committed,
         };
-        self.named += 1;
-        let reader = Reader::new(&plan, self.named, self.schedule.brokers, true);
-        let mut role = Role::Reader(Box::new(reader));
-        self.tell_of_topics(&mut role);
-        self.clients.push(Client::new(role));
-        self.pump(self.clients.len() - 1);
+        self.last_client_id += 1;
+        let reader = SimConsumer::new(&plan, self.last_client_id, self.schedule.brokers, true);
+        let mut role = SimWorkload::Consumer(Box::new(reader));
+        self.add_topics_to(&mut role);
+        self.clients.push(SimClient::new(role));
+        self.run_client(self.clients.len() - 1);
     }
 
-    /// Puts into the trace what every broker says of a partition.
-    fn trace_place(&mut self, place: Place) {
-        let Some((topic, index)) = self.history.places.get(usize::from(place.0)).cloned() else {
+    /// Writes every broker's view of a partition to the trace.
+    fn trace_partition(&mut self, place: SimPartitionId) {
+        let Some((topic, index)) = self.history.partitions.get(usize::from(place.0)).cloned()
+        else {
             return;
         };
-        for (id, seat) in &mut self.seats {
-            let Some(broker) = seat.broker.as_mut() else {
+        for (id, node) in &mut self.nodes {
+            let Some(broker) = node.broker.as_mut() else {
                 continue;
             };
-            let topics = broker.picture(self.now, &Focus::default()).topics;
+            let topics = broker
+                .build_snapshot(self.now, &SnapshotFocus::default())
+                .topics;
             let of_topic = topics.iter().filter(|t| t.name == topic);
             for partition in of_topic.flat_map(|t| &t.partitions) {
                 if partition.index == index {
@@ -118,32 +132,32 @@ impl World {
         }
     }
 
-    /// Nobody else reads on: a record acknowledged by its leader alone may become readable behind what the last
-    /// reader takes for the end.
-    fn retire_readers(&mut self) {
+    /// Stops all other consumers. A record acknowledged only by its leader may become readable after the offset that
+    /// the final consumer takes for the end.
+    fn stop_consumers(&mut self) {
         for client in &mut self.clients {
             match &mut client.role {
-                Role::Reader(reader) => reader.drop_all(),
-                Role::Member(member) => member.retire(),
+                SimWorkload::Consumer(reader) => reader.drop_all(),
+                SimWorkload::Member(member) => member.retire(),
                 // They have nothing left to read.
-                Role::Transactor(_) | Role::Writer(_) | Role::Chores(_) => {}
+                SimWorkload::TxnProducer(_) | SimWorkload::Producer(_) | SimWorkload::Admin(_) => {}
             }
         }
     }
 
-    /// Whether each group has every partition there is. A static leader that comes back is told to leave the assignment
-    /// as it is (KIP-814), and so may miss what was made or grew meanwhile, as in Kafka.
-    fn groups_are_whole(&self) -> bool {
-        let mut owned: BTreeMap<Group, Vec<Place>> = BTreeMap::new();
+    /// Whether each group owns every partition. A returning static leader must leave the assignment as it is (KIP-814),
+    /// so its group may miss partitions created in the meantime, as in Kafka.
+    fn groups_own_all_partitions(&self) -> bool {
+        let mut owned: BTreeMap<SimGroupId, Vec<SimPartitionId>> = BTreeMap::new();
         for client in &self.clients {
-            if let Role::Member(member) = &client.role {
+            if let SimWorkload::Member(member) = &client.role {
                 owned
                     .entry(member.group)
                     .or_default()
                     .extend(member.owned());
             }
         }
-        let mut all: Vec<Place> = self.topics.values().flatten().copied().collect();
+        let mut all: Vec<SimPartitionId> = self.topics.values().flatten().copied().collect();
         all.sort_unstable();
         owned.into_iter().all(|(group, mut of_group)| {
             of_group.sort_unstable();
@@ -153,37 +167,37 @@ impl World {
         })
     }
 
-    /// The run has taken too long.
-    pub(super) fn overdue(&mut self) {
+    /// Reports what the run is still waiting for at its deadline.
+    pub(super) fn report_stuck(&mut self) {
         let mut what = Vec::new();
         for (number, client) in self.clients.iter().enumerate() {
             match &client.role {
-                Role::Writer(writer) if !writer.is_idle() => {
+                SimWorkload::Producer(writer) if !writer.is_idle() => {
                     what.push(format!("writer {number} waits for answers"));
                 }
-                Role::Member(member) if self.part == Part::Settling => {
+                SimWorkload::Member(member) if self.phase == SimPhase::Settling => {
                     what.push(member.describe());
                 }
-                Role::Transactor(transactor) if self.part == Part::Settling => {
-                    what.push(transactor.describe());
+                SimWorkload::TxnProducer(txn_producer) if self.phase == SimPhase::Settling => {
+                    what.push(txn_producer.describe());
                 }
-                Role::Chores(chores) if !chores.is_idle() => {
-                    what.push(format!("the administrator waits: {:?}", chores.open()));
+                SimWorkload::Admin(admin) if !admin.is_idle() => {
+                    what.push(format!("the administrator waits: {:?}", admin.pending()));
                 }
-                Role::Reader(reader) if self.part == Part::Reading => {
+                SimWorkload::Consumer(reader) if self.phase == SimPhase::Reading => {
                     let unread = reader.unread();
-                    if reader.is_last() {
+                    if reader.is_final() {
                         what.push(format!("not read to the end: {}", unread.join(", ")));
                     }
                 }
                 _ => {}
             }
         }
-        if self.part == Part::Settling && !self.groups_are_whole() {
+        if self.phase == SimPhase::Settling && !self.groups_own_all_partitions() {
             let all = self.topics.values().flatten();
             let all: Vec<String> = all.map(|place| self.history.name(*place)).collect();
             what.push(format!("groups are to have {}", all.join(", ")));
         }
-        self.violation("stuck", what.join("; "));
+        self.report_violation("stuck", what.join("; "));
     }
 }

@@ -1,44 +1,50 @@
-//! The answers that groups received, as far as they constrain later answers.
+//! The responses that groups received, as far as they constrain later responses.
 //!
-//! C2: a partition's new owner starts reading at or after the last acknowledged commit: one owner's commits increase, and
-//! the next owner starts where they ended. A commit that lost its connection may take effect after a later one, as with any
-//! Kafka; the smaller one counts then. C3: in one generation a partition has one owner.
+//! C2: a partition's new owner starts reading at or after the last acknowledged commit. One owner's commits increase,
+//! and the next owner starts where they ended. A commit that lost its connection may take effect after a later one, as
+//! with any Kafka, and then the smaller one counts. C3: a partition has one owner per generation.
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
 
-use super::history::{History, Place};
+use super::history::{ClientHistory, SimPartitionId};
 
 /// A group of the schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Group(pub u32);
+pub struct SimGroupId(pub u32);
 
-/// Readers of groups have numbers from here on, which no other reader has.
-const FIRST_READER: u32 = 1_000_000_000;
+/// The first consumer id for group members. Other consumers have lower ids.
+const FIRST_GROUP_READER_ID: u32 = 1_000_000_000;
 
-/// A generation of a group, with the era in which a member joined it and the era since which the member has had a partition:
-/// after a power loss the generation's number may be used again, and the coordinator may not know of that partition.
-pub type Generation = (Group, i32, [u32; 2]);
+/// A group generation, with the era in which the member joined it and the era since which the member has owned the
+/// partition. After a power loss, the generation number may be reused, and the coordinator may not know of that
+/// assignment.
+pub type GroupGenerationKey = (SimGroupId, i32, [u32; 2]);
 
-/// What groups were told.
+/// The commits and assignments that group members have seen.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupHistory {
     /// The last offset acknowledged in an era.
-    accepted: BTreeMap<(Group, Place, u32), Offset>,
-    /// The smallest offset of a generation whose commit was not answered: it may come into force until that is over.
-    doubtful: BTreeMap<(Group, Place, u32), (i32, Offset)>,
-    owners: BTreeMap<Generation, BTreeMap<(String, PartitionIndex), String>>,
+    accepted: BTreeMap<(SimGroupId, SimPartitionId, u32), Offset>,
+    /// The smallest offset of a generation whose commit got no response. It may take effect until that generation ends.
+    doubtful: BTreeMap<(SimGroupId, SimPartitionId, u32), (i32, Offset)>,
+    owners: BTreeMap<GroupGenerationKey, BTreeMap<(String, PartitionIndex), String>>,
     readers: u32,
-    /// `__consumer_offsets` may have lost records to an election that was allowed to.
+    /// Whether `__consumer_offsets` may have lost records in a permitted unclean election.
     pub unclean: bool,
 }
 
 impl GroupHistory {
     /// A commit was acknowledged in a generation.
-    pub fn accepted(&mut self, at: (Group, Place, u32), generation: i32, offset: Offset) {
+    pub fn record_commit(
+        &mut self,
+        at: (SimGroupId, SimPartitionId, u32),
+        generation: i32,
+        offset: Offset,
+    ) {
         let floor = match self.doubtful.get(&at) {
-            Some((of, least)) if *of == generation => offset.min(*least),
+            Some((of, min)) if *of == generation => offset.min(*min),
             _ => {
                 self.doubtful.remove(&at);
                 offset
@@ -47,39 +53,49 @@ impl GroupHistory {
         self.accepted.insert(at, floor);
     }
 
-    /// A commit was not answered and its connection is gone: the broker may take it later than those that follow.
-    pub fn doubt(&mut self, at: (Group, Place, u32), generation: i32, offset: Offset) {
+    /// Records a commit whose connection was lost. The broker may apply it after later ones.
+    pub fn record_doubtful_commit(
+        &mut self,
+        at: (SimGroupId, SimPartitionId, u32),
+        generation: i32,
+        offset: Offset,
+    ) {
         let doubtful = self.doubtful.entry(at).or_insert((generation, offset));
-        let least = if doubtful.0 == generation {
+        let min = if doubtful.0 == generation {
             offset.min(doubtful.1)
         } else {
             offset
         };
-        *doubtful = (generation, least);
+        *doubtful = (generation, min);
         if let Some(accepted) = self.accepted.get_mut(&at) {
-            *accepted = least.min(*accepted);
+            *accepted = min.min(*accepted);
         }
     }
 
     /// The owner of a partition found that its log does not hold what was committed.
-    pub fn forget(&mut self, group: Group, place: Place) {
-        let other = |of: &Group, at: &Place| (*of, *at) != (group, place);
+    pub fn forget(&mut self, group: SimGroupId, partition: SimPartitionId) {
+        let other = |of: &SimGroupId, at: &SimPartitionId| (*of, *at) != (group, partition);
         self.accepted.retain(|(of, at, _), _| other(of, at));
         self.doubtful.retain(|(of, at, _), _| other(of, at));
     }
 
     /// What the group has certainly committed in this era.
-    pub fn floor(&self, group: Group, place: Place, era: u32) -> Option<Offset> {
+    pub fn committed_floor(
+        &self,
+        group: SimGroupId,
+        partition: SimPartitionId,
+        era: u32,
+    ) -> Option<Offset> {
         if self.unclean {
             return None;
         }
-        self.accepted.get(&(group, place, era)).copied()
+        self.accepted.get(&(group, partition, era)).copied()
     }
 
-    /// A member has a partition: who else has it in the same generation, if anybody.
-    pub fn owns(
+    /// Records a member's ownership of a partition. Returns any other owner in the same generation.
+    pub fn record_owner(
         &mut self,
-        generation: Generation,
+        generation: GroupGenerationKey,
         key: &(String, PartitionIndex),
         member: &str,
     ) -> Option<String> {
@@ -94,16 +110,18 @@ impl GroupHistory {
         }
     }
 
-    /// A number no reader had.
-    pub fn next_reader(&mut self) -> u32 {
+    /// Allocates an unused consumer id.
+    pub fn next_consumer_id(&mut self) -> u32 {
         self.readers += 1;
-        FIRST_READER + self.readers
+        FIRST_GROUP_READER_ID + self.readers
     }
 }
 
-impl History {
-    /// Whether nothing is promised of a partition's offsets any more.
-    pub fn forgives(&self, place: Place) -> bool {
-        self.gone.contains(&place) || self.unclean.contains(&place) || self.groups.unclean
+impl ClientHistory {
+    /// Whether no guarantees apply to a partition's offsets any more.
+    pub fn is_exempt(&self, partition: SimPartitionId) -> bool {
+        self.deleted.contains(&partition)
+            || self.unclean.contains(&partition)
+            || self.groups.unclean
     }
 }

@@ -1,111 +1,112 @@
-//! The history that is checked: the clients' requests and answers, as plain values.
+//! The history that is checked: the clients' requests and results, as plain values.
 //!
-//! Moments are increasing numbers, so the checker can decide whether an answer came before a request. An era ends whenever
-//! something weakens the promises for earlier records: a power loss without fsync.
+//! Times are ticks of a counter, so the checker can decide whether a response came before a request. The history is
+//! divided into *eras*: an era ends whenever the guarantees for earlier records weaken, as in a power loss without
+//! fsync.
 
 use std::collections::BTreeSet;
 
 use klar_base::ids::{Offset, PartitionIndex};
 
+use super::compaction_model::CompactionHistory;
 use super::group_history::GroupHistory;
-use super::superseded::Keyed;
 use super::transaction_history::TransactionHistory;
 
-/// A partition, as an index into [`History::places`].
+/// A partition, as an index into [`ClientHistory::partitions`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place(pub u16);
+pub struct SimPartitionId(pub u16);
 
 /// Everything clients did with records.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct History {
-    /// Topic and partition of each place.
-    pub places: Vec<(String, PartitionIndex)>,
-    pub sent: Vec<Sent>,
-    pub polls: Vec<Poll>,
-    /// The era now.
+pub struct ClientHistory {
+    /// The topic and index of each partition.
+    pub partitions: Vec<(String, PartitionIndex)>,
+    pub sent: Vec<SentRecord>,
+    pub polls: Vec<ConsumerPoll>,
+    /// The current era.
     pub era: u32,
-    /// Places whose topic was deleted, or was to be.
-    pub gone: BTreeSet<Place>,
-    /// Places of which an election may have lost records, because it was allowed to.
-    pub unclean: BTreeSet<Place>,
-    /// What compaction may take.
-    pub keyed: Keyed,
-    /// What consumer groups were told.
+    /// Partitions whose topic was deleted, or whose deletion was requested.
+    pub deleted: BTreeSet<SimPartitionId>,
+    /// Partitions that may have lost records in a permitted unclean election.
+    pub unclean: BTreeSet<SimPartitionId>,
+    /// Which records compaction may remove.
+    pub compaction: CompactionHistory,
+    /// The commits and assignments of consumer groups.
     pub groups: GroupHistory,
     /// What producers did in transactions.
     pub transactions: TransactionHistory,
-    moment: u64,
+    clock: u64,
 }
 
 /// One record handed to a producer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Sent {
-    /// Who sent it; another number after a restart.
-    pub writer: u32,
-    pub place: Place,
-    /// Names the record; no two are the same.
+pub struct SentRecord {
+    /// The producer's id, which changes when it restarts.
+    pub producer: u32,
+    pub partition: SimPartitionId,
+    /// A unique value that identifies the record.
     pub value: u64,
-    /// Asked with acks=all, so that the answer is a promise of the whole cluster.
-    pub all: bool,
+    /// Whether it was sent with acks=all.
+    pub acks_all: bool,
     pub idempotent: bool,
-    pub asked: u64,
-    pub ended: Option<(u64, u32, Ended)>,
+    pub sent_at: u64,
+    pub outcome: Option<(u64, u32, SendOutcome)>,
 }
 
-/// What a producer said became of a record.
+/// The result that a producer reported for a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ended {
-    /// It is in the log, at this offset if that was told.
+pub enum SendOutcome {
+    /// The record is in the log, at this offset if the broker reported one.
     Acked(Option<Offset>),
-    /// It is not and never will be.
+    /// The record is not in the log and never will be.
     Refused,
-    /// It may be or not.
+    /// The record may or may not be in the log.
     Unknown,
 }
 
-/// One answer a consumer took.
+/// The records of one partition that a consumer received in one poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Poll {
-    /// Who read; another number after a restart or a seek.
-    pub reader: u32,
-    pub place: Place,
+pub struct ConsumerPoll {
+    /// The consumer's id, which changes when it restarts or seeks.
+    pub consumer: u32,
+    pub partition: SimPartitionId,
     pub from: Offset,
     pub next: Offset,
     pub log_start: Offset,
     /// Offsets and values.
     pub records: Vec<(Offset, u64)>,
     pub era: u32,
-    /// Part of reading everything after all was over.
-    pub last: bool,
-    /// The reader is given committed records only.
+    /// Whether it belongs to the final read after the run.
+    pub is_final: bool,
+    /// Whether the consumer uses `read_committed`.
     pub committed_only: bool,
 }
 
-impl History {
-    /// A new moment, later than all before.
+impl ClientHistory {
+    /// Advances the logical clock and returns its new value.
     pub fn tick(&mut self) -> u64 {
-        self.moment += 1;
-        self.moment
+        self.clock += 1;
+        self.clock
     }
 
-    /// Notes a record handed over; its index in [`History::sent`].
-    pub fn send(&mut self, mut sent: Sent) -> usize {
-        sent.asked = self.tick();
+    /// Records a send and returns its index in [`ClientHistory::sent`].
+    pub fn record_send(&mut self, mut sent: SentRecord) -> usize {
+        sent.sent_at = self.tick();
         self.sent.push(sent);
         self.sent.len() - 1
     }
 
-    /// Notes what became of it.
-    pub fn end(&mut self, index: usize, ended: Ended) {
-        let moment = self.tick();
+    /// Records the outcome of a send.
+    pub fn record_outcome(&mut self, index: usize, outcome: SendOutcome) {
+        let tick = self.tick();
         let sent = &mut self.sent[index];
-        assert!(sent.ended.is_none(), "a record ends once: {sent:?}");
-        sent.ended = Some((moment, self.era, ended));
+        assert!(sent.outcome.is_none(), "a record ends once: {sent:?}");
+        sent.outcome = Some((tick, self.era, outcome));
     }
 
-    /// `orders-3`.
-    pub fn name(&self, place: Place) -> String {
-        match self.places.get(usize::from(place.0)) {
+    /// The partition's name, such as `orders-3`.
+    pub fn name(&self, place: SimPartitionId) -> String {
+        match self.partitions.get(usize::from(place.0)) {
             Some((topic, partition)) => format!("{topic}-{partition}"),
             None => format!("place {}", place.0),
         }

@@ -1,6 +1,6 @@
 //! Brokers and clients in one thread, on virtual time, from one seed: the simulator. *Pure.*
 //!
-//! A [`Schedule`] says everything: who takes part, what clients do, which faults strike when. [`plan`] makes one from a
+//! A [`SimSchedule`] says everything: who takes part, what clients do, which faults strike when. [`plan`] makes one from a
 //! seed, [`run`] carries it out with the very [`Broker`](klar_broker::Broker) that live mode runs and the very clients of
 //! [`client`](klar_client), over encoded frames, and reports what broke. The same schedule always gives the same trace
 //! hash. After the last fault everything is healed and must come to rest, and the clients' answers are checked against what
@@ -13,80 +13,80 @@
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
-mod across;
+mod admin_workload;
+mod bit_rot;
 mod checker;
-mod chores;
 mod clients;
-mod committed;
+mod compaction_model;
 mod connections;
+mod consumer;
 mod deliver;
-mod dice;
 mod drive;
 mod ending;
 mod faults;
 mod group_history;
 mod history;
-mod in_sync;
+mod invariants;
+mod isr_invariants;
 mod member;
+mod node;
 mod payload;
 mod plan;
-mod plan_chores;
+mod plan_cluster;
 mod plan_compaction;
 mod plan_members;
 mod plan_transactions;
 #[cfg(any(test, feature = "plants"))]
-mod plants;
+mod planted_bugs;
 mod process;
+mod produce_sniffer;
+mod producer;
 mod profiles;
-mod reader;
 mod report;
-mod rot;
+mod rng;
 mod schedule;
-mod seat;
 mod shrink;
-mod snoop;
-mod stable;
-mod superseded;
 mod topics;
 mod trace;
 mod transaction_history;
-mod transactor;
-mod transforming;
+mod transformer;
+mod txn_checker;
+mod txn_invariants;
+mod txn_producer;
 mod world;
-mod writer;
 
 #[cfg(test)]
 mod tests;
 
-pub use checker::{Anomaly, AnomalyKind, Promise, check};
-pub use history::{Ended, History, Place, Poll, Sent};
+pub use checker::{AnomalyKind, HistoryAnomaly, LogGuarantees, check};
+pub use compaction_model::CompactionHistory;
+pub use history::{ClientHistory, ConsumerPoll, SendOutcome, SentRecord, SimPartitionId};
 pub use plan::plan;
 #[cfg(any(test, feature = "plants"))]
-pub use plants::{Caught, PLANTS, Row as PlantRow};
-pub use profiles::{PROFILES, Profile};
-pub use report::{Report, SOMETIMES, Tally, Violation};
+pub use planted_bugs::{CaughtBug, PLANTED_BUGS, PlantedBugCase as PlantRow};
+pub use profiles::{PROFILES, SimProfile};
+pub use report::{COVERAGE_COUNTERS, SimCounters, SimReport, SimViolation};
 pub use schedule::{
-    DiskError, DiskVerb, Fault, Planned, ReaderPlan, Schedule, ScheduleError, TopicPlan,
-    TransactorPlan, WriterPlan,
+    ScheduleError, ScheduledFault, SimConsumerPlan, SimDiskError, SimDiskOperation, SimFault,
+    SimProducerPlan, SimSchedule, SimTopicPlan, SimTxnProducerPlan,
 };
 pub use shrink::shrink;
-pub use superseded::Keyed;
-pub use trace::Watch;
+pub use trace::TraceOptions;
 pub use world::panic_message;
 
-/// Carries a schedule out and checks it. A panic, the lab's own included, is a violation.
-pub fn run(schedule: &Schedule, watch: Watch) -> Report {
-    let run = || world::World::new(schedule, watch).run();
+/// Runs a schedule and checks the result. A panic counts as a violation, even one in the simulator itself.
+pub fn run(schedule: &SimSchedule, watch: TraceOptions) -> SimReport {
+    let run = || world::SimWorld::new(schedule, watch).run();
     let ran = std::panic::catch_unwind(std::panic::AssertUnwindSafe(run));
-    ran.unwrap_or_else(|payload| Report {
+    ran.unwrap_or_else(|payload| SimReport {
         seed: schedule.seed,
-        violations: vec![Violation {
+        violations: vec![SimViolation {
             event: 0,
-            kind: "panic of the lab".to_owned(),
+            kind: "simulator panic".to_owned(),
             what: panic_message(payload.as_ref()),
         }],
         events: 0,
         hash: 0,
-        tally: Tally::default(),
+        counters: SimCounters::default(),
     })
 }

@@ -1,86 +1,84 @@
-//! A member of a consumer group that reads, processes and commits, and records its assignments and answers.
+//! A simulated group member that reads, processes and commits, and records its assignments and results.
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_client::{
-    Assignor, CommitPolicy, Fetched, GroupConfig, GroupConsumer, GroupEvent, GroupProtocol,
-    MemberState, OffsetReset, PartitionOffset, Subscription,
+    CommitPolicy, FetchedRecords, GroupConsumer, GroupConsumerConfig, GroupEvent, GroupProtocol,
+    GroupSubscription, MemberState, OffsetReset, PartitionAssignor, PartitionOffset,
 };
 use klar_inspect::Durability;
 
-use super::clients::{Books, links_config};
-use super::group_history::Group;
-use super::history::{Place, Poll};
+use super::clients::{WorkloadContext, client_config};
+use super::group_history::SimGroupId;
+use super::history::{ConsumerPoll, SimPartitionId};
 use super::payload;
-use super::schedule::Schedule;
+use super::schedule::SimSchedule;
 
-/// A batch may expand to this many bytes: far more than the lab writes.
+/// The most bytes that a batch may decompress to, far more than the simulator writes.
 const EXPANSION_BYTES: usize = 16 * 1024 * 1024;
-/// Milliseconds between two commits of one that commits at an interval.
+/// The commit interval in milliseconds, for members that use one.
 const COMMIT_EVERY_MS: i64 = 500;
 /// Milliseconds before topics that are new are seen by a group's leader.
 const METADATA_MAX_AGE_MS: i64 = 1_000;
-/// Milliseconds before a member that failed for good is begun anew.
-const AGAIN_MS: i64 = 500;
+/// Milliseconds before a member that failed or left is replaced.
+const RESTART_DELAY_MS: i64 = 500;
 
-type Key = (String, PartitionIndex);
+type MemberPartitionKey = (String, PartitionIndex);
 
-/// A member at work.
-pub(super) struct Member {
+pub(super) struct SimGroupMember {
     pub consumer: GroupConsumer,
-    pub group: Group,
+    pub group: SimGroupId,
     name: String,
     /// `group.instance.id`, if it is static.
     instance: Option<String>,
-    /// The era of its generation: a power loss may take a generation, and its number is used again.
+    /// The era of its generation. A power loss may destroy a generation, whose number is then reused.
     joined_in: u32,
-    /// A power loss may take what was acknowledged.
+    /// Whether a power loss may destroy acknowledged data.
     loses_acknowledged: bool,
     slow_ms: i64,
-    /// It commits before it processes, and takes back what it never gave out, perhaps without hearing that it did: its
-    /// commits bind nobody.
-    takes_back: bool,
-    places: BTreeMap<Key, Place>,
-    spans: BTreeMap<Key, Span>,
-    /// Records in hand, and when they are processed.
-    busy: Option<(Time, Vec<(Key, Offset)>)>,
-    /// When another one takes its place.
-    again: Option<Time>,
+    /// Whether it commits before processing. Such a member may rewind a commit for records that it never returned,
+    /// possibly without a response, so its commits set no floor.
+    rewinds_commits: bool,
+    partitions: BTreeMap<MemberPartitionKey, SimPartitionId>,
+    ownerships: BTreeMap<MemberPartitionKey, PartitionOwnership>,
+    /// The records being processed, and when they will be done.
+    busy: Option<(Time, Vec<(MemberPartitionKey, Offset)>)>,
+    replace_at: Option<Time>,
     /// It takes no more records.
     retired: bool,
-    /// What no record of the lab looks like.
+    /// Descriptions of corrupt records that it received.
     pub damage: Vec<String>,
-    /// What the group must not do.
-    pub broken: Vec<String>,
+    /// Violations of group invariants.
+    pub violations: Vec<String>,
 }
 
-/// One partition while it is this member's.
-struct Span {
-    /// Tells it from every other reader.
-    reader: u32,
-    /// What was acknowledged as committed when it was given: reading begins there or behind.
+/// One period in which this member owns a partition.
+struct PartitionOwnership {
+    /// The unique consumer id under which its polls are recorded.
+    consumer_id: u32,
+    /// The acknowledged commit at the time of assignment. Reading must start at or after it.
     floor: Option<Offset>,
-    /// Records in hand when it moved come first; then it goes on there.
+    /// The position after an out-of-range reset. Records staged before the reset come first.
     begins_at: Option<Offset>,
-    /// Such records there are: they may begin at the same offset, and be from before a power loss.
-    in_hand: bool,
-    /// Records in hand may be from before a later power loss, so those of a span that saw one say nothing.
+    /// Whether such staged records exist. They may start at the same offset and date from before a power loss.
+    has_staged: bool,
+    /// The era in which it began. After a power loss its records may be stale, so they are not checked.
     era: u32,
 }
 
-impl Member {
-    pub fn new(schedule: &Schedule, number: usize, named: u32) -> Member {
+impl SimGroupMember {
+    pub fn new(schedule: &SimSchedule, number: usize, named: u32) -> SimGroupMember {
         let plan = &schedule.members[number];
         let name = format!("member-{named}");
-        let links = links_config(schedule.brokers, &name, 1_000);
+        let links = client_config(schedule.brokers, &name, 1_000);
         let group_id = format!("group-{}", plan.group);
-        let mut config = GroupConfig::new(links, &group_id, &[]);
+        let mut config = GroupConsumerConfig::new(links, &group_id, &[]);
         let assignor = match plan.assignor.as_str() {
-            "roundrobin" => Assignor::RoundRobin,
-            "sticky" => Assignor::Sticky,
-            "cooperative-sticky" => Assignor::CooperativeSticky,
-            _ => Assignor::Range,
+            "roundrobin" => PartitionAssignor::RoundRobin,
+            "sticky" => PartitionAssignor::Sticky,
+            "cooperative-sticky" => PartitionAssignor::CooperativeSticky,
+            _ => PartitionAssignor::Range,
         };
         config.protocol = match plan.assignor.as_str() {
             "consumer" => GroupProtocol::Consumer {
@@ -94,7 +92,7 @@ impl Member {
         };
         config.instance_id = plan.is_static.then(|| format!("instance-{number}"));
         config.session_timeout_ms = plan.session_timeout_ms;
-        // Who hears of a rebalance when its time is over never takes part in one.
+        // A member that hears of a rebalance only after its timeout never takes part in one.
         let soonest_ms = plan.session_timeout_ms.min(plan.max_poll_interval_ms);
         config.heartbeat_interval_ms = soonest_ms / 4;
         config.max_poll_interval_ms = plan.max_poll_interval_ms;
@@ -109,66 +107,72 @@ impl Member {
             _ => CommitPolicy::AfterProcessing,
         };
         let topics = schedule.topics.iter().map(|t| t.name.clone());
-        config.subscription = Subscription::Topics(topics.collect());
+        config.subscription = GroupSubscription::Topics(topics.collect());
         let instance = config.instance_id.clone();
         let consumer = GroupConsumer::new(config);
-        Member {
-            consumer: consumer.expect("the lab's settings do not contradict each other"),
-            group: Group(plan.group),
+        SimGroupMember {
+            consumer: consumer.expect("the simulator's settings are valid"),
+            group: SimGroupId(plan.group),
             name,
             instance,
             joined_in: 0,
             loses_acknowledged: schedule.durability != Durability::Batch,
             slow_ms: plan.slow_ms,
-            takes_back: plan.commits == "before",
-            places: BTreeMap::new(),
-            spans: BTreeMap::new(),
+            rewinds_commits: plan.commits == "before",
+            partitions: BTreeMap::new(),
+            ownerships: BTreeMap::new(),
             busy: None,
-            again: None,
+            replace_at: None,
             retired: false,
             damage: Vec::new(),
-            broken: Vec::new(),
+            violations: Vec::new(),
         }
     }
 
-    /// The run knows this partition by that place.
-    pub fn add_place(&mut self, place: Place, topic: &str, partition: PartitionIndex) {
-        self.places.insert((topic.to_owned(), partition), place);
+    /// Registers a partition under its id in the history.
+    pub fn add_partition(
+        &mut self,
+        partition_id: SimPartitionId,
+        topic: &str,
+        partition: PartitionIndex,
+    ) {
+        self.partitions
+            .insert((topic.to_owned(), partition), partition_id);
     }
 
-    /// A topic is gone: nothing is promised of it.
+    /// Forgets a deleted topic, for which nothing is guaranteed.
     pub fn drop_topic(&mut self, topic: &str) {
-        self.places.retain(|(name, _), _| name != topic);
+        self.partitions.retain(|(name, _), _| name != topic);
     }
 
-    /// When it wants to do something by itself.
+    /// The time of its next own action.
     pub fn due(&self) -> Option<Time> {
         let busy = self.busy.as_ref().map(|(until, _)| *until);
-        [busy, self.again].into_iter().flatten().min()
+        [busy, self.replace_at].into_iter().flatten().min()
     }
 
-    /// Whether it has left or failed, and another one is to take its place.
+    /// Whether it has left or failed and is due to be replaced.
     pub fn is_over(&self, now: Time) -> bool {
-        self.again.is_some_and(|at| at <= now)
+        self.replace_at.is_some_and(|at| at <= now)
     }
 
-    /// Processes what it takes at once from now on: the run is to come to its end.
+    /// Removes the processing delay, so that the run can finish.
     pub fn hurry(&mut self) {
         self.slow_ms = 0;
     }
 
-    /// Takes no more records: everything is being read for the last time.
+    /// Stops polling, because the final read has begun.
     pub fn retire(&mut self) {
         self.retired = true;
     }
 
     /// Whether it is in the group, and has read and committed everything it is given.
     pub fn is_settled(&self) -> bool {
-        let read = |view: &klar_client::OwnedView| {
-            // A static member that starts again keeps its assignment, even of a topic that is gone: as with any Kafka,
-            // that is looked at again with the next rebalance.
+        let read = |view: &klar_client::OwnedPartitionView| {
+            // A restarted static member keeps its assignment, even for a deleted topic. As with any Kafka, the next
+            // rebalance corrects that.
             let gone = !self
-                .places
+                .partitions
                 .contains_key(&(view.topic.clone(), view.partition));
             let end = view.fetched.map(|progress| progress.high_watermark);
             gone || (end.is_some() && view.position >= end && view.committed == view.position)
@@ -178,13 +182,13 @@ impl Member {
             && self.consumer.assignment().iter().all(read)
     }
 
-    /// The partitions it has, by the places they are.
-    pub fn owned(&self) -> impl Iterator<Item = Place> {
+    /// The ids of the partitions that it owns.
+    pub fn owned(&self) -> impl Iterator<Item = SimPartitionId> {
         let owned = self.consumer.assignment().into_iter();
-        owned.filter_map(|view| self.places.get(&(view.topic, view.partition)).copied())
+        owned.filter_map(|view| self.partitions.get(&(view.topic, view.partition)).copied())
     }
 
-    /// How it stands, for whoever wants to know why a run does not end.
+    /// Describes its state, to diagnose a run that does not finish.
     pub fn describe(&self) -> String {
         let state = self.consumer.state();
         let assignment = self.consumer.assignment();
@@ -194,39 +198,39 @@ impl Member {
         )
     }
 
-    pub fn work(&mut self, books: &mut Books<'_>) -> bool {
+    pub fn work(&mut self, context: &mut WorkloadContext<'_>) -> bool {
         let mut any = false;
         while let Some(event) = self.consumer.poll_event() {
             any = true;
-            self.take_event(event, books);
+            self.handle_event(event, context);
         }
-        self.note_ownership(books);
-        any |= self.finish_processing(books);
+        self.record_ownership(context);
+        any |= self.finish_processing(context);
         if self.busy.is_none() && !self.retired {
-            any |= self.take_records(books);
+            any |= self.take_records(context);
         }
         any
     }
 
-    fn take_event(&mut self, event: GroupEvent, books: &mut Books<'_>) {
+    fn handle_event(&mut self, event: GroupEvent, context: &mut WorkloadContext<'_>) {
         match event {
             GroupEvent::Assigned { partitions } => {
                 for key in partitions {
-                    self.open_span(key, books);
+                    self.begin_ownership(key, context);
                 }
-                books.tally.count("partitions assigned");
+                context.counters.count("partitions assigned");
             }
             GroupEvent::Revoked { partitions } => {
                 for key in &partitions {
-                    self.spans.remove(key);
+                    self.ownerships.remove(key);
                 }
-                books.tally.count("partitions revoked");
+                context.counters.count("partitions revoked");
             }
             GroupEvent::Lost { partitions } => {
                 for key in &partitions {
-                    self.spans.remove(key);
+                    self.ownerships.remove(key);
                 }
-                books.tally.count("partitions lost");
+                context.counters.count("partitions lost");
             }
             GroupEvent::Moved {
                 topic,
@@ -234,41 +238,46 @@ impl Member {
                 to,
                 ..
             } => {
-                // What was committed is not there (any more): its owner begins elsewhere, and commits from there on.
+                // The committed offset is out of range, so the owner restarts elsewhere and commits from there.
                 let key = (topic, partition);
-                if let Some(place) = self.places.get(&key) {
-                    books.history.groups.forget(self.group, *place);
+                if let Some(partition_id) = self.partitions.get(&key) {
+                    context.history.groups.forget(self.group, *partition_id);
                 }
-                books.tally.count("member moved to the log start");
-                self.open_span(key.clone(), books);
-                let in_hand = self.consumer.has_staged(&key);
-                if let Some(span) = self.spans.get_mut(&key) {
-                    (span.begins_at, span.in_hand) = (Some(to), in_hand);
+                context.counters.count("member moved to the log start");
+                self.begin_ownership(key.clone(), context);
+                let has_staged = self.consumer.has_staged(&key);
+                if let Some(ownership) = self.ownerships.get_mut(&key) {
+                    (ownership.begins_at, ownership.has_staged) = (Some(to), has_staged);
                 }
             }
-            GroupEvent::Committed { offsets } => self.note_commit(&offsets, true, books),
-            GroupEvent::CommitLost { offsets } => self.note_commit(&offsets, false, books),
-            GroupEvent::CommitFailed { .. } => books.tally.count("commits refused"),
+            GroupEvent::Committed { offsets } => self.record_commit(&offsets, true, context),
+            GroupEvent::CommitLost { offsets } => self.record_commit(&offsets, false, context),
+            GroupEvent::CommitFailed { .. } => context.counters.count("commits refused"),
             GroupEvent::Joined { .. } => {
-                books.tally.count("group joined");
-                self.joined_in = books.history.era;
+                context.counters.count("group joined");
+                self.joined_in = context.history.era;
             }
-            GroupEvent::CoordinatorLost { .. } => books.tally.count("coordinator lost"),
+            GroupEvent::CoordinatorLost { .. } => context.counters.count("coordinator lost"),
             GroupEvent::Failed { .. } => {
-                books.tally.count("member failed");
-                self.again = Some(books.now.plus_ms(AGAIN_MS));
+                context.counters.count("member failed");
+                self.replace_at = Some(context.now.plus_ms(RESTART_DELAY_MS));
             }
             GroupEvent::Closed => {
-                books.tally.count("member left");
-                self.again = Some(books.now.plus_ms(AGAIN_MS));
+                context.counters.count("member left");
+                self.replace_at = Some(context.now.plus_ms(RESTART_DELAY_MS));
             }
             _ => {}
         }
     }
 
     /// A commit was acknowledged, or its answer was lost with its connection.
-    fn note_commit(&self, offsets: &[PartitionOffset], accepted: bool, books: &mut Books<'_>) {
-        books.tally.count(if accepted {
+    fn record_commit(
+        &self,
+        offsets: &[PartitionOffset],
+        accepted: bool,
+        context: &mut WorkloadContext<'_>,
+    ) {
+        context.counters.count(if accepted {
             "commits accepted"
         } else {
             "commits without an answer"
@@ -282,40 +291,42 @@ impl Member {
                 let is_it = view.partition == one.partition && view.topic == one.topic;
                 is_it && view.position.is_some_and(|at| at < one.offset)
             });
-            // Of one that takes back commits only what may still land matters.
-            let bound = !accepted || !(self.takes_back || moved_back);
-            let Some(place) = self.places.get(&key).filter(|_| bound) else {
+            // For a member that rewinds commits, only those that may still take effect matter.
+            let bound = !accepted || !(self.rewinds_commits || moved_back);
+            let Some(partition_id) = self.partitions.get(&key).filter(|_| bound) else {
                 continue;
             };
-            let at = (self.group, *place, books.history.era);
-            let groups = &mut books.history.groups;
+            let at = (self.group, *partition_id, context.history.era);
+            let groups = &mut context.history.groups;
             if accepted {
-                groups.accepted(at, generation, one.offset)
+                groups.record_commit(at, generation, one.offset)
             } else {
-                groups.doubt(at, generation, one.offset)
+                groups.record_doubtful_commit(at, generation, one.offset)
             }
         }
     }
 
-    fn open_span(&mut self, key: Key, books: &mut Books<'_>) {
-        let floor = self.places.get(&key).and_then(|place| {
-            let history = &books.history;
-            history.groups.floor(self.group, *place, history.era)
+    fn begin_ownership(&mut self, key: MemberPartitionKey, context: &mut WorkloadContext<'_>) {
+        let floor = self.partitions.get(&key).and_then(|partition_id| {
+            let history = &context.history;
+            history
+                .groups
+                .committed_floor(self.group, *partition_id, history.era)
         });
-        let reader = books.history.groups.next_reader();
-        let era = books.history.era;
-        let span = Span {
-            reader,
+        let consumer_id = context.history.groups.next_consumer_id();
+        let era = context.history.era;
+        let ownership = PartitionOwnership {
+            consumer_id,
             floor,
             begins_at: None,
-            in_hand: false,
+            has_staged: false,
             era,
         };
-        self.spans.insert(key, span);
+        self.ownerships.insert(key, ownership);
     }
 
     /// C3: who has which partition in which generation.
-    fn note_ownership(&mut self, books: &mut Books<'_>) {
+    fn record_ownership(&mut self, context: &mut WorkloadContext<'_>) {
         if self.consumer.state() != MemberState::Stable {
             return;
         }
@@ -325,27 +336,30 @@ impl Member {
         let me = me.unwrap_or_else(|| self.consumer.member_id().to_owned());
         for view in self.consumer.assignment() {
             let key = (view.topic, view.partition);
-            // A power loss may have taken what gave it the partition: the coordinator does not know that it has it until
-            // it says so.
-            let given_in = self.spans.get(&key).map_or(self.joined_in, |span| span.era);
+            // A power loss may have destroyed the assignment, so the coordinator does not know of it until the member
+            // reports it.
+            let given_in = self
+                .ownerships
+                .get(&key)
+                .map_or(self.joined_in, |ownership| ownership.era);
             let owned_since = if self.loses_acknowledged {
                 self.joined_in.min(given_in)
             } else {
                 self.joined_in
             };
-            let groups = &mut books.history.groups;
+            let groups = &mut context.history.groups;
             let at = (self.group, generation, [self.joined_in, owned_since]);
-            if let Some(other) = groups.owns(at, &key, &me) {
+            if let Some(other) = groups.record_owner(at, &key, &me) {
                 let (topic, partition) = key;
-                self.broken.push(format!(
+                self.violations.push(format!(
                     "C3: {topic}-{partition} belongs to {other} and to {me} in generation {generation}"
                 ));
             }
         }
     }
 
-    fn finish_processing(&mut self, books: &mut Books<'_>) -> bool {
-        let due = self.busy.take_if(|(until, _)| *until <= books.now);
+    fn finish_processing(&mut self, context: &mut WorkloadContext<'_>) -> bool {
+        let due = self.busy.take_if(|(until, _)| *until <= context.now);
         let Some((_, done)) = due else {
             return false;
         };
@@ -355,65 +369,69 @@ impl Member {
         true
     }
 
-    fn take_records(&mut self, books: &mut Books<'_>) -> bool {
-        let fetched = self.consumer.poll(books.now);
+    fn take_records(&mut self, context: &mut WorkloadContext<'_>) -> bool {
+        let fetched = self.consumer.poll(context.now);
         if fetched.is_empty() {
             return false;
         }
         let mut done = Vec::new();
         for one in &fetched {
-            self.take_fetched(one, books);
+            self.record_fetched(one, context);
             done.push(((one.topic.clone(), one.partition), one.next));
         }
-        self.busy = Some((books.now.plus_ms(self.slow_ms), done));
+        self.busy = Some((context.now.plus_ms(self.slow_ms), done));
         true
     }
 
-    fn take_fetched(&mut self, fetched: &Fetched, books: &mut Books<'_>) {
+    fn record_fetched(&mut self, fetched: &FetchedRecords, context: &mut WorkloadContext<'_>) {
         let key = (fetched.topic.clone(), fetched.partition);
         let name = format!("{}-{}", key.0, key.1);
         let mut records = Vec::new();
-        let visited = fetched.visit(EXPANSION_BYTES, |record| match payload::number_of(record) {
-            Some((number, true)) => records.push((record.offset, number)),
-            _ => self
-                .damage
-                .push(format!("{name} at {}: not what was written", record.offset)),
+        let visited = fetched.visit(EXPANSION_BYTES, |record| {
+            match payload::decode_record(record) {
+                Some((number, true)) => records.push((record.offset, number)),
+                _ => self
+                    .damage
+                    .push(format!("{name} at {}: not what was written", record.offset)),
+            }
         });
         if let Err(error) = visited {
             self.damage
                 .push(format!("{name} from {}: {error}", fetched.from));
         }
-        let (Some(place), Some(span)) = (self.places.get(&key), self.spans.get_mut(&key)) else {
+        let (Some(partition_id), Some(ownership)) =
+            (self.partitions.get(&key), self.ownerships.get_mut(&key))
+        else {
             return;
         };
-        let in_hand = std::mem::take(&mut span.in_hand);
-        let begun = span.begins_at.is_none_or(|at| at == fetched.from);
-        if span.era != books.history.era || in_hand || !begun {
+        let has_staged = std::mem::take(&mut ownership.has_staged);
+        let begun = ownership.begins_at.is_none_or(|at| at == fetched.from);
+        if ownership.era != context.history.era || has_staged || !begun {
             return;
         }
-        span.begins_at = None;
-        if let Some(floor) = span.floor.take() {
-            let kept = fetched.from >= floor || books.history.forgives(*place);
+        ownership.begins_at = None;
+        if let Some(floor) = ownership.floor.take() {
+            let kept = fetched.from >= floor || context.history.is_exempt(*partition_id);
             if !kept {
                 let (group, from) = (self.group.0, fetched.from);
-                self.broken.push(format!(
+                self.violations.push(format!(
                     "C2: group {group} begins at {from} of {name}, though {floor} was committed"
                 ));
             }
         }
-        books.tally.count("group polls checked");
-        books
-            .tally
+        context.counters.count("group polls checked");
+        context
+            .counters
             .add("records read by groups", records.len() as u64);
-        books.history.polls.push(Poll {
-            reader: span.reader,
-            place: *place,
+        context.history.polls.push(ConsumerPoll {
+            consumer: ownership.consumer_id,
+            partition: *partition_id,
             from: fetched.from,
             next: fetched.next,
             log_start: fetched.log_start,
             records,
-            era: books.history.era,
-            last: false,
+            era: context.history.era,
+            is_final: false,
             committed_only: false,
         });
     }

@@ -1,6 +1,6 @@
-//! The values that the lab's writers write. Each identifies itself, so a reader can tell what it got.
+//! The values that simulated producers write. Each identifies itself, so a consumer can verify what it received.
 
-use klar_wire::records::Record;
+use klar_wire::records::RecordView;
 
 /// Bytes of a value's own number at its front.
 const NUMBER_BYTES: usize = 8;
@@ -14,13 +14,13 @@ pub(super) fn value(number: u64, bytes: usize) -> Vec<u8> {
 }
 
 /// The number of a record read, and whether its bytes are the ones written. A tombstone has them in a header.
-pub(super) fn number_of(record: &Record<'_>) -> Option<(u64, bool)> {
+pub(super) fn decode_record(record: &RecordView<'_>) -> Option<(u64, bool)> {
     let headers = || record.headers().find_map(|(_, value)| value);
-    record.value.or_else(headers).and_then(number)
+    record.value.or_else(headers).and_then(decode_value)
 }
 
 /// The number of a value read, and whether its bytes are the ones written.
-pub(super) fn number(value: &[u8]) -> Option<(u64, bool)> {
+pub(super) fn decode_value(value: &[u8]) -> Option<(u64, bool)> {
     let number = u64::from_be_bytes(*value.first_chunk::<NUMBER_BYTES>()?);
     let rest = value.iter().enumerate().skip(NUMBER_BYTES);
     let mut wrong = rest.filter(|(at, byte)| **byte != filler(number, *at));
@@ -38,10 +38,10 @@ mod tests {
     #[test]
     fn a_value_names_itself_and_shows_damage() {
         let mut bytes = value(77, 20);
-        assert_eq!(number(&bytes), Some((77, true)));
+        assert_eq!(decode_value(&bytes), Some((77, true)));
         bytes[15] ^= 1;
-        assert_eq!(number(&bytes), Some((77, false)));
-        assert_eq!(number(&value(3, 0)), Some((3, true)));
-        assert_eq!(number(b"short"), None);
+        assert_eq!(decode_value(&bytes), Some((77, false)));
+        assert_eq!(decode_value(&value(3, 0)), Some((3, true)));
+        assert_eq!(decode_value(b"short"), None);
     }
 }

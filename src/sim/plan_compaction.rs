@@ -5,36 +5,36 @@
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 
-use super::dice::stream;
-use super::schedule::Schedule;
+use super::rng::stream;
+use super::schedule::SimSchedule;
 
-/// How long tombstones stay: longer than any run, or not long enough for whoever is late.
+/// The choices for tombstone retention: longer than any run, or too short for a late consumer.
 const DELETE_RETENTION_MS: &[i64] = &[86_400_000, 86_400_000, 500, 0];
 
-/// Has topics compacted in so many of eight schedules.
-pub(super) fn plan(schedule: &mut Schedule, of_eight: u32) {
-    let dice = &mut stream(schedule.seed, 20);
-    if dice.random_range(0..8) >= of_eight {
+/// Adds compacted topics to `of_eight` out of eight schedules.
+pub(super) fn plan(schedule: &mut SimSchedule, of_eight: u32) {
+    let rng = &mut stream(schedule.seed, 20);
+    if rng.random_range(0..8) >= of_eight {
         return;
     }
     let mut set = |name: &str, value: i64| {
         schedule.settings.push((name.to_owned(), value.to_string()));
     };
-    set("log.cleaner.backoff.ms", dice.random_range(50..1_500));
-    if dice.random_ratio(1, 2) {
+    set("log.cleaner.backoff.ms", rng.random_range(50..1_500));
+    if rng.random_ratio(1, 2) {
         set(
             "log.cleaner.min.compaction.lag.ms",
-            dice.random_range(1..2_000),
+            rng.random_range(1..2_000),
         );
     }
-    let delete_ms = *DELETE_RETENTION_MS.choose(dice).expect("four of them");
+    let delete_ms = *DELETE_RETENTION_MS.choose(rng).expect("not empty");
     set("log.cleaner.delete.retention.ms", delete_ms);
     for (number, topic) in schedule.topics.iter_mut().enumerate() {
-        if number > 0 && dice.random_ratio(1, 3) {
+        if number > 0 && rng.random_ratio(1, 3) {
             continue;
         }
         let limits = ["segment.index.bytes", "segment.ms"];
-        if dice.random_ratio(2, 3) {
+        if rng.random_ratio(2, 3) {
             // A full index would keep small segments from being merged.
             topic
                 .configs
@@ -44,14 +44,14 @@ pub(super) fn plan(schedule: &mut Schedule, of_eight: u32) {
         set("cleanup.policy", "compact".to_owned());
         set(
             "internal.segment.bytes",
-            dice.random_range(300..4_000).to_string(),
+            rng.random_range(300..4_000).to_string(),
         );
-        let ratio = *["0", "0.1", "0.5"].choose(dice).expect("three of them");
+        let ratio = *["0", "0.1", "0.5"].choose(rng).expect("not empty");
         set("min.cleanable.dirty.ratio", ratio.to_owned());
     }
 }
 
-impl Schedule {
+impl SimSchedule {
     /// Whether a topic is compacted.
     pub fn compacts(&self, topic: u32) -> bool {
         let set = |(name, value): &(String, String)| name == "cleanup.policy" && value == "compact";
@@ -59,8 +59,8 @@ impl Schedule {
         plan.is_some_and(|plan| plan.configs.iter().any(set))
     }
 
-    /// Whether a tombstone may go before the run is over.
-    pub fn tombstones_go(&self) -> bool {
+    /// Whether a tombstone may be removed before the run is over.
+    pub fn tombstones_expire(&self) -> bool {
         let short = |(name, value): &(String, String)| {
             let ms = value.parse::<i64>().unwrap_or(i64::MAX);
             name == "log.cleaner.delete.retention.ms" && ms < DELETE_RETENTION_MS[0]

@@ -1,20 +1,20 @@
-//! A client's process with a producer and, if it transforms records, a member of a group.
+//! A client process with a producer and, if it transforms records, a group member.
 //!
-//! To its driver it is one machine: the links of the producer have even numbers, those of the member odd ones.
+//! The driver sees it as one client: the producer's links have even ids and the member's have odd ones.
 
 use bytes::Bytes;
 use klar_base::ids::Time;
-use klar_client::{Action, GroupConsumer, LinkId, Machine, Producer};
+use klar_client::{ClientAction, ClientMachine, GroupConsumer, LinkId, Producer};
 
 /// Both clients of a process.
-pub(super) struct Process {
+pub(super) struct ClientProcess {
     pub producer: Producer,
     pub member: Option<GroupConsumer>,
 }
 
-impl Process {
+impl ClientProcess {
     /// The client a link belongs to, and its own number for it.
-    fn owner(&mut self, link: LinkId) -> (&mut dyn Machine, LinkId) {
+    fn owner(&mut self, link: LinkId) -> (&mut dyn ClientMachine, LinkId) {
         let own = LinkId(link.0 / 2);
         match &mut self.member {
             Some(member) if link.0 % 2 == 1 => (member, own),
@@ -23,23 +23,23 @@ impl Process {
     }
 }
 
-/// What a client wants done, with the number that its process has for the link.
-fn renumbered(action: Action, odd: u32) -> Action {
+/// Maps an action's link id from the client's numbering to the process's.
+fn renumber(action: ClientAction, odd: u32) -> ClientAction {
     let number = |link: LinkId| LinkId(link.0 * 2 + odd);
     match action {
-        Action::Connect { link, to } => Action::Connect {
+        ClientAction::Connect { link, to } => ClientAction::Connect {
             link: number(link),
             to,
         },
-        Action::Send { link, parts } => Action::Send {
+        ClientAction::Send { link, parts } => ClientAction::Send {
             link: number(link),
             parts,
         },
-        Action::Close { link } => Action::Close { link: number(link) },
+        ClientAction::Close { link } => ClientAction::Close { link: number(link) },
     }
 }
 
-impl Machine for Process {
+impl ClientMachine for ClientProcess {
     fn on_connected(&mut self, now: Time, link: LinkId) {
         let (client, link) = self.owner(link);
         client.on_connected(now, link);
@@ -55,16 +55,16 @@ impl Machine for Process {
         client.on_disconnected(now, link, why);
     }
 
-    fn poll_action(&mut self, now: Time) -> Option<Action> {
+    fn poll_action(&mut self, now: Time) -> Option<ClientAction> {
         if let Some(action) = self.producer.poll_action(now) {
-            return Some(renumbered(action, 0));
+            return Some(renumber(action, 0));
         }
         let action = self.member.as_mut()?.poll_action(now)?;
-        Some(renumbered(action, 1))
+        Some(renumber(action, 1))
     }
 
     fn next_wakeup(&self) -> Option<Time> {
-        let member = self.member.as_ref().and_then(Machine::next_wakeup);
+        let member = self.member.as_ref().and_then(ClientMachine::next_wakeup);
         self.producer.next_wakeup().into_iter().chain(member).min()
     }
 }

@@ -1,41 +1,40 @@
-//! The result of a run: what broke, what was counted, the hash of its trace.
+//! The result of a run: its violations, its counters and the hash of its trace.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::checker::Anomaly;
+use super::checker::HistoryAnomaly;
 
-/// What came of a run.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Report {
+pub struct SimReport {
     pub seed: u64,
     /// Empty when all went well; the first one is the cause, the others may follow from it.
-    pub violations: Vec<Violation>,
-    /// Events that happened.
+    pub violations: Vec<SimViolation>,
+    /// The number of simulation events.
     pub events: u64,
     /// The same schedule gives the same hash.
     pub hash: u64,
-    pub tally: Tally,
+    pub counters: SimCounters,
 }
 
-/// Something that must not happen, and when it was noticed.
+/// A violated invariant, and when it was detected.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Violation {
+pub struct SimViolation {
     /// Number of the event after which it was noticed.
     pub event: u64,
-    /// Short and the same for the same mistake, so that shrinking stays with it.
+    /// A short label that is the same for the same bug, so that shrinking keeps to that bug.
     pub kind: String,
     pub what: String,
 }
 
 /// Counters by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct SimCounters {
     counts: BTreeMap<String, u64>,
 }
 
-/// What must happen sometimes in many runs: a counter at zero is a blind generator.
-pub const SOMETIMES: &[&str] = &[
+/// Counters that must be above zero over many runs. A zero means that the generator never reaches that case.
+pub const COVERAGE_COUNTERS: &[&str] = &[
     "start after a clean stop",
     "start after a kill",
     "torn tail recovered",
@@ -88,9 +87,9 @@ pub const SOMETIMES: &[&str] = &[
     "replica cut to what was synced",
 ];
 
-impl Report {
-    /// Whether nothing broke.
-    pub fn is_fine(&self) -> bool {
+impl SimReport {
+    /// Whether the run had no violation.
+    pub fn passed(&self) -> bool {
         self.violations.is_empty()
     }
 
@@ -100,13 +99,13 @@ impl Report {
     }
 }
 
-impl Tally {
-    /// Counts one.
+impl SimCounters {
+    /// Adds one to a counter.
     pub fn count(&mut self, name: &str) {
         self.add(name, 1);
     }
 
-    /// Counts so many.
+    /// Adds `number` to a counter.
     pub fn add(&mut self, name: &str, number: u64) {
         match self.counts.get_mut(name) {
             Some(count) => *count += number,
@@ -116,19 +115,19 @@ impl Tally {
         }
     }
 
-    /// Adds another tally's counts.
-    pub fn merge(&mut self, other: &Tally) {
+    /// Adds all counters of `other`.
+    pub fn merge(&mut self, other: &SimCounters) {
         for (name, count) in &other.counts {
             self.add(name, *count);
         }
     }
 
-    /// How often.
+    /// The value of a counter.
     pub fn get(&self, name: &str) -> u64 {
         self.counts.get(name).copied().unwrap_or(0)
     }
 
-    /// All of them, by name.
+    /// All counters, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, u64)> {
         self.counts
             .iter()
@@ -136,10 +135,9 @@ impl Tally {
     }
 }
 
-impl Violation {
-    /// A history's anomaly.
-    pub(super) fn of(event: u64, anomaly: &Anomaly) -> Violation {
-        Violation {
+impl SimViolation {
+    pub(super) fn from_anomaly(event: u64, anomaly: &HistoryAnomaly) -> SimViolation {
+        SimViolation {
             event,
             kind: format!("{:?}", anomaly.kind),
             what: anomaly.to_string(),
@@ -147,7 +145,7 @@ impl Violation {
     }
 }
 
-impl fmt::Display for Violation {
+impl fmt::Display for SimViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "event {}: {}", self.event, self.what)
     }

@@ -1,69 +1,69 @@
-//! Everything that decides a run, as plain values that can be kept in a file.
+//! The schedule: everything that determines a run, as plain values that can be stored in a file.
 //!
-//! A schedule is made up front, by [`plan`](super::plan()), by hand, or by shrinking another one. Nothing in a run
-//! depends on anything else.
+//! A schedule is made up front: by [`plan`](super::plan()), by hand, or by shrinking another one. A run depends on
+//! nothing else.
 
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_base::links::{End, Wire};
+use klar_base::links::{LinkEndpoint, LinkFaults};
 use klar_inspect::{Acks, Compression, Durability};
 use serde::{Deserialize, Serialize};
 
 /// The format of schedule files; others are refused.
 const VERSION: u32 = 1;
 
-/// One run.
+/// The complete description of one run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Schedule {
+pub struct SimSchedule {
     pub version: u32,
     pub seed: u64,
     pub profile: String,
     pub brokers: u32,
-    /// So many of the last brokers begin only when they are told to join.
+    /// How many of the last brokers start only with a `Join` fault.
     #[serde(default)]
     pub late: u32,
     pub durability: Durability,
-    /// When writers stop and everything is healed, milliseconds from the start.
+    /// When producers stop and all faults are healed, in milliseconds from the start.
     pub length_ms: i64,
-    /// One way between a client and a broker, or between brokers: from, to, microseconds.
+    /// The range of the one-way network latency, in microseconds.
     pub latency_us: (u64, u64),
-    /// How long the sync of one file takes: from, to, microseconds.
+    /// The range of the time to sync one file, in microseconds.
     pub sync_us: (u64, u64),
     /// Broker configurations.
     pub settings: Vec<(String, String)>,
-    pub topics: Vec<TopicPlan>,
-    pub writers: Vec<WriterPlan>,
-    pub readers: Vec<ReaderPlan>,
+    pub topics: Vec<SimTopicPlan>,
+    pub writers: Vec<SimProducerPlan>,
+    pub readers: Vec<SimConsumerPlan>,
     #[serde(default)]
-    pub members: Vec<MemberPlan>,
+    pub members: Vec<SimMemberPlan>,
     #[serde(default)]
-    pub transactors: Vec<TransactorPlan>,
-    /// Percent of the requests that end a transaction which arrive a second time, late.
+    pub transactors: Vec<SimTxnProducerPlan>,
+    /// The percentage of transaction-ending requests that are delivered a second time, late.
     #[serde(default)]
     pub late_ends: u32,
     /// In the order of their times.
-    pub faults: Vec<Planned>,
+    pub faults: Vec<ScheduledFault>,
 }
 
 /// A topic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TopicPlan {
+pub struct SimTopicPlan {
     pub name: String,
     pub partitions: i32,
     pub replication_factor: i16,
     pub configs: Vec<(String, String)>,
-    /// When it is made, milliseconds from the start.
+    /// When it is created, in milliseconds from the start.
     #[serde(default)]
     pub at_ms: i64,
 }
 
 /// A producer and what it writes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WriterPlan {
+pub struct SimProducerPlan {
     pub acks: Acks,
     pub idempotence: bool,
     pub compression: Compression,
     pub records_per_s: u32,
-    /// Bytes of a value: from, to.
+    /// The range of a value's size in bytes.
     pub value_bytes: (u64, u64),
     pub linger_ms: i64,
     pub request_timeout_ms: i64,
@@ -72,28 +72,28 @@ pub struct WriterPlan {
 
 /// A consumer of every partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReaderPlan {
+pub struct SimConsumerPlan {
     pub max_wait_ms: i32,
     pub partition_max_bytes: i32,
     pub request_timeout_ms: i64,
-    /// It is given committed records only.
+    /// Whether it uses `read_committed`.
     #[serde(default)]
     pub read_committed: bool,
 }
 
 /// A member of a consumer group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MemberPlan {
+pub struct SimMemberPlan {
     pub group: u32,
-    /// By Kafka's name; the same for all members of a group.
+    /// The Kafka name of a classic assignor, or `consumer` for KIP-848.
     pub assignor: String,
     pub session_timeout_ms: i32,
     pub max_poll_interval_ms: i32,
-    /// `before` processing, `after` it, or at an `interval`.
+    /// When it commits: `before` processing, `after` it, or at an `interval`.
     pub commits: String,
-    /// Records it takes at once, at most.
+    /// `max.poll.records`.
     pub records: usize,
-    /// How long it processes what it took.
+    /// How long it takes to process one poll.
     pub slow_ms: i64,
     /// It has a `group.instance.id`.
     pub is_static: bool,
@@ -101,49 +101,49 @@ pub struct MemberPlan {
 
 /// A producer that writes in transactions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TransactorPlan {
-    /// Stands for its `transactional.id`. Whoever starts last with one fences the others.
+pub struct SimTxnProducerPlan {
+    /// Stands for its `transactional.id`. The last producer to start with an id fences the others.
     pub id: u32,
     /// `transaction.timeout.ms`.
     pub timeout_ms: i32,
-    /// Records of one transaction: from, to.
+    /// The range of the number of records in one transaction.
     pub records: (u64, u64),
-    /// Milliseconds from a transaction's first record to its end: from, to.
+    /// The range of the time from a transaction's first record to its end, in milliseconds.
     pub open_ms: (u64, u64),
-    /// Milliseconds from one transaction to the next: from, to.
+    /// The range of the time between transactions, in milliseconds.
     pub pause_ms: (u64, u64),
-    /// So many of a hundred transactions are aborted.
+    /// The percentage of transactions that are aborted.
     pub aborted: u32,
-    /// So many are left open until their time is over, and committed then.
+    /// The percentage that are left open beyond their timeout and then committed.
     pub late: u32,
-    /// In so many the process dies.
+    /// The percentage in which the process crashes.
     pub crashed: u32,
     pub request_timeout_ms: i64,
     pub delivery_timeout_ms: i64,
-    /// It reads the first topic as a member of this group, writes a record for each it is given, and commits its
-    /// offsets in the same transaction.
+    /// If set, it reads the first topic as a member of this group, writes one record for each that it reads, and
+    /// commits its offsets in the same transaction.
     pub transforms: Option<u32>,
-    /// How the group's members agree, as in [`MemberPlan`].
+    /// The group's assignor, as in [`SimMemberPlan`].
     pub assignor: String,
 }
 
-/// A fault and its moment.
+/// A fault and its time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Planned {
+pub struct ScheduledFault {
     /// Milliseconds from the start.
     pub at_ms: i64,
     #[serde(flatten)]
-    pub fault: Fault,
+    pub fault: SimFault,
 }
 
-/// Something that goes wrong.
+/// A fault or an admin operation that a schedule injects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "fault", rename_all = "snake_case")]
-pub enum Fault {
+pub enum SimFault {
     /// A broker's process dies. What it wrote stays in the system's cache.
     Kill { broker: BrokerId, down_ms: i64 },
-    /// A broker's process dies within the disk operation that is so many after now; of a write, the first
-    /// `short_write` bytes arrive.
+    /// A broker's process dies during the disk operation that is `operations` from now. If that is a write, only the
+    /// first `short_write` bytes are written.
     KillInDisk {
         broker: BrokerId,
         operations: u64,
@@ -152,29 +152,29 @@ pub enum Fault {
     },
     /// A broker is stopped cleanly.
     Stop { broker: BrokerId, down_ms: i64 },
-    /// Everything dies at once, and a random part of what was not synced is gone.
+    /// All brokers die at once, and a random part of the unsynced data is lost.
     PowerLoss { down_ms: i64 },
-    /// A broker's process dies, and while it is down a bit turns over in what it has of each partition that another
-    /// has in sync.
+    /// A broker's process dies. While it is down, a bit flips in each of its partitions that another broker has in
+    /// sync.
     Rot { broker: BrokerId, down_ms: i64 },
-    /// A broker neither hears nor does anything for a while, and does not know it.
+    /// A broker is suspended for a while without noticing it.
     Pause { broker: BrokerId, for_ms: i64 },
-    /// A wire becomes this.
+    /// A link gets these faults for a while.
     Wire {
-        from: End,
-        to: End,
-        wire: Wire,
+        from: LinkEndpoint,
+        to: LinkEndpoint,
+        wire: LinkFaults,
         for_ms: i64,
     },
-    /// A member of a group ends, and another one starts in its place: it leaves the group first, or just dies.
+    /// A group member leaves or crashes, and a new one replaces it.
     Member { member: u32, leaves: bool },
     /// Every connection to a broker is reset.
     Reset { broker: BrokerId },
     /// Disk operations fail.
     Disk {
         broker: BrokerId,
-        verb: DiskVerb,
-        error: DiskError,
+        verb: SimDiskOperation,
+        error: SimDiskError,
         /// Bytes of a write that still arrive.
         short_write: usize,
         times: u32,
@@ -186,15 +186,15 @@ pub enum Fault {
         by_us: u64,
         for_ms: i64,
     },
-    /// A writer or reader dies and another one takes its place: writers first, then readers, from 0.
+    /// A client crashes and is replaced. Clients are numbered from 0, producers first, then consumers.
     Client { number: u32 },
-    /// Records before a part of the log (percent of what is acked) are deleted.
+    /// Deletes the first `percent` of a partition's acknowledged records.
     DeleteRecords {
         topic: u32,
         partition: PartitionIndex,
         percent: u32,
     },
-    /// A broker that was to come late begins.
+    /// A late broker starts.
     Join { broker: BrokerId },
     /// A topic is deleted, while clients use it.
     DeleteTopic { topic: u32 },
@@ -216,10 +216,10 @@ pub enum Fault {
     },
 }
 
-/// What a disk is asked to do.
+/// The disk operation that fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum DiskVerb {
+pub enum SimDiskOperation {
     Write,
     Read,
     Truncate,
@@ -230,17 +230,17 @@ pub enum DiskVerb {
     List,
 }
 
-/// What it answers instead of doing it.
+/// The error that the operation returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum DiskError {
+pub enum SimDiskError {
     /// EIO.
     Broken,
     /// ENOSPC.
     Full,
 }
 
-/// Why a file is no schedule.
+/// Why a file is not a valid schedule.
 #[derive(Debug, thiserror::Error)]
 pub enum ScheduleError {
     #[error("not a schedule: {0}")]
@@ -251,22 +251,22 @@ pub enum ScheduleError {
     NoSuchBroker(BrokerId, u32),
 }
 
-impl Schedule {
-    /// The same without its last member of a group and what happens to it.
-    pub fn without_last_member(&self) -> Option<Schedule> {
+impl SimSchedule {
+    /// A copy without the last group member and the faults that target it.
+    pub fn without_last_member(&self) -> Option<SimSchedule> {
         let mut fewer = self.clone();
         fewer.members.pop()?;
         let left = fewer.members.len();
         fewer.faults.retain(|planned| match planned.fault {
-            Fault::Member { member, .. } => (member as usize) < left,
+            SimFault::Member { member, .. } => (member as usize) < left,
             _ => true,
         });
         Some(fewer)
     }
 
-    /// A run in which nothing goes wrong and nobody does anything.
-    pub fn new(seed: u64, profile: &str) -> Schedule {
-        Schedule {
+    /// A schedule without clients, topics or faults.
+    pub fn new(seed: u64, profile: &str) -> SimSchedule {
+        SimSchedule {
             version: VERSION,
             seed,
             profile: profile.to_owned(),
@@ -287,32 +287,33 @@ impl Schedule {
         }
     }
 
-    /// Whether records of a topic may be lost by an election that was allowed to.
+    /// Whether the schedule permits an unclean election for this topic.
     pub fn may_lose_by_election(&self, topic: u32) -> bool {
         let allows = |(name, value): &(String, String)| {
             name == "unclean.leader.election.enable" && value == "true"
         };
-        let asked = |planned: &Planned| match planned.fault {
-            Fault::Elect {
+        let is_unclean_election = |planned: &ScheduledFault| match planned.fault {
+            SimFault::Elect {
                 topic: of, unclean, ..
             } => unclean && of == topic,
             _ => false,
         };
         let plan = self.topics.get(topic as usize);
-        plan.is_some_and(|plan| plan.configs.iter().any(allows)) || self.faults.iter().any(asked)
+        plan.is_some_and(|plan| plan.configs.iter().any(allows))
+            || self.faults.iter().any(is_unclean_election)
     }
 
-    /// As it is kept in a file.
+    /// Serializes the schedule for a file.
     pub fn to_json(&self) -> String {
-        serde_json::to_string_pretty(self).expect("plain values have a text")
+        serde_json::to_string_pretty(self).expect("schedules serialize to JSON")
     }
 
-    /// Reads a file's text.
+    /// Parses a schedule file.
     ///
     /// # Errors
-    /// It is no schedule, or one of another format.
-    pub fn from_json(text: &str) -> Result<Schedule, ScheduleError> {
-        let schedule: Schedule = serde_json::from_str(text)?;
+    /// The text is not a valid schedule, or has another format version.
+    pub fn from_json(text: &str) -> Result<SimSchedule, ScheduleError> {
+        let schedule: SimSchedule = serde_json::from_str(text)?;
         if schedule.version != VERSION {
             return Err(ScheduleError::Version(schedule.version));
         }
@@ -325,67 +326,67 @@ impl Schedule {
     }
 }
 
-impl Fault {
+impl SimFault {
     /// The broker it strikes, if it strikes one.
     pub fn broker(&self) -> Option<BrokerId> {
         match self {
-            Fault::Kill { broker, .. }
-            | Fault::KillInDisk { broker, .. }
-            | Fault::Stop { broker, .. }
-            | Fault::Rot { broker, .. }
-            | Fault::Pause { broker, .. }
-            | Fault::Reset { broker }
-            | Fault::Join { broker }
-            | Fault::Disk { broker, .. }
-            | Fault::SlowSync { broker, .. } => Some(*broker),
-            Fault::PowerLoss { .. }
-            | Fault::Wire { .. }
-            | Fault::Client { .. }
-            | Fault::Member { .. }
-            | Fault::DeleteRecords { .. }
-            | Fault::DeleteTopic { .. }
-            | Fault::AddPartitions { .. }
-            | Fault::SetMinInsync { .. }
-            | Fault::Elect { .. }
-            | Fault::Reassign { .. } => None,
+            SimFault::Kill { broker, .. }
+            | SimFault::KillInDisk { broker, .. }
+            | SimFault::Stop { broker, .. }
+            | SimFault::Rot { broker, .. }
+            | SimFault::Pause { broker, .. }
+            | SimFault::Reset { broker }
+            | SimFault::Join { broker }
+            | SimFault::Disk { broker, .. }
+            | SimFault::SlowSync { broker, .. } => Some(*broker),
+            SimFault::PowerLoss { .. }
+            | SimFault::Wire { .. }
+            | SimFault::Client { .. }
+            | SimFault::Member { .. }
+            | SimFault::DeleteRecords { .. }
+            | SimFault::DeleteTopic { .. }
+            | SimFault::AddPartitions { .. }
+            | SimFault::SetMinInsync { .. }
+            | SimFault::Elect { .. }
+            | SimFault::Reassign { .. } => None,
         }
     }
 
-    /// Its kind, as counted.
+    /// The name under which it is counted.
     pub fn kind(&self) -> &'static str {
         match self {
-            Fault::Kill { .. } => "kill",
-            Fault::KillInDisk { .. } => "kill in a disk operation",
-            Fault::Stop { .. } => "clean stop",
-            Fault::PowerLoss { .. } => "power loss",
-            Fault::Rot { .. } => "bits flipped",
-            Fault::Pause { .. } => "pause",
-            Fault::Wire { wire, .. } if wire.cut => "cut",
-            Fault::Wire { wire, .. } if wire.held => "hold",
-            Fault::Wire { wire, .. } if wire.drop_per_mille > 0 => "lossy wire",
-            Fault::Wire { .. } => "slow wire",
-            Fault::Reset { .. } => "connections reset",
-            Fault::Disk {
-                verb: DiskVerb::Sync,
+            SimFault::Kill { .. } => "kill",
+            SimFault::KillInDisk { .. } => "kill in a disk operation",
+            SimFault::Stop { .. } => "clean stop",
+            SimFault::PowerLoss { .. } => "power loss",
+            SimFault::Rot { .. } => "bits flipped",
+            SimFault::Pause { .. } => "pause",
+            SimFault::Wire { wire, .. } if wire.cut => "cut",
+            SimFault::Wire { wire, .. } if wire.held => "hold",
+            SimFault::Wire { wire, .. } if wire.drop_per_mille > 0 => "lossy wire",
+            SimFault::Wire { .. } => "slow wire",
+            SimFault::Reset { .. } => "connections reset",
+            SimFault::Disk {
+                verb: SimDiskOperation::Sync,
                 ..
             } => "failed sync",
-            Fault::Disk {
-                error: DiskError::Full,
+            SimFault::Disk {
+                error: SimDiskError::Full,
                 ..
             } => "full disk",
-            Fault::Disk { .. } => "broken disk",
-            Fault::SlowSync { .. } => "slow sync",
-            Fault::Client { .. } => "client dies",
-            Fault::Member { leaves: true, .. } => "member leaves",
-            Fault::Member { .. } => "member dies",
-            Fault::DeleteRecords { .. } => "records deleted",
-            Fault::Join { .. } => "broker joins",
-            Fault::DeleteTopic { .. } => "topic deleted",
-            Fault::AddPartitions { .. } => "partitions added",
-            Fault::SetMinInsync { .. } => "min.insync.replicas changed",
-            Fault::Elect { unclean: true, .. } => "unclean election",
-            Fault::Elect { .. } => "preferred election",
-            Fault::Reassign { .. } => "partition moved",
+            SimFault::Disk { .. } => "broken disk",
+            SimFault::SlowSync { .. } => "slow sync",
+            SimFault::Client { .. } => "client dies",
+            SimFault::Member { leaves: true, .. } => "member leaves",
+            SimFault::Member { .. } => "member dies",
+            SimFault::DeleteRecords { .. } => "records deleted",
+            SimFault::Join { .. } => "broker joins",
+            SimFault::DeleteTopic { .. } => "topic deleted",
+            SimFault::AddPartitions { .. } => "partitions added",
+            SimFault::SetMinInsync { .. } => "min.insync.replicas changed",
+            SimFault::Elect { unclean: true, .. } => "unclean election",
+            SimFault::Elect { .. } => "preferred election",
+            SimFault::Reassign { .. } => "partition moved",
         }
     }
 }

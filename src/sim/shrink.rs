@@ -1,17 +1,18 @@
-//! Makes a failing schedule smaller while it fails in the same way.
+//! Shrinks a failing schedule while it keeps failing in the same way.
 //!
-//! Faults go first, in halves and then one by one, then clients, then time. The result is what a person reads.
+//! It removes faults first, in halves and then one by one, then clients, and then shortens the run. The result is small
+//! enough for a person to read.
 
-use super::schedule::{Planned, Schedule};
+use super::schedule::{ScheduledFault, SimSchedule};
 
-/// Makes `schedule` smaller as long as `fails` says it still does, asking at most `tries` times.
+/// Shrinks `schedule` as long as `fails` returns true, calling it at most `tries` times.
 pub fn shrink(
-    schedule: &Schedule,
+    schedule: &SimSchedule,
     mut tries: u32,
-    mut fails: impl FnMut(&Schedule) -> bool,
-) -> Schedule {
+    mut fails: impl FnMut(&SimSchedule) -> bool,
+) -> SimSchedule {
     let mut best = schedule.clone();
-    let mut attempt = |best: &mut Schedule, smaller: Schedule| {
+    let mut attempt = |best: &mut SimSchedule, smaller: SimSchedule| {
         if tries == 0 || smaller == *best {
             return false;
         }
@@ -24,7 +25,7 @@ pub fn shrink(
     };
     loop {
         let before = best.clone();
-        fewer_faults(&mut best, &mut attempt);
+        remove_faults(&mut best, &mut attempt);
         for index in (0..best.writers.len()).rev() {
             let mut smaller = best.clone();
             smaller.writers.remove(index);
@@ -40,7 +41,7 @@ pub fn shrink(
             smaller.transactors.remove(index);
             attempt(&mut best, smaller);
         }
-        // From the last on: faults name them by number.
+        // Remove members from the end, because faults refer to them by index.
         while let Some(fewer) = best.without_last_member() {
             if !attempt(&mut best, fewer) {
                 break;
@@ -56,17 +57,17 @@ pub fn shrink(
             smaller.topics[index].partitions = 1;
             attempt(&mut best, smaller);
         }
-        shorter(&mut best, &mut attempt);
+        shorten_run(&mut best, &mut attempt);
         if best == before {
             return best;
         }
     }
 }
 
-type Attempt<'a> = dyn FnMut(&mut Schedule, Schedule) -> bool + 'a;
+type ShrinkAttempt<'a> = dyn FnMut(&mut SimSchedule, SimSchedule) -> bool + 'a;
 
 /// Takes faults away, many at once and then fewer.
-fn fewer_faults(best: &mut Schedule, attempt: &mut Attempt<'_>) {
+fn remove_faults(best: &mut SimSchedule, attempt: &mut ShrinkAttempt<'_>) {
     let mut chunk = best.faults.len().div_ceil(2);
     while chunk > 0 {
         let mut start = 0;
@@ -83,8 +84,8 @@ fn fewer_faults(best: &mut Schedule, attempt: &mut Attempt<'_>) {
 }
 
 /// Ends the run sooner.
-fn shorter(best: &mut Schedule, attempt: &mut Attempt<'_>) {
-    let last_ms = |faults: &[Planned]| faults.last().map_or(0, |planned| planned.at_ms);
+fn shorten_run(best: &mut SimSchedule, attempt: &mut ShrinkAttempt<'_>) {
+    let last_ms = |faults: &[ScheduledFault]| faults.last().map_or(0, |planned| planned.at_ms);
     for length_ms in [
         last_ms(&best.faults) + 200,
         best.length_ms / 2,
@@ -102,21 +103,21 @@ fn shorter(best: &mut Schedule, attempt: &mut Attempt<'_>) {
 mod tests {
     use klar_base::ids::BrokerId;
 
-    use super::super::schedule::Fault;
+    use super::super::schedule::SimFault;
     use super::*;
 
     #[test]
     fn only_what_matters_is_left() {
-        let mut schedule = Schedule::new(1, "test");
-        let kill = |at_ms| Planned {
+        let mut schedule = SimSchedule::new(1, "test");
+        let kill = |at_ms| ScheduledFault {
             at_ms,
-            fault: Fault::Kill {
+            fault: SimFault::Kill {
                 broker: BrokerId(1),
                 down_ms: at_ms,
             },
         };
         schedule.faults = (1..40).map(kill).collect();
-        let needs = |schedule: &Schedule| {
+        let needs = |schedule: &SimSchedule| {
             let has = |at_ms| schedule.faults.contains(&kill(at_ms));
             has(7) && has(31)
         };

@@ -1,17 +1,17 @@
-//! Topics as the run knows them: made, grown and deleted while clients use them.
+//! The topics of a run, which are created, expanded and deleted while clients use them.
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_client::{AdminRequest, Placement};
+use klar_client::{AdminRequest, PlacementRequest};
 
-use super::chores::Chore;
-use super::clients::Role;
-use super::history::{Ended, Place};
-use super::schedule::Fault;
-use super::world::World;
+use super::admin_workload::AdminTask;
+use super::clients::SimWorkload;
+use super::history::{SendOutcome, SimPartitionId};
+use super::schedule::SimFault;
+use super::world::SimWorld;
 
-impl World {
-    /// Has a topic of the schedule made.
-    pub(super) fn make_topic(&mut self, number: u32) {
+impl SimWorld {
+    /// Starts creating a topic of the schedule.
+    pub(super) fn create_topic(&mut self, number: u32) {
         let topic = &self.schedule.topics[number as usize];
         let request = AdminRequest::CreateTopic {
             name: topic.name.clone(),
@@ -19,46 +19,49 @@ impl World {
             replication_factor: topic.replication_factor,
             configs: topic.configs.clone(),
         };
-        self.ask(Chore::Make(number), request);
+        self.submit_admin_task(AdminTask::Make(number), request);
     }
 
-    /// Has the administrator do something.
-    fn ask(&mut self, chore: Chore, request: AdminRequest) {
-        if let Role::Chores(chores) = &mut self.clients[0].role {
-            chores.ask(self.now, chore, request);
+    /// Submits a task to the admin client.
+    fn submit_admin_task(&mut self, task: AdminTask, request: AdminRequest) {
+        if let SimWorkload::Admin(admin) = &mut self.clients[0].role {
+            admin.submit(self.now, task, request);
         }
-        self.pump(0);
+        self.run_client(0);
     }
 
-    /// The administrator was told that something is done.
-    pub(super) fn on_done(&mut self, chore: Chore) {
-        match chore {
-            Chore::Make(topic) => self.open_partitions(topic, 0),
-            Chore::Grow(topic, total) => {
+    /// Handles a completed admin task.
+    pub(super) fn on_admin_task_done(&mut self, task: AdminTask) {
+        match task {
+            AdminTask::Make(topic) => self.open_partitions(topic, 0),
+            AdminTask::Grow(topic, total) => {
                 let known = self.topics.get(&topic).map(Vec::len);
                 let more = usize::try_from(total).unwrap_or(0);
                 if let Some(known) = known.filter(|known| *known < more) {
-                    self.total.insert(topic, total);
+                    self.partition_counts.insert(topic, total);
                     self.open_partitions(topic, known);
                 }
             }
-            Chore::Delete(_) | Chore::Try(_) => {}
+            AdminTask::Delete(_) | AdminTask::Try(_) => {}
         }
     }
 
-    /// A topic's partitions exist, from this one on: clients begin to use them.
+    /// Registers a topic's partitions from index `first` on, so that clients start using them.
     fn open_partitions(&mut self, topic: u32, first: usize) {
         let plan = &self.schedule.topics[topic as usize];
-        let total = *self.total.entry(topic).or_insert(plan.partitions);
+        let total = *self
+            .partition_counts
+            .entry(topic)
+            .or_insert(plan.partitions);
         for index in (0..total).skip(first) {
-            let number = self.history.places.len();
-            let place = Place(u16::try_from(number).expect("places of the lab are few"));
+            let number = self.history.partitions.len();
+            let place = SimPartitionId(u16::try_from(number).expect("a run has few partitions"));
             self.history
-                .places
+                .partitions
                 .push((plan.name.clone(), PartitionIndex(index)));
             if self.schedule.compacts(topic) {
-                self.history.keyed.places.insert(place);
-                self.history.keyed.tombstones_go = self.schedule.tombstones_go();
+                self.history.compaction.partitions.insert(place);
+                self.history.compaction.tombstones_expire = self.schedule.tombstones_expire();
             }
             if self.schedule.may_lose_by_election(topic) {
                 self.history.unclean.insert(place);
@@ -67,43 +70,49 @@ impl World {
         }
         let mut clients = std::mem::take(&mut self.clients);
         for client in &mut clients {
-            self.tell_of_partitions(&mut client.role, topic, first);
+            self.add_partitions_to(&mut client.role, topic, first);
         }
         self.clients = clients;
         for number in 1..self.clients.len() {
-            self.pump(number);
+            self.run_client(number);
         }
     }
 
-    /// Has a client use every topic there is.
-    pub(super) fn tell_of_topics(&self, role: &mut Role) {
+    /// Adds every existing topic to a workload.
+    pub(super) fn add_topics_to(&self, role: &mut SimWorkload) {
         for topic in self.topics.keys() {
-            self.tell_of_partitions(role, *topic, 0);
+            self.add_partitions_to(role, *topic, 0);
         }
     }
 
-    fn tell_of_partitions(&self, role: &mut Role, topic: u32, first: usize) {
+    fn add_partitions_to(&self, role: &mut SimWorkload, topic: u32, first: usize) {
         let name = &self.schedule.topics[topic as usize].name;
         let places = self.topics.get(&topic).into_iter().flatten();
         for (index, place) in (0..).map(PartitionIndex).zip(places).skip(first) {
             match role {
-                Role::Writer(writer) => writer.add_place(self.now, *place, name, index),
-                Role::Reader(reader) => reader.add_place(self.now, *place, name, index),
-                Role::Member(member) => member.add_place(*place, name, index),
-                // Its records have no keys.
-                Role::Transactor(_) if self.schedule.compacts(topic) => {}
-                Role::Transactor(transactor) => transactor.add_place(*place, name, index),
-                Role::Chores(_) => {}
+                SimWorkload::Producer(writer) => {
+                    writer.add_partition(self.now, *place, name, index)
+                }
+                SimWorkload::Consumer(reader) => {
+                    reader.add_partition(self.now, *place, name, index)
+                }
+                SimWorkload::Member(member) => member.add_partition(*place, name, index),
+                // Transactional records have no keys, which a compacted topic requires.
+                SimWorkload::TxnProducer(_) if self.schedule.compacts(topic) => {}
+                SimWorkload::TxnProducer(txn_producer) => {
+                    txn_producer.add_partition(*place, name, index)
+                }
+                SimWorkload::Admin(_) => {}
             }
         }
     }
 
-    /// Carries out what a schedule has the administrator do.
-    pub(super) fn administer(&mut self, fault: &Fault) {
+    /// Executes an admin operation from the schedule.
+    pub(super) fn run_admin_operation(&mut self, fault: &SimFault) {
         let name = |topic: u32| self.schedule.topics[topic as usize].name.clone();
         match fault {
-            Fault::DeleteTopic { topic } => self.delete_topic(*topic),
-            Fault::AddPartitions { topic, more } => {
+            SimFault::DeleteTopic { topic } => self.delete_topic(*topic),
+            SimFault::AddPartitions { topic, more } => {
                 let known = self.topics.get(topic).map_or(0, Vec::len);
                 let total = i32::try_from(known).unwrap_or(0) + more;
                 let topic_name = name(*topic);
@@ -112,23 +121,23 @@ impl World {
                         topic: topic_name,
                         total,
                     };
-                    self.ask(Chore::Grow(*topic, total), request);
+                    self.submit_admin_task(AdminTask::Grow(*topic, total), request);
                 }
             }
-            Fault::SetMinInsync { topic, to } => {
+            SimFault::SetMinInsync { topic, to } => {
                 let value = ("min.insync.replicas".to_owned(), Some(to.to_string()));
                 let request = AdminRequest::AlterTopic {
                     topic: name(*topic),
                     configs: vec![value],
                 };
-                self.ask(Chore::Try("configurations changed"), request);
+                self.submit_admin_task(AdminTask::Try("configurations changed"), request);
             }
-            Fault::Elect {
+            SimFault::Elect {
                 topic,
                 partition,
                 unclean,
             } => {
-                let request = AdminRequest::Placement(Placement::Elect {
+                let request = AdminRequest::Placement(PlacementRequest::Elect {
                     topic: name(*topic),
                     partition: *partition,
                     unclean: *unclean,
@@ -138,44 +147,44 @@ impl World {
                 } else {
                     "preferred leader elected"
                 };
-                self.ask(Chore::Try(done), request);
+                self.submit_admin_task(AdminTask::Try(done), request);
             }
-            Fault::Reassign {
+            SimFault::Reassign {
                 topic,
                 partition,
                 replicas,
             } => {
-                let request = AdminRequest::Placement(Placement::Reassign {
+                let request = AdminRequest::Placement(PlacementRequest::Reassign {
                     topic: name(*topic),
                     partition: *partition,
                     to: Some(replicas.clone()),
                 });
-                self.ask(Chore::Try("moves begun"), request);
+                self.submit_admin_task(AdminTask::Try("moves begun"), request);
             }
-            other => unreachable!("nothing for an administrator: {other:?}"),
+            other => unreachable!("not an admin operation: {other:?}"),
         }
     }
 
-    /// A topic is deleted: nothing is promised of its records from now on.
+    /// Deletes a topic. Nothing is guaranteed about its records from now on.
     fn delete_topic(&mut self, topic: u32) {
         let Some(places) = self.topics.remove(&topic) else {
             return;
         };
         let name = self.schedule.topics[topic as usize].name.clone();
-        self.history.gone.extend(places);
-        // Its records may be gone although nobody will learn whether it is.
-        self.across.may_lose(&name);
+        self.history.deleted.extend(places);
+        // Its records may be gone even if the outcome of the deletion stays unknown.
+        self.invariants.mark_lossy(&name);
         for client in &mut self.clients {
             match &mut client.role {
-                Role::Writer(writer) => writer.drop_topic(&name),
-                Role::Reader(reader) => reader.drop_topic(&name),
-                Role::Member(member) => member.drop_topic(&name),
-                Role::Transactor(transactor) => transactor.drop_topic(&name),
-                Role::Chores(_) => {}
+                SimWorkload::Producer(writer) => writer.drop_topic(&name),
+                SimWorkload::Consumer(reader) => reader.drop_topic(&name),
+                SimWorkload::Member(member) => member.drop_topic(&name),
+                SimWorkload::TxnProducer(txn_producer) => txn_producer.drop_topic(&name),
+                SimWorkload::Admin(_) => {}
             }
         }
         let request = AdminRequest::DeleteTopic { name };
-        self.ask(Chore::Delete(topic), request);
+        self.submit_admin_task(AdminTask::Delete(topic), request);
     }
 
     pub(super) fn delete_records(&mut self, topic: u32, partition: PartitionIndex, percent: u32) {
@@ -184,9 +193,13 @@ impl World {
         let Some(place) = places.and_then(|places| places.get(index)).copied() else {
             return;
         };
-        let acked = self.history.sent.iter().filter(|sent| sent.place == place);
-        let offsets = acked.filter_map(|sent| match sent.ended {
-            Some((_, _, Ended::Acked(Some(offset)))) => Some(offset),
+        let acked = self
+            .history
+            .sent
+            .iter()
+            .filter(|sent| sent.partition == place);
+        let offsets = acked.filter_map(|sent| match sent.outcome {
+            Some((_, _, SendOutcome::Acked(Some(offset)))) => Some(offset),
             _ => None,
         });
         let Some(Offset(last)) = offsets.max() else {
@@ -197,6 +210,6 @@ impl World {
             topic: self.schedule.topics[topic as usize].name.clone(),
             before: vec![(partition, before)],
         };
-        self.ask(Chore::Try("records deleted"), request);
+        self.submit_admin_task(AdminTask::Try("records deleted"), request);
     }
 }

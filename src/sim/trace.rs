@@ -1,26 +1,26 @@
-//! What happened in a run, as one number and, when somebody watches, as lines.
+//! The trace of a run: a hash, and optionally a line of text per event.
 //!
-//! Every event changes the hash: its time, what it is, whom it concerns, the bytes that moved. Two runs with
-//! the same hash did the same things.
+//! Every event changes the hash with its time, its kind, its participants and the bytes that moved. Two runs with the
+//! same hash did the same things.
 
 use bytes::Bytes;
 use klar_base::ids::Time;
 
-/// Takes one line of the trace: the number of the event, when it happened, what it was.
-type Tell = Box<dyn FnMut(u64, Time, &str)>;
+/// Receives one line of the trace: the event's number, its time and its text.
+type TraceCallback = Box<dyn FnMut(u64, Time, &str)>;
 
-/// How a run is watched. The default watches nothing.
+/// How a run is traced. The default only computes the hash.
 #[derive(Default)]
-pub struct Watch {
+pub struct TraceOptions {
     /// Stop after this many events.
     pub until: Option<u64>,
-    /// Hears of every event.
-    pub tell: Option<Tell>,
+    /// Called for every event.
+    pub on_event: Option<TraceCallback>,
 }
 
 /// The trace of a run so far.
-pub(super) struct Trace {
-    watch: Watch,
+pub(super) struct SimTrace {
+    options: TraceOptions,
     hash: u64,
     events: u64,
 }
@@ -30,10 +30,10 @@ const PRIME: u64 = 0x0000_0100_0000_01b3;
 /// The offset basis of FNV-1a, 64 bits.
 const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 
-impl Trace {
-    pub fn new(watch: Watch) -> Trace {
-        Trace {
-            watch,
+impl SimTrace {
+    pub fn new(options: TraceOptions) -> SimTrace {
+        SimTrace {
+            options,
             hash: BASIS,
             events: 0,
         }
@@ -56,12 +56,12 @@ impl Trace {
             self.mix(bytes.len() as u64);
             self.mix(u64::from(crc32c::crc32c(bytes)));
         }
-        if let Some(tell) = &mut self.watch.tell {
-            tell(self.events, now, &line());
+        if let Some(callback) = &mut self.options.on_event {
+            callback(self.events, now, &line());
         }
     }
 
-    /// An event that is its own text.
+    /// Records an event that is identified by its text alone.
     pub fn text(&mut self, now: Time, text: &str) {
         let crc = crc32c::crc32c(text.as_bytes());
         self.event(now, &[u64::from(crc)], None, || text.to_owned());
@@ -81,8 +81,8 @@ impl Trace {
         self.events
     }
 
-    /// Whether the run was to stop here.
+    /// Whether the event limit has been reached.
     pub fn is_over(&self) -> bool {
-        self.watch.until.is_some_and(|until| self.events >= until)
+        self.options.until.is_some_and(|until| self.events >= until)
     }
 }

@@ -1,31 +1,30 @@
-//! The producers' transactional requests and answers, as far as they constrain what others may read.
+//! The transactional requests and results of producers, as far as they constrain what consumers may read.
 //!
-//! A transaction cannot have committed unless its producer asked for that. It cannot have ended, either, until somebody
-//! asked for its end, another producer began with its id, or its time was over.
+//! A transaction cannot have committed unless its producer requested that. It cannot have ended until its end was
+//! requested, another producer started with its id, or it timed out.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 
-use super::history::Place;
+use super::history::SimPartitionId;
 
 /// One transaction, as its producer knows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Told {
+pub struct RecordedTransaction {
     /// Stands for its `transactional.id`.
     pub id: u32,
     pub era: u32,
     /// Before this moment its coordinator does not abort it by itself.
     pub open_until: Time,
-    /// Its producer asked for its commit.
-    pub commits: bool,
-    /// It may have ended.
+    pub commit_requested: bool,
+    /// Whether it may have ended.
     pub ended: bool,
-    /// Whether it committed, if that was told.
+    /// Whether it committed, if the producer learned that.
     pub committed: Option<bool>,
     pub values: Vec<u64>,
-    /// The first offset acknowledged in each place.
-    first: BTreeMap<Place, Offset>,
+    /// The first acknowledged offset in each partition.
+    first: BTreeMap<SimPartitionId, Offset>,
     /// Values it read as a member of a group and wrote records for.
     pub transformed: Vec<(u32, u64)>,
 }
@@ -33,11 +32,11 @@ pub struct Told {
 /// Every transaction of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TransactionHistory {
-    pub all: Vec<Told>,
+    pub all: Vec<RecordedTransaction>,
     /// The transaction each value was written in.
-    of: BTreeMap<u64, usize>,
-    /// Values that were written for others: nobody transforms them again.
-    made: BTreeSet<u64>,
+    by_value: BTreeMap<u64, usize>,
+    /// The values that transformers wrote, which are not transformed again.
+    outputs: BTreeSet<u64>,
     /// The producer that was the last to begin with each id.
     newest: BTreeMap<u32, u32>,
     /// Ids and their producers whose InitProducerId is not answered yet. It may arrive after that of a later producer.
@@ -46,26 +45,26 @@ pub struct TransactionHistory {
     pub groups: BTreeSet<u32>,
     /// The name of that topic. It is the first of the schedule, and another one may be created before it.
     pub source: Option<String>,
-    /// `__transaction_state` may have lost records to an election that was allowed to.
+    /// Whether `__transaction_state` may have lost records in a permitted unclean election.
     pub unclean: bool,
-    /// Topics that had an unclean election. If it lost an abort marker, the producer's next commit marker ends the aborted
-    /// records, too; and a reader beyond the new log end starts again.
+    /// Topics that had an unclean election. If it lost an abort marker, the producer's next commit marker also commits
+    /// the aborted records, and a consumer beyond the new log end starts again.
     pub elected_uncleanly: BTreeSet<String>,
-    /// When a partition last had an election that its topic allows to lose records.
-    pub cut: BTreeMap<(String, PartitionIndex), Time>,
+    /// The time of each partition's last permitted unclean election.
+    pub last_unclean_election: BTreeMap<(String, PartitionIndex), Time>,
 }
 
 impl TransactionHistory {
-    /// A producer begins a transaction; its place in [`TransactionHistory::all`].
+    /// Records the start of a transaction and returns its index in [`TransactionHistory::all`].
     pub fn begin(&mut self, (id, producer): (u32, u32), era: u32, open_until: Time) -> usize {
         // A producer with the same id may end it at any moment, if that one began later or is still starting.
         let mut starting = self.starting.range((id, 0)..=(id, u32::MAX));
         let ended = self.newest.get(&id) != Some(&producer) || starting.next().is_some();
-        self.all.push(Told {
+        self.all.push(RecordedTransaction {
             id,
             era,
             open_until,
-            commits: false,
+            commit_requested: false,
             ended,
             committed: None,
             values: Vec::new(),
@@ -75,12 +74,12 @@ impl TransactionHistory {
         self.all.len() - 1
     }
 
-    /// A producer begins with this id, which ends what others left open.
+    /// Records that a producer starts with this id, which ends the transactions that others left open.
     pub fn fence(&mut self, id: u32, producer: u32) {
         self.newest.insert(id, producer);
         self.starting.insert((id, producer));
-        for told in self.all.iter_mut().filter(|told| told.id == id) {
-            told.ended = true;
+        for entry in self.all.iter_mut().filter(|entry| entry.id == id) {
+            entry.ended = true;
         }
     }
 
@@ -89,31 +88,34 @@ impl TransactionHistory {
         self.starting.remove(&(id, producer));
     }
 
-    /// A value is handed over in a transaction, for another one that a group read.
+    /// Records a value sent in a transaction. `input` is the group and the value that it was transformed from.
     pub fn write(&mut self, transaction: usize, value: u64, input: Option<(u32, u64)>) {
-        self.of.insert(value, transaction);
-        let told = &mut self.all[transaction];
-        told.values.push(value);
+        self.by_value.insert(value, transaction);
+        let entry = &mut self.all[transaction];
+        entry.values.push(value);
         if let Some(input) = input {
-            told.transformed.push(input);
-            self.made.insert(value);
+            entry.transformed.push(input);
+            self.outputs.insert(value);
         }
     }
 
-    /// Whether this value was written for another one.
-    pub fn is_made(&self, value: u64) -> bool {
-        self.made.contains(&value)
+    /// Whether this value is the output of a transformation.
+    pub fn is_output(&self, value: u64) -> bool {
+        self.outputs.contains(&value)
     }
 
     /// A record of a transaction was acknowledged.
-    pub fn acked(&mut self, transaction: usize, place: Place, offset: Offset) {
-        let first = self.all[transaction].first.entry(place).or_insert(offset);
+    pub fn acked(&mut self, transaction: usize, partition: SimPartitionId, offset: Offset) {
+        let first = self.all[transaction]
+            .first
+            .entry(partition)
+            .or_insert(offset);
         *first = offset.min(*first);
     }
 
     /// The transaction a value was written in.
-    pub fn of(&self, value: u64) -> Option<usize> {
-        self.of.get(&value).copied()
+    pub fn transaction_of(&self, value: u64) -> Option<usize> {
+        self.by_value.get(&value).copied()
     }
 
     /// Whether a value of a topic was written in a transaction that cannot have committed.
@@ -121,26 +123,30 @@ impl TransactionHistory {
         if self.elected_uncleanly.contains(topic) {
             return false;
         }
-        let told = self.of(value).map(|transaction| &self.all[transaction]);
-        // What a power loss took may have been what aborted it.
-        told.is_some_and(|told| told.era == era && !told.may_have_committed())
+        let entry = self
+            .transaction_of(value)
+            .map(|transaction| &self.all[transaction]);
+        // A power loss may have destroyed the abort, so only the current era counts.
+        entry.is_some_and(|entry| entry.era == era && !entry.may_have_committed())
     }
 
-    /// Where the first transaction begins in each place that is certainly open.
-    pub fn first_open(&self, now: Time, era: u32) -> BTreeMap<Place, Offset> {
+    /// For each partition, the first offset of the oldest transaction that is certainly open.
+    pub fn first_open(&self, now: Time, era: u32) -> BTreeMap<SimPartitionId, Offset> {
         let mut found = BTreeMap::new();
-        let open = |told: &&Told| told.era == era && !told.ended && now < told.open_until;
-        for (place, offset) in self.all.iter().filter(open).flat_map(|told| &told.first) {
-            let first = found.entry(*place).or_insert(*offset);
+        let open = |entry: &&RecordedTransaction| {
+            entry.era == era && !entry.ended && now < entry.open_until
+        };
+        for (partition, offset) in self.all.iter().filter(open).flat_map(|entry| &entry.first) {
+            let first = found.entry(*partition).or_insert(*offset);
             *first = (*offset).min(*first);
         }
         found
     }
 }
 
-impl Told {
-    /// Whether it was asked for, and nobody said that it was aborted.
+impl RecordedTransaction {
+    /// Whether its commit was requested and it is not known to have aborted.
     pub fn may_have_committed(&self) -> bool {
-        self.commits && self.committed != Some(false)
+        self.commit_requested && self.committed != Some(false)
     }
 }

@@ -1,9 +1,9 @@
-//! The event loop: it runs the next event at its time, and queues the events that follow from it.
+//! The simulator's event loop: it runs the next event at its time and queues the events that follow from it.
 //!
-//! Everything lies in one queue ordered by time and then by the order in which it was put there; brokers and
-//! clients add the moments at which they want to be woken. A run has three parts: clients and faults until the
-//! schedule's length is over; then everything is healed, a probe writes to every partition and every call comes
-//! to an end; then everything is read and checked.
+//! All events are in one queue, ordered by time and then by insertion. Brokers and clients add the times at which they
+//! want to be woken. A run has three phases. First, clients work and faults strike for the schedule's length. Then
+//! everything is healed, a probe writes to every partition and all requests complete. Finally, everything is read and
+//! checked.
 
 use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
@@ -13,42 +13,42 @@ use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_inspect::Durability;
 use rand::Rng as _;
 
-use super::across::Across;
-use super::checker::{self, Promise};
-use super::chores::Chores;
-use super::clients::{Client, Role};
-use super::committed;
-use super::connections::{Caller, Net, Piece, Return};
-use super::dice::{Dice, stream};
-use super::history::{History, Place};
-use super::member::Member;
-use super::reader::Reader;
-use super::report::{Report, Tally, Violation};
-use super::schedule::Schedule;
-use super::seat::Seat;
-use super::snoop::Snoop;
-use super::trace::{Trace, Watch};
-use super::transactor::Transactor;
-use super::writer::Writer;
+use super::admin_workload::AdminWorkload;
+use super::checker::{self, LogGuarantees};
+use super::clients::{SimClient, SimWorkload};
+use super::connections::{BrokerMessage, CallerMessage, ConnectionOwner, SimNetwork};
+use super::consumer::SimConsumer;
+use super::history::{ClientHistory, SimPartitionId};
+use super::invariants::ClusterInvariants;
+use super::member::SimGroupMember;
+use super::node::SimNode;
+use super::produce_sniffer::ProduceSniffer;
+use super::producer::SimProducer;
+use super::report::{SimCounters, SimReport, SimViolation};
+use super::rng::{RngStreams, stream};
+use super::schedule::SimSchedule;
+use super::trace::{SimTrace, TraceOptions};
+use super::txn_checker;
+use super::txn_producer::SimTxnProducer;
 
 /// When every run begins: a day in 2026, so that timestamps are neither too old nor too new.
 pub(super) const START: Time = Time(1_770_000_000_000_000);
-/// Events at one moment: more, and somebody keeps everybody busy without time passing.
-const EVENTS_AT_ONE_MOMENT: u32 = 200_000;
-/// Brokers are held against each other after this many events.
-const LOOK_EVERY: u64 = 16;
+/// The most events at one instant. More indicates a livelock.
+const MAX_EVENTS_PER_INSTANT: u32 = 200_000;
+/// The number of events between checks of the cluster invariants.
+const CHECK_EVERY: u64 = 16;
 
-/// Something queued.
+/// An event in the simulator's queue.
 #[derive(Debug, Clone)]
-pub(super) enum Happening {
-    There(ConnectionId, Piece),
-    Back(ConnectionId, Return),
+pub(super) enum SimEvent {
+    ToBroker(ConnectionId, CallerMessage),
+    ToCaller(ConnectionId, BrokerMessage),
     ConnectTimeout(ConnectionId),
-    /// A file of a sync is synced, or the sync is over; broker and its incarnation.
+    /// The next step of a sync, for a broker in this incarnation.
     Sync(BrokerId, u32, SyncWork),
-    /// The cleaner of a broker in this incarnation goes on.
+    /// The next step of the cleaner, for a broker in this incarnation.
     Clean(BrokerId, u32),
-    MakeTopic(u32),
+    CreateTopic(u32),
     Fault(usize),
     FaultEnds(usize),
     /// A broker that was in this incarnation starts again.
@@ -58,7 +58,7 @@ pub(super) enum Happening {
     Deadline,
 }
 
-/// What is left of a sync.
+/// The remaining work of a sync.
 #[derive(Debug, Clone)]
 pub(super) struct SyncWork {
     pub token: u64,
@@ -66,48 +66,46 @@ pub(super) struct SyncWork {
     pub failed: Option<String>,
 }
 
-/// Which part of the run it is.
+/// The phase of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Part {
+pub(super) enum SimPhase {
     Faults,
-    /// Healed; every call comes to its end.
+    /// All faults are healed, and outstanding requests complete.
     Settling,
     /// Everything is read.
     Reading,
     Over,
 }
 
-/// One run.
-pub(super) struct World {
-    pub schedule: Schedule,
+/// The whole state of one run.
+pub(super) struct SimWorld {
+    pub schedule: SimSchedule,
     pub now: Time,
-    pub queue: BTreeMap<(Time, u64), Happening>,
-    pub seats: BTreeMap<BrokerId, Seat>,
-    pub clients: Vec<Client>,
-    pub net: Net,
-    pub dice: Dice,
-    pub history: History,
-    pub tally: Tally,
-    pub trace: Trace,
-    pub part: Part,
-    pub violations: Vec<Violation>,
-    pub snoop: Snoop,
-    pub across: Across,
+    pub queue: BTreeMap<(Time, u64), SimEvent>,
+    pub nodes: BTreeMap<BrokerId, SimNode>,
+    pub clients: Vec<SimClient>,
+    pub net: SimNetwork,
+    pub rng: RngStreams,
+    pub history: ClientHistory,
+    pub counters: SimCounters,
+    pub trace: SimTrace,
+    pub phase: SimPhase,
+    pub violations: Vec<SimViolation>,
+    pub sniffer: ProduceSniffer,
+    pub invariants: ClusterInvariants,
     /// Connections whose next request may be taken.
     pub ready: VecDeque<ConnectionId>,
-    /// Topics that exist and are not to be deleted, with the places of their partitions.
-    pub topics: BTreeMap<u32, Vec<Place>>,
-    /// How many partitions each topic has.
-    pub total: BTreeMap<u32, i32>,
-    /// Clients named so far.
-    pub named: u32,
-    /// The writer that shows that every partition takes records once everything is healed.
+    /// The topics that exist and are not being deleted, with the ids of their partitions.
+    pub topics: BTreeMap<u32, Vec<SimPartitionId>>,
+    pub partition_counts: BTreeMap<u32, i32>,
+    pub last_client_id: u32,
+    /// The id of the producer that proves that every partition accepts records after healing.
     pub probe: u32,
     next_number: u64,
-    at_this_moment: u32,
+    events_at_this_instant: u32,
 }
 
-/// A message a panic left.
+/// Extracts the message from a panic payload.
 pub fn panic_message(payload: &(dyn Any + Send)) -> String {
     let text = payload
         .downcast_ref::<&str>()
@@ -116,48 +114,48 @@ pub fn panic_message(payload: &(dyn Any + Send)) -> String {
         .unwrap_or_else(|| "a panic without a message".to_owned())
 }
 
-impl World {
-    pub fn new(schedule: &Schedule, watch: Watch) -> World {
+impl SimWorld {
+    pub fn new(schedule: &SimSchedule, trace_options: TraceOptions) -> SimWorld {
         let ids = (1..=schedule.brokers.cast_signed()).map(BrokerId);
-        World {
+        SimWorld {
             schedule: schedule.clone(),
             now: START,
             queue: BTreeMap::new(),
-            seats: ids.map(|id| (id, Seat::new(id, schedule))).collect(),
+            nodes: ids.map(|id| (id, SimNode::new(id, schedule))).collect(),
             clients: Vec::new(),
-            net: Net::default(),
-            dice: Dice::new(schedule.seed),
-            history: History::default(),
-            tally: Tally::default(),
-            trace: Trace::new(watch),
-            part: Part::Faults,
+            net: SimNetwork::default(),
+            rng: RngStreams::new(schedule.seed),
+            history: ClientHistory::default(),
+            counters: SimCounters::default(),
+            trace: SimTrace::new(trace_options),
+            phase: SimPhase::Faults,
             violations: Vec::new(),
-            snoop: Snoop::default(),
-            across: Across::new(schedule),
+            sniffer: ProduceSniffer::default(),
+            invariants: ClusterInvariants::new(schedule),
             ready: VecDeque::new(),
             topics: BTreeMap::new(),
-            total: BTreeMap::new(),
-            named: 0,
+            partition_counts: BTreeMap::new(),
+            last_client_id: 0,
             probe: 0,
             next_number: 0,
-            at_this_moment: 0,
+            events_at_this_instant: 0,
         }
     }
 
-    pub fn run(mut self) -> Report {
+    pub fn run(mut self) -> SimReport {
         self.begin();
-        while self.part != Part::Over && self.violations.is_empty() && !self.trace.is_over() {
+        while self.phase != SimPhase::Over && self.violations.is_empty() && !self.trace.is_over() {
             self.step();
         }
-        if self.part == Part::Over && self.violations.is_empty() {
-            self.judge();
+        if self.phase == SimPhase::Over && self.violations.is_empty() {
+            self.final_check();
         }
-        Report {
+        SimReport {
             seed: self.schedule.seed,
             violations: self.violations,
             events: self.trace.events(),
             hash: self.trace.hash(),
-            tally: self.tally,
+            counters: self.counters,
         }
     }
 
@@ -166,9 +164,9 @@ impl World {
         for id in (1..=first.cast_signed()).map(BrokerId) {
             self.start(id);
         }
-        let chores = Chores::new(self.schedule.brokers);
+        let admin = AdminWorkload::new(self.schedule.brokers);
         self.clients
-            .push(Client::new(Role::Chores(Box::new(chores))));
+            .push(SimClient::new(SimWorkload::Admin(Box::new(admin))));
         let schedule = &self.schedule;
         let planned = schedule.writers.len()
             + schedule.readers.len()
@@ -176,105 +174,106 @@ impl World {
             + schedule.transactors.len();
         for number in 0..planned {
             let role = self.new_client(number);
-            self.clients.push(Client::new(role));
+            self.clients.push(SimClient::new(role));
         }
         for number in 0..self.clients.len() {
-            self.pump(number);
+            self.run_client(number);
         }
         for (number, planned) in self.schedule.faults.iter().enumerate() {
             let at = START.plus_ms(planned.at_ms);
             self.queue
-                .insert((at, number as u64), Happening::Fault(number));
+                .insert((at, number as u64), SimEvent::Fault(number));
         }
         self.next_number = self.queue.len() as u64;
         let topics = self.schedule.topics.iter().map(|topic| topic.at_ms);
         for (number, at_ms) in (0..).zip(topics.collect::<Vec<_>>()) {
             match at_ms {
-                0 => self.make_topic(number),
-                _ => self.at(START.plus_ms(at_ms), Happening::MakeTopic(number)),
+                0 => self.create_topic(number),
+                _ => self.schedule_at(START.plus_ms(at_ms), SimEvent::CreateTopic(number)),
             }
         }
-        self.at(START.plus_ms(self.schedule.length_ms), Happening::Heal);
+        self.schedule_at(START.plus_ms(self.schedule.length_ms), SimEvent::Heal);
     }
 
-    /// A client of the schedule: writers first, then readers, members and transactional producers.
-    pub(super) fn new_client(&mut self, number: usize) -> Role {
-        self.named += 1;
-        let (name, brokers) = (self.named, self.schedule.brokers);
+    /// Creates a client of the schedule. They are numbered producers first, then consumers, group members and
+    /// transactional producers.
+    pub(super) fn new_client(&mut self, number: usize) -> SimWorkload {
+        self.last_client_id += 1;
+        let (name, brokers) = (self.last_client_id, self.schedule.brokers);
         let writers = self.schedule.writers.len();
         let until = START.plus_ms(self.schedule.length_ms);
         let mut role = match self.schedule.writers.get(number) {
             Some(plan) => {
-                let dice = stream(self.dice.workload.random(), u64::from(name));
-                Role::Writer(Box::new(Writer::new(plan, name, brokers, dice, until)))
+                let rng = stream(self.rng.workload.random(), u64::from(name));
+                SimWorkload::Producer(Box::new(SimProducer::new(plan, name, brokers, rng, until)))
             }
             None if number - writers < self.schedule.readers.len() => {
                 let plan = &self.schedule.readers[number - writers];
-                Role::Reader(Box::new(Reader::new(plan, name, brokers, false)))
+                SimWorkload::Consumer(Box::new(SimConsumer::new(plan, name, brokers, false)))
             }
             None => {
                 let number = number - writers - self.schedule.readers.len();
                 self.new_participant(number, name, until)
             }
         };
-        self.tell_of_topics(&mut role);
+        self.add_topics_to(&mut role);
         role
     }
 
     /// A member of a group or, after all of those, a transactional producer.
-    fn new_participant(&mut self, number: usize, name: u32, until: Time) -> Role {
+    fn new_participant(&mut self, number: usize, name: u32, until: Time) -> SimWorkload {
         let schedule = &self.schedule;
         let members = schedule.members.len();
         if number < members {
-            return Role::Member(Box::new(Member::new(schedule, number, name)));
+            return SimWorkload::Member(Box::new(SimGroupMember::new(schedule, number, name)));
         }
         let plan = &schedule.transactors[number - members];
         let transactions = &mut self.history.transactions;
         transactions.fence(plan.id, name);
         transactions.groups.extend(plan.transforms);
         transactions.source = schedule.topics.first().map(|topic| topic.name.clone());
-        Role::Transactor(Box::new(Transactor::new(schedule, plan, name, until)))
+        SimWorkload::TxnProducer(Box::new(SimTxnProducer::new(schedule, plan, name, until)))
     }
 
-    /// What must hold between brokers; with `files`, what they wrote, too.
-    pub(super) fn look_across(&mut self, files: bool) {
-        let mut broken = self.across.look(&mut self.seats, self.now);
+    /// Checks the invariants between brokers. With `files`, it also checks their log files.
+    pub(super) fn check_invariants(&mut self, files: bool) {
+        let mut broken = self.invariants.check_snapshots(&mut self.nodes, self.now);
         if files && broken.is_none() {
-            broken = self.across.read_files(&mut self.seats, self.now);
+            broken = self.invariants.check_files(&mut self.nodes, self.now);
         }
-        let broken = broken.or_else(|| self.look_at_transactions(files));
+        let broken = broken.or_else(|| self.check_transactions(files));
         if let Some((name, what)) = broken {
-            self.violation(name, format!("{name}: {what}"));
+            self.report_violation(name, format!("{name}: {what}"));
         }
     }
 
-    /// Queues something for later.
-    pub(super) fn at(&mut self, at: Time, what: Happening) {
+    /// Queues an event for this time.
+    pub(super) fn schedule_at(&mut self, at: Time, what: SimEvent) {
         self.next_number += 1;
         self.queue.insert((at, self.next_number), what);
     }
 
-    pub(super) fn after_ms(&mut self, ms: i64, what: Happening) {
-        self.at(self.now.plus_ms(ms), what);
+    pub(super) fn schedule_after_ms(&mut self, ms: i64, what: SimEvent) {
+        self.schedule_at(self.now.plus_ms(ms), what);
     }
 
-    /// Notes something that must not happen. The run ends.
-    pub(super) fn violation(&mut self, kind: &str, what: String) {
+    /// Records a violation, which ends the run.
+    pub(super) fn report_violation(&mut self, kind: &str, what: String) {
         self.trace.text(self.now, &format!("violation: {what}"));
-        self.violations.push(Violation {
+        self.violations.push(SimViolation {
             event: self.trace.events(),
             kind: kind.to_owned(),
             what,
         });
     }
 
-    /// Lets the next thing happen.
+    /// Runs the next event.
     fn step(&mut self) {
         let queued = self.queue.first_key_value().map(|((at, _), _)| *at);
         let brokers = self
-            .seats
+            .nodes
             .iter()
-            .filter_map(|(id, seat)| Some((seat.wakes()?, *id)));
+            .filter_map(|(id, node)| Some((node.next_wakeup()?, *id)));
         let broker = brokers.min();
         let clients = self.clients.iter().enumerate();
         let client = clients
@@ -282,22 +281,22 @@ impl World {
             .min();
         let times = [queued, broker.map(|b| b.0), client.map(|c| c.0)];
         let Some(next) = times.into_iter().flatten().min() else {
-            self.violation("stuck", "nothing is left to happen".to_owned());
+            self.report_violation("stuck", "nothing is left to happen".to_owned());
             return;
         };
-        self.at_this_moment = if next > self.now {
+        self.events_at_this_instant = if next > self.now {
             0
         } else {
-            self.at_this_moment + 1
+            self.events_at_this_instant + 1
         };
-        if self.at_this_moment > EVENTS_AT_ONE_MOMENT {
-            self.violation("busy", "time does not pass any more".to_owned());
+        if self.events_at_this_instant > MAX_EVENTS_PER_INSTANT {
+            self.report_violation("busy", "time does not pass any more".to_owned());
             return;
         }
         self.now = self.now.max(next);
         if queued == Some(next) {
             if let Some((_, what)) = self.queue.pop_first() {
-                self.happen(what);
+                self.dispatch(what);
             }
         } else if let Some((_, id)) = broker.filter(|b| b.0 == next) {
             self.trace.event(self.now, &[1, id.0 as u64], None, || {
@@ -308,74 +307,74 @@ impl World {
             self.trace.event(self.now, &[2, number as u64], None, || {
                 format!("client {number} wakes")
             });
-            self.pump(number);
+            self.run_client(number);
         }
-        self.answer_ready();
-        if self.trace.events().is_multiple_of(LOOK_EVERY) {
-            self.look_across(false);
+        self.resume_ready_connections();
+        if self.trace.events().is_multiple_of(CHECK_EVERY) {
+            self.check_invariants(false);
         }
-        self.look_at_progress();
+        self.advance_phase();
     }
 
-    fn happen(&mut self, what: Happening) {
-        if let Some(until) = self.paused(&what) {
-            self.at(until, what);
+    fn dispatch(&mut self, what: SimEvent) {
+        if let Some(until) = self.paused_until(&what) {
+            self.schedule_at(until, what);
             return;
         }
         match what {
-            Happening::There(id, piece) => self.arrive(id, piece),
-            Happening::Back(id, back) => self.come_back(id, back),
-            Happening::ConnectTimeout(id) => self.connect_timed_out(id),
-            Happening::Sync(id, incarnation, work) => self.sync(id, incarnation, work),
-            Happening::Clean(id, incarnation) => self.clean(id, incarnation),
-            Happening::MakeTopic(number) => self.make_topic(number),
-            Happening::Fault(number) => self.strike(number),
-            Happening::FaultEnds(number) => self.lift(number),
-            Happening::Restart(id, incarnation) => {
-                if self.seats[&id].incarnation == incarnation && self.seats[&id].broker.is_none() {
+            SimEvent::ToBroker(id, message) => self.deliver_to_broker(id, message),
+            SimEvent::ToCaller(id, back) => self.deliver_to_caller(id, back),
+            SimEvent::ConnectTimeout(id) => self.connect_timed_out(id),
+            SimEvent::Sync(id, incarnation, work) => self.sync(id, incarnation, work),
+            SimEvent::Clean(id, incarnation) => self.clean(id, incarnation),
+            SimEvent::CreateTopic(number) => self.create_topic(number),
+            SimEvent::Fault(number) => self.inject_fault(number),
+            SimEvent::FaultEnds(number) => self.end_fault(number),
+            SimEvent::Restart(id, incarnation) => {
+                if self.nodes[&id].incarnation == incarnation && self.nodes[&id].broker.is_none() {
                     self.start(id);
                 }
             }
-            Happening::Heal => self.heal(),
-            Happening::Deadline => self.overdue(),
+            SimEvent::Heal => self.heal(),
+            SimEvent::Deadline => self.report_stuck(),
         }
     }
 
-    /// Until when a paused broker does not notice this.
-    fn paused(&self, what: &Happening) -> Option<Time> {
+    /// If the event's broker is paused, the time at which the pause ends.
+    fn paused_until(&self, what: &SimEvent) -> Option<Time> {
         let id = match what {
-            Happening::There(id, _) => self.net.open.get(id)?.to,
-            Happening::Back(id, _) => match self.net.open.get(id)?.caller {
-                Caller::Peer { broker, .. } => broker,
-                Caller::Client { .. } => return None,
+            SimEvent::ToBroker(id, _) => self.net.open.get(id)?.to,
+            SimEvent::ToCaller(id, _) => match self.net.open.get(id)?.caller {
+                ConnectionOwner::Peer { broker, .. } => broker,
+                ConnectionOwner::Client { .. } => return None,
             },
-            Happening::Sync(id, ..) | Happening::Clean(id, _) => *id,
+            SimEvent::Sync(id, ..) | SimEvent::Clean(id, _) => *id,
             _ => return None,
         };
-        self.seats
+        self.nodes
             .get(&id)?
             .paused_until
             .filter(|until| *until > self.now)
     }
 
-    /// What everybody was told against what can be read.
-    fn judge(&mut self) {
-        self.look_across(true);
-        self.tally
+    /// Checks the clients' history against the final logs.
+    fn final_check(&mut self) {
+        self.check_invariants(true);
+        self.counters
             .add("simulated ms", (self.now.since_us(START)) / 1000);
         let os = self.schedule.durability != Durability::Batch;
-        let promise = Promise {
-            earlier_eras_may_go: os,
+        let guarantees = LogGuarantees {
+            earlier_eras_may_be_lost: os,
             one_replica: self.schedule.brokers == 1,
         };
         if os {
-            let taken = checker::taken(&self.history);
-            self.tally.add("acks taken by a power loss", taken);
+            let taken = checker::count_lost_to_power_loss(&self.history);
+            self.counters.add("acks taken by a power loss", taken);
         }
         let event = self.trace.events();
-        let found = checker::check(&self.history, promise).into_iter();
-        let found = found.chain(committed::check(&self.history, promise));
+        let found = checker::check(&self.history, guarantees).into_iter();
+        let found = found.chain(txn_checker::check(&self.history, guarantees));
         self.violations
-            .extend(found.map(|anomaly| Violation::of(event, &anomaly)));
+            .extend(found.map(|anomaly| SimViolation::from_anomaly(event, &anomaly)));
     }
 }

@@ -7,42 +7,42 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-use klar_access::Access;
+use klar_access::ClusterAccess;
 use klar_inspect::{Compression, CopyPlan, CopyState};
 use tokio::sync::watch;
 
 /// The source or the target of a copy.
 #[derive(Debug, Clone)]
-pub struct CopyEnd {
+pub struct CopyEndpoint {
     /// What messages call it.
     pub name: String,
-    pub access: Access,
+    pub access: ClusterAccess,
 }
 
 /// One run of a copy.
 #[derive(Debug, Clone)]
-pub struct CopyOrder {
-    pub from: CopyEnd,
-    pub to: CopyEnd,
+pub struct CopyRequest {
+    pub from: CopyEndpoint,
+    pub to: CopyEndpoint,
     pub plan: CopyPlan,
     /// The journal is kept below this directory.
     pub data_dir: PathBuf,
     /// Plan afresh although an unfinished copy has the same plan.
     pub start_over: bool,
     pub max_records_per_s: Option<NonZeroU32>,
-    /// `None` is LZ4, and Zstandard for a record that the target takes only when it is compressed.
+    /// `None` means LZ4, or Zstandard for a record that the target accepts only when it is compressed.
     pub compression: Option<Compression>,
 }
 
-/// A copy under way. Dropping the last clone cancels it.
+/// A handle to a copy in progress. Dropping the last clone cancels the copy.
 #[derive(Debug, Clone)]
-pub struct Copying {
+pub struct CopyHandle {
     stage: watch::Sender<RequestedStage>,
     deadline: watch::Sender<Option<Instant>>,
     state: watch::Receiver<Arc<CopyState>>,
 }
 
-/// The end of a [`Copying`] that the copy's thread holds.
+/// The end of a [`CopyHandle`] that the copy's thread holds.
 #[derive(Debug)]
 pub struct CopyWorker {
     pub stages: watch::Receiver<RequestedStage>,
@@ -58,14 +58,14 @@ pub enum RequestedStage {
     Cancel,
 }
 
-impl Copying {
+impl CopyHandle {
     /// Returns the handle of a copy that is being planned, and the end for the thread that does the work.
-    pub fn channel() -> (Copying, CopyWorker) {
+    pub fn channel() -> (CopyHandle, CopyWorker) {
         let (stage, stages) = watch::channel(RequestedStage::Plan);
         let (states, state) = watch::channel(Arc::new(CopyState::Planning { looked_at: 0 }));
         let (deadline, deadlines) = watch::channel(None);
         (
-            Copying {
+            CopyHandle {
                 stage,
                 deadline,
                 state,
@@ -88,12 +88,12 @@ impl Copying {
             .send_modify(|stage| *stage = RequestedStage::Run.max(*stage));
     }
 
-    /// Cancels the copy at this moment, without a further call. It replaces an earlier deadline.
+    /// Cancels the copy when `deadline` is reached. It replaces an earlier deadline.
     pub fn cancel_at(&self, deadline: Instant) {
         self.deadline.send_replace(Some(deadline));
     }
 
-    /// Stops soon. The same order resumes the copy.
+    /// Requests cancellation. Running the same request again resumes the copy.
     pub fn cancel(&self) {
         self.stage.send_replace(RequestedStage::Cancel);
     }

@@ -1,8 +1,9 @@
-//! Where the window's pictures come from.
+//! The sources of the window's snapshots.
 //!
-//! The window knows only [`Source`]: it reads the latest picture once a frame, says what it looks at,
+//! The window knows only [`SnapshotSource`]: it reads the latest snapshot once per frame, reports what it is showing,
 //! and sends commands. A source never blocks its caller.
 
+mod aliases;
 #[doc(hidden)]
 pub mod copying;
 #[deny(clippy::disallowed_methods, clippy::disallowed_types)]
@@ -17,40 +18,43 @@ pub mod remote;
 
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use aliases::*;
 use klar_base::ids::Time;
-use klar_client::Template;
-use klar_inspect::{ClusterSnapshot, Command, CommandId, Focus, Sight};
+use klar_client::RecordTemplate;
+use klar_inspect::{ClusterSnapshot, Command, CommandId, SnapshotFocus, VisibleRows};
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
-/// Something that can be watched and asked.
-pub trait Source {
-    /// The newest picture. Cheap: call it once a frame.
+/// A cluster that can be observed and sent commands.
+pub trait SnapshotSource {
+    /// The newest snapshot. It is cheap enough to call every frame.
     fn latest(&self) -> Arc<ClusterSnapshot>;
 
-    /// Says what pictures must contain from now on.
-    fn set_focus(&self, focus: Focus);
+    /// Sets the details that snapshots must contain from now on.
+    fn set_focus(&self, focus: SnapshotFocus);
 
-    /// Says which rows are in view. Only a source that cannot afford to report everything needs to know.
-    fn set_sight(&self, _sight: Sight) {}
+    /// Reports which rows are visible. Only a source that cannot afford to report everything needs this.
+    fn set_sight(&self, _sight: VisibleRows) {}
 
-    /// Queues a command; its outcome appears in a later picture. `None` when the queue is full.
+    /// Queues a command, whose outcome appears in a later snapshot. Returns `None` if the queue is full.
     fn send(&self, command: Command) -> Option<CommandId>;
 
     /// What this source can do, so that one view serves several kinds.
-    fn abilities(&self) -> Abilities;
+    fn abilities(&self) -> SourceCapabilities;
 
-    /// Calls `wake` (from any thread) whenever a newer picture is there; replaces an earlier one.
+    /// Registers `wake` to be called, from any thread, whenever a newer snapshot is available. It replaces an earlier
+    /// callback.
     fn on_news(&self, wake: Box<dyn Fn() + Send + Sync>);
 }
 
-/// Fills in the placeholders of `inspect::ProducerPlan`, as a producer does for record number `n`. `None` where a text
-/// has none.
+/// Expands the placeholders of `inspect::ProducerPlan` as a producer does for record number `n`. Returns `None` if the
+/// text has none.
 ///
 /// # Errors
-/// A placeholder whose arguments make no sense.
-pub fn filled(text: &str, n: u64, now: Time, seed: u64) -> Result<Option<String>, String> {
-    let template = Template::parse(text).map_err(|error| error.to_string())?;
+/// A placeholder has invalid arguments.
+pub fn expand_template(text: &str, n: u64, now: Time, seed: u64) -> Result<Option<String>, String> {
+    let template = RecordTemplate::parse(text).map_err(|error| error.to_string())?;
     let mut random = SmallRng::seed_from_u64(seed);
     let filled = !template.is_plain();
     Ok(filled.then(|| template.render(&mut random, n, now)))
@@ -58,20 +62,20 @@ pub fn filled(text: &str, n: u64, now: Time, seed: u64) -> Result<Option<String>
 
 /// What a source can do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Abilities {
+pub struct SourceCapabilities {
     pub change_topics: bool,
     pub produce: bool,
     /// Deleting a topic can be undone for a while.
     pub undo_delete: bool,
     /// Brokers can be killed, paused and added, links cut, leaders elected.
     pub break_things: bool,
-    /// Time can be slowed and stand still, and messages between brokers be let through one by one.
+    /// Time can be slowed and paused, and messages between brokers can be released one by one.
     pub turn_time: bool,
 }
 
-impl Abilities {
-    /// What a cluster within this program can do: everything.
-    pub const ALL: Abilities = Abilities {
+impl SourceCapabilities {
+    /// All capabilities, as for the embedded cluster.
+    pub const ALL: SourceCapabilities = SourceCapabilities {
         change_topics: true,
         produce: true,
         undo_delete: true,
@@ -79,8 +83,8 @@ impl Abilities {
         turn_time: true,
     };
 
-    /// What the past can do: nothing changes in it any more.
-    pub const NONE: Abilities = Abilities {
+    /// No capabilities, as for a recording.
+    pub const NONE: SourceCapabilities = SourceCapabilities {
         change_topics: false,
         produce: false,
         undo_delete: false,

@@ -1,37 +1,37 @@
-//! A picture of the past as a source: it never changes, and it refuses every command.
+//! A recorded snapshot as a source. It never changes and rejects every command.
 
 use std::sync::Arc;
 
-use klar_inspect::{ClusterSnapshot, Command, CommandId, Focus};
+use klar_inspect::{ClusterSnapshot, Command, CommandId, SnapshotFocus};
 
-use super::{Abilities, Source};
+use super::{SnapshotSource, SourceCapabilities};
 
-/// One moment of a cluster that was, or of one whose present is not looked at.
+/// One past snapshot of a cluster, from a file or from the window's own history.
 #[derive(Debug, Clone, Default)]
 pub struct RecordedSource {
-    picture: Arc<ClusterSnapshot>,
+    snapshot: Arc<ClusterSnapshot>,
 }
 
 impl RecordedSource {
-    pub fn new(picture: Arc<ClusterSnapshot>) -> RecordedSource {
-        RecordedSource { picture }
+    pub fn new(snapshot: Arc<ClusterSnapshot>) -> RecordedSource {
+        RecordedSource { snapshot }
     }
 }
 
-impl Source for RecordedSource {
+impl SnapshotSource for RecordedSource {
     fn latest(&self) -> Arc<ClusterSnapshot> {
-        Arc::clone(&self.picture)
+        Arc::clone(&self.snapshot)
     }
 
-    /// What was not looked at then cannot be read any more.
-    fn set_focus(&self, _: Focus) {}
+    /// Details that were not in focus at the time cannot be loaded any more.
+    fn set_focus(&self, _: SnapshotFocus) {}
 
     fn send(&self, _: Command) -> Option<CommandId> {
         None
     }
 
-    fn abilities(&self) -> Abilities {
-        Abilities::NONE
+    fn abilities(&self) -> SourceCapabilities {
+        SourceCapabilities::NONE
     }
 
     fn on_news(&self, _: Box<dyn Fn() + Send + Sync>) {}

@@ -1,67 +1,64 @@
-//! The aborted transactions whose markers lie in one segment: what readers of committed records leave out.
+//! The aborted-transaction index of one segment: the transactions that `read_committed` consumers skip.
 //!
-//! In memory while the segment grows, then in a file beside it. The file says where the segment ended when it was written:
-//! one that does not fit, or is damaged or missing, counts as lost and is rebuilt from the batches.
+//! It is held in memory while the segment is active, and then in a file next to it. The file records the segment's end
+//! offset. If that does not match, or the file is damaged or missing, the index is rebuilt from the batches.
 
 use std::path::Path;
 
 use klar_base::ids::{Offset, ProducerId};
 
-use super::beside::read_file;
-use super::disk::{Disk, Synced, replace};
+use super::aux_files::read_file;
+use super::disk::{Disk, SyncMode, replace};
 use super::error::StorageError;
-use super::format::{self, Fields, FormatError};
-use super::segment::{ABORTED, file, known_version};
+use super::format::{self, FieldReader, FormatError};
+use super::segment::{TXN_INDEX_EXT, ignore_if_damaged, segment_path};
 
-/// Aborted transactions in one segment: a segment that has so many is followed by a new one, so that memory holds no more
-/// for any log.
-pub const ABORTED_IN_SEGMENT: usize = 65_536;
+/// A segment is rolled once it has this many aborted transactions, which bounds a log's memory use.
+pub const MAX_ABORTED_PER_SEGMENT: usize = 65_536;
 
-/// Bytes of an entry.
 const ENTRY_BYTES: usize = 32;
 
-/// A transaction that was aborted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AbortedTransaction {
     pub producer: ProducerId,
-    pub first: Offset,
-    pub marker: Offset,
+    pub first_offset: Offset,
+    pub marker_offset: Offset,
     /// No transaction that was aborted later begins before this.
     pub last_stable: Offset,
 }
 
-/// Where a segment's aborted transactions are.
+/// Where a segment's aborted transactions are currently kept.
 #[derive(Debug)]
-pub enum AbortedList {
-    /// By their markers.
+pub enum AbortedIndex {
+    /// Sorted by marker offset.
     Memory(Vec<AbortedTransaction>),
-    /// In the file beside the segment, which may not be right.
+    /// In the index file, which has not been validated.
     File,
-    /// They have to be looked for in the batches.
+    /// The index must be rebuilt from the batches.
     Lost,
 }
 
-impl AbortedList {
-    /// Of a segment that nobody looked at.
-    pub fn unknown(has_markers: bool) -> AbortedList {
+impl AbortedIndex {
+    /// The state for a segment that has not been scanned.
+    pub fn unscanned(has_markers: bool) -> AbortedIndex {
         if has_markers {
-            AbortedList::File
+            AbortedIndex::File
         } else {
-            AbortedList::Memory(Vec::new())
+            AbortedIndex::Memory(Vec::new())
         }
     }
 
-    /// Of a segment whose batches were just read, and none of its markers.
-    pub fn unread(has_markers: bool) -> AbortedList {
+    /// The state for a segment whose batches were just scanned without decoding its markers.
+    pub fn after_scan(has_markers: bool) -> AbortedIndex {
         if has_markers {
-            AbortedList::Lost
+            AbortedIndex::Lost
         } else {
-            AbortedList::Memory(Vec::new())
+            AbortedIndex::Memory(Vec::new())
         }
     }
 
     pub fn is_full(&self) -> bool {
-        matches!(self, AbortedList::Memory(list) if list.len() >= ABORTED_IN_SEGMENT)
+        matches!(self, AbortedIndex::Memory(list) if list.len() >= MAX_ABORTED_PER_SEGMENT)
     }
 }
 
@@ -72,9 +69,9 @@ pub fn collect(
     (from, below): (Offset, Offset),
     found: &mut Vec<AbortedTransaction>,
 ) -> bool {
-    let first = list.partition_point(|aborted| aborted.marker < from);
+    let first = list.partition_point(|aborted| aborted.marker_offset < from);
     for aborted in &list[first..] {
-        if aborted.first < below {
+        if aborted.first_offset < below {
             found.push(*aborted);
         }
         if aborted.last_stable >= below {
@@ -84,58 +81,61 @@ pub fn collect(
     false
 }
 
-/// Writes the file beside the segment that begins at `base` and ends at `end`.
+/// Writes the index file of the segment from `base` to `end`.
 pub fn write(
     disk: &mut dyn Disk,
     dir: &Path,
     (base, end): (Offset, Offset),
     list: &[AbortedTransaction],
 ) -> Result<(), StorageError> {
-    let path = file(dir, base, ABORTED);
-    let sealed = format::seal(format::MAGIC_ABORTED, &encoded(end, list));
-    replace(disk, &path, &sealed, Synced::No).map_err(StorageError::io("write", &path))
+    let path = segment_path(dir, base, TXN_INDEX_EXT);
+    let sealed = format::seal(format::MAGIC_ABORTED, &encode(end, list));
+    replace(disk, &path, &sealed, SyncMode::No).map_err(StorageError::io("write", &path))
 }
 
-/// Reads the file beside the segment that begins at `base`; `None` if it does not fit one that ends at `end`.
+/// Reads the index file of the segment at `base`. Returns `None` if it was not written for a segment that ends at
+/// `end`.
 pub fn read(
     disk: &mut dyn Disk,
     dir: &Path,
     (base, end): (Offset, Offset),
 ) -> Result<Option<Vec<AbortedTransaction>>, StorageError> {
-    let path = file(dir, base, ABORTED);
+    let path = segment_path(dir, base, TXN_INDEX_EXT);
     let bytes = read_file(disk, &path)?;
-    let opened = known_version(bytes.map(|bytes| open(&bytes)), &path)?;
+    let opened = ignore_if_damaged(bytes.map(|bytes| decode(&bytes)), &path)?;
     Ok(opened.filter(|(at, _)| *at == end).map(|(_, list)| list))
 }
 
-fn encoded(end: Offset, list: &[AbortedTransaction]) -> Vec<u8> {
+fn encode(end: Offset, list: &[AbortedTransaction]) -> Vec<u8> {
     let mut body = Vec::with_capacity(8 + list.len() * ENTRY_BYTES);
     body.extend_from_slice(&end.0.to_be_bytes());
     for aborted in list {
         body.extend_from_slice(&aborted.producer.0.to_be_bytes());
-        body.extend_from_slice(&aborted.first.0.to_be_bytes());
-        body.extend_from_slice(&aborted.marker.0.to_be_bytes());
+        body.extend_from_slice(&aborted.first_offset.0.to_be_bytes());
+        body.extend_from_slice(&aborted.marker_offset.0.to_be_bytes());
         body.extend_from_slice(&aborted.last_stable.0.to_be_bytes());
     }
     body
 }
 
-/// Where the segment ended, and its aborted transactions.
-pub fn open(file: &[u8]) -> Result<(Offset, Vec<AbortedTransaction>), FormatError> {
+/// Decodes an index file into the segment's end offset and its aborted transactions.
+pub fn decode(file: &[u8]) -> Result<(Offset, Vec<AbortedTransaction>), FormatError> {
     let body = format::open(format::MAGIC_ABORTED, file)?;
-    let mut fields = Fields::new(body);
+    let mut fields = FieldReader::new(body);
     let end = Offset(fields.i64()?);
     let mut list: Vec<AbortedTransaction> = Vec::with_capacity(body.len() / ENTRY_BYTES);
     while !fields.is_empty() {
         let aborted = AbortedTransaction {
             producer: ProducerId(fields.i64()?),
-            first: Offset(fields.i64()?),
-            marker: Offset(fields.i64()?),
+            first_offset: Offset(fields.i64()?),
+            marker_offset: Offset(fields.i64()?),
             last_stable: Offset(fields.i64()?),
         };
-        let grows = list.last().is_none_or(|last| last.marker < aborted.marker);
-        if !grows || aborted.first >= aborted.marker || aborted.marker >= end {
-            return Err(FormatError::Value);
+        let grows = list
+            .last()
+            .is_none_or(|last| last.marker_offset < aborted.marker_offset);
+        if !grows || aborted.first_offset >= aborted.marker_offset || aborted.marker_offset >= end {
+            return Err(FormatError::InvalidValue);
         }
         list.push(aborted);
     }
@@ -149,14 +149,14 @@ mod tests {
     fn aborted(producer: i64, first: i64, marker: i64, last_stable: i64) -> AbortedTransaction {
         AbortedTransaction {
             producer: ProducerId(producer),
-            first: Offset(first),
-            marker: Offset(marker),
+            first_offset: Offset(first),
+            marker_offset: Offset(marker),
             last_stable: Offset(last_stable),
         }
     }
 
     #[test]
-    fn those_are_found_that_overlap_a_range() {
+    fn collects_transactions_that_overlap_a_range() {
         let list = [
             aborted(1, 0, 10, 5),
             aborted(2, 5, 20, 21),
@@ -182,12 +182,12 @@ mod tests {
     #[test]
     fn a_file_is_read_back_and_refused_once_it_is_damaged() {
         let list = vec![aborted(1, 0, 10, 5), aborted(2, 5, 20, 21)];
-        let file = format::seal(format::MAGIC_ABORTED, &encoded(Offset(30), &list));
-        assert_eq!(open(&file), Ok((Offset(30), list.clone())));
+        let file = format::seal(format::MAGIC_ABORTED, &encode(Offset(30), &list));
+        assert_eq!(decode(&file), Ok((Offset(30), list.clone())));
         for len in 0..file.len() {
-            assert!(open(&file[..len]).is_err(), "cut to {len}");
+            assert!(decode(&file[..len]).is_err(), "cut to {len}");
         }
-        let early = format::seal(format::MAGIC_ABORTED, &encoded(Offset(20), &list));
-        assert_eq!(open(&early), Err(FormatError::Value));
+        let early = format::seal(format::MAGIC_ABORTED, &encode(Offset(20), &list));
+        assert_eq!(decode(&early), Err(FormatError::InvalidValue));
     }
 }

@@ -1,69 +1,70 @@
-//! Appending: what a leader or follower does with a batch that arrived.
+//! Appends batches to a log, as leader or follower.
 //!
-//! A batch costs at most one copy in memory (none when its bytes are nobody else's) and one write call.
-//! Either the whole batch is in the log afterwards or the log is as it was: a short write is rolled
-//! back, and if even that fails, before the next append.
+//! A batch costs at most one copy in memory (none if its bytes are not shared) and one write call. Either the whole
+//! batch is in the log afterwards or the log is unchanged: a short write is rolled back at once or, if that fails too,
+//! before the next append.
 
 use bytes::{Bytes, BytesMut};
 use klar_base::ids::{LeaderEpoch, Offset, Time};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_wire::records::{
     BatchError, BatchHeader, BatchView, batches, set_base, set_log_append_time,
 };
 
-use super::aborted::ABORTED_IN_SEGMENT;
+use super::aborted::MAX_ABORTED_PER_SEGMENT;
 use super::config::{LogConfig, TimestampType};
 use super::disk::Disk;
 use super::error::{AppendError, StorageError};
-use super::log::{Log, Note};
-use super::producers::{Marker, Verdict};
-use super::segment::{LOG, Segment, file};
+use super::log::{Log, LogNotice};
+use super::producers::{MarkerAppend, SequenceCheck};
+use super::segment::{LOG_EXT, Segment, segment_path};
 use super::snapshots::drop_old_snapshots;
 use super::stable::AbortedLoader;
-use super::tail::Tail;
+use super::tail::TailCache;
 
 /// Batches up to this size are copied so that they do not hold on to the frame they came in.
-pub const COPIED_BYTES: usize = 8 * 1024;
+pub const MAX_COPIED_BATCH_BYTES: usize = 8 * 1024;
 
-/// What became of an appended batch.
+/// The result of an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Appended {
+pub struct AppendInfo {
     pub base: Offset,
     pub last: Offset,
-    /// The broker's stamp, if the topic uses LogAppendTime; −1 otherwise. Of a duplicate, its latest timestamp.
+    /// The broker's timestamp if the topic uses LogAppendTime, otherwise −1. For a duplicate, the max timestamp of the
+    /// original.
     pub log_append_time_ms: i64,
     /// The batch was appended before, at these offsets: nothing was written now.
     pub duplicate: bool,
 }
 
 impl Log {
-    /// Appends one batch as the partition's leader: gives it offsets and the leader's epoch. The caller
-    /// has validated its contents, and hands in bytes that keep little else alive: the tail may hold them and
-    /// counts only what they are.
+    /// Appends one batch as the partition's leader, assigning its offsets and leader epoch. The caller has validated
+    /// the contents. `batch` should not be a slice of a much larger buffer: the tail cache may keep it and counts only
+    /// its own length.
     pub fn append(
         &mut self,
         disk: &mut dyn Disk,
         now: Time,
         batch: Bytes,
         as_leader: LeaderEpoch,
-    ) -> Result<Appended, AppendError> {
-        let header = self.config.inspect(&batch)?;
-        self.finish_cut(disk, now)?;
-        if let Verdict::Duplicate(known) = self.producers.judge(&header)?
-            && !planted(Plant::AcceptsDuplicates)
+    ) -> Result<AppendInfo, AppendError> {
+        let header = self.config.validate_header(&batch)?;
+        self.finish_truncation(disk, now)?;
+        if let SequenceCheck::Duplicate(known) = self.producers.check_batch(&header)?
+            && !is_planted(PlantedBug::AcceptsDuplicates)
         {
             if known.last_offset >= self.sync.recovery_point {
-                // Read back it would be there, but after a failed sync nothing says that it stays.
+                // After a failed sync the original is still readable, but it may not be durable.
                 self.sync.check_writable(&self.dir)?;
             }
-            return Ok(Appended {
+            return Ok(AppendInfo {
                 base: known.base_offset,
                 last: known.last_offset,
                 log_append_time_ms: known.max_timestamp_ms,
                 duplicate: true,
             });
         }
-        self.append_next(disk, now, batch, as_leader)
+        self.append_validated(disk, now, batch, as_leader)
     }
 
     /// Appends the marker that ends a producer's transaction here, as the partition's leader.
@@ -71,27 +72,27 @@ impl Log {
         &mut self,
         disk: &mut dyn Disk,
         now: Time,
-        marker: &Marker,
+        marker: &MarkerAppend,
         as_leader: LeaderEpoch,
-    ) -> Result<Appended, AppendError> {
-        self.finish_cut(disk, now)?;
-        self.producers.judge_marker(marker)?;
+    ) -> Result<AppendInfo, AppendError> {
+        self.finish_truncation(disk, now)?;
+        self.producers.check_marker(marker)?;
         let batch = marker
             .end
             .batch(now.as_ms(), marker.producer, marker.epoch)?;
-        self.append_next(disk, now, batch.into(), as_leader)
+        self.append_validated(disk, now, batch.into(), as_leader)
     }
 
-    /// Appends a batch that was judged.
-    fn append_next(
+    /// Appends a batch that has passed the producer checks.
+    fn append_validated(
         &mut self,
         disk: &mut dyn Disk,
         now: Time,
         batch: Bytes,
         as_leader: LeaderEpoch,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<AppendInfo, AppendError> {
         let base = self.log_end();
-        let mut batch = writable(batch);
+        let mut batch = into_mutable(batch);
         set_base(&mut batch, base, as_leader);
         if self.config.timestamp_type == TimestampType::LogAppendTime {
             set_log_append_time(&mut batch, now.as_ms());
@@ -100,11 +101,11 @@ impl Log {
         let batch = batch.freeze();
         self.write_batch(disk, now, &header, Some(header.max_timestamp_ms), &batch)?;
         let limit = self.config.tail_bytes;
-        self.tail.push(base, batch, limit, self.followed);
-        Ok(Appended {
+        self.tail.push(base, batch, limit, self.has_followers);
+        Ok(AppendInfo {
             base,
             last: header.last_offset(),
-            log_append_time_ms: self.config.stamp(header.max_timestamp_ms),
+            log_append_time_ms: self.config.log_append_time(header.max_timestamp_ms),
             duplicate: false,
         })
     }
@@ -116,16 +117,16 @@ impl Log {
         now: Time,
         records: &Bytes,
         leader_epoch: LeaderEpoch,
-    ) -> Result<Option<Appended>, AppendError> {
-        let mut appended: Option<Appended> = None;
-        self.finish_cut(disk, now)?;
+    ) -> Result<Option<AppendInfo>, AppendError> {
+        let mut appended: Option<AppendInfo> = None;
+        self.finish_truncation(disk, now)?;
         for batch in batches(records) {
             let batch = batch?;
             let header = *batch.header();
             // The leader's log may be compacted: then some of its batches have no records any more.
             check_counts(&header, 0)?;
             if header.base_offset != self.log_end() {
-                return Err(AppendError::NotNext {
+                return Err(AppendError::UnexpectedOffset {
                     expected: self.log_end(),
                     found: header.base_offset,
                 });
@@ -139,9 +140,9 @@ impl Log {
             self.write_batch(disk, now, &header, latest, batch.bytes())?;
             let limit = self.config.tail_bytes;
             self.tail
-                .hold_followed(header.base_offset, batch.bytes(), limit);
+                .cache_replicated_batch(header.base_offset, batch.bytes(), limit);
             let first = appended.map_or(header.base_offset, |earlier| earlier.base);
-            appended = Some(Appended {
+            appended = Some(AppendInfo {
                 base: first,
                 last: header.last_offset(),
                 log_append_time_ms: -1,
@@ -151,23 +152,23 @@ impl Log {
         Ok(appended)
     }
 
-    /// Has the newest batch stay in memory, however long it is, because followers are about to read it.
-    pub fn set_followed(&mut self, followed: bool) {
-        self.followed = followed;
+    /// While a log has followers, its newest batch stays cached whatever its size, because they are about to fetch it.
+    pub fn set_has_followers(&mut self, followed: bool) {
+        self.has_followers = followed;
         if !followed {
-            self.tail.let_large_go();
+            self.tail.evict_large();
         }
     }
 
-    /// Every replica that counts has read up to here.
+    /// Call when all in-sync replicas have fetched up to `upto`.
     pub fn on_replicated(&mut self, upto: Offset) {
         self.producers.on_committed(upto);
         if upto >= self.log_end() {
-            self.tail.let_large_go();
+            self.tail.evict_large();
         }
     }
 
-    /// Writes a batch whose header is final. `latest_ms`: the latest timestamp of its records.
+    /// Writes a batch whose header is final. `latest` is the max timestamp of its records, if known.
     fn write_batch(
         &mut self,
         disk: &mut dyn Disk,
@@ -177,19 +178,19 @@ impl Log {
         batch: &[u8],
     ) -> Result<(), AppendError> {
         self.sync.check_writable(&self.dir)?;
-        self.attempt(disk, |log, disk| {
-            log.roll_back_torn(disk)?;
-            log.write_owner(disk)?;
-            log.ready_active(disk)?;
+        self.try_write(disk, |log, disk| {
+            log.roll_back_torn_write(disk)?;
+            log.write_topic_id(disk)?;
+            log.load_active_segment(disk)?;
             let active = log.segments.active();
             if let Some(cause) = active.roll_cause(&log.config, now, header, batch.len()) {
                 log.roll(disk, cause)?;
             }
             let begins = log.epochs.assign(header.leader_epoch, header.base_offset);
-            if begins || log.epochs_ahead {
+            if begins || log.epoch_checkpoint_stale {
                 let written = log.write_epochs(disk);
                 if written.is_err() {
-                    log.epochs_ahead |= log.epochs.truncate(header.base_offset);
+                    log.epoch_checkpoint_stale |= log.epochs.truncate_from_end(header.base_offset);
                 }
                 written?;
             }
@@ -198,41 +199,43 @@ impl Log {
         let interval = self.config.index_interval_bytes;
         self.segments
             .active_mut()
-            .appended(now, header, latest, interval);
-        let noted = BatchView::first(batch).map(|batch| self.producers.note(&batch, now));
-        if let Ok(Some(aborted)) = noted {
-            self.segments.note_aborted(aborted);
+            .on_append(now, header, latest, interval);
+        let aborted_txn =
+            BatchView::first(batch).map(|batch| self.producers.on_append(&batch, now));
+        if let Ok(Some(aborted)) = aborted_txn {
+            self.segments.record_aborted(aborted);
         }
         self.last_append = now;
         Ok(())
     }
 
-    /// Runs a step that writes, and notes its outcome.
-    pub(super) fn attempt<T>(
+    /// Runs a write operation and records whether it failed.
+    pub(super) fn try_write<T>(
         &mut self,
         disk: &mut dyn Disk,
         step: impl FnOnce(&mut Log, &mut dyn Disk) -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
         let result = step(self, disk);
-        self.note_outcome(&result);
+        self.record_write_result(&result);
         result
     }
 
-    /// Notes when writing begins to fail and when it works again.
-    pub(super) fn note_outcome<T>(&mut self, result: &Result<T, StorageError>) {
+    /// Emits a notice when writes start to fail and when they succeed again.
+    pub(super) fn record_write_result<T>(&mut self, result: &Result<T, StorageError>) {
         let path = || self.dir.clone();
-        match (result, &self.trouble) {
+        match (result, &self.write_error) {
             (Err(error), None) => {
                 let cause = error.to_string();
-                self.notes.push(Note::WriteFailed {
+                self.notices.push(LogNotice::WriteFailed {
                     path: path(),
                     cause: cause.clone(),
                 });
-                self.trouble = Some(cause);
+                self.write_error = Some(cause);
             }
             (Ok(_), Some(_)) => {
-                self.notes.push(Note::WriteHealed { path: path() });
-                self.trouble = None;
+                self.notices
+                    .push(LogNotice::WriteRecovered { path: path() });
+                self.write_error = None;
             }
             _ => {}
         }
@@ -241,77 +244,78 @@ impl Log {
     fn write_at_end(&mut self, disk: &mut dyn Disk, batch: &[u8]) -> Result<(), StorageError> {
         let active = self.segments.active();
         let path = active.path(&self.dir);
-        let position = active.facts.bytes;
+        let position = active.summary.bytes;
         if position == 0 {
-            // The file is made by its first write, and then its name needs a sync, too.
+            // The first write creates the file, so the directory needs a sync too.
             self.sync.paths.insert(self.dir.clone());
         }
         let Err(source) = disk.write_at(&path, position, batch) else {
             return Ok(());
         };
-        self.torn = true;
-        // Rolled back here if the disk lets us, else before the next append.
-        let _ = self.roll_back_torn(disk);
+        self.has_torn_write = true;
+        // If the rollback fails, it is retried before the next append.
+        let _ = self.roll_back_torn_write(disk);
         Err(StorageError::io("write", &path)(source))
     }
 
     /// Removes what a failed write left behind the last batch.
-    pub(super) fn roll_back_torn(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
-        if !self.torn {
+    pub(super) fn roll_back_torn_write(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
+        if !self.has_torn_write {
             return Ok(());
         }
-        if planted(Plant::KeepsTornWrite) {
-            self.torn = false;
+        if is_planted(PlantedBug::KeepsTornWrite) {
+            self.has_torn_write = false;
             return Ok(());
         }
         let active = self.segments.active();
         let path = active.path(&self.dir);
-        match disk.truncate(&path, active.facts.bytes) {
+        match disk.truncate(&path, active.summary.bytes) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 return Err(StorageError::io("shorten", &path)(error));
             }
-            _ => self.torn = false,
+            _ => self.has_torn_write = false,
         }
         Ok(())
     }
 
     /// Brings the active segment's index into memory.
-    pub(super) fn ready_active(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
+    pub(super) fn load_active_segment(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
         let last = self.segments.len() - 1;
         self.with_segment(last, |segment, around| {
-            segment.prepare_to_grow(disk, around)
+            segment.prepare_for_append(disk, around)
         })?;
-        AbortedLoader { log: self, disk }.hold_aborted(last)
+        AbortedLoader { log: self, disk }.load_active_aborted(last)
     }
 
     /// Seals the active segment and begins a new one at the log end.
     pub(super) fn roll(&mut self, disk: &mut dyn Disk, cause: String) -> Result<(), StorageError> {
         let base = self.log_end();
-        self.ready_active(disk)?;
+        self.load_active_segment(disk)?;
         let dir = self.dir.clone();
-        self.write_producers(disk)?;
+        self.write_producer_snapshot(disk)?;
         self.segments.active_mut().write_indexes(disk, &dir, true)?;
-        let sealed = self.segments.active().facts;
+        let sealed = self.segments.active().summary;
         if sealed.end > self.sync.recovery_point {
-            self.sync.note_written(&dir, file(&dir, sealed.base, LOG));
+            self.sync
+                .note_written(&dir, segment_path(&dir, sealed.base, LOG_EXT));
         }
         self.segments.push(Segment::new(base));
-        self.notes.push(Note::Rolled { base, cause });
+        self.notices.push(LogNotice::Rolled { base, cause });
         drop_old_snapshots(disk, &self.dir, &self.segments, &mut self.sync);
         Ok(())
     }
 }
 
 impl LogConfig {
-    fn stamp(&self, timestamp_ms: i64) -> i64 {
+    fn log_append_time(&self, timestamp_ms: i64) -> i64 {
         match self.timestamp_type {
             TimestampType::LogAppendTime => timestamp_ms,
             TimestampType::CreateTime => -1,
         }
     }
 
-    /// The header of exactly one batch of acceptable size.
-    fn inspect(&self, batch: &[u8]) -> Result<BatchHeader, AppendError> {
+    /// Checks that the bytes are exactly one batch of acceptable size, and returns its header.
+    fn validate_header(&self, batch: &[u8]) -> Result<BatchHeader, AppendError> {
         let header = BatchHeader::parse(batch)?;
         if header.total_bytes() != batch.len() {
             return Err(AppendError::Malformed(BatchError::Cut {
@@ -341,8 +345,8 @@ impl Segment {
         header: &BatchHeader,
         bytes: usize,
     ) -> Option<String> {
-        let facts = &self.facts;
-        if self.closed {
+        let facts = &self.summary;
+        if self.ends_in_damage {
             return Some("the file ends in damage".to_owned());
         }
         if facts.bytes == 0 {
@@ -357,14 +361,16 @@ impl Segment {
             return Some(format!("segment.index.bytes = {limit} reached"));
         }
         if self.aborted.is_full() {
-            let most = ABORTED_IN_SEGMENT;
-            return Some(format!("{most} transactions were aborted in the segment"));
+            let max_aborted = MAX_ABORTED_PER_SEGMENT;
+            return Some(format!(
+                "{max_aborted} transactions were aborted in the segment"
+            ));
         }
         if header.next_offset() - facts.base > i64::from(i32::MAX) {
             return Some("a segment cannot span more offsets".to_owned());
         }
-        let span_ms = match (facts.first_timestamp_ms, self.grows_since) {
-            // Without a timestamp to count from, the broker's clock counts.
+        let span_ms = match (facts.first_timestamp_ms, self.first_append_at) {
+            // If the first batch has no timestamp, use the broker's clock.
             (..0, since) => since.map_or(0, |since| now.as_ms().saturating_sub(since.as_ms())),
             (first_ms, _) => header.max_timestamp_ms.saturating_sub(first_ms),
         };
@@ -373,11 +379,11 @@ impl Segment {
     }
 }
 
-impl Tail {
-    /// Keeps a follower's batch in memory if it is short, as a copy: many batches came in one answer. Nobody reads
-    /// of a follower, but it may lead next.
-    fn hold_followed(&mut self, base: Offset, batch: &[u8], limit: usize) {
-        if batch.len() <= COPIED_BYTES {
+impl TailCache {
+    /// Caches a copy of a small replicated batch (the fetch response holds many batches). Nobody reads from a follower,
+    /// but it may become the leader.
+    fn cache_replicated_batch(&mut self, base: Offset, batch: &[u8], limit: usize) {
+        if batch.len() <= MAX_COPIED_BATCH_BYTES {
             let copy = Bytes::copy_from_slice(batch);
             self.push(base, copy, limit, false);
         } else {
@@ -386,19 +392,19 @@ impl Tail {
     }
 }
 
-fn check_counts(header: &BatchHeader, least: i32) -> Result<(), AppendError> {
-    let counted = header.last_offset_delta >= 0 && header.record_count >= least;
+fn check_counts(header: &BatchHeader, min_records: i32) -> Result<(), AppendError> {
+    let counted = header.last_offset_delta >= 0 && header.record_count >= min_records;
     let ordered = header.base_offset.0 >= 0 && header.next_offset() > header.base_offset;
     if counted && (ordered || header.base_offset.0 < 0) {
         Ok(())
     } else {
-        Err(AppendError::Miscounted)
+        Err(AppendError::InvalidRecordCount)
     }
 }
 
-/// Bytes that may be changed: the very ones if nobody else holds them, else a copy.
-fn writable(batch: Bytes) -> BytesMut {
-    if batch.len() <= COPIED_BYTES {
+/// Makes the bytes mutable, copying them if they are small or shared.
+fn into_mutable(batch: Bytes) -> BytesMut {
+    if batch.len() <= MAX_COPIED_BATCH_BYTES {
         return BytesMut::from(&batch[..]);
     }
     batch

@@ -1,8 +1,8 @@
-//! The data directory: who may use it, whose it is, and how the last run left its logs.
+//! The data directory: its lock, its cluster id, and the state in which the last run left the logs.
 //!
-//! One checkpoint holds the recovery points of all logs, and a clean stop leaves one file with the state of all logs, so
-//! that opening thousands of logs touches few files. The clean-stop file is removed before anything is written, so a later
-//! crash cannot look like a clean stop.
+//! One checkpoint holds the recovery points of all logs, and a clean stop leaves one file with the state of all logs,
+//! so that opening thousands of logs touches few files. The clean-stop file is removed before anything is written, so a
+//! later crash cannot look like a clean stop.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions, TryLockError};
@@ -10,23 +10,22 @@ use std::path::{Path, PathBuf};
 
 use klar_base::ids::{BrokerId, Offset};
 
-use super::beside::read_file;
-use super::disk::{Disk, Synced, replace, unfinished, write_new};
-use super::epochs::Epochs;
+use super::aux_files::read_file;
+use super::disk::{Disk, SyncMode, replace, temp_path, write_new};
+use super::epochs::LeaderEpochCache;
 use super::error::StorageError;
-use super::format::{self, Fields, FormatError, put_text};
-use super::log::{LogState, Opening};
-use super::offset_index::SegmentFacts;
-use super::retention::DELETED;
-use super::segment::known_version;
+use super::format::{self, FieldReader, FormatError, put_text};
+use super::log::{LogOpenMode, LogState};
+use super::offset_index::SegmentSummary;
+use super::retention::DELETED_SUFFIX;
+use super::segment::ignore_if_damaged;
 
 const LOCK_FILE: &str = ".lock";
 const IDENTITY_FILE: &str = "meta";
 const RECOVERY_POINTS_FILE: &str = "recovery-point-offset-checkpoint";
 const CLEAN_STOP_FILE: &str = "clean-stop";
 
-/// Held while a program uses a data directory of the operating system; let go when dropped, and by the
-/// kernel when the program dies.
+/// An exclusive lock on a data directory. It is released on drop, or by the kernel when the process dies.
 #[derive(Debug)]
 pub struct DirLock {
     _file: File,
@@ -34,7 +33,7 @@ pub struct DirLock {
 
 impl DirLock {
     /// Locks the directory, making it if it is missing.
-    pub fn take(root: &Path) -> Result<DirLock, StorageError> {
+    pub fn acquire(root: &Path) -> Result<DirLock, StorageError> {
         std::fs::create_dir_all(root).map_err(StorageError::io("make", root))?;
         let path = root.join(LOCK_FILE);
         let file = OpenOptions::new()
@@ -52,8 +51,8 @@ impl DirLock {
         }
     }
 
-    /// Locks a directory that a program used and left; `None` where one still runs or none ever did.
-    pub fn of_the_dead(root: &Path) -> Option<DirLock> {
+    /// Locks a directory that an exited process left behind. Returns `None` if it is still locked or never was.
+    pub fn acquire_abandoned(root: &Path) -> Option<DirLock> {
         let file = OpenOptions::new().write(true).open(root.join(LOCK_FILE));
         let file = file.ok()?;
         file.try_lock().ok()?;
@@ -61,43 +60,43 @@ impl DirLock {
     }
 }
 
-/// Whose data these are.
+/// The cluster that a data directory belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Identity {
+pub struct ClusterIdentity {
     pub cluster_id: String,
 }
 
-impl Identity {
+impl ClusterIdentity {
     /// Reads the directory's identity, or writes a new one.
     pub fn load_or_create(
         disk: &mut dyn Disk,
         root: &Path,
         new_cluster_id: impl FnOnce() -> String,
-    ) -> Result<Identity, StorageError> {
+    ) -> Result<ClusterIdentity, StorageError> {
         disk.create_dir_all(root)
             .map_err(StorageError::io("make", root))?;
         let path = root.join(IDENTITY_FILE);
         let bytes = read_file(disk, &path)?;
         if let Some(bytes) = bytes {
             let opened = format::open(format::MAGIC_IDENTITY, &bytes)
-                .and_then(|body| Fields::new(body).text().map(str::to_owned));
+                .and_then(|body| FieldReader::new(body).text().map(str::to_owned));
             let cause = opened.as_ref().err().map(FormatError::to_string);
             // Nothing else knows the cluster id, so a damaged one cannot be rebuilt.
-            return match known_version(Some(opened), &path)? {
-                Some(cluster_id) => Ok(Identity { cluster_id }),
+            return match ignore_if_damaged(Some(opened), &path)? {
+                Some(cluster_id) => Ok(ClusterIdentity { cluster_id }),
                 None => Err(StorageError::Damaged {
                     path,
                     cause: cause.unwrap_or_default(),
                 }),
             };
         }
-        let identity = Identity {
+        let identity = ClusterIdentity {
             cluster_id: new_cluster_id(),
         };
         let mut body = Vec::new();
         put_text(&mut body, &identity.cluster_id);
         let file = format::seal(format::MAGIC_IDENTITY, &body);
-        replace(disk, &path, &file, Synced::Yes).map_err(StorageError::io("write", &path))?;
+        replace(disk, &path, &file, SyncMode::Yes).map_err(StorageError::io("write", &path))?;
         Ok(identity)
     }
 }
@@ -106,19 +105,19 @@ impl Identity {
 #[derive(Debug)]
 pub struct BrokerDir {
     dir: PathBuf,
-    /// What a crash may find in the checkpoint of recovery points: of each log the highest.
-    said: BTreeMap<String, Offset>,
-    /// What the checkpoint says if the last rename is not lost.
-    newest: BTreeMap<String, Offset>,
-    /// What a checkpoint under another name says that is being synced.
-    begun: Option<BTreeMap<String, Offset>>,
+    /// For each log, the highest recovery point that a restart after a crash may find in the checkpoint.
+    highest_on_disk: BTreeMap<String, Offset>,
+    /// The checkpoint's contents, provided that the last rename survives.
+    latest_checkpoint: BTreeMap<String, Offset>,
+    /// The contents of a new checkpoint that is being synced under a temporary name.
+    pending_checkpoint: Option<BTreeMap<String, Offset>>,
 }
 
-/// How the last run left the logs. The caller names them: a log made again after its deletion needs
-/// another name here, or it is held against the old one.
+/// The state in which the last run left the logs. The caller chooses the names: a log that is deleted and created again
+/// needs a new name here, or it inherits the old one's state.
 #[derive(Debug, Default)]
 pub struct LastRun {
-    /// The broker was stopped, and every log with it.
+    /// The broker shut down cleanly and closed every log.
     pub clean: bool,
     states: BTreeMap<String, LogState>,
     /// [`Offset::NONE`] where it was not known.
@@ -126,29 +125,29 @@ pub struct LastRun {
     /// There was a checkpoint of recovery points that could not be read.
     checkpoint_lost: bool,
     /// Deletions that could not be finished, and why; they are tried again at the next start.
-    pub unfinished: Vec<StorageError>,
+    pub failed_deletions: Vec<StorageError>,
 }
 
 impl LastRun {
     /// How to open the log with this name.
-    pub fn opening(&mut self, name: &str) -> Opening {
+    pub fn take_open_mode(&mut self, name: &str) -> LogOpenMode {
         let point = self.recovery_points.remove(name);
         if let Some(state) = self.states.remove(name) {
-            return Opening::Clean(Box::new(state));
+            return LogOpenMode::Clean(Box::new(state));
         }
         match point {
-            // What was synced of it is not known, so nothing of it is cut that could have been.
-            Some(Offset::NONE) => Opening::Unknown,
-            None if self.checkpoint_lost => Opening::Unknown,
-            Some(recovery_point) => Opening::Unclean { recovery_point },
-            // It was made after the checkpoint.
-            None => Opening::Unclean {
+            // The recovery point is unknown, so nothing that might have been synced is truncated.
+            Some(Offset::NONE) => LogOpenMode::Unknown,
+            None if self.checkpoint_lost => LogOpenMode::Unknown,
+            Some(recovery_point) => LogOpenMode::Unclean { recovery_point },
+            // The log was created after the checkpoint.
+            None => LogOpenMode::Unclean {
                 recovery_point: Offset::ZERO,
             },
         }
     }
 
-    /// Logs that were not asked for: as they were closed, and how many were not closed.
+    /// For the logs that were not opened: the states of those closed cleanly, and the number of the others.
     pub fn take_unopened(&mut self) -> (BTreeMap<String, LogState>, usize) {
         let closed = std::mem::take(&mut self.states);
         let points = self.recovery_points.keys();
@@ -156,14 +155,14 @@ impl LastRun {
         (closed, open)
     }
 
-    /// Logs whose name ends so are gone.
-    pub fn forget(&mut self, ending: &str) {
-        self.states.retain(|name, _| !name.ends_with(ending));
+    /// Forgets the logs whose name ends with `suffix`.
+    pub fn forget(&mut self, suffix: &str) {
+        self.states.retain(|name, _| !name.ends_with(suffix));
         self.recovery_points
-            .retain(|name, _| !name.ends_with(ending));
+            .retain(|name, _| !name.ends_with(suffix));
     }
 
-    /// Recovery points of logs that were not asked for yet: the next checkpoint must keep them.
+    /// Recovery points of the logs that were not opened yet. The next checkpoint must keep them.
     pub fn unopened(&self) -> impl Iterator<Item = (&String, Offset)> {
         self.recovery_points
             .iter()
@@ -184,12 +183,12 @@ impl BrokerDir {
             .map_err(StorageError::io("make", &dir))?;
         let mut broker_dir = BrokerDir {
             dir,
-            said: BTreeMap::new(),
-            newest: BTreeMap::new(),
-            begun: None,
+            highest_on_disk: BTreeMap::new(),
+            latest_checkpoint: BTreeMap::new(),
+            pending_checkpoint: None,
         };
         let mut last_run = broker_dir.take_last_run(disk)?;
-        last_run.unfinished = broker_dir.sweep(disk)?;
+        last_run.failed_deletions = broker_dir.finish_deletions(disk)?;
         Ok((broker_dir, last_run))
     }
 
@@ -212,7 +211,7 @@ impl BrokerDir {
         Ok(dirs.map(|entry| entry.name).collect())
     }
 
-    /// A small file beside the logs; `None` if there is none.
+    /// Reads a small file in the broker's directory; `None` if there is none.
     pub fn read_file(
         &self,
         disk: &mut dyn Disk,
@@ -221,7 +220,7 @@ impl BrokerDir {
         read_file(disk, &self.dir.join(name))
     }
 
-    /// Replaces a small file beside the logs as a whole; it is synced when this returns.
+    /// Replaces a small file in the broker's directory and syncs it.
     pub fn write_file(
         &self,
         disk: &mut dyn Disk,
@@ -229,22 +228,22 @@ impl BrokerDir {
         bytes: &[u8],
     ) -> Result<(), StorageError> {
         let path = self.dir.join(name);
-        replace(disk, &path, bytes, Synced::Yes).map_err(StorageError::io("write", &path))
+        replace(disk, &path, bytes, SyncMode::Yes).map_err(StorageError::io("write", &path))
     }
 
-    /// Remembers what is synced of each log, and syncs that itself. Call with every log, [`Offset::NONE`] where it is
-    /// not known: one that is missing here is taken for new after a crash.
+    /// Writes and syncs the recovery point checkpoint. Pass every log, with [`Offset::NONE`] if its recovery point is
+    /// unknown: a missing log is treated as new after a crash.
     pub fn write_recovery_points(
         &mut self,
         disk: &mut dyn Disk,
         points: &BTreeMap<String, Offset>,
     ) -> Result<(), StorageError> {
-        self.begun = None;
+        self.pending_checkpoint = None;
         let path = self.dir.join(RECOVERY_POINTS_FILE);
-        replace(disk, &path, &points_file(points), Synced::Yes)
+        replace(disk, &path, &encode_recovery_points(points), SyncMode::Yes)
             .map_err(StorageError::io("write", &path))?;
-        self.newest.clone_from(points);
-        self.said.clone_from(points);
+        self.latest_checkpoint.clone_from(points);
+        self.highest_on_disk.clone_from(points);
         Ok(())
     }
 
@@ -255,49 +254,56 @@ impl BrokerDir {
         disk: &mut dyn Disk,
         points: BTreeMap<String, Offset>,
     ) -> Result<Vec<PathBuf>, StorageError> {
-        self.begun = None;
-        let path = unfinished(&self.dir.join(RECOVERY_POINTS_FILE));
-        write_new(disk, &path, &points_file(&points), Synced::No)
+        self.pending_checkpoint = None;
+        let path = temp_path(&self.dir.join(RECOVERY_POINTS_FILE));
+        write_new(disk, &path, &encode_recovery_points(&points), SyncMode::No)
             .map_err(StorageError::io("write", &path))?;
-        self.begun = Some(points);
-        // With the directory the last rename is safe.
+        self.pending_checkpoint = Some(points);
+        // Syncing the directory makes the previous rename durable.
         Ok(vec![path, self.dir.clone()])
     }
 
-    /// Puts the checkpoint that was begun, and is synced by now, in place of the last one.
+    /// Renames the pending checkpoint, which the caller has synced, over the current one.
     pub fn finish_recovery_points(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
-        let Some(points) = self.begun.take() else {
+        let Some(points) = self.pending_checkpoint.take() else {
             return Ok(());
         };
         let path = self.dir.join(RECOVERY_POINTS_FILE);
-        disk.rename(&unfinished(&path), &path)
+        disk.rename(&temp_path(&path), &path)
             .map_err(StorageError::io("write", &path))?;
-        // A power loss may take the rename back.
-        self.said = std::mem::replace(&mut self.newest, points);
-        for (name, point) in &self.newest {
-            let said = self.said.entry(name.clone()).or_insert(*point);
-            *said = (*said).max(*point);
+        // A power loss may undo the rename.
+        self.highest_on_disk = std::mem::replace(&mut self.latest_checkpoint, points);
+        for (name, point) in &self.latest_checkpoint {
+            let highest = self.highest_on_disk.entry(name.clone()).or_insert(*point);
+            *highest = (*highest).max(*point);
         }
         Ok(())
     }
 
-    /// Has no crash find a log's recovery point beyond `end`. Must come before the log is cut there: what is written
-    /// behind the cut is not synced.
+    /// Ensures that no checkpoint on disk has the log's recovery point beyond `end`. Call it before truncating the log
+    /// there, because what is appended afterwards is not synced.
     pub fn lower_recovery_point(
         &mut self,
         disk: &mut dyn Disk,
         name: &str,
         end: Offset,
     ) -> Result<(), StorageError> {
-        let begun = self.begun.as_ref().and_then(|points| points.get(name));
-        if begun.is_some_and(|point| *point > end) {
-            // It is not put in place: the next says less.
-            self.begun = None;
+        let pending = self
+            .pending_checkpoint
+            .as_ref()
+            .and_then(|points| points.get(name));
+        if pending.is_some_and(|point| *point > end) {
+            // Discard the pending checkpoint; the next one has the lower value.
+            self.pending_checkpoint = None;
         }
-        if self.said.get(name).is_none_or(|said| *said <= end) {
+        if self
+            .highest_on_disk
+            .get(name)
+            .is_none_or(|highest| *highest <= end)
+        {
             return Ok(());
         }
-        let mut points = self.newest.clone();
+        let mut points = self.latest_checkpoint.clone();
         points.insert(name.to_owned(), end);
         self.write_recovery_points(disk, &points)
     }
@@ -313,11 +319,11 @@ impl BrokerDir {
         let mut body = Vec::new();
         for (name, state) in states {
             put_text(&mut body, name);
-            put_state(&mut body, state);
+            encode_state(&mut body, state);
         }
         let file = format::seal(format::MAGIC_CLEAN_STOP, &body);
         let path = self.dir.join(CLEAN_STOP_FILE);
-        replace(disk, &path, &file, Synced::Yes).map_err(StorageError::io("write", &path))
+        replace(disk, &path, &file, SyncMode::Yes).map_err(StorageError::io("write", &path))
     }
 
     fn take_last_run(&mut self, disk: &mut dyn Disk) -> Result<LastRun, StorageError> {
@@ -326,17 +332,17 @@ impl BrokerDir {
         let bytes = read_file(disk, &path)?;
         let checkpointed = bytes.is_some();
         let points = bytes.map(|bytes| read_recovery_points(&bytes));
-        let points = known_version(points, &path)?;
+        let points = ignore_if_damaged(points, &path)?;
         last_run.checkpoint_lost = checkpointed && points.is_none();
         last_run.recovery_points = points.unwrap_or_default();
-        self.newest.clone_from(&last_run.recovery_points);
-        self.said.clone_from(&last_run.recovery_points);
+        self.latest_checkpoint.clone_from(&last_run.recovery_points);
+        self.highest_on_disk.clone_from(&last_run.recovery_points);
         let path = self.dir.join(CLEAN_STOP_FILE);
         let bytes = read_file(disk, &path)?;
         let Some(bytes) = bytes else {
             return Ok(last_run);
         };
-        if let Some(states) = known_version(Some(read_clean_stop(&bytes)), &path)? {
+        if let Some(states) = ignore_if_damaged(Some(read_clean_stop(&bytes)), &path)? {
             last_run.clean = true;
             last_run.states = states;
         }
@@ -347,11 +353,11 @@ impl BrokerDir {
         Ok(last_run)
     }
 
-    /// Finishes deletions that were begun; those it could not finish.
-    fn sweep(&self, disk: &mut dyn Disk) -> Result<Vec<StorageError>, StorageError> {
+    /// Finishes interrupted deletions and returns the errors of those that failed.
+    fn finish_deletions(&self, disk: &mut dyn Disk) -> Result<Vec<StorageError>, StorageError> {
         let mut unfinished = Vec::new();
         for name in self.log_names(disk)? {
-            if name.ends_with(DELETED) {
+            if name.ends_with(DELETED_SUFFIX) {
                 let path = self.dir.join(name);
                 let removed = disk.remove_dir_all(&path);
                 unfinished.extend(removed.map_err(StorageError::io("remove", &path)).err());
@@ -361,7 +367,7 @@ impl BrokerDir {
     }
 }
 
-fn points_file(points: &BTreeMap<String, Offset>) -> Vec<u8> {
+fn encode_recovery_points(points: &BTreeMap<String, Offset>) -> Vec<u8> {
     let mut body = Vec::new();
     for (name, point) in points {
         put_text(&mut body, name);
@@ -370,26 +376,26 @@ fn points_file(points: &BTreeMap<String, Offset>) -> Vec<u8> {
     format::seal(format::MAGIC_RECOVERY_POINTS, &body)
 }
 
-fn put_state(out: &mut Vec<u8>, state: &LogState) {
+fn encode_state(out: &mut Vec<u8>, state: &LogState) {
     out.extend_from_slice(&state.log_start.0.to_be_bytes());
     out.extend_from_slice(&state.recovery_point.0.to_be_bytes());
     out.push(u8::from(state.has_producers));
-    state.epochs.put(out);
+    state.epochs.encode(out);
     let count = u32::try_from(state.segments.len()).expect("segments fit memory");
     out.extend_from_slice(&count.to_be_bytes());
     for facts in &state.segments {
-        facts.put(out);
+        facts.encode(out);
     }
 }
 
-fn take_state(fields: &mut Fields<'_>) -> Result<LogState, FormatError> {
+fn decode_state(fields: &mut FieldReader<'_>) -> Result<LogState, FormatError> {
     let log_start = Offset(fields.i64()?);
     let recovery_point = Offset(fields.i64()?);
     let has_producers = fields.bytes(1)? != [0];
-    let epochs = Epochs::take(fields)?;
+    let epochs = LeaderEpochCache::decode(fields)?;
     let mut segments = Vec::new();
     for _ in 0..fields.u32()? {
-        segments.push(SegmentFacts::take(fields)?);
+        segments.push(SegmentSummary::decode(fields)?);
     }
     let state = LogState {
         log_start,
@@ -398,15 +404,15 @@ fn take_state(fields: &mut Fields<'_>) -> Result<LogState, FormatError> {
         epochs,
         has_producers,
     };
-    if is_possible(&state) {
+    if is_consistent(&state) {
         Ok(state)
     } else {
-        Err(FormatError::Value)
+        Err(FormatError::InvalidValue)
     }
 }
 
-/// Whether a log can have been closed like this. A checksum vouches for the bytes, not for who wrote them.
-fn is_possible(state: &LogState) -> bool {
+/// Whether the state is self-consistent. A checksum only shows that the bytes are intact.
+fn is_consistent(state: &LogState) -> bool {
     let Some(last) = state.segments.last() else {
         return false;
     };
@@ -422,19 +428,19 @@ fn is_possible(state: &LogState) -> bool {
 
 /// Reads the clean-stop file.
 pub(super) fn read_clean_stop(file: &[u8]) -> Result<BTreeMap<String, LogState>, FormatError> {
-    let mut fields = Fields::new(format::open(format::MAGIC_CLEAN_STOP, file)?);
+    let mut fields = FieldReader::new(format::open(format::MAGIC_CLEAN_STOP, file)?);
     let mut states = BTreeMap::new();
     while !fields.is_empty() {
         let name = fields.text()?.to_owned();
-        states.insert(name, take_state(&mut fields)?);
+        states.insert(name, decode_state(&mut fields)?);
     }
     Ok(states)
 }
 
-/// The recovery points a broker would find that started on this directory now: none where it would read every log.
+/// The recovery points that a broker starting on this directory would find; empty if it would scan every log.
 ///
 /// # Errors
-/// The checkpoint is there and cannot be read at all.
+/// The checkpoint exists and reading it fails.
 pub fn recovery_points(
     disk: &mut dyn Disk,
     dir: &Path,
@@ -447,7 +453,7 @@ pub fn recovery_points(
 
 /// Reads the recovery point checkpoint.
 pub(super) fn read_recovery_points(file: &[u8]) -> Result<BTreeMap<String, Offset>, FormatError> {
-    let mut fields = Fields::new(format::open(format::MAGIC_RECOVERY_POINTS, file)?);
+    let mut fields = FieldReader::new(format::open(format::MAGIC_RECOVERY_POINTS, file)?);
     let mut points = BTreeMap::new();
     while !fields.is_empty() {
         let name = fields.text()?.to_owned();

@@ -12,7 +12,7 @@ pub enum TimestampType {
 
 /// How a compacted log is cleaned.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Compaction {
+pub struct CompactionConfig {
     /// `min.cleanable.dirty.ratio`: a log is cleaned once more than this share of it is dirty.
     pub min_dirty_ratio: f64,
     /// `min.compaction.lag.ms`: younger records stay as they are.
@@ -26,11 +26,11 @@ pub struct Compaction {
 /// Effective settings of one log. Share one `Arc` between partitions that agree.
 #[derive(Debug, Clone)]
 pub struct LogConfig {
-    /// `segment.bytes`: a segment that would grow beyond this is followed by a new one.
+    /// `segment.bytes`: a segment is rolled before it would exceed this size.
     pub segment_bytes: u32,
-    /// `segment.index.bytes`: a segment whose index has no room for another entry is followed by a new one.
+    /// `segment.index.bytes`: a segment is rolled when one of its indexes is full.
     pub segment_index_bytes: u32,
-    /// `segment.ms`: a segment whose records span more time is followed by a new one.
+    /// `segment.ms`: a segment is rolled when its records span more time than this.
     pub segment_ms: i64,
     /// `index.interval.bytes`: log bytes between two index entries.
     pub index_interval_bytes: u32,
@@ -43,16 +43,15 @@ pub struct LogConfig {
     /// `retention.bytes`: the oldest segments are deleted while the rest holds this much; −1 keeps them.
     pub retention_bytes: i64,
     /// `None`: every record stays until retention deletes it.
-    pub compaction: Option<Compaction>,
+    pub compaction: Option<CompactionConfig>,
     /// `producer.id.expiration.ms`: producers silent for longer are forgotten.
     pub producer_expiration_ms: i64,
-    /// Newest bytes this log may keep in memory.
+    /// The size limit of this log's tail cache.
     pub tail_bytes: usize,
-    /// Newest bytes all logs of the program may keep in memory.
+    /// The shared limit of all tail caches in the process.
     pub tail_budget: TailBudget,
 }
 
-/// Newest bytes one log keeps in memory unless told otherwise.
 const DEFAULT_TAIL_BYTES: usize = 4 * 1024 * 1024;
 
 impl Default for LogConfig {

@@ -17,7 +17,7 @@ const SKIP_CHUNK_BYTES: usize = 64 * 1024;
 /// One read passes over at most this many chunks, which hold about 68,000 empty batches.
 const MAX_SKIPPED_CHUNKS: usize = 64;
 
-/// What a consumer asks of one log. See [`Log::read`] for the first four fields.
+/// A consumer's read from one log. See [`Log::read`] for the first four fields.
 #[derive(Debug, Clone, Copy)]
 pub struct ConsumerRead {
     pub from: Offset,
@@ -44,14 +44,14 @@ impl Log {
     ) -> Result<ConsumerBatches, ReadError> {
         let (below, max_bytes, at_least_one) = (read.below, read.max_bytes, read.at_least_one);
         let stored = self.read(disk, read.from, below, max_bytes, at_least_one)?;
-        let (found, end) = with_records(stored, read);
+        let (found, end) = non_empty_batches(stored, read);
         let Some(end) = end.filter(|_| found.pieces.is_empty()) else {
             return Ok(found);
         };
         let mut end = self.skip_empty_batches(disk, end, below)?;
         if end < below {
             let stored = self.read(disk, end, below, max_bytes, at_least_one)?;
-            match with_records(stored, read) {
+            match non_empty_batches(stored, read) {
                 (found, Some(further)) if found.pieces.is_empty() => end = further,
                 (found, _) => return Ok(found),
             }
@@ -90,11 +90,11 @@ impl Log {
 }
 
 /// The stored batches that have records, and where the last stored batch ends.
-fn with_records(stored: Vec<Bytes>, read: ConsumerRead) -> (ConsumerBatches, Option<Offset>) {
+fn non_empty_batches(stored: Vec<Bytes>, read: ConsumerRead) -> (ConsumerBatches, Option<Offset>) {
     let (mut record_count, mut end) = (0, None);
     for batch in stored.iter().flat_map(|piece| batches(piece)).flatten() {
         let header = batch.header();
-        if has_lost_records(header) {
+        if has_removed_records(header) {
             return without_empty_batches(&stored, read);
         }
         record_count += u64::try_from(header.record_count).unwrap_or(0);
@@ -107,11 +107,11 @@ fn with_records(stored: Vec<Bytes>, read: ConsumerRead) -> (ConsumerBatches, Opt
     (found, end)
 }
 
-fn has_lost_records(header: &BatchHeader) -> bool {
+fn has_removed_records(header: &BatchHeader) -> bool {
     header.record_count <= header.last_offset_delta
 }
 
-/// As [`with_records`], for batches that compaction has changed. Neighbours stay in one piece.
+/// As [`non_empty_batches`], for batches that compaction has changed. Neighbours stay in one piece.
 fn without_empty_batches(
     stored: &[Bytes],
     read: ConsumerRead,
@@ -121,7 +121,10 @@ fn without_empty_batches(
         let (mut start, mut at) = (0, 0);
         for batch in batches(piece).flatten() {
             let header = batch.header();
-            let (next, shortened) = (at + batch.bytes().len(), shortened(&batch, read.below));
+            let (next, shortened) = (
+                at + batch.bytes().len(),
+                trim_last_batch(&batch, read.below),
+            );
             if header.record_count == 0 || shortened.is_some() {
                 found
                     .pieces
@@ -147,9 +150,9 @@ fn without_empty_batches(
 }
 
 /// If the last readable batch has lost its last record, it is served without those offsets, and they become a gap.
-fn shortened(batch: &BatchView<'_>, below: Offset) -> Option<(Vec<u8>, Offset)> {
+fn trim_last_batch(batch: &BatchView<'_>, below: Offset) -> Option<(Vec<u8>, Offset)> {
     let header = batch.header();
-    if has_lost_records(header) && header.next_offset() == below {
+    if has_removed_records(header) && header.next_offset() == below {
         ending_at_last_record(batch)
     } else {
         None

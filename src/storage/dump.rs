@@ -1,7 +1,7 @@
-//! `klar dump FILE`: what a file of a data directory says, as text.
+//! `klar dump FILE`: prints a file of a data directory as text.
 //!
-//! It recognizes the file by its name and first bytes, changes nothing and needs no lock. It prints damage where it occurs,
-//! and continues as long as the lengths are plausible.
+//! It recognizes the file by its name and first bytes, changes nothing and needs no lock. It prints damage where it
+//! occurs, and continues as long as the lengths are plausible.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -11,23 +11,23 @@ use klar_wire::records::{BatchHeader, BatchView, ControlType};
 use thiserror::Error;
 
 use super::aborted;
-use super::beside::metadata_snapshot_id;
+use super::aux_files::metadata_snapshot_id;
 use super::broker_dir::{read_clean_stop, read_recovery_points};
-use super::cleaner::Merged;
+use super::cleaner::MergeMarker;
 use super::disk::{Disk, RealDisk};
-use super::epochs::Epochs;
-use super::format::{self, Fields, FormatError};
+use super::epochs::LeaderEpochCache;
+use super::format::{self, FieldReader, FormatError};
 use super::offset_index;
-use super::owner;
-use super::ports::Ports;
-use super::producers::Producers;
-use super::retention::offset_of;
-use super::roster::Roster;
-use super::scan::Window;
-use super::segment::{LOG, OFFSET_INDEX, TIME_INDEX};
+use super::partition_metadata;
+use super::ports::SavedPorts;
+use super::producers::ProducerStateTable;
+use super::retention::offset_from_file_name;
+use super::roster::BrokerRoster;
+use super::scan::FileWindow;
+use super::segment::{LOG_EXT, OFFSET_INDEX_EXT, TIME_INDEX_EXT};
 use super::time_index;
 
-/// Bytes a control record may unpack to.
+/// The limit on a control record's decompressed size.
 const MAX_CONTROL_BYTES: usize = 64 * 1024;
 
 /// Why a file was not printed.
@@ -35,9 +35,9 @@ const MAX_CONTROL_BYTES: usize = 64 * 1024;
 pub enum DumpError {
     #[error("cannot read {}: {source}", path.display())]
     Read { path: PathBuf, source: io::Error },
-    #[error("{} is no file klar writes", path.display())]
+    #[error("{} is not a file that klar writes", path.display())]
     Unknown { path: PathBuf },
-    #[error("{} does not check out: {source}", path.display())]
+    #[error("{} is invalid: {source}", path.display())]
     Format { path: PathBuf, source: FormatError },
     #[error("cannot print: {0}")]
     Print(#[from] io::Error),
@@ -58,13 +58,13 @@ pub fn dump(path: &Path, out: &mut dyn Write) -> Result<(), DumpError> {
     if let Some(id) = metadata_snapshot_id(name) {
         return dump_metadata_snapshot(&mut disk, path, len, id, out);
     }
-    if let Some(base) = offset_of(name, LOG) {
+    if let Some(base) = offset_from_file_name(name, LOG_EXT) {
         return dump_segment(&mut disk, path, len, base, out);
     }
     let file = std::fs::read(path).map_err(unreadable)?;
-    let printed = if let Some(base) = offset_of(name, OFFSET_INDEX) {
+    let printed = if let Some(base) = offset_from_file_name(name, OFFSET_INDEX_EXT) {
         dump_offset_index(&file, base, out)?
-    } else if let Some(base) = offset_of(name, TIME_INDEX) {
+    } else if let Some(base) = offset_from_file_name(name, TIME_INDEX_EXT) {
         dump_time_index(&file, base, out)?
     } else {
         match file.first_chunk::<8>() {
@@ -93,8 +93,8 @@ pub fn dump(path: &Path, out: &mut dyn Write) -> Result<(), DumpError> {
     })
 }
 
-/// Outside: printing failed. Inside: the file does not check out.
-type Printed = io::Result<Result<(), FormatError>>;
+/// The outer error is a failure to print; the inner one is an invalid file.
+type DumpResult = io::Result<Result<(), FormatError>>;
 
 fn dump_segment(
     disk: &mut dyn Disk,
@@ -105,7 +105,7 @@ fn dump_segment(
 ) -> Result<(), DumpError> {
     writeln!(out, "segment from offset {base}, {len} bytes")?;
     if let Some(end) = dump_batches(disk, path, len, base, out, |_, _| {})? {
-        writeln!(out, "ends in front of offset {end}")?;
+        writeln!(out, "ends before offset {end}")?;
     }
     Ok(())
 }
@@ -119,18 +119,18 @@ fn dump_metadata_snapshot(
 ) -> Result<(), DumpError> {
     writeln!(
         out,
-        "metadata snapshot of all in front of offset {end}, epoch {epoch}, {len} bytes"
+        "metadata snapshot of everything before offset {end}, epoch {epoch}, {len} bytes"
     )?;
-    let (mut sound, mut controls) = (true, Vec::new());
+    let (mut valid, mut controls) = (true, Vec::new());
     // Its records are numbered from 0, whatever it contains.
-    let read = dump_batches(disk, path, len, Offset::ZERO, out, |batch, due| {
+    let read = dump_batches(disk, path, len, Offset::ZERO, out, |batch, expected| {
         let header = batch.header();
-        let follows = header.base_offset == due && header.leader_epoch == epoch;
-        sound &= follows && batch.crc_ok() && controls.last() != Some(&ControlType::SnapshotFooter);
+        let follows = header.base_offset == expected && header.leader_epoch == epoch;
+        valid &= follows && batch.crc_ok() && controls.last() != Some(&ControlType::SnapshotFooter);
         controls.extend(control_type(batch));
     })?;
     let ends = [ControlType::SnapshotHeader, ControlType::SnapshotFooter];
-    if sound && read.is_some() && controls == ends {
+    if valid && read.is_some() && controls == ends {
         writeln!(out, "whole, from header to footer")?
     } else {
         writeln!(out, "NOT WHOLE: it is never used")?
@@ -147,8 +147,8 @@ fn control_type(batch: &BatchView<'_>) -> Option<ControlType> {
     records.next_record().ok()??.control_type()
 }
 
-/// Prints each batch and gives it to `each`, with the offset that was due; where the last one ends, if all bytes are
-/// batches.
+/// Prints each batch and passes it to `each` with its expected offset. Returns the end offset if the whole file
+/// consists of batches.
 fn dump_batches(
     disk: &mut dyn Disk,
     path: &Path,
@@ -157,9 +157,9 @@ fn dump_batches(
     out: &mut dyn Write,
     mut each: impl FnMut(&BatchView<'_>, Offset),
 ) -> Result<Option<Offset>, DumpError> {
-    let mut window = Window::new(disk, path, len);
+    let mut window = FileWindow::new(disk, path, len);
     let mut position = 0;
-    let mut due = base;
+    let mut expected = base;
     while position < len {
         let batch = window.batch(position).map_err(|source| DumpError::Read {
             path: path.to_owned(),
@@ -168,9 +168,9 @@ fn dump_batches(
         match batch {
             Ok(batch) => {
                 let crc = if batch.crc_ok() { "ok" } else { "BAD" };
-                print_batch(out, position, batch.header(), crc, due)?;
-                each(&batch, due);
-                due = batch.header().next_offset();
+                print_batch(out, position, batch.header(), crc, expected)?;
+                each(&batch, expected);
+                expected = batch.header().next_offset();
                 position += batch.bytes().len() as u64;
             }
             Err(error) => {
@@ -180,7 +180,7 @@ fn dump_batches(
             }
         }
     }
-    Ok(Some(due))
+    Ok(Some(expected))
 }
 
 fn print_batch(
@@ -188,7 +188,7 @@ fn print_batch(
     position: u64,
     header: &BatchHeader,
     crc: &str,
-    due: Offset,
+    expected: Offset,
 ) -> io::Result<()> {
     let codec = header.codec().map_or("unknown", |codec| codec.name());
     write!(
@@ -212,7 +212,7 @@ fn print_batch(
         (header.is_log_append_time(), " log-append-time"),
         (header.is_transactional(), " transactional"),
         (header.is_control(), " control"),
-        (header.base_offset != due, " OUT OF ORDER"),
+        (header.base_offset != expected, " OUT OF ORDER"),
     ];
     for (_, flag) in flags.iter().filter(|(set, _)| *set) {
         write!(out, "{flag}")?;
@@ -220,7 +220,7 @@ fn print_batch(
     writeln!(out)
 }
 
-fn dump_offset_index(file: &[u8], base: Offset, out: &mut dyn Write) -> Printed {
+fn dump_offset_index(file: &[u8], base: Offset, out: &mut dyn Write) -> DumpResult {
     let (facts, bytes) = match offset_index::open(file) {
         Ok(opened) => opened,
         Err(error) => return Ok(Err(error)),
@@ -249,7 +249,7 @@ fn dump_offset_index(file: &[u8], base: Offset, out: &mut dyn Write) -> Printed 
     Ok(Ok(()))
 }
 
-fn dump_time_index(file: &[u8], base: Offset, out: &mut dyn Write) -> Printed {
+fn dump_time_index(file: &[u8], base: Offset, out: &mut dyn Write) -> DumpResult {
     let bytes = match time_index::open(file) {
         Ok(bytes) => bytes,
         Err(error) => return Ok(Err(error)),
@@ -264,8 +264,8 @@ fn dump_time_index(file: &[u8], base: Offset, out: &mut dyn Write) -> Printed {
     Ok(Ok(()))
 }
 
-fn dump_epochs(file: &[u8], out: &mut dyn Write) -> Printed {
-    let epochs = match Epochs::from_file(file) {
+fn dump_epochs(file: &[u8], out: &mut dyn Write) -> DumpResult {
+    let epochs = match LeaderEpochCache::from_file(file) {
         Ok(epochs) => epochs,
         Err(error) => return Ok(Err(error)),
     };
@@ -276,26 +276,26 @@ fn dump_epochs(file: &[u8], out: &mut dyn Write) -> Printed {
     Ok(Ok(()))
 }
 
-fn dump_log_start(file: &[u8], out: &mut dyn Write) -> Printed {
+fn dump_log_start(file: &[u8], out: &mut dyn Write) -> DumpResult {
     let start = format::open(format::MAGIC_LOG_START, file);
-    match start.and_then(|body| Fields::new(body).i64()) {
+    match start.and_then(|body| FieldReader::new(body).i64()) {
         Ok(start) => writeln!(out, "log start offset {start}").map(Ok),
         Err(error) => Ok(Err(error)),
     }
 }
 
-fn dump_cleaned(file: &[u8], out: &mut dyn Write) -> Printed {
+fn dump_cleaned(file: &[u8], out: &mut dyn Write) -> DumpResult {
     let first_dirty = format::open(format::MAGIC_CLEANED, file);
-    match first_dirty.and_then(|body| Fields::new(body).i64()) {
+    match first_dirty.and_then(|body| FieldReader::new(body).i64()) {
         Ok(first_dirty) => writeln!(out, "compacted up to offset {first_dirty}").map(Ok),
         Err(error) => Ok(Err(error)),
     }
 }
 
-fn dump_merged(file: &[u8], out: &mut dyn Write) -> Printed {
-    match Merged::from_file(file) {
+fn dump_merged(file: &[u8], out: &mut dyn Write) -> DumpResult {
+    match MergeMarker::from_file(file) {
         Ok(merged) => {
-            let Merged {
+            let MergeMarker {
                 base,
                 end,
                 bytes,
@@ -310,15 +310,15 @@ fn dump_merged(file: &[u8], out: &mut dyn Write) -> Printed {
     }
 }
 
-fn dump_owner(file: &[u8], out: &mut dyn Write) -> Printed {
-    match owner::from_file(file) {
+fn dump_owner(file: &[u8], out: &mut dyn Write) -> DumpResult {
+    match partition_metadata::from_file(file) {
         Ok(id) => writeln!(out, "records of the topic with id {id}").map(Ok),
         Err(error) => Ok(Err(error)),
     }
 }
 
-fn dump_producers(file: &[u8], out: &mut dyn Write) -> Printed {
-    let producers = match Producers::from_file(file) {
+fn dump_producers(file: &[u8], out: &mut dyn Write) -> DumpResult {
+    let producers = match ProducerStateTable::from_file(file) {
         Ok(producers) => producers,
         Err(error) => return Ok(Err(error)),
     };
@@ -348,8 +348,8 @@ fn dump_producers(file: &[u8], out: &mut dyn Write) -> Printed {
     Ok(Ok(()))
 }
 
-fn dump_aborted(file: &[u8], out: &mut dyn Write) -> Printed {
-    let (end, list) = match aborted::open(file) {
+fn dump_aborted(file: &[u8], out: &mut dyn Write) -> DumpResult {
+    let (end, list) = match aborted::decode(file) {
         Ok(opened) => opened,
         Err(error) => return Ok(Err(error)),
     };
@@ -359,7 +359,7 @@ fn dump_aborted(file: &[u8], out: &mut dyn Write) -> Printed {
         "{count} aborted transactions, segment ends before offset {end}"
     )?;
     for one in list {
-        let (producer, first, marker) = (one.producer, one.first, one.marker);
+        let (producer, first, marker) = (one.producer, one.first_offset, one.marker_offset);
         writeln!(
             out,
             "producer {producer} from offset {first}, marker at {marker}"
@@ -368,19 +368,19 @@ fn dump_aborted(file: &[u8], out: &mut dyn Write) -> Printed {
     Ok(Ok(()))
 }
 
-fn dump_recovery_points(file: &[u8], out: &mut dyn Write) -> Printed {
+fn dump_recovery_points(file: &[u8], out: &mut dyn Write) -> DumpResult {
     let points = match read_recovery_points(file) {
         Ok(points) => points,
         Err(error) => return Ok(Err(error)),
     };
     writeln!(out, "recovery points, {} logs", points.len())?;
     for (name, point) in points {
-        writeln!(out, "{name}: synced in front of offset {point}")?;
+        writeln!(out, "{name}: synced before offset {point}")?;
     }
     Ok(Ok(()))
 }
 
-fn dump_clean_stop(file: &[u8], out: &mut dyn Write) -> Printed {
+fn dump_clean_stop(file: &[u8], out: &mut dyn Write) -> DumpResult {
     let states = match read_clean_stop(file) {
         Ok(states) => states,
         Err(error) => return Ok(Err(error)),
@@ -398,8 +398,8 @@ fn dump_clean_stop(file: &[u8], out: &mut dyn Write) -> Printed {
     Ok(Ok(()))
 }
 
-fn dump_roster(file: &[u8], out: &mut dyn Write) -> Printed {
-    match format::open(format::MAGIC_ROSTER, file).and_then(Roster::decode) {
+fn dump_roster(file: &[u8], out: &mut dyn Write) -> DumpResult {
+    match format::open(format::MAGIC_ROSTER, file).and_then(BrokerRoster::decode) {
         Ok(roster) => {
             for broker in &roster.brokers {
                 let votes = if roster.voters.contains(broker) {
@@ -415,9 +415,9 @@ fn dump_roster(file: &[u8], out: &mut dyn Write) -> Printed {
     }
 }
 
-fn dump_ports(file: &[u8], out: &mut dyn Write) -> Printed {
-    match Ports::read(file) {
-        Ok(Ports(ports)) => {
+fn dump_ports(file: &[u8], out: &mut dyn Write) -> DumpResult {
+    match SavedPorts::from_file(file) {
+        Ok(SavedPorts(ports)) => {
             for (broker, port) in ports {
                 writeln!(out, "broker {broker} listened on port {port}")?;
             }
@@ -427,9 +427,9 @@ fn dump_ports(file: &[u8], out: &mut dyn Write) -> Printed {
     }
 }
 
-fn dump_identity(file: &[u8], out: &mut dyn Write) -> Printed {
+fn dump_identity(file: &[u8], out: &mut dyn Write) -> DumpResult {
     let body = format::open(format::MAGIC_IDENTITY, file);
-    match body.and_then(|body| Fields::new(body).text()) {
+    match body.and_then(|body| FieldReader::new(body).text()) {
         Ok(cluster_id) => writeln!(out, "cluster {cluster_id}").map(Ok),
         Err(error) => Ok(Err(error)),
     }

@@ -5,15 +5,15 @@
 
 use klar_base::ids::{LeaderEpoch, Offset};
 
-use super::format::{self, Fields, FormatError};
+use super::format::{self, FieldReader, FormatError};
 
 /// Leader epochs and the offsets they began at, both growing.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Epochs {
+pub struct LeaderEpochCache {
     starts: Vec<(LeaderEpoch, Offset)>,
 }
 
-impl Epochs {
+impl LeaderEpochCache {
     /// Notes that a batch of `epoch` begins at `offset`; true if the epoch is new.
     pub fn assign(&mut self, epoch: LeaderEpoch, offset: Offset) -> bool {
         if epoch <= self.latest() {
@@ -40,7 +40,11 @@ impl Epochs {
     /// Where `epoch` ended (KIP-101, KIP-279): the largest known epoch not after it, and the start of the
     /// next one or `log_end`. An epoch before all known ones ended where the first began; of one after
     /// the newest nothing is known.
-    pub fn end_of(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<(LeaderEpoch, Offset)> {
+    pub fn end_offset_for(
+        &self,
+        epoch: LeaderEpoch,
+        log_end: Offset,
+    ) -> Option<(LeaderEpoch, Offset)> {
         let after = self.starts.partition_point(|(known, _)| *known <= epoch);
         let next = self.starts.get(after);
         if epoch > self.latest() {
@@ -51,14 +55,14 @@ impl Epochs {
     }
 
     /// Forgets epochs that began at or after `end`; true if there were any.
-    pub fn truncate(&mut self, end: Offset) -> bool {
+    pub fn truncate_from_end(&mut self, end: Offset) -> bool {
         let before = self.starts.len();
         self.starts.retain(|(_, start)| *start < end);
         self.starts.len() < before
     }
 
     /// Forgets epochs that ended at or before `start`.
-    pub fn advance(&mut self, start: Offset) {
+    pub fn truncate_from_start(&mut self, start: Offset) {
         let after = self.starts.partition_point(|(_, from)| *from <= start);
         self.starts.drain(..after.saturating_sub(1));
     }
@@ -73,7 +77,7 @@ impl Epochs {
         self.at(offset + -1)
     }
 
-    pub(super) fn put(&self, out: &mut Vec<u8>) {
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
         let count = u32::try_from(self.starts.len()).expect("epochs are i32");
         out.extend_from_slice(&count.to_be_bytes());
         for (epoch, start) in &self.starts {
@@ -82,14 +86,14 @@ impl Epochs {
         }
     }
 
-    pub(super) fn take(fields: &mut Fields<'_>) -> Result<Epochs, FormatError> {
-        let mut epochs = Epochs::default();
+    pub(super) fn decode(fields: &mut FieldReader<'_>) -> Result<LeaderEpochCache, FormatError> {
+        let mut epochs = LeaderEpochCache::default();
         for _ in 0..fields.u32()? {
             let epoch = LeaderEpoch(fields.i32()?);
             let start = Offset(fields.i64()?);
             let grows = epochs.starts.last().is_none_or(|last| last.1 <= start);
             if !grows || !epochs.assign(epoch, start) {
-                return Err(FormatError::Value);
+                return Err(FormatError::InvalidValue);
             }
         }
         Ok(epochs)
@@ -98,14 +102,14 @@ impl Epochs {
     /// The checkpoint file.
     pub(super) fn to_file(&self) -> Vec<u8> {
         let mut body = Vec::new();
-        self.put(&mut body);
+        self.encode(&mut body);
         format::seal(format::MAGIC_EPOCHS, &body)
     }
 
     /// Reads the checkpoint file.
-    pub(super) fn from_file(file: &[u8]) -> Result<Epochs, FormatError> {
+    pub(super) fn from_file(file: &[u8]) -> Result<LeaderEpochCache, FormatError> {
         let body = format::open(format::MAGIC_EPOCHS, file)?;
-        Epochs::take(&mut Fields::new(body))
+        LeaderEpochCache::decode(&mut FieldReader::new(body))
     }
 }
 
@@ -113,8 +117,8 @@ impl Epochs {
 mod tests {
     use super::*;
 
-    fn epochs() -> Epochs {
-        let mut epochs = Epochs::default();
+    fn epochs() -> LeaderEpochCache {
+        let mut epochs = LeaderEpochCache::default();
         for (epoch, start) in [(0, 0), (2, 10), (2, 15), (5, 20)] {
             epochs.assign(LeaderEpoch(epoch), Offset(start));
         }
@@ -123,7 +127,7 @@ mod tests {
 
     #[test]
     fn an_epoch_ends_where_the_next_one_begins() {
-        let end = |epoch| epochs().end_of(LeaderEpoch(epoch), Offset(30));
+        let end = |epoch| epochs().end_offset_for(LeaderEpoch(epoch), Offset(30));
         assert_eq!(end(-1), Some((LeaderEpoch(-1), Offset(0))));
         assert_eq!(end(0), Some((LeaderEpoch(0), Offset(10))));
         assert_eq!(end(1), Some((LeaderEpoch(0), Offset(10))));
@@ -136,9 +140,9 @@ mod tests {
     #[test]
     fn truncating_and_advancing_keep_the_epoch_in_between() {
         let mut cut = epochs();
-        cut.truncate(Offset(20));
-        cut.advance(Offset(12));
+        cut.truncate_from_end(Offset(20));
+        cut.truncate_from_start(Offset(12));
         assert_eq!(cut.starts(), [(LeaderEpoch(2), Offset(10))]);
-        assert_eq!(Epochs::from_file(&cut.to_file()), Ok(cut));
+        assert_eq!(LeaderEpochCache::from_file(&cut.to_file()), Ok(cut));
     }
 }

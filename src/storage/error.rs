@@ -1,4 +1,4 @@
-//! What can go wrong in a log, one enum per question asked of it.
+//! The error types of a log, one per kind of operation.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,9 +10,9 @@ use thiserror::Error;
 /// A log or a file around it could not be opened, written or synced.
 #[derive(Debug, Error)]
 pub enum StorageError {
-    #[error("cannot {doing} {}: {source}", path.display())]
+    #[error("cannot {action} {}: {source}", path.display())]
     Io {
-        doing: &'static str,
+        action: &'static str,
         path: PathBuf,
         source: io::Error,
     },
@@ -28,7 +28,7 @@ pub enum StorageError {
     },
     #[error("{} is in use by another klar", path.display())]
     Locked { path: PathBuf },
-    #[error("{} is not what klar wrote: {cause}", path.display())]
+    #[error("{} is damaged: {cause}", path.display())]
     Damaged { path: PathBuf, cause: String },
     /// A sync failed: what was written since the one before may be lost although reads still show it.
     #[error(
@@ -36,16 +36,16 @@ pub enum StorageError {
         path.display()
     )]
     SyncFailed { path: PathBuf, cause: String },
-    #[error("{} is being synced, and nobody waits for how that ends", path.display())]
-    SyncUnanswered { path: PathBuf },
+    #[error("{} cannot be closed while a sync is in progress", path.display())]
+    SyncInProgress { path: PathBuf },
 }
 
 impl StorageError {
     /// Wraps an I/O error with what was being done to which file.
-    pub(super) fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StorageError {
+    pub(super) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StorageError {
         let path = path.to_owned();
         move |source| StorageError::Io {
-            doing,
+            action,
             path,
             source,
         }
@@ -58,15 +58,15 @@ pub enum AppendError {
     /// CORRUPT_MESSAGE or INVALID_RECORD: not one whole batch of format 2.
     #[error(transparent)]
     Malformed(#[from] BatchError),
-    /// INVALID_RECORD: the batch claims offsets no log can give.
-    #[error("the batch does not count its records")]
-    Miscounted,
+    /// INVALID_RECORD: the batch's record count or offsets are impossible.
+    #[error("the batch has an invalid record count or offset range")]
+    InvalidRecordCount,
     /// MESSAGE_TOO_LARGE.
     #[error("the batch has {bytes} bytes, more than max.message.bytes = {limit}")]
     TooLarge { bytes: usize, limit: usize },
     /// OUT_OF_ORDER_SEQUENCE_NUMBER.
     #[error(
-        "producer {producer} sent sequence {found} where {} was due",
+        "producer {producer} sent sequence {found} where {} was expected",
         due.map_or_else(|| "0".to_owned(), |due| due.to_string())
     )]
     OutOfOrderSequence {
@@ -75,7 +75,7 @@ pub enum AppendError {
         found: i32,
     },
     /// INVALID_PRODUCER_EPOCH.
-    #[error("producer {producer} has epoch {newest} by now; {found} is fenced")]
+    #[error("producer {producer} now has epoch {newest}; epoch {found} is fenced")]
     FencedProducer {
         producer: ProducerId,
         newest: ProducerEpoch,
@@ -95,7 +95,7 @@ pub enum AppendError {
     },
     /// Only as a follower: the batch does not continue the log.
     #[error("the log ends at {expected}, but the batch begins at {found}")]
-    NotNext { expected: Offset, found: Offset },
+    UnexpectedOffset { expected: Offset, found: Offset },
     /// KAFKA_STORAGE_ERROR.
     #[error(transparent)]
     Storage(#[from] StorageError),
@@ -111,7 +111,7 @@ pub enum ReadError {
         start: Offset,
         end: Offset,
     },
-    /// CORRUPT_MESSAGE; reading goes on at `below`.
+    /// CORRUPT_MESSAGE; reading can continue at `below`.
     #[error("offsets {from} to {} are damaged: {cause}", *below + -1)]
     Corrupt {
         from: Offset,

@@ -9,7 +9,7 @@ use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_wire::records::BatchHeader;
 
 /// Producers that are remembered. Beyond that, the one with the lowest id is forgotten.
-const PRODUCERS_KEPT: usize = 1_000;
+const MAX_PRODUCERS: usize = 1_000;
 
 /// A batch that asks to begin a transaction in a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub(super) struct FirstSequences(BTreeMap<ProducerId, FirstSequence>);
 
 impl FirstSequences {
     pub fn expect(&mut self, producer: ProducerId, first: FirstSequence) {
-        // A coordinator writes in a producer's name without a sequence.
+        // A coordinator writes on a producer's behalf without a sequence.
         if first.sequence < 0 {
             return;
         }
@@ -36,13 +36,13 @@ impl FirstSequences {
         } else if first.epoch == known.epoch {
             known.sequence = known.sequence.min(first.sequence);
         }
-        if self.0.len() > PRODUCERS_KEPT {
+        if self.0.len() > MAX_PRODUCERS {
             self.0.pop_first();
         }
     }
 
     /// The sequence that this batch would overtake, whatever its epoch.
-    pub fn overtaken(&self, header: &BatchHeader, has_batches: bool) -> Option<i32> {
+    pub fn overtaken_sequence(&self, header: &BatchHeader, has_batches: bool) -> Option<i32> {
         let known = self.0.get(&header.producer_id)?;
         let due = if known.epoch_per_transaction && !has_batches {
             0
@@ -53,7 +53,7 @@ impl FirstSequences {
     }
 
     /// Notes a batch or a marker that is in the log.
-    pub fn note(&mut self, header: &BatchHeader) {
+    pub fn on_append(&mut self, header: &BatchHeader) {
         let Some(known) = self.0.get(&header.producer_id) else {
             return;
         };

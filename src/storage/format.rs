@@ -34,23 +34,23 @@ pub const PRODUCERS_VERSION: u32 = 2;
 const HEADER_BYTES: usize = 16;
 const CHECKSUM_BYTES: usize = 4;
 
-/// Why bytes are not the file they should be.
+/// Why a file's contents are invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum FormatError {
     #[error("format version {found} is newer than {known}")]
     UnknownVersion { found: u32, known: u32 },
     #[error("it has {have} bytes where {need} are needed")]
-    Cut { have: usize, need: usize },
+    Truncated { have: usize, need: usize },
     #[error("it does not begin with {}", String::from_utf8_lossy(*.0))]
-    Magic(&'static [u8; 8]),
+    WrongMagic(&'static [u8; 8]),
     #[error("its checksum does not match")]
-    Checksum,
+    ChecksumMismatch,
     #[error("it holds an impossible value")]
-    Value,
+    InvalidValue,
 }
 
 /// The newest version of a kind of file that this program knows, and writes.
-fn newest(magic: &[u8; 8]) -> u32 {
+fn latest_version(magic: &[u8; 8]) -> u32 {
     match magic {
         MAGIC_PRODUCERS => PRODUCERS_VERSION,
         _ => VERSION,
@@ -61,7 +61,7 @@ fn newest(magic: &[u8; 8]) -> u32 {
 pub fn seal(magic: &[u8; 8], body: &[u8]) -> Vec<u8> {
     let mut file = Vec::with_capacity(HEADER_BYTES + body.len() + CHECKSUM_BYTES);
     file.extend_from_slice(magic);
-    file.extend_from_slice(&newest(magic).to_be_bytes());
+    file.extend_from_slice(&latest_version(magic).to_be_bytes());
     let length = u32::try_from(body.len()).expect("bodies are far below 4 GiB");
     file.extend_from_slice(&length.to_be_bytes());
     file.extend_from_slice(body);
@@ -70,25 +70,29 @@ pub fn seal(magic: &[u8; 8], body: &[u8]) -> Vec<u8> {
     file
 }
 
-/// Takes the body of a file that has had one version out of its envelope.
+/// Returns the body of a kind of file that has only one version.
 pub fn open<'a>(magic: &'static [u8; 8], file: &'a [u8]) -> Result<&'a [u8], FormatError> {
     open_version(magic, file).map(|(_, body)| body)
 }
 
-/// Takes a body out of its envelope, and which version it is.
+/// Returns the version and the body of a file.
 pub fn open_version<'a>(
     magic: &'static [u8; 8],
     file: &'a [u8],
 ) -> Result<(u32, &'a [u8]), FormatError> {
-    let mut fields = Fields::new(file);
-    if fields.bytes(8).map_err(|_| FormatError::Magic(magic))? != magic {
-        return Err(FormatError::Magic(magic));
+    let mut fields = FieldReader::new(file);
+    if fields
+        .bytes(8)
+        .map_err(|_| FormatError::WrongMagic(magic))?
+        != magic
+    {
+        return Err(FormatError::WrongMagic(magic));
     }
     let version = fields.u32()?;
     let body_bytes = fields.u32()? as usize;
     let whole = HEADER_BYTES + body_bytes + CHECKSUM_BYTES;
     let checked = crc_matches(file);
-    let known = newest(magic);
+    let known = latest_version(magic);
     if !(VERSION..=known).contains(&version) {
         // A flipped bit must not look like a newer program's file.
         return Err(if checked {
@@ -97,17 +101,17 @@ pub fn open_version<'a>(
                 known,
             }
         } else {
-            FormatError::Checksum
+            FormatError::ChecksumMismatch
         });
     }
     if file.len() != whole {
-        return Err(FormatError::Cut {
+        return Err(FormatError::Truncated {
             have: file.len(),
             need: whole,
         });
     }
     if !checked {
-        return Err(FormatError::Checksum);
+        return Err(FormatError::ChecksumMismatch);
     }
     Ok((version, fields.bytes(body_bytes)?))
 }
@@ -121,13 +125,13 @@ pub fn crc_matches(file: &[u8]) -> bool {
 }
 
 /// Reads big-endian fields one after another.
-pub struct Fields<'a> {
+pub struct FieldReader<'a> {
     rest: &'a [u8],
 }
 
-impl<'a> Fields<'a> {
-    pub fn new(bytes: &'a [u8]) -> Fields<'a> {
-        Fields { rest: bytes }
+impl<'a> FieldReader<'a> {
+    pub fn new(bytes: &'a [u8]) -> FieldReader<'a> {
+        FieldReader { rest: bytes }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -135,10 +139,13 @@ impl<'a> Fields<'a> {
     }
 
     pub fn bytes(&mut self, len: usize) -> Result<&'a [u8], FormatError> {
-        let (taken, rest) = self.rest.split_at_checked(len).ok_or(FormatError::Cut {
-            have: self.rest.len(),
-            need: len,
-        })?;
+        let (taken, rest) = self
+            .rest
+            .split_at_checked(len)
+            .ok_or(FormatError::Truncated {
+                have: self.rest.len(),
+                need: len,
+            })?;
         self.rest = rest;
         Ok(taken)
     }
@@ -171,11 +178,11 @@ impl<'a> Fields<'a> {
     /// A u32 length and so many bytes of UTF-8.
     pub fn text(&mut self) -> Result<&'a str, FormatError> {
         let len = self.u32()? as usize;
-        std::str::from_utf8(self.bytes(len)?).map_err(|_| FormatError::Value)
+        std::str::from_utf8(self.bytes(len)?).map_err(|_| FormatError::InvalidValue)
     }
 }
 
-/// Writes what [`Fields::text`] reads.
+/// Writes what [`FieldReader::text`] reads.
 pub fn put_text(out: &mut Vec<u8>, text: &str) {
     let len = u32::try_from(text.len()).expect("names are short");
     out.extend_from_slice(&len.to_be_bytes());

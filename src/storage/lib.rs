@@ -9,9 +9,8 @@
 //! A log belongs to one thread and blocks only in short calls; it never calls `fsync` on the append path.
 
 mod aborted;
-mod ages;
 mod append;
-mod beside;
+mod aux_files;
 mod broker_dir;
 mod cleaner;
 mod config;
@@ -20,11 +19,12 @@ mod disk;
 mod dump;
 mod epochs;
 mod error;
+mod extent;
 mod first_sequences;
 mod format;
 mod log;
 mod offset_index;
-mod owner;
+mod partition_metadata;
 mod ports;
 mod producers;
 mod read;
@@ -33,11 +33,11 @@ mod retention;
 mod roster;
 mod scan;
 mod segment;
+mod segment_age;
 mod segment_list;
 mod segment_state;
 mod snapshots;
 mod stable;
-mod survey;
 mod sync;
 mod tail;
 mod time_index;
@@ -48,32 +48,33 @@ mod transactions;
 mod tests;
 
 pub use aborted::AbortedTransaction;
-pub use ages::LEARN_BYTES;
-pub use append::{Appended, COPIED_BYTES};
-pub use beside::{metadata_snapshot_id, metadata_snapshot_name};
-pub use broker_dir::{BrokerDir, DirLock, Identity, LastRun, recovery_points};
-pub use cleaner::{Cleanable, Cleaning, CleaningRules, CleaningTally};
-pub use config::{Compaction, LogConfig, TimestampType};
+pub use append::{AppendInfo, MAX_COPIED_BATCH_BYTES};
+pub use aux_files::{metadata_snapshot_id, metadata_snapshot_name};
+pub use broker_dir::{BrokerDir, ClusterIdentity, DirLock, LastRun, recovery_points};
+pub use cleaner::{CleanableRange, CleanerConfig, CleanerRun, CleanerStats};
+pub use config::{CompactionConfig, LogConfig, TimestampType};
 pub use consumer_read::{ConsumerBatches, ConsumerRead};
 pub use disk::{
-    Disk, Entry, FailingDisk, Fault, FaultPlan, LostTail, MemoryDisk, MemoryFiles, Operation,
-    RealDisk, Room, SyncMarks, Synced, Unsynced, WatchedDisk, sync_paths,
+    DirEntryInfo, Disk, DiskFault, DiskOperation, FailingDisk, FaultPlan, LostTail, MemoryDisk,
+    MemoryFiles, RealDisk, SyncMarks, SyncMode, SyncTrackingDisk, UnsyncedFiles, VolumeSpace,
+    sync_paths,
 };
 pub use dump::{DumpError, dump};
-pub use epochs::Epochs;
+pub use epochs::LeaderEpochCache;
 pub use error::{AppendError, ReadError, StorageError};
+pub use extent::{LogExtent, read_log_extent};
 pub use first_sequences::FirstSequence;
-pub use log::{Log, LogState, Note, Opening, Recovered, Unsound};
-pub use owner::owner_of;
-pub use ports::Ports;
-pub use producers::{Marker, ProducerEntry, Producers};
-pub use read::{BatchPlace, IndexEntries};
+pub use log::{Log, LogFault, LogNotice, LogOpenMode, LogState, RecoveryReport};
+pub use partition_metadata::read_topic_id;
+pub use ports::SavedPorts;
+pub use producers::{MarkerAppend, ProducerStateEntry, ProducerStateTable};
+pub use read::{IndexEntries, LocatedBatch};
 pub use retention::{delete_dir, delete_replica, set_aside, set_damaged_aside};
-pub use roster::Roster;
-pub use scan::Damage;
+pub use roster::BrokerRoster;
+pub use scan::DamagedRange;
+pub use segment_age::MAX_TIMESTAMP_SCAN_BYTES;
 pub use segment_state::SegmentState;
-pub use survey::{Survey, survey};
-pub use sync::{SyncTicket, all_synced};
+pub use sync::{SyncTicket, combine_sync_results};
 pub use tail::TailBudget;
-pub use times::{LookBudget, TimedOffset};
-pub use transactions::OpenTransaction;
+pub use times::{TimestampAndOffset, TimestampSearchBudget};
+pub use transactions::OpenLogTransaction;

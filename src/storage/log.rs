@@ -1,11 +1,10 @@
-//! One partition's log: segments of record batches, and what is known about them.
+//! One partition's log: segments of record batches, and the state derived from them.
 //!
-//! Verbs, and when to call them: [`Log::open`] at start; [`Log::append`] when a produce request was validated;
-//! [`Log::read`] for a fetch; [`Log::begin_sync`] and [`Log::on_synced`] around an `fsync` elsewhere;
-//! [`Log::apply_retention`] now and then; [`Log::close_clean`] before the program ends. [`Log::append_marker`] ends a
-//! producer's transaction; `stable` says what its readers need to know. An acked batch reached the operating system before
-//! `append` returned: the log has no write buffer. The high watermark is the caller's; a log knows only where it starts and
-//! ends.
+//! Call [`Log::open`] at start; [`Log::append`] for a validated produce request; [`Log::read`] for a fetch;
+//! [`Log::begin_sync`] and [`Log::on_synced`] around an `fsync` on another thread; [`Log::apply_retention`]
+//! periodically; [`Log::close_clean`] at shutdown. [`Log::append_marker`] ends a producer's transaction, and `stable`
+//! serves `read_committed` consumers. The log has no write buffer, so a batch has reached the operating system when
+//! `append` returns. The caller tracks the high watermark; a log knows only its start and end.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -14,27 +13,27 @@ use std::sync::Arc;
 use klar_base::ids::{LeaderEpoch, Offset, Time, TopicId};
 
 use super::aborted::AbortedTransaction;
-use super::cleaner::Cleaned;
+use super::cleaner::CleanerState;
 use super::config::LogConfig;
-use super::disk::{Disk, Synced, replace};
-use super::epochs::Epochs;
+use super::disk::{Disk, SyncMode, replace};
+use super::epochs::LeaderEpochCache;
 use super::error::StorageError;
 use super::format;
-use super::offset_index::SegmentFacts;
-use super::producers::Producers;
-use super::scan::Damage;
-use super::segment::{Segment, Surroundings};
+use super::offset_index::SegmentSummary;
+use super::producers::ProducerStateTable;
+use super::scan::DamagedRange;
+use super::segment::{Segment, SegmentContext};
 use super::segment_list::SegmentList;
 use super::segment_state::SegmentState;
 use super::sync::SyncState;
-use super::tail::Tail;
+use super::tail::TailCache;
 
 /// The log start, once it is not where the first segment begins.
 pub const LOG_START_FILE: &str = "log-start-offset-checkpoint";
 /// Leader epochs, by Kafka's name.
 pub const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
 /// File name ending of a producer snapshot; its name is the offset it was taken at.
-pub const SNAPSHOT: &str = "snapshot";
+pub const SNAPSHOT_EXT: &str = "snapshot";
 
 /// One replica's log.
 #[derive(Debug)]
@@ -42,54 +41,54 @@ pub struct Log {
     pub(super) dir: PathBuf,
     pub(super) config: Arc<LogConfig>,
     pub(super) log_start: Offset,
-    /// Never empty; the last one grows.
+    /// Never empty; the last one is the active segment.
     pub(super) segments: SegmentList,
     /// Damage that lies in no segment: files that are missing.
-    pub(super) gaps: Vec<Damage>,
-    pub(super) epochs: Epochs,
-    /// The checkpoint on disk may name epochs that were cut off the end: nothing may be appended before that is mended.
-    pub(super) epochs_ahead: bool,
-    pub(super) producers: Producers,
-    /// Aborted transactions of segments that do not grow, as they were read last: by the segment's base.
-    pub(super) aborted_read: VecDeque<(Offset, Vec<AbortedTransaction>)>,
-    /// Whose log this is, until it is written down.
-    pub(super) owner: Option<TopicId>,
-    pub(super) tail: Tail,
-    /// Followers read what is appended here.
-    pub(super) followed: bool,
+    pub(super) gaps: Vec<DamagedRange>,
+    pub(super) epochs: LeaderEpochCache,
+    /// The checkpoint on disk may list truncated epochs. It must be rewritten before the next append.
+    pub(super) epoch_checkpoint_stale: bool,
+    pub(super) producers: ProducerStateTable,
+    /// The most recently read aborted indexes of sealed segments, by base offset.
+    pub(super) aborted_cache: VecDeque<(Offset, Vec<AbortedTransaction>)>,
+    /// The topic id, until it has been written to the log's directory.
+    pub(super) unwritten_topic_id: Option<TopicId>,
+    pub(super) tail: TailCache,
+    pub(super) has_followers: bool,
     pub(super) sync: SyncState,
     /// The file holds bytes behind the last batch that a failed write left.
-    pub(super) torn: bool,
-    /// Where a cut failed half way: what lies behind counts as gone, and nothing is appended or closed before the rest
-    /// of it is done.
-    pub(super) unfinished_cut: Option<Offset>,
+    pub(super) has_torn_write: bool,
+    /// The target of a truncation that failed half way. Later records count as removed, and the truncation must be
+    /// completed before the log is appended to or closed.
+    pub(super) pending_truncation: Option<Offset>,
     /// Why the last write failed, until one succeeds.
-    pub(super) trouble: Option<String>,
-    pub(super) notes: Vec<Note>,
+    pub(super) write_error: Option<String>,
+    pub(super) notices: Vec<LogNotice>,
     pub(super) last_append: Time,
-    pub(super) cleaned: Cleaned,
+    pub(super) cleaner: CleanerState,
     /// Offset of the newest producer snapshot on disk.
     pub(super) snapshot_at: Option<Offset>,
 }
 
-/// How the previous run left a log.
+/// How to open a log, given how the previous run left it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Opening {
+pub enum LogOpenMode {
     /// It was closed cleanly, and this is what it held: no record needs reading.
     Clean(Box<LogState>),
-    /// It was not: everything from the recovery point on is checked.
+    /// It was not closed cleanly: everything from the recovery point on is checked.
     Unclean { recovery_point: Offset },
-    /// It was not, and its recovery point is not known: only what is behind its last whole batch is cut.
+    /// It was not closed cleanly and its recovery point is unknown: only bytes after its last whole batch are
+    /// truncated.
     Unknown,
-    /// A sync failed, in this very run: what can be read from the recovery point on may not be on the medium, and goes.
+    /// A sync failed in this run: data from the recovery point on may not be durable, and is truncated.
     SyncFailed { recovery_point: Offset },
 }
 
-impl Opening {
-    /// How to try again when the log could not be opened like this.
-    pub fn again(&self) -> Opening {
+impl LogOpenMode {
+    /// The mode for another attempt after opening in this mode failed.
+    pub fn for_retry(&self) -> LogOpenMode {
         match self {
-            Opening::Clean(state) => Opening::Unclean {
+            LogOpenMode::Clean(state) => LogOpenMode::Unclean {
                 recovery_point: state.recovery_point,
             },
             unclean => unclean.clone(),
@@ -99,11 +98,10 @@ impl Opening {
     /// Everything below was synced, if that is known.
     pub fn recovery_point(&self) -> Option<Offset> {
         match self {
-            Opening::Clean(state) => Some(state.recovery_point),
-            Opening::Unclean { recovery_point } | Opening::SyncFailed { recovery_point } => {
-                Some(*recovery_point)
-            }
-            Opening::Unknown => None,
+            LogOpenMode::Clean(state) => Some(state.recovery_point),
+            LogOpenMode::Unclean { recovery_point }
+            | LogOpenMode::SyncFailed { recovery_point } => Some(*recovery_point),
+            LogOpenMode::Unknown => None,
         }
     }
 }
@@ -113,40 +111,40 @@ impl Opening {
 pub struct LogState {
     pub log_start: Offset,
     pub recovery_point: Offset,
-    pub segments: Vec<SegmentFacts>,
-    pub epochs: Epochs,
+    pub segments: Vec<SegmentSummary>,
+    pub epochs: LeaderEpochCache,
     /// There is a producer snapshot at the log end; otherwise there were no producers.
     pub has_producers: bool,
 }
 
 /// What opening a log found and did.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Recovered {
+pub struct RecoveryReport {
     /// The log was opened without reading records.
     pub clean: bool,
     /// Bytes of records that were read and checked.
     pub checked_bytes: u64,
     /// Bytes behind the last whole batch that were cut away.
-    pub cut_bytes: u64,
+    pub truncated_bytes: u64,
     /// Why bytes were cut; empty if none were.
-    pub cut_cause: String,
+    pub truncation_cause: String,
     /// Indexes, snapshots and checkpoints that had to be rebuilt.
     pub rebuilt: u32,
-    pub damages: Vec<Damage>,
+    pub damages: Vec<DamagedRange>,
 }
 
 /// Why a log is not to be relied on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unsound {
+pub enum LogFault {
     /// Records below the recovery point are damaged or missing.
     Damaged,
     /// A sync failed: what was written since the one before may be lost although reads still show it.
     SyncFailed,
 }
 
-/// Something notable a log did, for an event.
+/// Something notable that a log did, to be reported as an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Note {
+pub enum LogNotice {
     Rolled {
         base: Offset,
         cause: String,
@@ -169,7 +167,7 @@ pub enum Note {
         path: PathBuf,
         cause: String,
     },
-    WriteHealed {
+    WriteRecovered {
         path: PathBuf,
     },
 }
@@ -182,8 +180,8 @@ impl Log {
 
     /// Offset the next record gets.
     pub fn log_end(&self) -> Offset {
-        let end = self.segments.active().facts.end;
-        self.unfinished_cut.map_or(end, |cut| cut.min(end))
+        let end = self.segments.active().summary.end;
+        self.pending_truncation.map_or(end, |cut| cut.min(end))
     }
 
     /// Everything below is synced.
@@ -198,48 +196,44 @@ impl Log {
 
     /// Largest timestamp in the log, milliseconds; −1 without records.
     pub fn max_timestamp_ms(&self) -> i64 {
-        let timestamps = self.segments.iter().map(|s| s.facts.max_timestamp_ms);
+        let timestamps = self.segments.iter().map(|s| s.summary.max_timestamp_ms);
         timestamps.max().unwrap_or(-1)
     }
 
-    /// Where the log lives.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// Settings in force.
     pub fn config(&self) -> &Arc<LogConfig> {
         &self.config
     }
 
-    /// Puts other settings in force; call when the topic's configuration changed.
+    /// Call when the topic's configuration has changed.
     pub fn set_config(&mut self, config: Arc<LogConfig>) {
         self.config = config;
     }
 
-    /// Leader epochs and where they began.
-    pub fn epochs(&self) -> &Epochs {
+    pub fn epochs(&self) -> &LeaderEpochCache {
         &self.epochs
     }
 
     /// The largest known epoch not after `epoch` and where it ended (KIP-101); `None` if `epoch` is
     /// newer than any in the log.
     pub fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        let (found, end) = self.epochs.end_of(epoch, self.log_end())?;
+        let (found, end) = self.epochs.end_offset_for(epoch, self.log_end())?;
         Some((found, end.max(self.log_start)))
     }
 
-    /// Idempotent producers known.
+    /// The number of known idempotent producers.
     pub fn producer_count(&self) -> usize {
         self.producers.count()
     }
 
-    /// What is known of idempotent producers.
-    pub fn producers(&self) -> &Producers {
+    pub fn producers(&self) -> &ProducerStateTable {
         &self.producers
     }
 
-    /// Every segment as a picture shows it, oldest first.
+    /// A summary of every segment, oldest first.
     pub fn segment_states(&self) -> impl Iterator<Item = SegmentState> {
         let last = self.segments.len() - 1;
         let segments = self.segments.iter().enumerate();
@@ -247,36 +241,36 @@ impl Log {
     }
 
     /// Every damaged range known so far, by offset.
-    pub fn damages(&self) -> Vec<Damage> {
-        let in_segments = self.segments.iter().flat_map(|s| &s.damages);
-        let mut damages: Vec<Damage> = in_segments.chain(&self.gaps).cloned().collect();
+    pub fn damaged_ranges(&self) -> Vec<DamagedRange> {
+        let in_segments = self.segments.iter().flat_map(|s| &s.damaged_ranges);
+        let mut damages: Vec<DamagedRange> = in_segments.chain(&self.gaps).cloned().collect();
         damages.sort_by_key(|damage| damage.from);
         damages
     }
 
-    /// Why this copy of the records is not to be relied on while another replica has them; `None` if it is sound.
-    pub fn unsound(&self) -> Option<Unsound> {
+    /// Why this replica should be replaced by another one's copy; `None` if it is healthy.
+    pub fn fault(&self) -> Option<LogFault> {
         let start = self.log_start;
-        let damages = self.segments.iter().flat_map(|s| &s.damages);
+        let damages = self.segments.iter().flat_map(|s| &s.damaged_ranges);
         let mut damages = damages.chain(&self.gaps);
         if damages.any(|damage| damage.below > start) {
-            return Some(Unsound::Damaged);
+            return Some(LogFault::Damaged);
         }
         let failed = self.sync.failed.is_some();
-        failed.then_some(Unsound::SyncFailed)
+        failed.then_some(LogFault::SyncFailed)
     }
 
     /// A sentence about what is wrong now: damage, or a disk that refuses writes.
-    pub fn trouble(&self) -> Option<String> {
+    pub fn problem_description(&self) -> Option<String> {
         if let Some(cause) = &self.sync.failed {
             return Some(format!(
                 "A sync failed ({cause}): no writes until it is opened again."
             ));
         }
-        if let Some(cause) = &self.trouble {
+        if let Some(cause) = &self.write_error {
             return Some(format!("Writes fail: {cause}."));
         }
-        let damages = self.damages();
+        let damages = self.damaged_ranges();
         let first = damages.first()?;
         let more = match damages.len() {
             1 => String::new(),
@@ -290,31 +284,31 @@ impl Log {
         ))
     }
 
-    /// Takes what was notable since the last call.
-    pub fn take_notes(&mut self) -> Vec<Note> {
-        std::mem::take(&mut self.notes)
+    /// Takes the notices emitted since the last call.
+    pub fn take_notices(&mut self) -> Vec<LogNotice> {
+        std::mem::take(&mut self.notices)
     }
 
-    /// Runs `ask` on one segment with what it needs to know of the log.
+    /// Runs `action` on one segment, with the context that it needs from the log.
     pub(super) fn with_segment<T>(
         &mut self,
         n: usize,
-        ask: impl FnOnce(&mut Segment, Surroundings<'_>) -> T,
+        action: impl FnOnce(&mut Segment, SegmentContext<'_>) -> T,
     ) -> T {
-        let around = Surroundings {
+        let context = SegmentContext {
             dir: &self.dir,
             epochs: &self.epochs,
             index_interval_bytes: self.config.index_interval_bytes,
         };
-        ask(&mut self.segments[n], around)
+        action(&mut self.segments[n], context)
     }
 
     /// Panics if the log broke one of its own rules (D5); run after every step in tests.
-    pub fn check(&self) {
+    pub fn check_invariants(&self) {
         assert!(self.log_start <= self.log_end());
         assert!(self.sync.recovery_point <= self.log_end());
         for pair in self.segments.windows(2) {
-            let joined = pair[0].facts.end <= pair[1].facts.base;
+            let joined = pair[0].summary.end <= pair[1].summary.base;
             assert!(joined, "segments overlap: {pair:?}");
         }
         for pair in self.epochs.starts().windows(2) {
@@ -324,12 +318,12 @@ impl Log {
     }
 }
 
-/// Writes the log start down; which file that is.
+/// Writes the log start offset checkpoint and returns its path.
 pub(super) fn write_log_start(
     disk: &mut dyn Disk,
     dir: &Path,
     start: Offset,
-    synced: Synced,
+    synced: SyncMode,
 ) -> Result<PathBuf, StorageError> {
     let path = dir.join(LOG_START_FILE);
     let file = format::seal(format::MAGIC_LOG_START, &start.0.to_be_bytes());

@@ -1,50 +1,47 @@
-//! The sparse offset index of a segment: which batch lies at which byte.
+//! The sparse offset index of a segment: maps offsets to byte positions.
 //!
-//! An entry of 8 bytes, as in Kafka: offset relative to the segment's base (u32) and byte position (u32)
-//! of a batch that begins there. While a segment grows its entries live in memory; when it is sealed they
-//! are written with a footer that also sums up the segment, so that opening a log reads no records.
-//! Position 0 needs no entry.
+//! An entry has 8 bytes, as in Kafka: a batch's offset relative to the segment's base (u32) and its byte position
+//! (u32). The active segment's entries are in memory. When it is sealed they are written with a footer that also
+//! summarizes the segment, so that opening a log reads no records. Position 0 needs no entry.
 
 use klar_base::ids::Offset;
 
-use super::format::{self, Fields, FormatError};
+use super::format::{self, FieldReader, FormatError};
 
-/// Bytes of an entry.
 pub const ENTRY_BYTES: usize = 8;
-/// Bytes of the footer behind the entries.
 pub const FOOTER_BYTES: usize = 64;
 
 const FOOTER_MAGIC: &[u8; 8] = b"KLARINDX";
 
-/// Whether the headers of a segment's batches are right about how late their latest records are. Leaders correct what
-/// producers write there; a klar that did not yet has left segments behind, and copies of those are made.
+/// Whether the max timestamps in a segment's batch headers are correct. Leaders correct what producers write there, but
+/// older versions of klar did not, and their segments still get replicated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum HeaderTimes {
-    /// Nobody compared them with the records.
+pub enum HeaderTimestamps {
+    /// They have not been compared with the records.
     Unchecked,
-    Right,
-    /// Some are wrong: the facts are those of the records, and whoever looks for a time reads the records.
+    Correct,
+    /// Some are wrong. The summary has the records' own timestamps, and timestamp lookups read the records.
     Wrong,
 }
 
-impl HeaderTimes {
-    /// The two highest bits of a segment's size say it.
+impl HeaderTimestamps {
+    /// It is stored in the two highest bits of the segment's size.
     const SHIFT: u32 = 62;
 
     fn code(self) -> u64 {
         match self {
-            HeaderTimes::Unchecked => 0,
-            HeaderTimes::Right => 1,
-            HeaderTimes::Wrong => 2,
+            HeaderTimestamps::Unchecked => 0,
+            HeaderTimestamps::Correct => 1,
+            HeaderTimestamps::Wrong => 2,
         }
     }
 
-    fn from_code(code: u64) -> Result<HeaderTimes, FormatError> {
+    fn from_code(code: u64) -> Result<HeaderTimestamps, FormatError> {
         match code {
-            0 => Ok(HeaderTimes::Unchecked),
-            1 => Ok(HeaderTimes::Right),
-            2 => Ok(HeaderTimes::Wrong),
-            _ => Err(FormatError::Value),
+            0 => Ok(HeaderTimestamps::Unchecked),
+            1 => Ok(HeaderTimestamps::Correct),
+            2 => Ok(HeaderTimestamps::Wrong),
+            _ => Err(FormatError::InvalidValue),
         }
     }
 }
@@ -52,9 +49,9 @@ impl HeaderTimes {
 /// The next bit says whether the segment has markers of transactions.
 const MARKERS_SHIFT: u32 = 61;
 
-/// What a segment holds, in numbers: known without reading it.
+/// What is known about a segment without reading its records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SegmentFacts {
+pub struct SegmentSummary {
     pub base: Offset,
     /// One past the last offset.
     pub end: Offset,
@@ -66,33 +63,33 @@ pub struct SegmentFacts {
     pub max_timestamp_ms: i64,
     /// Last offset of the first batch that carries the max timestamp.
     pub max_timestamp_at: Offset,
-    pub header_times: HeaderTimes,
-    /// Transactions end in it: a file beside it lists the aborted ones.
+    pub header_timestamps: HeaderTimestamps,
+    /// The segment contains transaction markers, so it has an aborted-transaction index.
     pub has_markers: bool,
 }
 
-impl SegmentFacts {
-    /// Facts of a segment without a record.
-    pub fn empty(base: Offset) -> SegmentFacts {
-        SegmentFacts {
+impl SegmentSummary {
+    /// The summary of an empty segment.
+    pub fn empty(base: Offset) -> SegmentSummary {
+        SegmentSummary {
             base,
             end: base,
             bytes: 0,
             first_timestamp_ms: -1,
             max_timestamp_ms: -1,
             max_timestamp_at: base,
-            header_times: HeaderTimes::Right,
+            header_timestamps: HeaderTimestamps::Correct,
             has_markers: false,
         }
     }
 
-    /// Bytes [`SegmentFacts::put`] writes.
+    /// Bytes [`SegmentSummary::encode`] writes.
     pub const BYTES: usize = 48;
 
-    pub fn put(&self, out: &mut Vec<u8>) {
+    pub fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.base.0.to_be_bytes());
         out.extend_from_slice(&self.end.0.to_be_bytes());
-        let times = self.header_times.code() << HeaderTimes::SHIFT;
+        let times = self.header_timestamps.code() << HeaderTimestamps::SHIFT;
         let markers = u64::from(self.has_markers) << MARKERS_SHIFT;
         out.extend_from_slice(&(self.bytes | times | markers).to_be_bytes());
         out.extend_from_slice(&self.first_timestamp_ms.to_be_bytes());
@@ -100,14 +97,14 @@ impl SegmentFacts {
         out.extend_from_slice(&self.max_timestamp_at.0.to_be_bytes());
     }
 
-    pub fn take(fields: &mut Fields<'_>) -> Result<SegmentFacts, FormatError> {
+    pub fn decode(fields: &mut FieldReader<'_>) -> Result<SegmentSummary, FormatError> {
         let (base, end) = (Offset(fields.i64()?), Offset(fields.i64()?));
         let field = fields.u64()?;
-        Ok(SegmentFacts {
+        Ok(SegmentSummary {
             base,
             end,
             bytes: field & ((1 << MARKERS_SHIFT) - 1),
-            header_times: HeaderTimes::from_code(field >> HeaderTimes::SHIFT)?,
+            header_timestamps: HeaderTimestamps::from_code(field >> HeaderTimestamps::SHIFT)?,
             has_markers: (field >> MARKERS_SHIFT) & 1 == 1,
             first_timestamp_ms: fields.i64()?,
             max_timestamp_ms: fields.i64()?,
@@ -122,7 +119,6 @@ pub fn push(entries: &mut Vec<u8>, relative: u32, position: u32) {
     entries.extend_from_slice(&position.to_be_bytes());
 }
 
-/// Number of entries.
 pub fn count(entries: &[u8]) -> usize {
     entries.len() / ENTRY_BYTES
 }
@@ -136,7 +132,7 @@ pub fn entry(entries: &[u8], n: usize) -> (u32, u32) {
 
 /// The last entry at or before `relative`: its relative offset and position; both 0 when there is none.
 pub fn at_or_before(entries: &[u8], relative: u32) -> (u32, u32) {
-    match partition(count(entries), |n| entry(entries, n).0 <= relative) {
+    match partition_point(count(entries), |n| entry(entries, n).0 <= relative) {
         0 => (0, 0),
         after => entry(entries, after - 1),
     }
@@ -144,16 +140,16 @@ pub fn at_or_before(entries: &[u8], relative: u32) -> (u32, u32) {
 
 /// The relative offset of the first entry at or after `relative`.
 pub fn at_or_after(entries: &[u8], relative: u32) -> Option<u32> {
-    let before = partition(count(entries), |n| entry(entries, n).0 < relative);
+    let before = partition_point(count(entries), |n| entry(entries, n).0 < relative);
     (before < count(entries)).then(|| entry(entries, before).0)
 }
 
 /// How many of the first `len` numbers satisfy `holds`, which is true and then false.
-pub fn partition(len: usize, holds: impl Fn(usize) -> bool) -> usize {
+pub fn partition_point(len: usize, predicate: impl Fn(usize) -> bool) -> usize {
     let (mut low, mut high) = (0, len);
     while low < high {
         let middle = low + (high - low) / 2;
-        if holds(middle) {
+        if predicate(middle) {
             low = middle + 1;
         } else {
             high = middle;
@@ -163,10 +159,10 @@ pub fn partition(len: usize, holds: impl Fn(usize) -> bool) -> usize {
 }
 
 /// The index file: entries, then the footer.
-pub fn seal(entries: &[u8], facts: &SegmentFacts) -> Vec<u8> {
+pub fn seal(entries: &[u8], summary: &SegmentSummary) -> Vec<u8> {
     let mut file = Vec::with_capacity(entries.len() + FOOTER_BYTES);
     file.extend_from_slice(entries);
-    facts.put(&mut file);
+    summary.encode(&mut file);
     file.extend_from_slice(FOOTER_MAGIC);
     file.extend_from_slice(&format::VERSION.to_be_bytes());
     let checksum = crc32fast::hash(&file);
@@ -174,22 +170,22 @@ pub fn seal(entries: &[u8], facts: &SegmentFacts) -> Vec<u8> {
     file
 }
 
-/// Checks an index file: the facts and the number of bytes that are entries.
-pub fn open(file: &[u8]) -> Result<(SegmentFacts, usize), FormatError> {
+/// Validates an index file. Returns the segment's summary and the size of the entries.
+pub fn open(file: &[u8]) -> Result<(SegmentSummary, usize), FormatError> {
     let Some(entry_bytes) = file.len().checked_sub(FOOTER_BYTES) else {
-        return Err(FormatError::Cut {
+        return Err(FormatError::Truncated {
             have: file.len(),
             need: FOOTER_BYTES,
         });
     };
-    let mut fields = Fields::new(&file[entry_bytes..]);
-    let facts = SegmentFacts::take(&mut fields)?;
+    let mut fields = FieldReader::new(&file[entry_bytes..]);
+    let summary = SegmentSummary::decode(&mut fields)?;
     if fields.bytes(8)? != FOOTER_MAGIC {
-        return Err(FormatError::Magic(FOOTER_MAGIC));
+        return Err(FormatError::WrongMagic(FOOTER_MAGIC));
     }
     let version = fields.u32()?;
     if !format::crc_matches(file) {
-        return Err(FormatError::Checksum);
+        return Err(FormatError::ChecksumMismatch);
     }
     if version != format::VERSION {
         return Err(FormatError::UnknownVersion {
@@ -197,10 +193,10 @@ pub fn open(file: &[u8]) -> Result<(SegmentFacts, usize), FormatError> {
             known: format::VERSION,
         });
     }
-    if entry_bytes % ENTRY_BYTES != 0 || facts.end < facts.base {
-        return Err(FormatError::Value);
+    if entry_bytes % ENTRY_BYTES != 0 || summary.end < summary.base {
+        return Err(FormatError::InvalidValue);
     }
-    Ok((facts, entry_bytes))
+    Ok((summary, entry_bytes))
 }
 
 #[cfg(test)]
@@ -227,13 +223,13 @@ mod tests {
     fn a_cut_or_flipped_index_file_is_refused() {
         let mut entries = Vec::new();
         push(&mut entries, 10, 4096);
-        let facts = SegmentFacts {
+        let summary = SegmentSummary {
             end: Offset(20),
             bytes: 9000,
-            ..SegmentFacts::empty(Offset(5))
+            ..SegmentSummary::empty(Offset(5))
         };
-        let file = seal(&entries, &facts);
-        assert_eq!(open(&file), Ok((facts, ENTRY_BYTES)));
+        let file = seal(&entries, &summary);
+        assert_eq!(open(&file), Ok((summary, ENTRY_BYTES)));
         for len in 0..file.len() {
             assert!(open(&file[..len]).is_err(), "cut to {len}");
         }

@@ -7,28 +7,28 @@ use std::path::Path;
 
 use klar_base::ids::BrokerId;
 
-use super::beside::read_file;
-use super::disk::{Disk, Synced, replace};
+use super::aux_files::read_file;
+use super::disk::{Disk, SyncMode, replace};
 use super::error::StorageError;
-use super::format::{self, Fields, FormatError};
-use super::segment::known_version;
+use super::format::{self, FieldReader, FormatError};
+use super::segment::ignore_if_damaged;
 
 const PORTS_FILE: &str = "ports";
 
 /// Ports by broker.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Ports(pub BTreeMap<BrokerId, u16>);
+pub struct SavedPorts(pub BTreeMap<BrokerId, u16>);
 
-impl Ports {
-    /// Reads the directory's ports; none where nobody listened yet.
+impl SavedPorts {
+    /// Reads the saved ports; empty if no broker has listened yet.
     ///
     /// # Errors
     /// The file cannot be read, or a newer klar wrote it.
-    pub fn load(disk: &mut dyn Disk, root: &Path) -> Result<Ports, StorageError> {
+    pub fn load(disk: &mut dyn Disk, root: &Path) -> Result<SavedPorts, StorageError> {
         let path = root.join(PORTS_FILE);
         let bytes = read_file(disk, &path)?;
-        let opened = bytes.map(|bytes| Ports::read(&bytes));
-        Ok(known_version(opened, &path)?.unwrap_or_default())
+        let opened = bytes.map(|bytes| SavedPorts::from_file(&bytes));
+        Ok(ignore_if_damaged(opened, &path)?.unwrap_or_default())
     }
 
     pub fn save(&self, disk: &mut dyn Disk, root: &Path) -> Result<(), StorageError> {
@@ -39,18 +39,18 @@ impl Ports {
         }
         let file = format::seal(format::MAGIC_PORTS, &body);
         let path = root.join(PORTS_FILE);
-        replace(disk, &path, &file, Synced::No).map_err(StorageError::io("write", &path))
+        replace(disk, &path, &file, SyncMode::No).map_err(StorageError::io("write", &path))
     }
 
-    pub(super) fn read(file: &[u8]) -> Result<Ports, FormatError> {
-        let mut fields = Fields::new(format::open(format::MAGIC_PORTS, file)?);
+    pub(super) fn from_file(file: &[u8]) -> Result<SavedPorts, FormatError> {
+        let mut fields = FieldReader::new(format::open(format::MAGIC_PORTS, file)?);
         let mut ports = BTreeMap::new();
         while !fields.is_empty() {
             let broker = BrokerId(fields.i32()?);
-            let port = u16::try_from(fields.u32()?).map_err(|_| FormatError::Value)?;
+            let port = u16::try_from(fields.u32()?).map_err(|_| FormatError::InvalidValue)?;
             ports.insert(broker, port);
         }
-        Ok(Ports(ports))
+        Ok(SavedPorts(ports))
     }
 }
 
@@ -64,11 +64,17 @@ mod tests {
         let mut disk = MemoryDisk::default();
         let root = Path::new("/d");
         disk.create_dir_all(root).unwrap();
-        assert_eq!(Ports::load(&mut disk, root).unwrap(), Ports::default());
-        let ports = Ports([(BrokerId(1), 9092), (BrokerId(4), 65_535)].into());
+        assert_eq!(
+            SavedPorts::load(&mut disk, root).unwrap(),
+            SavedPorts::default()
+        );
+        let ports = SavedPorts([(BrokerId(1), 9092), (BrokerId(4), 65_535)].into());
         ports.save(&mut disk, root).unwrap();
-        assert_eq!(Ports::load(&mut disk, root).unwrap(), ports);
+        assert_eq!(SavedPorts::load(&mut disk, root).unwrap(), ports);
         disk.truncate(&root.join(PORTS_FILE), 30).unwrap();
-        assert_eq!(Ports::load(&mut disk, root).unwrap(), Ports::default());
+        assert_eq!(
+            SavedPorts::load(&mut disk, root).unwrap(),
+            SavedPorts::default()
+        );
     }
 }

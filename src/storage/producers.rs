@@ -1,24 +1,24 @@
-//! What a log remembers of idempotent and transactional producers (KIP-98), so that each batch is appended once.
+//! A log's state of idempotent and transactional producers (KIP-98), which ensures that each batch is appended once.
 //!
-//! Per producer id: its newest epoch and its last five batches there, as in Kafka, so that each of the
-//! five requests a client may have in flight can be repeated and gets its first offset (P1); where its open transaction
-//! begins, and who wrote its last marker. Kept across restarts in snapshots, and otherwise rebuilt from the batches (P2).
-//! An epoch once seen fences older ones (P3).
+//! For each producer id it holds the newest epoch and the last five batches, as in Kafka, so that a retry of any of the
+//! five requests in flight gets its original offset (P1). It also holds the first offset of the open transaction and
+//! the epoch of the coordinator that wrote the last marker. The state survives restarts in producer snapshots, or else
+//! is rebuilt from the batches (P2). A newer epoch fences older ones (P3).
 
 use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_wire::records::{BatchHeader, BatchView, EndMarker};
 
 use super::aborted::AbortedTransaction;
 use super::error::AppendError;
 use super::first_sequences::FirstSequences;
-use super::format::{self, Fields, FormatError};
-use super::transactions::{OpenTransaction, Transactions};
+use super::format::{self, FieldReader, FormatError};
+use super::transactions::{OpenLogTransaction, UnstableTransactions};
 
 /// Batches remembered per producer: clients have at most five requests in flight.
-pub const BATCHES_KEPT: usize = 5;
+pub const MAX_BATCHES_PER_PRODUCER: usize = 5;
 
 /// From this transaction version on every transaction has its own producer epoch (KIP-890).
 const EPOCH_PER_TRANSACTION: i8 = 2;
@@ -33,41 +33,40 @@ pub struct ProducedBatch {
     pub max_timestamp_ms: i64,
 }
 
-/// What is known of one producer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProducerEntry {
+pub struct ProducerStateEntry {
     pub epoch: ProducerEpoch,
-    /// Oldest first, at most [`BATCHES_KEPT`], all of `epoch`.
+    /// Oldest first, at most [`MAX_BATCHES_PER_PRODUCER`], all of `epoch`.
     pub batches: VecDeque<ProducedBatch>,
     /// The latest timestamp in its newest batch or marker.
     pub timestamp_ms: i64,
     /// The first offset of its open transaction.
     pub transaction: Option<Offset>,
-    /// Of the coordinator that wrote its last marker.
+    /// The epoch of the coordinator that wrote its last marker.
     pub coordinator_epoch: LeaderEpoch,
-    /// When the producer was last heard of.
+    /// When the producer last wrote to the log.
     pub last_seen: Time,
 }
 
-/// What is known of all producers of a log.
+/// The state of all producers of a log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Producers {
-    entries: BTreeMap<ProducerId, ProducerEntry>,
-    transactions: Transactions,
+pub struct ProducerStateTable {
+    entries: BTreeMap<ProducerId, ProducerStateEntry>,
+    transactions: UnstableTransactions,
     pub(super) first_sequences: FirstSequences,
 }
 
 /// What to do with a produced batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum SequenceCheck {
     Append,
     /// It was appended before.
     Duplicate(ProducedBatch),
 }
 
-/// The end of a transaction, as its coordinator has a partition's leader mark it.
+/// A transaction marker that a coordinator asks a partition's leader to append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Marker {
+pub struct MarkerAppend {
     pub producer: ProducerId,
     pub epoch: ProducerEpoch,
     pub end: EndMarker,
@@ -75,15 +74,15 @@ pub struct Marker {
     pub transaction_version: i8,
 }
 
-impl Producers {
-    /// Decides about a batch before it gets an offset.
-    pub fn judge(&self, header: &BatchHeader) -> Result<Verdict, AppendError> {
+impl ProducerStateTable {
+    /// Checks a batch's producer epoch and sequence before it gets an offset.
+    pub fn check_batch(&self, header: &BatchHeader) -> Result<SequenceCheck, AppendError> {
         if !header.has_producer() {
-            return Ok(Verdict::Append);
+            return Ok(SequenceCheck::Append);
         }
         let Some(entry) = self.entries.get(&header.producer_id) else {
             // Expired, or its records are gone: any sequence may begin (KIP-360).
-            return self.judge_first(header, false);
+            return self.check_first_sequence(header, false);
         };
         if header.producer_epoch < entry.epoch {
             return Err(fenced(
@@ -92,12 +91,14 @@ impl Producers {
                 header.producer_epoch,
             ));
         }
-        let verdict = match entry.judge_sequence(header)? {
-            Verdict::Append => self.judge_first(header, !entry.batches.is_empty())?,
+        let verdict = match entry.check_sequence(header)? {
+            SequenceCheck::Append => {
+                self.check_first_sequence(header, !entry.batches.is_empty())?
+            }
             duplicate => duplicate,
         };
         match entry.transaction {
-            Some(_) if verdict == Verdict::Append && !header.is_transactional() => {
+            Some(_) if verdict == SequenceCheck::Append && !header.is_transactional() => {
                 Err(AppendError::OutsideTransaction {
                     producer: header.producer_id,
                 })
@@ -107,21 +108,25 @@ impl Producers {
     }
 
     /// Refuses a batch that overtook the first one of its transaction.
-    fn judge_first(&self, header: &BatchHeader, has_batches: bool) -> Result<Verdict, AppendError> {
-        match self.first_sequences.overtaken(header, has_batches) {
-            None => Ok(Verdict::Append),
-            due => in_order(header, due),
+    fn check_first_sequence(
+        &self,
+        header: &BatchHeader,
+        has_batches: bool,
+    ) -> Result<SequenceCheck, AppendError> {
+        match self.first_sequences.overtaken_sequence(header, has_batches) {
+            None => Ok(SequenceCheck::Append),
+            due => expect_sequence(header, due),
         }
     }
 
-    /// Decides about a marker.
-    pub fn judge_marker(&self, marker: &Marker) -> Result<(), AppendError> {
+    /// Checks a marker's producer epoch and coordinator epoch.
+    pub fn check_marker(&self, marker: &MarkerAppend) -> Result<(), AppendError> {
         let entry = self.entries.get(&marker.producer);
-        let Some(entry) = entry.filter(|_| !planted(Plant::AcceptsOldMarkers)) else {
+        let Some(entry) = entry.filter(|_| !is_planted(PlantedBug::AcceptsOldMarkers)) else {
             return Ok(());
         };
-        // A marker has the epoch after that of its transaction. With the same one it comes again, and may not end the
-        // next transaction; the last epoch there is has no successor.
+        // A marker has the epoch after that of its transaction. One with the current epoch is a retry and must not end
+        // the next transaction, except at the maximum epoch, which has no successor.
         let too_late = marker.transaction_version >= EPOCH_PER_TRANSACTION
             && marker.epoch == entry.epoch
             && entry.transaction.is_some()
@@ -140,24 +145,24 @@ impl Producers {
         }
     }
 
-    /// Notes a batch that is in the log, with its final offsets. Returns the transaction that it marks as aborted.
-    pub fn note(&mut self, batch: &BatchView<'_>, now: Time) -> Option<AbortedTransaction> {
+    /// Updates the state with an appended batch. For an abort marker, returns the aborted transaction.
+    pub fn on_append(&mut self, batch: &BatchView<'_>, now: Time) -> Option<AbortedTransaction> {
         let header = batch.header();
         if !header.has_producer() {
             return None;
         }
-        self.first_sequences.note(header);
+        self.first_sequences.on_append(header);
         if header.is_control() {
-            return self.note_marker(header, EndMarker::of(batch)?, now);
+            return self.on_marker(header, EndMarker::from_batch(batch)?, now);
         }
-        let entry = self.heard_of(header, now);
+        let entry = self.touch_entry(header, now);
         let begins = header.is_transactional() && entry.transaction.is_none();
         if begins {
             entry.transaction = Some(header.base_offset);
         }
-        // A coordinator writes in a producer's name without a sequence.
+        // A coordinator writes on a producer's behalf without a sequence.
         if header.base_sequence >= 0 {
-            if entry.batches.len() == BATCHES_KEPT {
+            if entry.batches.len() == MAX_BATCHES_PER_PRODUCER {
                 entry.batches.pop_front();
             }
             entry.batches.push_back(ProducedBatch {
@@ -175,27 +180,27 @@ impl Producers {
         None
     }
 
-    fn note_marker(
+    fn on_marker(
         &mut self,
         header: &BatchHeader,
         end: EndMarker,
         now: Time,
     ) -> Option<AbortedTransaction> {
-        let entry = self.heard_of(header, now);
+        let entry = self.touch_entry(header, now);
         entry.coordinator_epoch = end.coordinator_epoch;
-        let first = entry.transaction.take()?;
-        let marker = header.base_offset;
-        let last_stable = self.transactions.end(first, marker);
+        let first_offset = entry.transaction.take()?;
+        let marker_offset = header.base_offset;
+        let last_stable = self.transactions.end(first_offset, marker_offset);
         (!end.committed).then_some(AbortedTransaction {
             producer: header.producer_id,
-            first,
-            marker,
+            first_offset,
+            marker_offset,
             last_stable,
         })
     }
 
-    fn heard_of(&mut self, header: &BatchHeader, now: Time) -> &mut ProducerEntry {
-        let fresh = || ProducerEntry {
+    fn touch_entry(&mut self, header: &BatchHeader, now: Time) -> &mut ProducerStateEntry {
+        let fresh = || ProducerStateEntry {
             epoch: header.producer_epoch,
             batches: VecDeque::new(),
             timestamp_ms: header.max_timestamp_ms,
@@ -213,9 +218,9 @@ impl Producers {
         entry
     }
 
-    /// Takes all transactions for ended.
+    /// Treats all transactions as ended.
     pub(super) fn forget_transactions(&mut self) {
-        self.transactions = Transactions::default();
+        self.transactions = UnstableTransactions::default();
         for entry in self.entries.values_mut() {
             entry.transaction = None;
         }
@@ -226,16 +231,16 @@ impl Producers {
         self.transactions.on_committed(upto);
     }
 
-    /// Where the first transaction begins that holds up readers of committed records.
+    /// The first offset of the oldest transaction that holds back `read_committed` consumers.
     pub fn first_unstable(&self, high_watermark: Offset) -> Option<Offset> {
         self.transactions.first_unstable(high_watermark)
     }
 
     /// Transactions without a marker, the oldest first.
-    pub fn open_transactions(&self) -> impl Iterator<Item = OpenTransaction> {
+    pub fn open_transactions(&self) -> impl Iterator<Item = OpenLogTransaction> {
         self.transactions.open().filter_map(|(first, producer)| {
             let entry = self.entries.get(&producer)?;
-            Some(OpenTransaction {
+            Some(OpenLogTransaction {
                 producer,
                 epoch: entry.epoch,
                 first,
@@ -244,26 +249,25 @@ impl Producers {
         })
     }
 
-    /// Forgets producers not heard of since `since`, unless they have a transaction open; how many.
+    /// Removes producers that have not written since `since` and have no open transaction. Returns how many.
     pub fn expire(&mut self, since: Time) -> usize {
         let before = self.entries.len();
-        let stays = |entry: &ProducerEntry| entry.last_seen >= since || entry.transaction.is_some();
+        let stays =
+            |entry: &ProducerStateEntry| entry.last_seen >= since || entry.transaction.is_some();
         self.entries.retain(|_, entry| stays(entry));
         before - self.entries.len()
     }
 
-    /// Number of producers known.
     pub fn count(&self) -> usize {
         self.entries.len()
     }
 
-    /// What is known of one producer.
-    pub fn get(&self, producer: ProducerId) -> Option<&ProducerEntry> {
+    pub fn get(&self, producer: ProducerId) -> Option<&ProducerStateEntry> {
         self.entries.get(&producer)
     }
 
     /// All producers, by id.
-    pub fn entries(&self) -> impl Iterator<Item = (ProducerId, &ProducerEntry)> {
+    pub fn entries(&self) -> impl Iterator<Item = (ProducerId, &ProducerStateEntry)> {
         self.entries.iter().map(|(id, entry)| (*id, entry))
     }
 
@@ -288,54 +292,54 @@ impl Producers {
                 body.extend_from_slice(&batch.max_timestamp_ms.to_be_bytes());
             }
         }
-        self.transactions.put_ended(&mut body);
+        self.transactions.encode_ended(&mut body);
         format::seal(format::MAGIC_PRODUCERS, &body)
     }
 
     /// Reads a snapshot file.
-    pub(super) fn from_file(file: &[u8]) -> Result<Producers, FormatError> {
+    pub(super) fn from_file(file: &[u8]) -> Result<ProducerStateTable, FormatError> {
         let (version, body) = format::open_version(format::MAGIC_PRODUCERS, file)?;
         let knows_transactions = version >= format::PRODUCERS_VERSION;
-        let mut fields = Fields::new(body);
-        let mut producers = Producers::default();
+        let mut fields = FieldReader::new(body);
+        let mut producers = ProducerStateTable::default();
         for _ in 0..fields.u32()? {
             let id = ProducerId(fields.i64()?);
-            let entry = ProducerEntry::take(&mut fields, knows_transactions)?;
+            let entry = ProducerStateEntry::decode(&mut fields, knows_transactions)?;
             if let Some(first) = entry.transaction {
                 producers.transactions.begin(first, id);
             }
             producers.entries.insert(id, entry);
         }
         if knows_transactions {
-            producers.transactions.take_ended(&mut fields)?;
+            producers.transactions.decode_ended(&mut fields)?;
         }
         Ok(producers)
     }
 }
 
-impl ProducerEntry {
-    /// Decides about a batch of this producer's epoch or a newer one by its sequence.
-    fn judge_sequence(&self, header: &BatchHeader) -> Result<Verdict, AppendError> {
+impl ProducerStateEntry {
+    /// Checks the sequence of a batch with this producer's epoch or a newer one.
+    fn check_sequence(&self, header: &BatchHeader) -> Result<SequenceCheck, AppendError> {
         if header.base_sequence < 0 {
-            return Ok(Verdict::Append);
+            return Ok(SequenceCheck::Append);
         }
         if header.producer_epoch > self.epoch {
-            return in_order(header, None);
+            return expect_sequence(header, None);
         }
         let repeats = |batch: &&ProducedBatch| {
             batch.first_sequence == header.base_sequence
                 && batch.last_sequence == header.last_sequence()
         };
         if let Some(batch) = self.batches.iter().find(repeats) {
-            return Ok(Verdict::Duplicate(*batch));
+            return Ok(SequenceCheck::Duplicate(*batch));
         }
-        // Without a batch its epoch is known from a marker alone, and begins with the next batch.
+        // With no batches, the epoch is known only from a marker, and its sequences start at 0.
         let last = self.batches.back();
-        in_order(header, last.map(|last| next_sequence(last.last_sequence)))
+        expect_sequence(header, last.map(|last| next_sequence(last.last_sequence)))
     }
 
     /// Reads an entry of a snapshot; the first version has nothing about transactions.
-    fn take(fields: &mut Fields<'_>, knows_transactions: bool) -> Result<Self, FormatError> {
+    fn decode(fields: &mut FieldReader<'_>, knows_transactions: bool) -> Result<Self, FormatError> {
         let epoch = ProducerEpoch(fields.i16()?);
         let last_seen = Time(fields.i64()?);
         let (timestamp_ms, coordinator_epoch, transaction) = if knows_transactions {
@@ -356,7 +360,7 @@ impl ProducerEntry {
             });
         }
         let newest_ms = batches.back().map_or(-1, |batch| batch.max_timestamp_ms);
-        Ok(ProducerEntry {
+        Ok(ProducerStateEntry {
             epoch,
             timestamp_ms: timestamp_ms.unwrap_or(newest_ms),
             transaction,
@@ -372,9 +376,9 @@ fn next_sequence(last: i32) -> i32 {
     last.checked_add(1).unwrap_or(0)
 }
 
-fn in_order(header: &BatchHeader, due: Option<i32>) -> Result<Verdict, AppendError> {
+fn expect_sequence(header: &BatchHeader, due: Option<i32>) -> Result<SequenceCheck, AppendError> {
     if header.base_sequence == due.unwrap_or(0) {
-        Ok(Verdict::Append)
+        Ok(SequenceCheck::Append)
     } else {
         Err(AppendError::OutOfOrderSequence {
             producer: header.producer_id,
@@ -416,11 +420,14 @@ mod tests {
         let checksum = crc32fast::hash(&file);
         file.extend_from_slice(&checksum.to_be_bytes());
 
-        let producers = Producers::from_file(&file).unwrap();
+        let producers = ProducerStateTable::from_file(&file).unwrap();
         let entry = producers.get(ProducerId(7)).unwrap();
         assert_eq!((entry.epoch, entry.timestamp_ms), (ProducerEpoch(2), 900));
         assert_eq!(entry.batches[0].last_offset, Offset(11));
         assert_eq!(entry.transaction, None);
-        assert_eq!(Producers::from_file(&producers.to_file()), Ok(producers));
+        assert_eq!(
+            ProducerStateTable::from_file(&producers.to_file()),
+            Ok(producers)
+        );
     }
 }

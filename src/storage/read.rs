@@ -9,17 +9,17 @@ use klar_wire::records::{BatchHeader, BatchView, batches};
 
 use super::disk::Disk;
 use super::error::{ReadError, StorageError};
-use super::log::{Log, Note};
-use super::scan::Damage;
-use super::segment::{Segment, Surroundings};
-use super::tail::Tail;
+use super::log::{Log, LogNotice};
+use super::scan::DamagedRange;
+use super::segment::{Segment, SegmentContext};
+use super::tail::TailCache;
 
 /// Bytes read at once to find a batch.
 const READ_AHEAD_BYTES: usize = 16 * 1024;
 
-/// Where one batch lies.
+/// A batch and its location on disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BatchPlace {
+pub struct LocatedBatch {
     pub header: BatchHeader,
     /// First offset of its segment: names the file.
     pub segment: Offset,
@@ -30,28 +30,28 @@ pub struct BatchPlace {
     pub crc_ok: bool,
 }
 
-/// What a reader wants of one segment.
+/// The offsets and size limit of a read.
 #[derive(Clone, Copy)]
-struct Want {
+struct ReadLimits {
     from: Offset,
     below: Offset,
     max_bytes: usize,
     at_least_one: bool,
 }
 
-/// What one segment gave.
-enum Piece {
+/// The result of reading from one segment.
+enum SegmentRead {
     Bytes(Bytes),
     /// Nothing below the limit, or the first batch is too large.
-    Nothing,
-    /// Something did not read as it should.
-    Unsound,
+    Empty,
+    /// The bytes are not the expected batch.
+    Invalid,
 }
 
 impl Log {
-    /// Whole batches from the one that holds `from` on, while they end at or below `below` and fit
-    /// `max_bytes` (the first may be larger if `at_least_one`). Empty at the end of the log. Stops in
-    /// front of damage; at damage it is an error that says where reading goes on.
+    /// Reads whole batches, starting with the one that contains `from`, while they end at or below `below` and fit
+    /// `max_bytes` (the first may be larger if `at_least_one`). The result is empty at the log end. It stops before a
+    /// damaged range; a read inside one returns an error with the next readable offset.
     pub fn read(
         &mut self,
         disk: &mut dyn Disk,
@@ -69,30 +69,31 @@ impl Log {
             return Ok(Vec::new());
         }
         self.check_damage(from)?;
-        let want = Want {
+        let limits = ReadLimits {
             from,
             below,
             max_bytes,
             at_least_one,
         };
-        if let Some(found) = self.tail.read_tail(want, end) {
+        if let Some(found) = self.tail.read_tail(limits, end) {
             return Ok(found);
         }
         // A segment may end before the next one's first offset only where damage was found.
-        let holds = |n: &usize| self.segments[*n].facts.end > from;
-        let Some(n) = (self.segments.segment_of(from)..self.segments.len()).find(holds) else {
+        let holds = |n: &usize| self.segments[*n].summary.end > from;
+        let Some(n) = (self.segments.segment_index_for(from)..self.segments.len()).find(holds)
+        else {
             return Ok(Vec::new());
         };
-        match self.read_segment(disk, n, want)? {
-            Piece::Bytes(bytes) => Ok(vec![bytes]),
-            Piece::Nothing | Piece::Unsound => Ok(Vec::new()),
+        match self.read_segment(disk, n, limits)? {
+            SegmentRead::Bytes(bytes) => Ok(vec![bytes]),
+            SegmentRead::Empty | SegmentRead::Invalid => Ok(Vec::new()),
         }
     }
 
     fn check_damage(&self, offset: Offset) -> Result<(), ReadError> {
-        let segment = &self.segments[self.segments.segment_of(offset)];
-        let inside = |damage: &&Damage| (damage.from..damage.below).contains(&offset);
-        match segment.damages.iter().chain(&self.gaps).find(inside) {
+        let segment = &self.segments[self.segments.segment_index_for(offset)];
+        let inside = |damage: &&DamagedRange| (damage.from..damage.below).contains(&offset);
+        match segment.damaged_ranges.iter().chain(&self.gaps).find(inside) {
             None => Ok(()),
             Some(damage) => Err(ReadError::Corrupt {
                 from: damage.from,
@@ -102,82 +103,85 @@ impl Log {
         }
     }
 
-    /// Reads from one segment; if its bytes are not sound, finds all damage in it and tries again.
+    /// Reads from one segment. If the bytes are invalid, scans the segment for damage and tries again.
     fn read_segment(
         &mut self,
         disk: &mut dyn Disk,
         n: usize,
-        want: Want,
-    ) -> Result<Piece, ReadError> {
-        let piece =
-            self.with_segment(n, |segment, around| piece_of(segment, disk, around, want))?;
-        if !matches!(piece, Piece::Unsound) {
+        limits: ReadLimits,
+    ) -> Result<SegmentRead, ReadError> {
+        let piece = self.with_segment(n, |segment, context| {
+            read_batches(segment, disk, context, limits)
+        })?;
+        if !matches!(piece, SegmentRead::Invalid) {
             return Ok(piece);
         }
-        self.examine_segment(disk, n)?;
-        self.check_damage(want.from)?;
-        let again =
-            self.with_segment(n, |segment, around| piece_of(segment, disk, around, want))?;
+        self.verify_segment(disk, n)?;
+        self.check_damage(limits.from)?;
+        let again = self.with_segment(n, |segment, context| {
+            read_batches(segment, disk, context, limits)
+        })?;
         match again {
-            Piece::Unsound => Err(ReadError::Corrupt {
-                from: want.from,
-                below: want.from + 1,
+            SegmentRead::Invalid => Err(ReadError::Corrupt {
+                from: limits.from,
+                below: limits.from + 1,
                 cause: "the file changes while it is read".to_owned(),
             }),
             piece => Ok(piece),
         }
     }
 
-    /// Looks for damage in a whole segment and notes what is new.
-    pub(super) fn examine_segment(
+    /// Scans a whole segment and reports newly found damage.
+    pub(super) fn verify_segment(
         &mut self,
         disk: &mut dyn Disk,
         n: usize,
     ) -> Result<(), StorageError> {
-        let known = self.segments[n].damages.clone();
-        self.with_segment(n, |segment, around| segment.examine(disk, around))?;
-        let found = self.segments[n].damages.iter();
+        let known = self.segments[n].damaged_ranges.clone();
+        self.with_segment(n, |segment, context| segment.verify(disk, context))?;
+        let found = self.segments[n].damaged_ranges.iter();
         let fresh = found.filter(|damage| !known.contains(damage));
-        let notes: Vec<Note> = fresh
-            .map(|damage| Note::Damaged {
+        let notices: Vec<LogNotice> = fresh
+            .map(|damage| LogNotice::Damaged {
                 from: damage.from,
                 below: damage.below,
                 cause: damage.cause.clone(),
             })
             .collect();
-        self.notes.extend(notes);
+        self.notices.extend(notices);
         Ok(())
     }
 
-    /// The batch that holds `offset`, and where it lies; `None` outside the log. Read from the file,
-    /// whatever memory holds, because that is what the caller wants to see.
+    /// The batch that contains `offset`, with its location; `None` outside the log. It is always read from the file,
+    /// because the caller wants to see what is on disk.
     pub fn batch_at(
         &mut self,
         disk: &mut dyn Disk,
         offset: Offset,
-    ) -> Result<Option<BatchPlace>, ReadError> {
+    ) -> Result<Option<LocatedBatch>, ReadError> {
         if offset < self.log_start || offset >= self.log_end() {
             return Ok(None);
         }
         self.check_damage(offset)?;
-        let n = self.segments.segment_of(offset);
+        let n = self.segments.segment_index_for(offset);
         let end = self.log_end();
-        let want = Want {
+        let limits = ReadLimits {
             from: offset,
             below: end,
             max_bytes: 0,
             at_least_one: true,
         };
-        let Piece::Bytes(bytes) = self.read_segment(disk, n, want)? else {
+        let SegmentRead::Bytes(bytes) = self.read_segment(disk, n, limits)? else {
             return Ok(None);
         };
-        let base = self.segments[n].facts.base;
-        let position =
-            self.with_segment(n, |segment, around| place_of(segment, disk, around, offset))?;
+        let base = self.segments[n].summary.base;
+        let position = self.with_segment(n, |segment, context| {
+            locate_batch(segment, disk, context, offset)
+        })?;
         let (Some((position, _)), Ok(batch)) = (position, BatchView::first(&bytes)) else {
             return Ok(None);
         };
-        Ok(Some(BatchPlace {
+        Ok(Some(LocatedBatch {
             header: *batch.header(),
             segment: base,
             position,
@@ -192,10 +196,10 @@ impl Log {
         disk: &mut dyn Disk,
         base: Offset,
     ) -> Result<IndexEntries, StorageError> {
-        let Some(n) = self.segments.iter().position(|s| s.facts.base == base) else {
+        let Some(n) = self.segments.iter().position(|s| s.summary.base == base) else {
             return Ok(IndexEntries::default());
         };
-        let entries = self.with_segment(n, |segment, around| segment.entries(disk, around))?;
+        let entries = self.with_segment(n, |segment, context| segment.entries(disk, context))?;
         let offsets = 0..super::offset_index::count(&entries.offset);
         let times = 0..super::time_index::count(&entries.time);
         Ok((
@@ -210,28 +214,28 @@ impl Log {
         ))
     }
 
-    /// Calls `see` with each batch from the one that holds `from` on, in order and up to `below`, skipping damage.
-    pub(super) fn walk(
+    /// Calls `visit` with each batch from the one that contains `from` up to `below`, skipping damage.
+    pub(super) fn for_each_batch(
         &mut self,
         disk: &mut dyn Disk,
         from: Offset,
         below: Offset,
-        mut see: impl FnMut(&BatchView<'_>),
+        mut visit: impl FnMut(&BatchView<'_>),
     ) -> Result<(), StorageError> {
-        // What was deleted may still lie in the files, and is read, too.
+        // Records below the log start may still be in the files, and are read too.
         let log_start = self.log_start;
         self.log_start = log_start.min(from);
-        let walked = self.walk_on(disk, from, below, &mut see);
+        let walked = self.visit_batches(disk, from, below, &mut visit);
         self.log_start = log_start;
         walked
     }
 
-    fn walk_on(
+    fn visit_batches(
         &mut self,
         disk: &mut dyn Disk,
         from: Offset,
         below: Offset,
-        see: &mut impl FnMut(&BatchView<'_>),
+        visit: &mut impl FnMut(&BatchView<'_>),
     ) -> Result<(), StorageError> {
         let mut at = from;
         while at < below {
@@ -240,7 +244,7 @@ impl Log {
                 Ok(found) => {
                     for piece in &found {
                         for batch in batches(piece).flatten() {
-                            see(&batch);
+                            visit(&batch);
                             at = batch.header().next_offset();
                         }
                     }
@@ -254,16 +258,16 @@ impl Log {
     }
 }
 
-impl Tail {
-    fn read_tail(&self, want: Want, log_end: Offset) -> Option<Vec<Bytes>> {
-        let held = self.from(want.from)?;
+impl TailCache {
+    fn read_tail(&self, limits: ReadLimits, log_end: Offset) -> Option<Vec<Bytes>> {
+        let cached = self.batches_from(limits.from)?;
         let mut found = Vec::new();
         let mut bytes = 0;
-        let mut held = held.peekable();
-        while let Some((_, batch)) = held.next() {
-            let end = held.peek().map_or(log_end, |(base, _)| *base);
-            let first = found.is_empty() && want.at_least_one;
-            if end > want.below || bytes + batch.len() > want.max_bytes && !first {
+        let mut cached = cached.peekable();
+        while let Some((_, batch)) = cached.next() {
+            let end = cached.peek().map_or(log_end, |(base, _)| *base);
+            let first = found.is_empty() && limits.at_least_one;
+            if end > limits.below || bytes + batch.len() > limits.max_bytes && !first {
                 break;
             }
             bytes += batch.len();
@@ -279,20 +283,20 @@ pub type IndexEntries = (Vec<(Offset, u64)>, Vec<(i64, Offset)>);
 /// Bytes walked over at once.
 const WALK_BYTES: usize = 1024 * 1024;
 
-/// Batches of one segment in one piece.
-fn piece_of(
+/// Reads consecutive batches of one segment as one slice.
+fn read_batches(
     segment: &mut Segment,
     disk: &mut dyn Disk,
-    around: Surroundings<'_>,
-    want: Want,
-) -> Result<Piece, StorageError> {
-    let Some((start, first)) = place_of(segment, disk, around, want.from)? else {
-        return Ok(Piece::Unsound);
+    context: SegmentContext<'_>,
+    limits: ReadLimits,
+) -> Result<SegmentRead, StorageError> {
+    let Some((start, first)) = locate_batch(segment, disk, context, limits.from)? else {
+        return Ok(SegmentRead::Invalid);
     };
-    let len = want.max_bytes.max(first.total_bytes());
-    let bytes = segment.bytes_at(disk, around.dir, start, len)?;
+    let len = limits.max_bytes.max(first.total_bytes());
+    let bytes = segment.bytes_at(disk, context.dir, start, len)?;
     let mut taken = 0;
-    let mut due = first.base_offset;
+    let mut expected = first.base_offset;
     while taken < bytes.len() {
         let position = start + taken as u64;
         if segment.damage_at(position).is_some() {
@@ -301,63 +305,63 @@ fn piece_of(
         let batch = match BatchView::first(&bytes[taken..]) {
             Ok(batch) => batch,
             Err(_) if taken > 0 => break,
-            Err(_) => return Ok(Piece::Unsound),
+            Err(_) => return Ok(SegmentRead::Invalid),
         };
         let header = batch.header();
-        let known = around.epochs.at(due);
+        let known = context.epochs.at(expected);
         let of_epoch = known == LeaderEpoch::NONE || known == header.leader_epoch;
-        let ordered = header.base_offset == due && header.next_offset() > due;
-        // A header is believed only once its batch checked out.
-        if !ordered || !of_epoch || !segment.is_sound(position, &batch) {
+        let ordered = header.base_offset == expected && header.next_offset() > expected;
+        // A header is trusted only after its batch has been validated.
+        if !ordered || !of_epoch || !segment.check_crc(position, &batch) {
             if taken == 0 {
-                return Ok(Piece::Unsound);
+                return Ok(SegmentRead::Invalid);
             }
             break;
         }
-        let fits = taken + batch.bytes().len() <= want.max_bytes;
-        if header.next_offset() > want.below || !(fits || taken == 0 && want.at_least_one) {
+        let fits = taken + batch.bytes().len() <= limits.max_bytes;
+        if header.next_offset() > limits.below || !(fits || taken == 0 && limits.at_least_one) {
             break;
         }
-        due = header.next_offset();
+        expected = header.next_offset();
         taken += batch.bytes().len();
     }
     match taken {
-        0 => Ok(Piece::Nothing),
-        taken => Ok(Piece::Bytes(bytes.slice(..taken))),
+        0 => Ok(SegmentRead::Empty),
+        taken => Ok(SegmentRead::Bytes(bytes.slice(..taken))),
     }
 }
 
-/// Position and header of the batch that holds `offset`; `None` if the way there is damaged.
-fn place_of(
+/// The position and header of the batch that contains `offset`; `None` if an invalid header precedes it.
+fn locate_batch(
     segment: &mut Segment,
     disk: &mut dyn Disk,
-    around: Surroundings<'_>,
+    context: SegmentContext<'_>,
     offset: Offset,
 ) -> Result<Option<(u64, BatchHeader)>, StorageError> {
-    let (mut position, mut due) = segment.batch_before(disk, around, offset)?;
+    let (mut position, mut expected) = segment.batch_before(disk, context, offset)?;
     let mut chunk = Bytes::new();
     let mut chunk_at = position;
     loop {
         if let Some(damage) = segment.damage_at(position) {
-            (position, due) = (damage.until, damage.below);
+            (position, expected) = (damage.end_position, damage.below);
         }
         let skip = usize::try_from(position - chunk_at).unwrap_or(usize::MAX);
         if chunk.len() < skip.saturating_add(BatchHeader::BYTES) {
             let ahead = READ_AHEAD_BYTES;
-            chunk = segment.bytes_at(disk, around.dir, position, ahead)?;
+            chunk = segment.bytes_at(disk, context.dir, position, ahead)?;
             chunk_at = position;
         }
         let header = &chunk[usize::try_from(position - chunk_at).unwrap_or(0)..];
         let Ok(header) = BatchHeader::parse(header) else {
             return Ok(None);
         };
-        if header.base_offset != due || due > offset || header.next_offset() <= due {
+        if header.base_offset != expected || expected > offset || header.next_offset() <= expected {
             return Ok(None);
         }
         if header.next_offset() > offset {
             return Ok(Some((position, header)));
         }
         position += header.total_bytes() as u64;
-        due = header.next_offset();
+        expected = header.next_offset();
     }
 }

@@ -1,35 +1,34 @@
-//! The brokers a data directory belongs to, and which of them vote.
+//! The brokers that a data directory belongs to, and which of them are quorum voters.
 //!
-//! Written before a broker starts for the first time, so that the next start of the whole cluster brings back
-//! the same brokers with the same voters. Knows directories, not addresses.
+//! It is written before a broker starts for the first time, so that the next start of the cluster brings back the same
+//! brokers and voters. It holds no addresses.
 
 use std::path::Path;
 
 use klar_base::ids::BrokerId;
 
-use super::beside::read_file;
-use super::disk::{Disk, Synced, replace};
+use super::aux_files::read_file;
+use super::disk::{Disk, SyncMode, replace};
 use super::error::StorageError;
-use super::format::{self, Fields, FormatError};
-use super::segment::known_version;
+use super::format::{self, FieldReader, FormatError};
+use super::segment::ignore_if_damaged;
 
 const ROSTER_FILE: &str = "brokers";
-/// What a broker's directory is called before its number.
-const BROKER_DIR: &str = "broker-";
+const BROKER_DIR_PREFIX: &str = "broker-";
 
-/// Who belongs to a cluster, by number.
+/// The members of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Roster {
+pub struct BrokerRoster {
     pub brokers: Vec<BrokerId>,
-    /// Who votes for the controller. They stay the same for as long as the cluster exists.
+    /// The voters of the controller quorum. They never change.
     pub voters: Vec<BrokerId>,
 }
 
-impl Roster {
+impl BrokerRoster {
     /// Brokers 1 to `count`, of whom the first few vote.
-    pub fn new(count: u32, voters: u32) -> Roster {
+    pub fn new(count: u32, voters: u32) -> BrokerRoster {
         let first = |count| (1..=count).filter_map(|n| i32::try_from(n).ok().map(BrokerId));
-        Roster {
+        BrokerRoster {
             brokers: first(count).collect(),
             voters: first(count.min(voters)).collect(),
         }
@@ -43,17 +42,17 @@ impl Roster {
 
     /// Reads the directory's roster. A directory without one was used by as many brokers as have directories
     /// in it, and all of those voted; `None` when there are none.
-    pub fn load(disk: &mut dyn Disk, root: &Path) -> Result<Option<Roster>, StorageError> {
+    pub fn load(disk: &mut dyn Disk, root: &Path) -> Result<Option<BrokerRoster>, StorageError> {
         let path = root.join(ROSTER_FILE);
         let bytes = read_file(disk, &path)?;
         let Some(bytes) = bytes else {
-            return Roster::of_directories(disk, root);
+            return BrokerRoster::from_directories(disk, root);
         };
-        let opened = format::open(format::MAGIC_ROSTER, &bytes).and_then(Roster::decode);
+        let opened = format::open(format::MAGIC_ROSTER, &bytes).and_then(BrokerRoster::decode);
         let cause = opened.as_ref().err().map(FormatError::to_string);
-        match known_version(Some(opened), &path)? {
+        match ignore_if_damaged(Some(opened), &path)? {
             Some(roster) => Ok(Some(roster)),
-            // Who voted cannot be found out from anything else, and guessing could elect two controllers.
+            // Nothing else records the voters, and guessing could elect two controllers.
             None => Err(StorageError::Damaged {
                 path,
                 cause: cause.unwrap_or_default(),
@@ -72,32 +71,35 @@ impl Roster {
         }
         let file = format::seal(format::MAGIC_ROSTER, &body);
         let path = root.join(ROSTER_FILE);
-        replace(disk, &path, &file, Synced::Yes).map_err(StorageError::io("write", &path))
+        replace(disk, &path, &file, SyncMode::Yes).map_err(StorageError::io("write", &path))
     }
 
-    pub(super) fn decode(body: &[u8]) -> Result<Roster, FormatError> {
-        let mut fields = Fields::new(body);
+    pub(super) fn decode(body: &[u8]) -> Result<BrokerRoster, FormatError> {
+        let mut fields = FieldReader::new(body);
         let mut list = || -> Result<Vec<BrokerId>, FormatError> {
             let count = fields.u32()?;
             (0..count).map(|_| Ok(BrokerId(fields.i32()?))).collect()
         };
         let (brokers, voters) = (list()?, list()?);
         if brokers.is_empty() || voters.is_empty() || !fields.is_empty() {
-            return Err(FormatError::Value);
+            return Err(FormatError::InvalidValue);
         }
-        Ok(Roster { brokers, voters })
+        Ok(BrokerRoster { brokers, voters })
     }
 
-    fn of_directories(disk: &mut dyn Disk, root: &Path) -> Result<Option<Roster>, StorageError> {
+    fn from_directories(
+        disk: &mut dyn Disk,
+        root: &Path,
+    ) -> Result<Option<BrokerRoster>, StorageError> {
         let entries = disk.list(root).map_err(StorageError::io("list", root))?;
         let mut brokers: Vec<BrokerId> = entries
             .into_iter()
             .filter(|entry| entry.is_dir)
-            .filter_map(|entry| entry.name.strip_prefix(BROKER_DIR)?.parse().ok())
+            .filter_map(|entry| entry.name.strip_prefix(BROKER_DIR_PREFIX)?.parse().ok())
             .map(BrokerId)
             .collect();
         brokers.sort_unstable();
-        Ok((!brokers.is_empty()).then(|| Roster {
+        Ok((!brokers.is_empty()).then(|| BrokerRoster {
             voters: brokers.clone(),
             brokers,
         }))
@@ -114,12 +116,12 @@ mod tests {
         let mut disk = MemoryDisk::default();
         let root = Path::new("/d");
         disk.create_dir_all(root).unwrap();
-        assert_eq!(Roster::load(&mut disk, root).unwrap(), None);
-        let mut roster = Roster::new(7, 5);
+        assert_eq!(BrokerRoster::load(&mut disk, root).unwrap(), None);
+        let mut roster = BrokerRoster::new(7, 5);
         assert_eq!(roster.voters.len(), 5);
         roster.brokers.push(roster.next_broker());
         roster.save(&mut disk, root).unwrap();
-        let loaded = Roster::load(&mut disk, root).unwrap().unwrap();
+        let loaded = BrokerRoster::load(&mut disk, root).unwrap().unwrap();
         assert_eq!(loaded, roster);
         assert_eq!(loaded.next_broker(), BrokerId(9));
     }
@@ -130,8 +132,8 @@ mod tests {
         let root = Path::new("/d");
         disk.create_dir_all(&root.join("broker-1")).unwrap();
         disk.create_dir_all(&root.join("broker-x")).unwrap();
-        let loaded = Roster::load(&mut disk, root).unwrap();
-        assert_eq!(loaded, Some(Roster::new(1, 5)));
+        let loaded = BrokerRoster::load(&mut disk, root).unwrap();
+        assert_eq!(loaded, Some(BrokerRoster::new(1, 5)));
     }
 
     #[test]
@@ -140,7 +142,7 @@ mod tests {
         let root = Path::new("/d");
         disk.create_dir_all(root).unwrap();
         let path = root.join(ROSTER_FILE);
-        replace(&mut disk, &path, b"KLARROST not really", Synced::Yes).unwrap();
-        assert!(Roster::load(&mut disk, root).is_err());
+        replace(&mut disk, &path, b"KLARROST not really", SyncMode::Yes).unwrap();
+        assert!(BrokerRoster::load(&mut disk, root).is_err());
     }
 }

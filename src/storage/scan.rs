@@ -1,39 +1,38 @@
-//! Classifies the bytes of a segment file: whole batches, damage, or a tail to cut.
+//! Classifies the bytes of a segment file as valid batches, damage, or a torn tail to truncate.
 //!
-//! The rules (docs/storage.md, "Opening"): at or above the recovery point the log ends after the last whole batch in order.
-//! Below it nothing is ever cut: bytes that do not parse as the next batch form a damaged range of offsets and bytes, and
-//! reading continues at the next whole batch after it. A whole batch is one of format 2 whose CRC-32C holds, whose offsets
-//! continue the log without a gap, and whose leader epoch is the one the epoch cache has for it, or not smaller than the
-//! one before.
+//! The rules (docs/storage.md, "Opening"): at or above the recovery point the log ends after the last valid batch.
+//! Below it nothing is ever truncated: bytes that do not parse as the next batch form a damaged range, and reading
+//! continues at the next valid batch. A batch is valid if it has format 2, its CRC-32C matches, its offsets continue
+//! the log without a gap, and its leader epoch is the one in the epoch cache or not smaller than the previous one.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_wire::records::{BatchError, BatchHeader, BatchView};
 use thiserror::Error;
 
 use super::disk::Disk;
-use super::epochs::Epochs;
+use super::epochs::LeaderEpochCache;
 
 /// Bytes read from a segment at once while scanning.
 const WINDOW_BYTES: usize = 1024 * 1024;
 
 /// Why the bytes at a position are not the next batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub enum Fault {
+pub enum ScanFault {
     #[error(transparent)]
     Batch(#[from] BatchError),
     #[error("its CRC-32C does not match")]
-    Crc,
-    #[error("a batch at offset {found} lies where offset {expected} belongs")]
+    CrcMismatch,
+    #[error("found a batch at offset {found} where offset {expected} was expected")]
     OutOfOrder { expected: Offset, found: Offset },
     #[error("a batch ends before it begins or beyond its segment")]
-    Offsets,
-    #[error("leader epoch {found} lies where {expected} belongs")]
-    Epoch {
+    InvalidOffsets,
+    #[error("found leader epoch {found} where {expected} was expected")]
+    WrongEpoch {
         expected: LeaderEpoch,
         found: LeaderEpoch,
     },
@@ -43,19 +42,19 @@ pub enum Fault {
 
 /// A range of a log that cannot be served.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Damage {
+pub struct DamagedRange {
     /// First offset that is lost.
     pub from: Offset,
-    /// First offset behind the damage.
+    /// The first offset after the damage.
     pub below: Offset,
     /// Byte position of the damage in its segment.
     pub position: u64,
-    /// Byte position behind the damage.
-    pub until: u64,
+    /// The byte position after the damage.
+    pub end_position: u64,
     pub cause: String,
 }
 
-/// What a scan holds the bytes against.
+/// What a scan validates the batches against.
 pub struct ScanRules<'a> {
     /// Offset the first batch must have.
     pub base: Offset,
@@ -64,32 +63,31 @@ pub struct ScanRules<'a> {
     /// First offset of the next segment, if there is one.
     pub next_base: Option<Offset>,
     /// Epochs known from the checkpoint.
-    pub epochs: Option<&'a Epochs>,
+    pub epochs: Option<&'a LeaderEpochCache>,
     /// Epoch of the batch before this segment.
     pub epoch_before: LeaderEpoch,
-    /// Bytes of compressed records that may be unpacked to see how late they are; beyond that, headers are believed.
-    pub unpack_bytes: usize,
+    /// How many bytes may be decompressed to verify timestamps; beyond that, headers are trusted.
+    pub decompression_budget: usize,
 }
 
-/// What a scan found.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Scanned {
+pub struct ScanResult {
     /// One past the last offset that is there or known to be lost.
     pub end: Offset,
     /// Bytes of the file that stay.
     pub bytes: u64,
-    pub damages: Vec<Damage>,
-    /// The file goes on behind `bytes`, with what is no whole batch: cut it.
-    pub cut: Option<Fault>,
-    /// The last bytes that stay are damaged: nothing may be appended to this file.
-    pub closed: bool,
+    pub damages: Vec<DamagedRange>,
+    /// Set if the file continues after `bytes` with something other than a valid batch, which must be truncated.
+    pub torn_tail: Option<ScanFault>,
+    /// Nothing may be appended to such a file.
+    pub ends_in_damage: bool,
     pub last_epoch: LeaderEpoch,
     /// Leader epochs and the first offset each was seen at.
     pub epoch_starts: Vec<(LeaderEpoch, Offset)>,
 }
 
 /// Reads a file in large pieces, at any position.
-pub struct Window<'a> {
+pub struct FileWindow<'a> {
     disk: &'a mut dyn Disk,
     path: PathBuf,
     len: u64,
@@ -97,10 +95,10 @@ pub struct Window<'a> {
     bytes: Bytes,
 }
 
-impl<'a> Window<'a> {
+impl<'a> FileWindow<'a> {
     /// A window over the first `len` bytes of the file.
-    pub fn new(disk: &'a mut dyn Disk, path: &Path, len: u64) -> Window<'a> {
-        Window {
+    pub fn new(disk: &'a mut dyn Disk, path: &Path, len: u64) -> FileWindow<'a> {
+        FileWindow {
             disk,
             path: path.to_owned(),
             len,
@@ -143,8 +141,8 @@ impl<'a> Window<'a> {
     }
 }
 
-impl Scanned {
-    fn note_epoch(&mut self, header: &BatchHeader) {
+impl ScanResult {
+    fn record_epoch(&mut self, header: &BatchHeader) {
         self.last_epoch = header.leader_epoch;
         let newest = self.epoch_starts.last();
         if newest.is_none_or(|(epoch, _)| *epoch < header.leader_epoch) {
@@ -157,29 +155,30 @@ impl Scanned {
 /// Scans a whole segment file of `len` bytes; `on_batch` sees each whole batch, its position and the latest timestamp
 /// of its records, `None` if they were not read.
 pub fn scan(
-    window: &mut Window<'_>,
+    window: &mut FileWindow<'_>,
     rules: &ScanRules<'_>,
     mut on_batch: impl FnMut(u64, &BatchHeader, Option<i64>),
-) -> io::Result<Scanned> {
+) -> io::Result<ScanResult> {
     let len = window.len;
-    let mut unpack_bytes = rules.unpack_bytes;
-    let mut found = Scanned {
+    let mut decompression_budget = rules.decompression_budget;
+    let mut found = ScanResult {
         end: rules.base,
         last_epoch: rules.epoch_before,
-        ..Scanned::default()
+        ..ScanResult::default()
     };
     while found.bytes < len {
-        match whole_batch(window, rules, &found, &mut unpack_bytes)? {
+        match next_valid_batch(window, rules, &found, &mut decompression_budget)? {
             Ok((header, latest_ms)) => {
                 on_batch(found.bytes, &header, latest_ms);
                 found.bytes += header.total_bytes() as u64;
                 found.end = header.next_offset();
-                found.note_epoch(&header);
+                found.record_epoch(&header);
             }
             Err(fault)
-                if found.end >= rules.recovery_point && !planted(Plant::TakesTornTailForDamage) =>
+                if found.end >= rules.recovery_point
+                    && !is_planted(PlantedBug::TakesTornTailForDamage) =>
             {
-                found.cut = Some(fault);
+                found.torn_tail = Some(fault);
                 return Ok(found);
             }
             Err(fault) => skip_damage(window, rules, &mut found, fault)?,
@@ -187,26 +186,26 @@ pub fn scan(
     }
     let due = rules.next_base.unwrap_or(rules.recovery_point);
     if found.end < due.min(rules.recovery_point) {
-        lose_rest(rules, &mut found, Fault::Missing, len);
+        mark_rest_damaged(rules, &mut found, ScanFault::Missing, len);
     }
     Ok(found)
 }
 
-/// The batch at the end of what was found so far, if it is whole and continues the log, and its latest timestamp.
-fn whole_batch(
-    window: &mut Window<'_>,
+/// The next batch and its max timestamp, if it is valid and continues the log.
+fn next_valid_batch(
+    window: &mut FileWindow<'_>,
     rules: &ScanRules<'_>,
-    found: &Scanned,
-    unpack_bytes: &mut usize,
-) -> io::Result<Result<(BatchHeader, Option<i64>), Fault>> {
+    found: &ScanResult,
+    decompression_budget: &mut usize,
+) -> io::Result<Result<(BatchHeader, Option<i64>), ScanFault>> {
     let expected = found.end;
     let batch = match window.batch(found.bytes)? {
         Ok(batch) => batch,
-        Err(error) => return Ok(Err(Fault::Batch(error))),
+        Err(error) => return Ok(Err(ScanFault::Batch(error))),
     };
     let checked = check_batch(&batch, rules, expected, found.last_epoch);
     Ok(checked.map(|()| {
-        let latest_ms = batch.latest_timestamp(unpack_bytes);
+        let latest_ms = batch.latest_timestamp(decompression_budget);
         (*batch.header(), latest_ms)
     }))
 }
@@ -216,10 +215,10 @@ fn check_batch(
     rules: &ScanRules<'_>,
     expected: Offset,
     epoch_before: LeaderEpoch,
-) -> Result<(), Fault> {
+) -> Result<(), ScanFault> {
     let header = batch.header();
     if header.base_offset != expected {
-        return Err(Fault::OutOfOrder {
+        return Err(ScanFault::OutOfOrder {
             expected,
             found: header.base_offset,
         });
@@ -229,47 +228,47 @@ fn check_batch(
         .next_base
         .is_none_or(|next| header.next_offset() <= next);
     if !ends_in_order || !fits {
-        return Err(Fault::Offsets);
+        return Err(ScanFault::InvalidOffsets);
     }
-    if !batch.crc_ok() && !planted(Plant::SkipsCrc) {
-        return Err(Fault::Crc);
+    if !batch.crc_ok() && !is_planted(PlantedBug::SkipsCrc) {
+        return Err(ScanFault::CrcMismatch);
     }
     check_epoch(header.leader_epoch, expected, epoch_before, rules)
 }
 
-/// Below the recovery point a batch has the very epoch the cache knows. Above it the cache may be older
-/// than the batches, but never newer. In front of the log start it knows nothing.
+/// Below the recovery point a batch must have exactly the cached epoch. Above it the cache may be older than the
+/// batches, but never newer. The cache has no epochs before the log start.
 fn check_epoch(
     found: LeaderEpoch,
     offset: Offset,
     epoch_before: LeaderEpoch,
     rules: &ScanRules<'_>,
-) -> Result<(), Fault> {
+) -> Result<(), ScanFault> {
     let known = rules.epochs.map(|epochs| epochs.at(offset));
     let known = known.filter(|epoch| *epoch != LeaderEpoch::NONE);
     let expected = known.map_or(epoch_before, |known| known.max(epoch_before));
     let exact = known.is_some() && offset < rules.recovery_point;
     if found < expected || exact && found != expected {
-        Err(Fault::Epoch { expected, found })
+        Err(ScanFault::WrongEpoch { expected, found })
     } else {
         Ok(())
     }
 }
 
-/// Notes the damage at the end of what was found, and goes on behind it if anything whole is there.
+/// Records a damaged range and skips to the next valid batch, if there is one.
 fn skip_damage(
-    window: &mut Window<'_>,
+    window: &mut FileWindow<'_>,
     rules: &ScanRules<'_>,
-    found: &mut Scanned,
-    fault: Fault,
+    found: &mut ScanResult,
+    fault: ScanFault,
 ) -> io::Result<()> {
-    match next_whole(window, rules, found)? {
+    match find_batch_after_damage(window, rules, found)? {
         Some((position, base)) => {
-            found.damages.push(Damage {
+            found.damages.push(DamagedRange {
                 from: found.end,
                 below: base,
                 position: found.bytes,
-                until: position,
+                end_position: position,
                 cause: fault.to_string(),
             });
             found.bytes = position;
@@ -277,36 +276,36 @@ fn skip_damage(
         }
         None => {
             let len = window.len;
-            lose_rest(rules, found, fault, len);
+            mark_rest_damaged(rules, found, fault, len);
         }
     }
     Ok(())
 }
 
 /// Everything from here to the end of the segment is damaged.
-fn lose_rest(rules: &ScanRules<'_>, found: &mut Scanned, fault: Fault, len: u64) {
+fn mark_rest_damaged(rules: &ScanRules<'_>, found: &mut ScanResult, fault: ScanFault, len: u64) {
     let due = rules.next_base.unwrap_or(rules.recovery_point);
     let below = due.min(rules.recovery_point).max(found.end);
     if below > found.end {
-        found.damages.push(Damage {
+        found.damages.push(DamagedRange {
             from: found.end,
             below,
             position: found.bytes,
-            until: len,
+            end_position: len,
             cause: fault.to_string(),
         });
     }
     found.end = below;
     found.bytes = len;
-    found.closed = true;
+    found.ends_in_damage = true;
 }
 
-/// The first whole batch behind the damage: where the damaged batch says it ends, or else anywhere.
-/// Only a batch that begins at or below the recovery point counts: above it the log has no gaps.
-fn next_whole(
-    window: &mut Window<'_>,
+/// Finds the first valid batch after the damage: where the damaged batch claims to end, or else anywhere. It must begin
+/// at or below the recovery point, because above it the log has no gaps.
+fn find_batch_after_damage(
+    window: &mut FileWindow<'_>,
     rules: &ScanRules<'_>,
-    found: &Scanned,
+    found: &ScanResult,
 ) -> io::Result<Option<(u64, Offset)>> {
     let declared = BatchHeader::parse(window.at(found.bytes, BatchHeader::BYTES)?);
     if let Ok(header) = declared {
@@ -317,7 +316,7 @@ fn next_whole(
     }
     let mut position = found.bytes + 1;
     while position + (BatchHeader::BYTES as u64) <= window.len {
-        let candidates = likely_starts(window.at(position, BatchHeader::BYTES)?, rules, found);
+        let candidates = next_candidate(window.at(position, BatchHeader::BYTES)?, rules, found);
         let (skip, likely) = candidates;
         position += skip;
         if likely {
@@ -331,7 +330,7 @@ fn next_whole(
 }
 
 /// How many bytes to skip to the first place that could begin a batch, and whether there is one.
-fn likely_starts(bytes: &[u8], rules: &ScanRules<'_>, found: &Scanned) -> (u64, bool) {
+fn next_candidate(bytes: &[u8], rules: &ScanRules<'_>, found: &ScanResult) -> (u64, bool) {
     let places = (bytes.len() + 1).saturating_sub(BatchHeader::BYTES);
     for at in 0..places {
         if bytes[at + 16] != BatchHeader::MAGIC as u8 {
@@ -347,9 +346,9 @@ fn likely_starts(bytes: &[u8], rules: &ScanRules<'_>, found: &Scanned) -> (u64, 
 }
 
 fn resumes_at(
-    window: &mut Window<'_>,
+    window: &mut FileWindow<'_>,
     rules: &ScanRules<'_>,
-    found: &Scanned,
+    found: &ScanResult,
     position: u64,
 ) -> io::Result<Option<Offset>> {
     if position >= window.len {

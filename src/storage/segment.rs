@@ -1,9 +1,9 @@
-//! One segment of a log: a file of record batches and the two indexes over it.
+//! One segment of a log: a file of record batches and its two indexes.
 //!
-//! Only the last segment grows; its index entries live in memory until it is sealed. Batches are read through a shared map
-//! of the file, and bytes handed out that way are never truncated in place. Batches read back from the file are checked
-//! against their CRC-32C once per start of the program; what was appended since counts as checked. Indexes that do not
-//! check out are rebuilt from the batches.
+//! Only the active segment grows; its index entries stay in memory until it is sealed. Batches are read through a
+//! shared memory map, and bytes handed out that way are never truncated in place. Batches read from the file are
+//! checked against their CRC-32C once per process; newly appended ones count as checked. Invalid indexes are rebuilt
+//! from the batches.
 
 use std::path::{Path, PathBuf};
 
@@ -11,236 +11,242 @@ use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, Time};
 use klar_wire::records::{BatchHeader, BatchView};
 
-use super::aborted::{self, AbortedList};
-use super::beside::read_file;
-use super::disk::{Disk, Synced, replace};
-use super::epochs::Epochs;
+use super::aborted::{self, AbortedIndex};
+use super::aux_files::read_file;
+use super::disk::{Disk, SyncMode, replace};
+use super::epochs::LeaderEpochCache;
 use super::error::StorageError;
 use super::format::FormatError;
-use super::offset_index::{self, HeaderTimes, SegmentFacts};
-use super::scan::{Damage, ScanRules, Window, scan};
+use super::offset_index::{self, HeaderTimestamps, SegmentSummary};
+use super::scan::{DamagedRange, FileWindow, ScanRules, scan};
 use super::time_index;
 
-/// File name endings of a segment.
-pub const LOG: &str = "log";
-pub const OFFSET_INDEX: &str = "index";
-pub const TIME_INDEX: &str = "timeindex";
-pub const ABORTED: &str = "txnindex";
+/// File name extensions of a segment.
+pub const LOG_EXT: &str = "log";
+pub const OFFSET_INDEX_EXT: &str = "index";
+pub const TIME_INDEX_EXT: &str = "timeindex";
+pub const TXN_INDEX_EXT: &str = "txnindex";
 /// Every file a segment may have, the records first.
-pub const FILES: [&str; 4] = [LOG, OFFSET_INDEX, TIME_INDEX, ABORTED];
+pub const SEGMENT_EXTS: [&str; 4] = [LOG_EXT, OFFSET_INDEX_EXT, TIME_INDEX_EXT, TXN_INDEX_EXT];
 
-/// Separately checked byte ranges a segment remembers; beyond this the smallest is checked again.
-const CHECKED_RANGES: usize = 16;
+/// How many CRC-checked byte ranges a segment remembers. Beyond this the smallest is forgotten.
+const MAX_CHECKED_RANGES: usize = 16;
 
 /// A segment's file: base offset in 20 digits, as Kafka names it.
-pub fn file(dir: &Path, base: Offset, ending: &str) -> PathBuf {
-    dir.join(format!("{:020}.{ending}", base.0))
+pub fn segment_path(dir: &Path, base: Offset, extension: &str) -> PathBuf {
+    dir.join(format!("{:020}.{extension}", base.0))
 }
 
-/// One segment.
 #[derive(Debug)]
 pub struct Segment {
-    pub facts: SegmentFacts,
-    pub damages: Vec<Damage>,
-    /// The file ends in damage: nothing may be appended to it.
-    pub closed: bool,
+    pub summary: SegmentSummary,
+    pub damaged_ranges: Vec<DamagedRange>,
+    /// Nothing may be appended to such a segment.
+    pub ends_in_damage: bool,
     /// When this run first appended to it.
-    pub grows_since: Option<Time>,
+    pub first_append_at: Option<Time>,
     /// When it was last appended to, if this run has done that or has asked the disk.
-    pub written: Option<Time>,
-    pub aborted: AbortedList,
-    indexes: Indexes,
-    /// The index entries are not in the files as they are in memory.
+    pub last_write_at: Option<Time>,
+    pub aborted: AbortedIndex,
+    indexes: IndexState,
+    /// The index entries in memory differ from those in the files.
     unsaved: bool,
     checked: Vec<(u64, u64)>,
-    /// End of the bytes that readers were given; they may still hold them.
-    lent: u64,
+    /// The end of the bytes that were handed to readers, who may still hold them.
+    shared_until: u64,
 }
 
 /// Where the index entries are.
 #[derive(Debug)]
-enum Indexes {
-    /// In files not looked at yet; bytes of entries as the file sizes say.
+enum IndexState {
+    /// In files that have not been validated; the sizes of the entries are derived from the file sizes.
     Unknown {
         offset: usize,
         time: usize,
     },
-    /// In files that checked out: bytes of entries in each.
+    /// In validated files, with the size of the entries in each.
     Files {
         offset: usize,
         time: usize,
     },
-    Memory(Box<Entries>),
+    Memory(Box<IndexBuffers>),
 }
 
 /// Index entries in memory.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub struct Entries {
+pub struct IndexBuffers {
     pub offset: Vec<u8>,
     pub time: Vec<u8>,
-    /// Log bytes since the last entry.
-    since: u64,
+    bytes_since_entry: u64,
 }
 
 /// What a segment needs to know of its log.
 #[derive(Clone, Copy)]
-pub struct Surroundings<'a> {
+pub struct SegmentContext<'a> {
     pub dir: &'a Path,
-    pub epochs: &'a Epochs,
+    pub epochs: &'a LeaderEpochCache,
     pub index_interval_bytes: u32,
 }
 
-impl Entries {
-    /// Enters a batch at `position` of the segment `facts` describes, the batch included.
-    fn on_batch(&mut self, position: u64, header: &BatchHeader, facts: &SegmentFacts, every: u32) {
-        if self.since >= u64::from(every) {
-            let relative = relative(facts.base, header.base_offset);
+impl IndexBuffers {
+    /// Adds index entries for the batch at `position` if they are due. `summary` already includes the batch.
+    fn on_batch(
+        &mut self,
+        position: u64,
+        header: &BatchHeader,
+        summary: &SegmentSummary,
+        index_interval: u32,
+    ) {
+        if self.bytes_since_entry >= u64::from(index_interval) {
+            let relative = relative_offset(summary.base, header.base_offset);
             offset_index::push(&mut self.offset, relative, position as u32);
-            let latest = relative_last(facts);
-            time_index::push(&mut self.time, facts.max_timestamp_ms, latest);
-            self.since = 0;
+            let latest = relative_max_timestamp_offset(summary);
+            time_index::push(&mut self.time, summary.max_timestamp_ms, latest);
+            self.bytes_since_entry = 0;
         }
-        self.since += header.total_bytes() as u64;
+        self.bytes_since_entry += header.total_bytes() as u64;
     }
 }
 
-/// How far an offset lies behind the segment's first. A segment spans less than 2³² offsets; what damaged files
-/// say beyond that is held to it, because index entries are hints that are checked against the batches.
-fn relative(base: Offset, offset: Offset) -> u32 {
+/// An offset relative to the segment's base. Values from damaged files are clamped to the 2³² offsets that a segment
+/// can span; index entries are only hints that are checked against the batches.
+fn relative_offset(base: Offset, offset: Offset) -> u32 {
     (offset.0.saturating_sub(base.0)).clamp(0, i64::from(u32::MAX)) as u32
 }
 
-fn relative_last(facts: &SegmentFacts) -> u32 {
-    relative(facts.base, facts.max_timestamp_at)
+fn relative_max_timestamp_offset(summary: &SegmentSummary) -> u32 {
+    relative_offset(summary.base, summary.max_timestamp_at)
 }
 
-/// Adds a batch to the facts of its segment. `latest`: the latest timestamp of its records, `None` if they were not
+/// Adds a batch to its segment's summary. `latest` is the max timestamp of its records, or `None` if they were not
 /// read.
-fn note_batch(facts: &mut SegmentFacts, header: &BatchHeader, latest: Option<i64>) {
+fn add_to_summary(summary: &mut SegmentSummary, header: &BatchHeader, latest: Option<i64>) {
     let latest_ms = latest.unwrap_or(header.max_timestamp_ms);
-    if facts.bytes == 0 {
-        facts.first_timestamp_ms = latest_ms;
+    if summary.bytes == 0 {
+        summary.first_timestamp_ms = latest_ms;
     }
-    if latest_ms > facts.max_timestamp_ms {
-        facts.max_timestamp_ms = latest_ms;
-        facts.max_timestamp_at = header.last_offset();
+    if latest_ms > summary.max_timestamp_ms {
+        summary.max_timestamp_ms = latest_ms;
+        summary.max_timestamp_at = header.last_offset();
     }
     if latest.is_none() {
-        facts.header_times = HeaderTimes::Unchecked;
-    } else if latest_ms != header.max_timestamp_ms && facts.header_times == HeaderTimes::Right {
-        facts.header_times = HeaderTimes::Wrong;
+        summary.header_timestamps = HeaderTimestamps::Unchecked;
+    } else if latest_ms != header.max_timestamp_ms
+        && summary.header_timestamps == HeaderTimestamps::Correct
+    {
+        summary.header_timestamps = HeaderTimestamps::Wrong;
     }
-    facts.has_markers |= header.is_control() && header.has_producer();
-    facts.end = header.next_offset();
-    facts.bytes += header.total_bytes() as u64;
+    summary.has_markers |= header.is_control() && header.has_producer();
+    summary.end = header.next_offset();
+    summary.bytes += header.total_bytes() as u64;
 }
 
 impl Segment {
     /// A segment without a record, ready to grow.
     pub fn new(base: Offset) -> Segment {
-        let mut segment = Segment::known(SegmentFacts::empty(base), |_| 0);
-        segment.indexes = Indexes::Memory(Box::default());
+        let mut segment = Segment::from_summary(SegmentSummary::empty(base), |_| 0);
+        segment.indexes = IndexState::Memory(Box::default());
         segment
     }
 
-    /// A segment whose facts are known and whose files were not looked at; `len_of` says how long the
-    /// file with an ending is.
-    pub fn known(facts: SegmentFacts, len_of: impl Fn(&str) -> u64) -> Segment {
-        let entries = |ending, footer| (len_of(ending) as usize).saturating_sub(footer);
+    /// A segment with a known summary whose files have not been read. `len_of` returns the size of the file with an
+    /// extension.
+    pub fn from_summary(summary: SegmentSummary, len_of: impl Fn(&str) -> u64) -> Segment {
+        let entries = |extension, footer| (len_of(extension) as usize).saturating_sub(footer);
         Segment {
-            facts,
-            damages: Vec::new(),
-            closed: false,
-            grows_since: None,
-            written: None,
-            aborted: AbortedList::unknown(facts.has_markers),
-            indexes: Indexes::Unknown {
-                offset: entries(OFFSET_INDEX, offset_index::FOOTER_BYTES),
-                time: entries(TIME_INDEX, time_index::FOOTER_BYTES),
+            summary,
+            damaged_ranges: Vec::new(),
+            ends_in_damage: false,
+            first_append_at: None,
+            last_write_at: None,
+            aborted: AbortedIndex::unscanned(summary.has_markers),
+            indexes: IndexState::Unknown {
+                offset: entries(OFFSET_INDEX_EXT, offset_index::FOOTER_BYTES),
+                time: entries(TIME_INDEX_EXT, time_index::FOOTER_BYTES),
             },
             unsaved: false,
             checked: Vec::new(),
-            lent: 0,
+            shared_until: 0,
         }
     }
 
     pub fn path(&self, dir: &Path) -> PathBuf {
-        file(dir, self.facts.base, LOG)
+        segment_path(dir, self.summary.base, LOG_EXT)
     }
 
-    /// Scans the file as `rules` say and builds the segment anew. The file is not changed: the second
-    /// value says whether it must be cut to `facts.bytes`, and why.
-    pub fn scanned(
+    /// Builds a segment by scanning its file. The file is not changed: the scan result says whether it must be
+    /// truncated to `summary.bytes`, and why.
+    pub fn from_scan(
         disk: &mut dyn Disk,
         path: &Path,
         len: u64,
         rules: &ScanRules<'_>,
         index_interval_bytes: u32,
-    ) -> Result<(Segment, super::scan::Scanned), StorageError> {
-        let mut facts = SegmentFacts::empty(rules.base);
-        let mut entries = Entries::default();
-        let mut window = Window::new(disk, path, len);
+    ) -> Result<(Segment, super::scan::ScanResult), StorageError> {
+        let mut summary = SegmentSummary::empty(rules.base);
+        let mut entries = IndexBuffers::default();
+        let mut window = FileWindow::new(disk, path, len);
         let found = scan(&mut window, rules, |position, header, latest| {
-            // Behind damage the positions go on where the file does.
-            facts.bytes = position;
-            note_batch(&mut facts, header, latest);
-            entries.on_batch(position, header, &facts, index_interval_bytes);
+            // After a damaged range, continue from the actual file position.
+            summary.bytes = position;
+            add_to_summary(&mut summary, header, latest);
+            entries.on_batch(position, header, &summary, index_interval_bytes);
         })
         .map_err(StorageError::io("read", path))?;
-        facts.end = found.end;
-        facts.bytes = found.bytes;
+        summary.end = found.end;
+        summary.bytes = found.bytes;
         let segment = Segment {
-            facts,
-            damages: found.damages.clone(),
-            closed: found.closed,
-            grows_since: None,
-            written: None,
-            aborted: AbortedList::unread(facts.has_markers),
-            indexes: Indexes::Memory(Box::new(entries)),
+            summary,
+            damaged_ranges: found.damages.clone(),
+            ends_in_damage: found.ends_in_damage,
+            first_append_at: None,
+            last_write_at: None,
+            aborted: AbortedIndex::after_scan(summary.has_markers),
+            indexes: IndexState::Memory(Box::new(entries)),
             unsaved: true,
             checked: vec![(0, found.bytes)],
-            lent: 0,
+            shared_until: 0,
         };
         Ok((segment, found))
     }
 
-    /// Enters a batch that was written at the end of the file. `latest`: the latest timestamp of its records,
-    /// `None` if they were not read.
-    pub fn appended(
+    /// Records a batch that was appended to the file. `latest` is the max timestamp of its records, or `None` if they
+    /// were not read.
+    pub fn on_append(
         &mut self,
         now: Time,
         header: &BatchHeader,
         latest: Option<i64>,
         index_interval_bytes: u32,
     ) {
-        let position = self.facts.bytes;
+        let position = self.summary.bytes;
         self.unsaved = true;
-        self.grows_since.get_or_insert(now);
-        self.written = Some(now);
-        note_batch(&mut self.facts, header, latest);
-        self.mark_checked(position, self.facts.bytes);
-        if let Indexes::Memory(entries) = &mut self.indexes {
-            entries.on_batch(position, header, &self.facts, index_interval_bytes);
+        self.first_append_at.get_or_insert(now);
+        self.last_write_at = Some(now);
+        add_to_summary(&mut self.summary, header, latest);
+        self.mark_checked(position, self.summary.bytes);
+        if let IndexState::Memory(entries) = &mut self.indexes {
+            entries.on_batch(position, header, &self.summary, index_interval_bytes);
         }
     }
 
     /// Brings the index entries into memory so that the segment can grow.
-    pub fn prepare_to_grow(
+    pub fn prepare_for_append(
         &mut self,
         disk: &mut dyn Disk,
-        around: Surroundings<'_>,
+        context: SegmentContext<'_>,
     ) -> Result<(), StorageError> {
-        if matches!(self.indexes, Indexes::Memory(_)) {
+        if matches!(self.indexes, IndexState::Memory(_)) {
             return Ok(());
         }
-        if self.facts.bytes == 0 {
-            self.indexes = Indexes::Memory(Box::default());
+        if self.summary.bytes == 0 {
+            self.indexes = IndexState::Memory(Box::default());
             return Ok(());
         }
-        self.find_indexes(disk, around)?;
-        if let Indexes::Files { .. } = self.indexes {
-            let entries = self.entries(disk, around)?;
-            self.indexes = Indexes::Memory(Box::new(entries));
+        self.validate_indexes(disk, context)?;
+        if let IndexState::Files { .. } = self.indexes {
+            let entries = self.entries(disk, context)?;
+            self.indexes = IndexState::Memory(Box::new(entries));
         }
         Ok(())
     }
@@ -252,36 +258,36 @@ impl Segment {
         dir: &Path,
         sealed: bool,
     ) -> Result<(), StorageError> {
-        let Indexes::Memory(entries) = &mut self.indexes else {
+        let IndexState::Memory(entries) = &mut self.indexes else {
             return Ok(());
         };
         if !self.unsaved && !sealed {
             return Ok(());
         }
-        let base = self.facts.base;
-        if let AbortedList::Memory(list) = &self.aborted
-            && self.facts.has_markers
+        let base = self.summary.base;
+        if let AbortedIndex::Memory(list) = &self.aborted
+            && self.summary.has_markers
         {
-            // Before the index, whose facts say that there is such a file.
-            aborted::write(disk, dir, (base, self.facts.end), list)?;
+            // Write it before the offset index, whose summary says that this file exists.
+            aborted::write(disk, dir, (base, self.summary.end), list)?;
         }
-        if self.facts.max_timestamp_ms >= 0 {
-            let latest = relative_last(&self.facts);
-            time_index::push(&mut entries.time, self.facts.max_timestamp_ms, latest);
+        if self.summary.max_timestamp_ms >= 0 {
+            let latest = relative_max_timestamp_offset(&self.summary);
+            time_index::push(&mut entries.time, self.summary.max_timestamp_ms, latest);
         }
-        let time_path = file(dir, base, TIME_INDEX);
+        let time_path = segment_path(dir, base, TIME_INDEX_EXT);
         let time = time_index::seal(&entries.time);
-        replace(disk, &time_path, &time, Synced::No)
+        replace(disk, &time_path, &time, SyncMode::No)
             .map_err(StorageError::io("write", &time_path))?;
-        let path = file(dir, base, OFFSET_INDEX);
-        let offset = offset_index::seal(&entries.offset, &self.facts);
-        replace(disk, &path, &offset, Synced::No).map_err(StorageError::io("write", &path))?;
+        let path = segment_path(dir, base, OFFSET_INDEX_EXT);
+        let offset = offset_index::seal(&entries.offset, &self.summary);
+        replace(disk, &path, &offset, SyncMode::No).map_err(StorageError::io("write", &path))?;
         self.unsaved = false;
-        if sealed && matches!(self.aborted, AbortedList::Memory(_)) {
-            self.aborted = AbortedList::unknown(self.facts.has_markers);
+        if sealed && matches!(self.aborted, AbortedIndex::Memory(_)) {
+            self.aborted = AbortedIndex::unscanned(self.summary.has_markers);
         }
         if sealed {
-            self.indexes = Indexes::Files {
+            self.indexes = IndexState::Files {
                 offset: entries.offset.len(),
                 time: entries.time.len(),
             };
@@ -289,14 +295,13 @@ impl Segment {
         Ok(())
     }
 
-    /// Whether the index files do not hold what memory does.
-    pub fn owes_indexes(&self) -> bool {
+    pub fn has_unsaved_indexes(&self) -> bool {
         self.unsaved
     }
 
     /// Whether either index of the growing segment has no room for another entry in `limit` bytes.
     pub fn indexes_full(&self, limit: u64) -> bool {
-        let Indexes::Memory(entries) = &self.indexes else {
+        let IndexState::Memory(entries) = &self.indexes else {
             return false;
         };
         let full = |bytes: usize, entry: usize| bytes > 0 && (bytes + entry) as u64 > limit;
@@ -305,49 +310,50 @@ impl Segment {
             || full(entries.time.len(), 2 * time_index::ENTRY_BYTES)
     }
 
-    /// Looks at the index files and rebuilds the entries from the batches if they do not check out.
-    fn find_indexes(
+    /// Validates the index files, and rebuilds the entries from the batches if they are invalid.
+    fn validate_indexes(
         &mut self,
         disk: &mut dyn Disk,
-        around: Surroundings<'_>,
+        context: SegmentContext<'_>,
     ) -> Result<(), StorageError> {
-        if !matches!(self.indexes, Indexes::Unknown { .. }) {
+        if !matches!(self.indexes, IndexState::Unknown { .. }) {
             return Ok(());
         }
-        match checked_indexes(disk, around.dir, &self.facts)? {
-            Some((offset, time)) => self.indexes = Indexes::Files { offset, time },
-            None => self.examine(disk, around)?,
+        match checked_indexes(disk, context.dir, &self.summary)? {
+            Some((offset, time)) => self.indexes = IndexState::Files { offset, time },
+            None => self.verify(disk, context)?,
         }
         Ok(())
     }
 
-    /// Reads the whole file, finds all damage in it, sees how late its records are and rebuilds the index entries in
-    /// memory. The offsets and bytes the segment is known to hold do not change.
-    pub fn examine(
+    /// Scans the whole file to find all damage, verify timestamps and rebuild the index entries in memory. The
+    /// segment's offsets and size do not change.
+    pub fn verify(
         &mut self,
         disk: &mut dyn Disk,
-        around: Surroundings<'_>,
+        context: SegmentContext<'_>,
     ) -> Result<(), StorageError> {
-        let path = self.path(around.dir);
+        let path = self.path(context.dir);
         let rules = ScanRules {
-            base: self.facts.base,
-            recovery_point: self.facts.end,
-            next_base: Some(self.facts.end),
-            epochs: Some(around.epochs),
+            base: self.summary.base,
+            recovery_point: self.summary.end,
+            next_base: Some(self.summary.end),
+            epochs: Some(context.epochs),
             epoch_before: LeaderEpoch::NONE,
-            unpack_bytes: self.unpack_bytes(),
+            decompression_budget: self.decompression_budget(),
         };
-        let every = around.index_interval_bytes;
-        let (fresh, _) = Segment::scanned(disk, &path, self.facts.bytes, &rules, every)?;
-        self.facts = SegmentFacts {
-            end: self.facts.end,
-            bytes: self.facts.bytes,
-            ..fresh.facts
+        let index_interval = context.index_interval_bytes;
+        let (fresh, _) =
+            Segment::from_scan(disk, &path, self.summary.bytes, &rules, index_interval)?;
+        self.summary = SegmentSummary {
+            end: self.summary.end,
+            bytes: self.summary.bytes,
+            ..fresh.summary
         };
         self.indexes = fresh.indexes;
         self.unsaved = true;
-        self.damages = fresh.damages;
-        self.checked = vec![(0, self.facts.bytes)];
+        self.damaged_ranges = fresh.damaged_ranges;
+        self.checked = vec![(0, self.summary.bytes)];
         Ok(())
     }
 
@@ -355,23 +361,23 @@ impl Segment {
     pub fn entries(
         &mut self,
         disk: &mut dyn Disk,
-        around: Surroundings<'_>,
-    ) -> Result<Entries, StorageError> {
-        self.find_indexes(disk, around)?;
+        context: SegmentContext<'_>,
+    ) -> Result<IndexBuffers, StorageError> {
+        self.validate_indexes(disk, context)?;
         let (offset, time) = match &self.indexes {
-            Indexes::Memory(entries) => return Ok((**entries).clone()),
-            Indexes::Files { offset, time } => (*offset, *time),
-            Indexes::Unknown { .. } => (0, 0),
+            IndexState::Memory(entries) => return Ok((**entries).clone()),
+            IndexState::Files { offset, time } => (*offset, *time),
+            IndexState::Unknown { .. } => (0, 0),
         };
-        let mut read = |ending, len| {
-            let path = file(around.dir, self.facts.base, ending);
+        let mut read = |extension, len| {
+            let path = segment_path(context.dir, self.summary.base, extension);
             let bytes = disk.read_shared(&path, 0, len);
             bytes.map_err(StorageError::io("read", &path))
         };
-        Ok(Entries {
-            offset: read(OFFSET_INDEX, offset)?.to_vec(),
-            time: read(TIME_INDEX, time)?.to_vec(),
-            since: 0,
+        Ok(IndexBuffers {
+            offset: read(OFFSET_INDEX_EXT, offset)?.to_vec(),
+            time: read(TIME_INDEX_EXT, time)?.to_vec(),
+            bytes_since_entry: 0,
         })
     }
 
@@ -379,22 +385,22 @@ impl Segment {
     pub fn batch_before(
         &mut self,
         disk: &mut dyn Disk,
-        around: Surroundings<'_>,
+        context: SegmentContext<'_>,
         offset: Offset,
     ) -> Result<(u64, Offset), StorageError> {
-        self.find_indexes(disk, around)?;
-        let relative = relative(self.facts.base, offset);
+        self.validate_indexes(disk, context)?;
+        let relative = relative_offset(self.summary.base, offset);
         let (relative, position) = match &self.indexes {
-            Indexes::Memory(entries) => offset_index::at_or_before(&entries.offset, relative),
-            Indexes::Files { offset, .. } => {
-                let path = file(around.dir, self.facts.base, OFFSET_INDEX);
+            IndexState::Memory(entries) => offset_index::at_or_before(&entries.offset, relative),
+            IndexState::Files { offset, .. } => {
+                let path = segment_path(context.dir, self.summary.base, OFFSET_INDEX_EXT);
                 let entries = disk.read_shared(&path, 0, *offset);
                 let entries = entries.map_err(StorageError::io("read", &path))?;
                 offset_index::at_or_before(&entries, relative)
             }
-            Indexes::Unknown { .. } => (0, 0),
+            IndexState::Unknown { .. } => (0, 0),
         };
-        let first = self.facts.base + i64::from(relative);
+        let first = self.summary.base + i64::from(relative);
         Ok((u64::from(position), first))
     }
 
@@ -402,43 +408,45 @@ impl Segment {
     pub fn indexed_after(
         &mut self,
         disk: &mut dyn Disk,
-        around: Surroundings<'_>,
+        context: SegmentContext<'_>,
         offset: Offset,
     ) -> Result<Option<Offset>, StorageError> {
-        self.find_indexes(disk, around)?;
-        let relative = relative(self.facts.base, offset);
+        self.validate_indexes(disk, context)?;
+        let relative = relative_offset(self.summary.base, offset);
         let found = match &self.indexes {
-            Indexes::Memory(entries) => offset_index::at_or_after(&entries.offset, relative),
-            Indexes::Files { offset, .. } => {
-                let path = file(around.dir, self.facts.base, OFFSET_INDEX);
+            IndexState::Memory(entries) => offset_index::at_or_after(&entries.offset, relative),
+            IndexState::Files { offset, .. } => {
+                let path = segment_path(context.dir, self.summary.base, OFFSET_INDEX_EXT);
                 let entries = disk.read_shared(&path, 0, *offset);
                 let entries = entries.map_err(StorageError::io("read", &path))?;
                 offset_index::at_or_after(&entries, relative)
             }
-            Indexes::Unknown { .. } => None,
+            IndexState::Unknown { .. } => None,
         };
-        Ok(found.map(|relative| self.facts.base + i64::from(relative)))
+        Ok(found.map(|relative| self.summary.base + i64::from(relative)))
     }
 
-    /// An offset with nothing as late as `timestamp_ms` before it in this segment.
-    pub fn all_earlier_before(
+    /// An offset before which all records of this segment are older than `timestamp_ms`.
+    pub fn timestamp_search_start(
         &mut self,
         disk: &mut dyn Disk,
-        around: Surroundings<'_>,
+        context: SegmentContext<'_>,
         timestamp_ms: i64,
     ) -> Result<Offset, StorageError> {
-        self.find_indexes(disk, around)?;
+        self.validate_indexes(disk, context)?;
         let relative = match &self.indexes {
-            Indexes::Memory(entries) => time_index::all_earlier_up_to(&entries.time, timestamp_ms),
-            Indexes::Files { time, .. } => {
-                let path = file(around.dir, self.facts.base, TIME_INDEX);
+            IndexState::Memory(entries) => {
+                time_index::all_earlier_up_to(&entries.time, timestamp_ms)
+            }
+            IndexState::Files { time, .. } => {
+                let path = segment_path(context.dir, self.summary.base, TIME_INDEX_EXT);
                 let entries = disk.read_shared(&path, 0, *time);
                 let entries = entries.map_err(StorageError::io("read", &path))?;
                 time_index::all_earlier_up_to(&entries, timestamp_ms)
             }
-            Indexes::Unknown { .. } => 0,
+            IndexState::Unknown { .. } => 0,
         };
-        Ok(self.facts.base + i64::from(relative))
+        Ok(self.summary.base + i64::from(relative))
     }
 
     /// Bytes from `position` on, shared with the file where the disk can.
@@ -449,7 +457,7 @@ impl Segment {
         position: u64,
         len: usize,
     ) -> Result<Bytes, StorageError> {
-        let left = self.facts.bytes.saturating_sub(position);
+        let left = self.summary.bytes.saturating_sub(position);
         let len = usize::try_from(left).map_or(len, |left| left.min(len));
         if len == 0 {
             return Ok(Bytes::new());
@@ -457,36 +465,38 @@ impl Segment {
         let path = self.path(dir);
         let bytes = disk.read_shared(&path, position, len);
         let bytes = bytes.map_err(StorageError::io("read", &path))?;
-        self.lent = self.lent.max(position + bytes.len() as u64);
+        self.shared_until = self.shared_until.max(position + bytes.len() as u64);
         Ok(bytes)
     }
 
-    /// Takes over what readers may hold of this segment's file as it was before it was cut to `bytes`.
-    pub fn keep_lent(&mut self, before: &Segment, bytes: u64) {
-        self.lent = before.lent.min(bytes);
+    /// Carries over which bytes readers may hold from the segment as it was before its truncation to `bytes`.
+    pub fn inherit_shared_range(&mut self, before: &Segment, bytes: u64) {
+        self.shared_until = before.shared_until.min(bytes);
     }
 
-    /// Whether readers may hold bytes at or behind `position`, so that the file must not end there in place.
-    pub fn lent_beyond(&self, position: u64) -> bool {
-        self.lent > position
+    /// Whether readers may hold bytes at or after `position`, so that the file must not be truncated there in place.
+    pub fn is_shared_beyond(&self, position: u64) -> bool {
+        self.shared_until > position
     }
 
-    /// Byte position behind the last batch or damage before `end`, which must be a boundary.
+    /// The byte position after the last batch or damaged range before `end`, which must be a boundary.
     pub fn byte_end_of(
         &mut self,
         disk: &mut dyn Disk,
-        around: Surroundings<'_>,
+        context: SegmentContext<'_>,
         end: Offset,
     ) -> Result<u64, StorageError> {
-        let damage = self.damages.iter().find(|damage| damage.from == end);
+        let damage = self.damaged_ranges.iter().find(|damage| damage.from == end);
         if let Some(damage) = damage {
             return Ok(damage.position);
         }
-        let (mut position, _) = self.batch_before(disk, around, end)?;
-        let path = self.path(around.dir);
-        let mut window = Window::new(disk, &path, self.facts.bytes);
+        let (mut position, _) = self.batch_before(disk, context, end)?;
+        let path = self.path(context.dir);
+        let mut window = FileWindow::new(disk, &path, self.summary.bytes);
         loop {
-            position = self.damage_at(position).map_or(position, |d| d.until);
+            position = self
+                .damage_at(position)
+                .map_or(position, |d| d.end_position);
             let header = window.at(position, BatchHeader::BYTES);
             let header = header.map_err(StorageError::io("read", &path))?;
             match BatchHeader::parse(header) {
@@ -498,22 +508,22 @@ impl Segment {
         }
     }
 
-    /// Whether the batch at `position` may be given out: its bytes were checked before, or are now.
-    pub fn is_sound(&mut self, position: u64, batch: &BatchView<'_>) -> bool {
+    /// Whether the CRC of the batch at `position` matches. Each byte range is checked only once.
+    pub fn check_crc(&mut self, position: u64, batch: &BatchView<'_>) -> bool {
         let until = position + batch.bytes().len() as u64;
         let known = |range: &(u64, u64)| range.0 <= position && until <= range.1;
         if self.checked.iter().any(known) {
             return true;
         }
-        let sound = batch.crc_ok();
-        if sound {
+        let valid = batch.crc_ok();
+        if valid {
             self.mark_checked(position, until);
         }
-        sound
+        valid
     }
 
-    /// The file may not hold what was written to it.
-    pub fn doubt(&mut self) {
+    /// Call when the file may not contain what was written to it.
+    pub fn clear_checked_ranges(&mut self) {
         self.checked.clear();
     }
 
@@ -522,7 +532,7 @@ impl Segment {
         match touching {
             Some(range) => range.1 = until,
             None => {
-                if self.checked.len() >= CHECKED_RANGES {
+                if self.checked.len() >= MAX_CHECKED_RANGES {
                     let smallest = (0..self.checked.len())
                         .min_by_key(|n| self.checked[*n].1 - self.checked[*n].0)
                         .expect("there are ranges");
@@ -534,57 +544,61 @@ impl Segment {
     }
 
     /// The damage that begins or lies at a byte position.
-    pub fn damage_at(&self, position: u64) -> Option<&Damage> {
-        let inside = |damage: &&Damage| (damage.position..damage.until).contains(&position);
-        self.damages.iter().find(inside)
+    pub fn damage_at(&self, position: u64) -> Option<&DamagedRange> {
+        let inside =
+            |damage: &&DamagedRange| (damage.position..damage.end_position).contains(&position);
+        self.damaged_ranges.iter().find(inside)
     }
 
-    /// Bytes of entries in the offset index and in the time index; of files not looked at yet as their size says.
+    /// The size of the entries in the offset index and the time index. For files that were not validated, it is derived
+    /// from the file size.
     pub fn index_bytes(&self) -> (usize, usize) {
         match &self.indexes {
-            Indexes::Memory(entries) => (entries.offset.len(), entries.time.len()),
-            Indexes::Files { offset, time } | Indexes::Unknown { offset, time } => (*offset, *time),
+            IndexState::Memory(entries) => (entries.offset.len(), entries.time.len()),
+            IndexState::Files { offset, time } | IndexState::Unknown { offset, time } => {
+                (*offset, *time)
+            }
         }
     }
 
-    /// The index files may not be there: they are made anew when somebody needs them.
+    /// Call when the index files may be missing. They are rebuilt on demand.
     pub fn forget_indexes(&mut self) {
-        self.indexes = Indexes::Unknown { offset: 0, time: 0 };
-        self.aborted = AbortedList::unread(self.facts.has_markers);
+        self.indexes = IndexState::Unknown { offset: 0, time: 0 };
+        self.aborted = AbortedIndex::after_scan(self.summary.has_markers);
         self.unsaved = false;
     }
 }
 
-/// Bytes of entries in the two index files of a segment, if both check out and belong to it.
+/// The size of the entries in a segment's two index files, if both are valid and belong to it.
 fn checked_indexes(
     disk: &mut dyn Disk,
     dir: &Path,
-    facts: &SegmentFacts,
+    summary: &SegmentSummary,
 ) -> Result<Option<(usize, usize)>, StorageError> {
-    match read_facts(disk, dir, facts.base)? {
-        Some((found, offset)) if found == *facts => {
-            let path = file(dir, facts.base, TIME_INDEX);
+    match read_summary(disk, dir, summary.base)? {
+        Some((found, offset)) if found == *summary => {
+            let path = segment_path(dir, summary.base, TIME_INDEX_EXT);
             let time = read_file(disk, &path)?;
             let time = time.map(|time| time_index::open(&time));
-            Ok(known_version(time, &path)?.map(|time| (offset, time)))
+            Ok(ignore_if_damaged(time, &path)?.map(|time| (offset, time)))
         }
         _ => Ok(None),
     }
 }
 
-/// What a segment's index file says it holds, if it checks out; and the bytes of its entries.
-pub fn read_facts(
+/// The summary in a segment's index file and the size of its entries, if the file is valid.
+pub fn read_summary(
     disk: &mut dyn Disk,
     dir: &Path,
     base: Offset,
-) -> Result<Option<(SegmentFacts, usize)>, StorageError> {
-    let path = file(dir, base, OFFSET_INDEX);
+) -> Result<Option<(SegmentSummary, usize)>, StorageError> {
+    let path = segment_path(dir, base, OFFSET_INDEX_EXT);
     let bytes = read_file(disk, &path)?;
-    known_version(bytes.map(|bytes| offset_index::open(&bytes)), &path)
+    ignore_if_damaged(bytes.map(|bytes| offset_index::open(&bytes)), &path)
 }
 
-/// Damage counts as absence, a newer version is refused.
-pub fn known_version<T>(
+/// Treats a damaged file as absent, and a file of a newer version as an error.
+pub fn ignore_if_damaged<T>(
     opened: Option<Result<T, FormatError>>,
     path: &Path,
 ) -> Result<Option<T>, StorageError> {
@@ -607,9 +621,9 @@ mod tests {
 
     /// Found by fuzzing: an index whose checksum is right said that the newest record lies outside its segment.
     #[test]
-    fn an_offset_outside_the_segment_is_held_to_its_span() {
-        assert_eq!(relative(Offset(100), Offset(107)), 7);
-        assert_eq!(relative(Offset(100), Offset(-1)), 0);
-        assert_eq!(relative(Offset(0), Offset(i64::MAX)), u32::MAX);
+    fn an_offset_outside_the_segment_is_clamped() {
+        assert_eq!(relative_offset(Offset(100), Offset(107)), 7);
+        assert_eq!(relative_offset(Offset(100), Offset(-1)), 0);
+        assert_eq!(relative_offset(Offset(0), Offset(i64::MAX)), u32::MAX);
     }
 }

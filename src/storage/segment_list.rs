@@ -20,7 +20,7 @@ impl SegmentList {
 
     /// Bytes of all segments.
     pub fn bytes(&self) -> u64 {
-        self.iter().map(|s| s.facts.bytes).sum()
+        self.iter().map(|s| s.summary.bytes).sum()
     }
 
     pub fn active(&self) -> &Segment {
@@ -31,9 +31,9 @@ impl SegmentList {
         self.last_mut().expect("a log has a segment")
     }
 
-    /// Number of the segment whose range holds `offset`.
-    pub fn segment_of(&self, offset: Offset) -> usize {
-        let after = self.partition_point(|s| s.facts.base <= offset);
+    /// The index of the segment that contains `offset`.
+    pub fn segment_index_for(&self, offset: Offset) -> usize {
+        let after = self.partition_point(|s| s.summary.base <= offset);
         after.saturating_sub(1)
     }
 
@@ -43,7 +43,7 @@ impl SegmentList {
         let sealed = self.len() - 1;
         for segment in &mut self[..sealed] {
             // One that fails is tried again next time: until then it serves from memory.
-            if segment.owes_indexes() && segment.write_indexes(disk, dir, true).is_err() {
+            if segment.has_unsaved_indexes() && segment.write_indexes(disk, dir, true).is_err() {
                 return;
             }
         }

@@ -1,4 +1,4 @@
-//! What a picture shows of a segment.
+//! A segment's offsets and sizes, as reported in a cluster snapshot.
 
 use klar_base::ids::Offset;
 
@@ -6,7 +6,6 @@ use super::offset_index;
 use super::segment::Segment;
 use super::time_index;
 
-/// A segment in numbers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SegmentState {
     pub base_offset: Offset,
@@ -21,18 +20,17 @@ pub struct SegmentState {
 }
 
 impl Segment {
-    /// What a picture shows.
     pub fn state(&self, active: bool) -> SegmentState {
         let (offset, time) = self.index_bytes();
         SegmentState {
-            base_offset: self.facts.base,
-            end_offset: self.facts.end,
-            bytes: self.facts.bytes,
+            base_offset: self.summary.base,
+            end_offset: self.summary.end,
+            bytes: self.summary.bytes,
             index_entries: (offset / offset_index::ENTRY_BYTES) as u32,
             index_bytes: offset as u64,
             time_index_entries: (time / time_index::ENTRY_BYTES) as u32,
             time_index_bytes: time as u64,
-            max_timestamp_ms: self.facts.max_timestamp_ms,
+            max_timestamp_ms: self.summary.max_timestamp_ms,
             active,
         }
     }

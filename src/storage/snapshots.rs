@@ -4,60 +4,66 @@ use std::path::Path;
 
 use klar_base::ids::Offset;
 
-use super::beside::read_file;
+use super::aux_files::read_file;
 use super::disk::Disk;
 use super::error::StorageError;
-use super::log::SNAPSHOT;
-use super::producers::Producers;
-use super::retention::offset_of;
-use super::segment::{self, Segment, file};
+use super::log::SNAPSHOT_EXT;
+use super::producers::ProducerStateTable;
+use super::retention::offset_from_file_name;
+use super::segment::{self, Segment, segment_path};
 use super::sync::SyncState;
 
-/// Producer snapshots kept, by age and by segment: if the newest is torn, the one before it serves.
+/// How many of the newest producer snapshots, and of the newest segments' snapshots, are kept. If the newest is torn,
+/// the previous one is used.
 const SNAPSHOTS_KEPT: usize = 2;
 
-/// What a log's snapshots say of its producers.
+/// The producer state loaded from a snapshot.
 #[derive(Debug, Default)]
-pub(super) struct KnownProducers {
-    pub producers: Producers,
-    /// Where the snapshot was taken; `None` without a sound one.
+pub(super) struct LoadedProducerSnapshot {
+    pub producers: ProducerStateTable,
+    /// The snapshot's offset; `None` if there is no valid snapshot.
     pub at: Option<Offset>,
-    /// Newer ones that are damaged.
+    /// The number of newer snapshots that are damaged.
     pub damaged: u32,
 }
 
-impl KnownProducers {
-    /// The first batch in the files that a snapshot does not know of.
-    pub fn first_unknown(&self, segments: &[Segment]) -> Offset {
-        let first = segments[0].facts.base;
+impl LoadedProducerSnapshot {
+    /// The first offset in the files that a snapshot does not cover.
+    pub fn replay_start(&self, segments: &[Segment]) -> Offset {
+        let first = segments[0].summary.base;
         self.at.map_or(first, |at| at.max(first))
     }
 }
 
 /// Offsets at which there are producer snapshots, in order.
-pub(super) fn snapshots(disk: &mut dyn Disk, dir: &Path) -> Result<Vec<Offset>, StorageError> {
+pub(super) fn snapshot_offsets(
+    disk: &mut dyn Disk,
+    dir: &Path,
+) -> Result<Vec<Offset>, StorageError> {
     let entries = disk.list(dir).map_err(StorageError::io("list", dir))?;
-    let offsets = entries.iter().filter_map(|e| offset_of(&e.name, SNAPSHOT));
+    let offsets = entries
+        .iter()
+        .filter_map(|e| offset_from_file_name(&e.name, SNAPSHOT_EXT));
     Ok(offsets.collect())
 }
 
-/// What the newest sound snapshot not behind `offset` knows of producers.
-pub(super) fn producers_at(
+/// Loads the newest valid producer snapshot at or before `offset`.
+pub(super) fn load_producer_snapshot(
     disk: &mut dyn Disk,
     dir: &Path,
     segments: &[Segment],
     offset: Offset,
-) -> Result<KnownProducers, StorageError> {
-    let mut known = KnownProducers::default();
-    let snapshots = snapshots(disk, dir)?;
+) -> Result<LoadedProducerSnapshot, StorageError> {
+    let mut known = LoadedProducerSnapshot::default();
+    let snapshots = snapshot_offsets(disk, dir)?;
     for at in snapshots.into_iter().rev().filter(|at| *at <= offset) {
-        let path = file(dir, at, SNAPSHOT);
+        let path = segment_path(dir, at, SNAPSHOT_EXT);
         let bytes = read_file(disk, &path)?;
-        let found = bytes.map(|bytes| Producers::from_file(&bytes));
-        if let Some(producers) = segment::known_version(found, &path)? {
+        let found = bytes.map(|bytes| ProducerStateTable::from_file(&bytes));
+        if let Some(producers) = segment::ignore_if_damaged(found, &path)? {
             known.producers = producers;
             known.at = Some(at);
-            if at < segments[0].facts.base {
+            if at < segments[0].summary.base {
                 // Their markers may have been deleted since.
                 known.producers.forget_transactions();
             }
@@ -76,14 +82,14 @@ pub(super) fn drop_old_snapshots(
     segments: &[Segment],
     sync: &mut SyncState,
 ) {
-    let Ok(snapshots) = snapshots(disk, dir) else {
+    let Ok(snapshots) = snapshot_offsets(disk, dir) else {
         return;
     };
     let newest = segments.iter().rev().take(SNAPSHOTS_KEPT);
-    let bases: Vec<Offset> = newest.map(|segment| segment.facts.base).collect();
+    let bases: Vec<Offset> = newest.map(|segment| segment.summary.base).collect();
     let old = snapshots.len().saturating_sub(SNAPSHOTS_KEPT);
     for at in snapshots[..old].iter().filter(|at| !bases.contains(at)) {
-        let path = file(dir, *at, SNAPSHOT);
+        let path = segment_path(dir, *at, SNAPSHOT_EXT);
         let _ = disk.remove(&path);
         sync.paths.remove(&path);
     }

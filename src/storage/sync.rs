@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 
 use klar_base::ids::Offset;
 
-use super::disk::{Disk, Synced, replace};
+use super::disk::{Disk, SyncMode, replace};
 use super::error::StorageError;
-use super::log::{EPOCHS_FILE, Log, LogState, Note, SNAPSHOT, write_log_start};
-use super::segment::{Segment, file};
+use super::log::{EPOCHS_FILE, Log, LogNotice, LogState, SNAPSHOT_EXT, write_log_start};
+use super::segment::{Segment, segment_path};
 use super::snapshots::drop_old_snapshots;
 
 /// What waits for a sync.
@@ -25,8 +25,8 @@ pub(super) struct SyncState {
     pub paths: BTreeSet<PathBuf>,
     /// Grows with every truncation: a sync begun before proves nothing about what came after.
     pub generation: u32,
-    /// Files of the sync that was begun and has not been answered.
-    pub under_way: Option<Vec<PathBuf>>,
+    /// The files of the sync in progress.
+    pub in_progress: Option<Vec<PathBuf>>,
     pub failed: Option<String>,
 }
 
@@ -48,20 +48,20 @@ impl SyncState {
         }
     }
 
-    /// Writes the log start down; it is synced with the log's next sync.
-    pub fn put_log_start(
+    /// Writes the log start checkpoint, to be synced with the log's next sync.
+    pub fn checkpoint_log_start(
         &mut self,
         disk: &mut dyn Disk,
         dir: &Path,
         start: Offset,
     ) -> Result<(), StorageError> {
-        let path = write_log_start(disk, dir, start, Synced::No)?;
+        let path = write_log_start(disk, dir, start, SyncMode::No)?;
         self.note_written(dir, path);
         Ok(())
     }
 }
 
-/// One sync under way: what to sync, and what it will prove.
+/// A sync in progress: the files to sync and the offset that is durable afterwards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SyncTicket {
     /// Files and directories, each to be synced.
@@ -84,18 +84,18 @@ impl Log {
             && (self.sync.recovery_point < self.log_end() || !self.sync.paths.is_empty())
     }
 
-    /// What must be synced to make everything up to the log end safe; `None` if nothing, or while an
-    /// earlier sync is unanswered.
+    /// Begins a sync of everything up to the log end. Returns `None` if there is nothing to sync or a sync is in
+    /// progress.
     pub fn begin_sync(&mut self) -> Option<SyncTicket> {
-        if self.sync.under_way.is_some() || !self.needs_sync() {
+        if self.sync.in_progress.is_some() || !self.needs_sync() {
             return None;
         }
         let mut files: Vec<PathBuf> = std::mem::take(&mut self.sync.paths).into_iter().collect();
         let active = self.segments.active();
-        if active.facts.bytes > 0 && active.facts.end > self.sync.recovery_point {
+        if active.summary.bytes > 0 && active.summary.end > self.sync.recovery_point {
             files.push(active.path(&self.dir));
         }
-        self.sync.under_way = Some(files.clone());
+        self.sync.in_progress = Some(files.clone());
         Some(SyncTicket {
             files,
             upto: self.log_end(),
@@ -103,9 +103,9 @@ impl Log {
         })
     }
 
-    /// How the sync of a ticket went. Call exactly once per ticket.
+    /// Reports the result of a ticket's sync. Call exactly once per ticket.
     pub fn on_synced(&mut self, ticket: &SyncTicket, result: Result<(), String>) {
-        self.sync.under_way = None;
+        self.sync.in_progress = None;
         match result {
             Ok(()) if ticket.generation == self.sync.generation => {
                 let upto = ticket.upto.min(self.log_end());
@@ -117,11 +117,14 @@ impl Log {
         }
     }
 
-    /// Takes no more writes and no more syncs until it is opened again: a sync failed that its records depend on.
+    /// Call when a sync has failed that the log's records depend on. The log accepts no writes or syncs until it is
+    /// reopened.
     pub fn refuse_writes(&mut self, cause: String) {
-        // Of what was appended the kernel may have dropped pages: it is checked when it is read back.
-        self.segments.iter_mut().for_each(Segment::doubt);
-        self.notes.push(Note::WriteFailed {
+        // The kernel may have dropped appended pages, so check them when they are read back.
+        self.segments
+            .iter_mut()
+            .for_each(Segment::clear_checked_ranges);
+        self.notices.push(LogNotice::WriteFailed {
             path: self.dir.clone(),
             cause: format!("a sync failed: {cause}"),
         });
@@ -136,22 +139,22 @@ impl Log {
     /// Syncs everything now, on this thread. Only for rare moments, such as a start or a clean stop.
     pub fn sync_now(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
         self.sync.check_writable(&self.dir)?;
-        // An unanswered sync proves nothing yet: its files are synced here once more.
-        let unanswered = self.sync.under_way.take().unwrap_or_default();
-        self.sync.paths.extend(unanswered);
+        // The result of a sync in progress is unknown, so its files are synced again here.
+        let in_progress = self.sync.in_progress.take().unwrap_or_default();
+        self.sync.paths.extend(in_progress);
         if let Some(ticket) = self.begin_sync() {
             let synced = disk.sync_all(&ticket.files);
-            self.on_synced(&ticket, all_synced(synced));
+            self.on_synced(&ticket, combine_sync_results(synced));
         }
         self.sync.check_writable(&self.dir)
     }
 
-    /// Closes the log at a clean stop and returns what [`Opening::Clean`] needs. Call last; after an error the log must
+    /// Closes the log at a clean stop and returns what [`LogOpenMode::Clean`] needs. Call last; after an error the log must
     /// be opened as unclean.
     pub fn close_clean(&mut self, disk: &mut dyn Disk) -> Result<LogState, StorageError> {
         if let Some(ticket) = self.begin_close(disk)? {
             let synced = disk.sync_all(&ticket.files);
-            self.on_synced(&ticket, all_synced(synced));
+            self.on_synced(&ticket, combine_sync_results(synced));
         }
         self.end_close()
     }
@@ -160,74 +163,79 @@ impl Log {
     /// returns what to sync before [`Log::on_synced`] and [`Log::end_close`].
     pub fn begin_close(&mut self, disk: &mut dyn Disk) -> Result<Option<SyncTicket>, StorageError> {
         self.sync.check_writable(&self.dir)?;
-        if self.sync.under_way.is_some() {
-            // Should it fail, another sync may find nothing left to write and succeed.
+        if self.sync.in_progress.is_some() {
+            // If that sync fails, another one may find nothing left to write and wrongly succeed.
             let path = self.dir.clone();
-            return Err(StorageError::SyncUnanswered { path });
+            return Err(StorageError::SyncInProgress { path });
         }
-        self.finish_cut(disk, self.last_append)?;
-        self.roll_back_torn(disk)?;
-        self.cleaned.finish_merge(disk, &self.dir)?;
+        self.finish_truncation(disk, self.last_append)?;
+        self.roll_back_torn_write(disk)?;
+        self.cleaner.finish_merge(disk, &self.dir)?;
         let dir = self.dir.clone();
-        if self.segments.active().owes_indexes() {
-            self.ready_active(disk)?;
+        if self.segments.active().has_unsaved_indexes() {
+            self.load_active_segment(disk)?;
         }
         self.segments
             .active_mut()
             .write_indexes(disk, &dir, false)?;
         if self.producers.count() > 0 && self.snapshot_at != Some(self.log_end()) {
-            self.write_producers(disk)?;
+            self.write_producer_snapshot(disk)?;
             drop_old_snapshots(disk, &self.dir, &self.segments, &mut self.sync);
         }
-        if self.epochs_ahead {
+        if self.epoch_checkpoint_stale {
             self.write_epochs(disk)?;
         }
         Ok(self.begin_sync())
     }
 
-    /// What [`Opening::Clean`] needs, once everything is synced.
+    /// What [`LogOpenMode::Clean`] needs, once everything is synced.
     pub fn end_close(&self) -> Result<LogState, StorageError> {
         self.sync.check_writable(&self.dir)?;
         Ok(LogState {
             log_start: self.log_start,
             recovery_point: self.sync.recovery_point,
-            segments: self.segments.iter().map(|s| s.facts).collect(),
+            segments: self.segments.iter().map(|s| s.summary).collect(),
             epochs: self.epochs.clone(),
             has_producers: self.producers.count() > 0,
         })
     }
 
     /// Writes the producer snapshot of the log end.
-    pub(super) fn write_producers(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
-        let path = file(&self.dir, self.log_end(), SNAPSHOT);
+    pub(super) fn write_producer_snapshot(
+        &mut self,
+        disk: &mut dyn Disk,
+    ) -> Result<(), StorageError> {
+        let path = segment_path(&self.dir, self.log_end(), SNAPSHOT_EXT);
         let snapshot = self.producers.to_file();
-        replace(disk, &path, &snapshot, Synced::No).map_err(StorageError::io("write", &path))?;
+        replace(disk, &path, &snapshot, SyncMode::No).map_err(StorageError::io("write", &path))?;
         self.snapshot_at = Some(self.log_end());
         self.sync.note_written(&self.dir, path);
         Ok(())
     }
 
-    /// Writes the leader epochs.
+    /// Writes the leader epoch checkpoint.
     ///
-    /// A checkpoint behind the batches does no harm, so it is synced with them. One ahead of them would, once other
-    /// batches stand where its epochs were cut off: that is synced at once.
+    /// A checkpoint that lags the batches is harmless, so it is synced with them. One that lists truncated epochs would
+    /// be wrong once other batches replace them, so it is synced at once.
     pub(super) fn write_epochs(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
         let path = self.dir.join(EPOCHS_FILE);
         let checkpoint = self.epochs.to_file();
-        let synced = if self.epochs_ahead {
-            Synced::Yes
+        let synced = if self.epoch_checkpoint_stale {
+            SyncMode::Yes
         } else {
-            Synced::No
+            SyncMode::No
         };
         replace(disk, &path, &checkpoint, synced).map_err(StorageError::io("write", &path))?;
-        self.epochs_ahead = false;
+        self.epoch_checkpoint_stale = false;
         self.sync.note_written(&self.dir, path);
         Ok(())
     }
 }
 
-/// The results of several syncs as one. A file that is gone was deleted since it was noted.
-pub fn all_synced(synced: impl IntoIterator<Item = io::Result<()>>) -> Result<(), String> {
+/// Combines the results of several syncs. A missing file was deleted meanwhile and is not an error.
+pub fn combine_sync_results(
+    synced: impl IntoIterator<Item = io::Result<()>>,
+) -> Result<(), String> {
     let mut errors = synced.into_iter().filter_map(Result::err);
     let failed = errors.find(|error| error.kind() != io::ErrorKind::NotFound);
     failed.map_or(Ok(()), |error| Err(error.to_string()))

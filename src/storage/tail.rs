@@ -1,7 +1,7 @@
-//! The newest batches of a log, kept in memory as the very bytes that were written.
+//! The tail cache: the newest batches of a log, kept in memory as they were written.
 //!
-//! Followers and consumers that keep up are answered from here without touching the file. Bounded per
-//! log and over all logs that share a [`TailBudget`]; what does not fit is read from the file.
+//! Followers and consumers that keep up are served from here without touching the file. It is bounded per log and
+//! across all logs that share a [`TailBudget`]; what does not fit is read from the file.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,13 +10,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use klar_base::ids::Offset;
 
-/// Bytes of the largest batch that is held for long. Larger ones are read through a map of the file as cheaply, and
-/// their buffers are better used again while they are warm: holding them cost a producer a fifth of its CPU.
-const LARGEST_HELD_BYTES: usize = 64 * 1024;
-/// Bytes all tails together may hold unless told otherwise.
+/// The largest batch that stays cached. Larger ones are just as cheap to read through a memory map, and their buffers
+/// are better reused while warm: caching them cost a producer a fifth of its CPU.
+const MAX_CACHED_BATCH_BYTES: usize = 64 * 1024;
 const DEFAULT_BUDGET_BYTES: usize = 64 * 1024 * 1024;
 
-/// Bytes all tails that share this may hold together.
+/// A byte limit that several tail caches share.
 #[derive(Debug, Clone)]
 pub struct TailBudget {
     used: Arc<AtomicUsize>,
@@ -42,52 +41,52 @@ impl TailBudget {
         self.used.load(Ordering::Relaxed)
     }
 
-    fn take(&self, bytes: usize) -> bool {
+    fn try_reserve(&self, bytes: usize) -> bool {
         let fits = |used: usize| used.checked_add(bytes).filter(|sum| *sum <= self.limit);
         let relaxed = Ordering::Relaxed;
         self.used.fetch_update(relaxed, relaxed, fits).is_ok()
     }
 
-    fn give_back(&self, bytes: usize) {
+    fn release(&self, bytes: usize) {
         self.used.fetch_sub(bytes, Ordering::Relaxed);
     }
 }
 
 /// The newest batches of one log, contiguous and up to its end, or nothing.
 #[derive(Debug)]
-pub struct Tail {
+pub struct TailCache {
     batches: VecDeque<(Offset, Bytes)>,
     bytes: usize,
     budget: TailBudget,
 }
 
-impl Tail {
-    pub fn new(budget: TailBudget) -> Tail {
-        Tail {
+impl TailCache {
+    pub fn new(budget: TailBudget) -> TailCache {
+        TailCache {
             batches: VecDeque::new(),
             bytes: 0,
             budget,
         }
     }
 
-    /// Adds the batch that was just appended; `limit` is what this log may hold. A large one is held only for
-    /// followers that are about to read it, alone, until [`Tail::let_large_go`] or the next one. What is counted are
-    /// the bytes of the batch: whoever appends sees to it that they are at least half of the allocation they lie in.
-    pub fn push(&mut self, base: Offset, batch: Bytes, limit: usize, followed: bool) {
+    /// Adds the batch that was just appended; `limit` is this log's cache size. A large batch is cached only if
+    /// followers are about to fetch it, on its own, until [`TailCache::evict_large`] or the next batch. Only the
+    /// batch's length is counted: the caller ensures that it is at least half of its allocation.
+    pub fn push(&mut self, base: Offset, batch: Bytes, limit: usize, has_followers: bool) {
         let bytes = batch.len();
-        let large = bytes > LARGEST_HELD_BYTES;
+        let large = bytes > MAX_CACHED_BATCH_BYTES;
         if large || self.holds_large() {
-            // A tail with a hole would be worse than none.
+            // The cache must stay contiguous.
             self.clear();
         }
-        if bytes > limit || large && !followed {
+        if bytes > limit || large && !has_followers {
             return self.clear();
         }
         while !self.batches.is_empty() && self.bytes + bytes > limit {
-            self.forget_oldest();
+            self.evict_oldest();
         }
-        while !self.budget.take(bytes) {
-            if !self.forget_oldest() {
+        while !self.budget.try_reserve(bytes) {
+            if !self.evict_oldest() {
                 return;
             }
         }
@@ -95,8 +94,8 @@ impl Tail {
         self.batches.push_back((base, batch));
     }
 
-    /// Lets go of a large batch: everybody it was held for has read it.
-    pub fn let_large_go(&mut self) {
+    /// Evicts a large batch once all followers have fetched it.
+    pub fn evict_large(&mut self) {
         if self.holds_large() {
             self.clear();
         }
@@ -104,18 +103,18 @@ impl Tail {
 
     fn holds_large(&self) -> bool {
         let newest = self.batches.back();
-        newest.is_some_and(|(_, batch)| batch.len() > LARGEST_HELD_BYTES)
+        newest.is_some_and(|(_, batch)| batch.len() > MAX_CACHED_BATCH_BYTES)
     }
 
     /// Batches from the one that holds `from` on: first offset and bytes. `None` if it is not here.
-    pub fn from(&self, from: Offset) -> Option<impl Iterator<Item = &(Offset, Bytes)>> {
+    pub fn batches_from(&self, from: Offset) -> Option<impl Iterator<Item = &(Offset, Bytes)>> {
         let after = self.batches.partition_point(|(base, _)| *base <= from);
         let first = after.checked_sub(1)?;
         Some(self.batches.range(first..))
     }
 
-    /// Where what it holds begins; `None` if that is nothing.
-    pub fn first(&self) -> Option<Offset> {
+    /// The first cached offset.
+    pub fn first_offset(&self) -> Option<Offset> {
         self.batches.front().map(|(base, _)| *base)
     }
 
@@ -124,26 +123,26 @@ impl Tail {
         self.bytes
     }
 
-    /// Lets go of everything: after a truncation, or when nobody appended for a while.
+    /// Empties the cache, after a truncation or when the log is idle.
     pub fn clear(&mut self) {
-        self.budget.give_back(self.bytes);
+        self.budget.release(self.bytes);
         self.bytes = 0;
         self.batches = VecDeque::new();
     }
 
-    fn forget_oldest(&mut self) -> bool {
+    fn evict_oldest(&mut self) -> bool {
         let Some((_, batch)) = self.batches.pop_front() else {
             return false;
         };
         self.bytes -= batch.len();
-        self.budget.give_back(batch.len());
+        self.budget.release(batch.len());
         true
     }
 }
 
-impl Drop for Tail {
+impl Drop for TailCache {
     fn drop(&mut self) {
-        self.budget.give_back(self.bytes);
+        self.budget.release(self.bytes);
     }
 }
 
@@ -158,14 +157,14 @@ mod tests {
     #[test]
     fn the_oldest_go_first_and_the_budget_is_given_back() {
         let budget = TailBudget::new(100);
-        let mut tail = Tail::new(budget.clone());
+        let mut tail = TailCache::new(budget.clone());
         for n in 0..5 {
             tail.push(Offset(n * 10), batch(30), 90, false);
         }
         assert_eq!(budget.used_bytes(), 90);
-        assert!(tail.from(Offset(19)).is_none());
-        assert_eq!(tail.from(Offset(29)).map(Iterator::count), Some(3));
-        let mut other = Tail::new(budget.clone());
+        assert!(tail.batches_from(Offset(19)).is_none());
+        assert_eq!(tail.batches_from(Offset(29)).map(Iterator::count), Some(3));
+        let mut other = TailCache::new(budget.clone());
         other.push(Offset(0), batch(30), 90, false);
         assert_eq!(other.bytes(), 0);
         drop(tail);
@@ -174,22 +173,22 @@ mod tests {
 
     #[test]
     fn a_large_batch_is_held_alone_and_only_for_followers() {
-        const LARGE: usize = LARGEST_HELD_BYTES + 1;
+        const LARGE: usize = MAX_CACHED_BATCH_BYTES + 1;
         let budget = TailBudget::new(4 * LARGE);
-        let mut tail = Tail::new(budget.clone());
+        let mut tail = TailCache::new(budget.clone());
         tail.push(Offset(0), batch(30), LARGE, false);
         tail.push(Offset(1), batch(LARGE), LARGE, false);
         assert_eq!(tail.bytes(), 0);
         tail.push(Offset(2), batch(30), LARGE, true);
         tail.push(Offset(3), batch(LARGE), LARGE, true);
-        assert!(tail.from(Offset(2)).is_none());
-        assert_eq!(tail.from(Offset(3)).map(Iterator::count), Some(1));
+        assert!(tail.batches_from(Offset(2)).is_none());
+        assert_eq!(tail.batches_from(Offset(3)).map(Iterator::count), Some(1));
         tail.push(Offset(4), batch(30), LARGE, true);
-        assert!(tail.from(Offset(3)).is_none());
-        tail.let_large_go();
+        assert!(tail.batches_from(Offset(3)).is_none());
+        tail.evict_large();
         assert_eq!(budget.used_bytes(), 30);
         tail.push(Offset(5), batch(LARGE), LARGE, true);
-        tail.let_large_go();
+        tail.evict_large();
         assert_eq!(budget.used_bytes(), 0);
     }
 }

@@ -5,12 +5,10 @@
 //! to entry, so everything at or before an entry's offset is no later than its timestamp. A sealed file
 //! ends with a footer: number of entries, magic, version, checksum.
 
-use super::format::{self, Fields, FormatError};
-use super::offset_index::partition;
+use super::format::{self, FieldReader, FormatError};
+use super::offset_index::partition_point;
 
-/// Bytes of an entry.
 pub const ENTRY_BYTES: usize = 12;
-/// Bytes of the footer behind the entries.
 pub const FOOTER_BYTES: usize = 20;
 
 const FOOTER_MAGIC: &[u8; 8] = b"KLARTIME";
@@ -26,7 +24,6 @@ pub fn push(entries: &mut Vec<u8>, timestamp_ms: i64, relative: u32) {
     entries.extend_from_slice(&relative.to_be_bytes());
 }
 
-/// Number of entries.
 pub fn count(entries: &[u8]) -> usize {
     entries.len() / ENTRY_BYTES
 }
@@ -42,7 +39,7 @@ pub fn entry(entries: &[u8], n: usize) -> (i64, u32) {
 
 /// Relative offset up to which every record is earlier than `timestamp_ms`; 0 when nothing is known.
 pub fn all_earlier_up_to(entries: &[u8], timestamp_ms: i64) -> u32 {
-    match partition(count(entries), |n| entry(entries, n).0 < timestamp_ms) {
+    match partition_point(count(entries), |n| entry(entries, n).0 < timestamp_ms) {
         0 => 0,
         after => entry(entries, after - 1).1,
     }
@@ -64,19 +61,19 @@ pub fn seal(entries: &[u8]) -> Vec<u8> {
 /// Checks an index file and returns the number of bytes that are entries.
 pub fn open(file: &[u8]) -> Result<usize, FormatError> {
     let Some(entry_bytes) = file.len().checked_sub(FOOTER_BYTES) else {
-        return Err(FormatError::Cut {
+        return Err(FormatError::Truncated {
             have: file.len(),
             need: FOOTER_BYTES,
         });
     };
-    let mut fields = Fields::new(&file[entry_bytes..]);
+    let mut fields = FieldReader::new(&file[entry_bytes..]);
     let count = fields.u32()? as usize;
     if fields.bytes(8)? != FOOTER_MAGIC {
-        return Err(FormatError::Magic(FOOTER_MAGIC));
+        return Err(FormatError::WrongMagic(FOOTER_MAGIC));
     }
     let version = fields.u32()?;
     if !format::crc_matches(file) {
-        return Err(FormatError::Checksum);
+        return Err(FormatError::ChecksumMismatch);
     }
     if version != format::VERSION {
         return Err(FormatError::UnknownVersion {
@@ -87,7 +84,7 @@ pub fn open(file: &[u8]) -> Result<usize, FormatError> {
     if count * ENTRY_BYTES == entry_bytes {
         Ok(entry_bytes)
     } else {
-        Err(FormatError::Value)
+        Err(FormatError::InvalidValue)
     }
 }
 

@@ -7,15 +7,15 @@ use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::{Offset, ProducerEpoch, ProducerId, Time};
 
-use super::format::{Fields, FormatError};
+use super::format::{FieldReader, FormatError};
 
-/// Ended transactions kept apart until their markers are committed. Of more, the two oldest count as one, which holds the
-/// last stable offset back longer than needed, never shorter.
-const ENDED_KEPT: usize = 1_000;
+/// How many ended transactions are tracked until their markers are committed. Beyond that the two oldest are merged,
+/// which can only hold the last stable offset back longer.
+const MAX_UNCOMMITTED_MARKERS: usize = 1_000;
 
 /// A transaction that has records in a log and no committed marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct OpenTransaction {
+pub struct OpenLogTransaction {
     pub producer: ProducerId,
     pub epoch: ProducerEpoch,
     /// Its first record that is still there.
@@ -26,31 +26,32 @@ pub struct OpenTransaction {
 
 /// A transaction whose marker is in the log and may not be committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Ended {
+struct UnreplicatedTransaction {
     first: Offset,
     marker: Offset,
 }
 
-/// What keeps readers of committed records waiting.
+/// The transactions that hold back the last stable offset.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct Transactions {
-    /// The producers of those without a marker, by where they begin.
+pub(super) struct UnstableTransactions {
+    /// The producers of transactions without a marker, by first offset.
     open: BTreeMap<Offset, ProducerId>,
-    /// By their markers.
-    ended: VecDeque<Ended>,
+    /// Sorted by marker offset.
+    ended: VecDeque<UnreplicatedTransaction>,
 }
 
-impl Transactions {
+impl UnstableTransactions {
     pub fn begin(&mut self, first: Offset, producer: ProducerId) {
         self.open.insert(first, producer);
     }
 
-    /// The transaction that began at `first` has its marker. Returns how far committed records could be read if the marker
-    /// were committed: no transaction that ends later begins before that.
+    /// Records the marker of the transaction that began at `first`. Returns the last stable offset once that marker is
+    /// committed: no transaction that ends later begins before it.
     pub fn end(&mut self, first: Offset, marker: Offset) -> Offset {
         self.open.remove(&first);
-        self.ended.push_back(Ended { first, marker });
-        if self.ended.len() > ENDED_KEPT
+        self.ended
+            .push_back(UnreplicatedTransaction { first, marker });
+        if self.ended.len() > MAX_UNCOMMITTED_MARKERS
             && let Some(oldest) = self.ended.pop_front()
             && let Some(next) = self.ended.front_mut()
         {
@@ -83,7 +84,7 @@ impl Transactions {
             .map(|(first, producer)| (*first, *producer))
     }
 
-    pub fn put_ended(&self, out: &mut Vec<u8>) {
+    pub fn encode_ended(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&(self.ended.len() as u32).to_be_bytes());
         for ended in &self.ended {
             out.extend_from_slice(&ended.first.0.to_be_bytes());
@@ -91,14 +92,15 @@ impl Transactions {
         }
     }
 
-    pub fn take_ended(&mut self, fields: &mut Fields<'_>) -> Result<(), FormatError> {
+    pub fn decode_ended(&mut self, fields: &mut FieldReader<'_>) -> Result<(), FormatError> {
         for _ in 0..fields.u32()? {
             let (first, marker) = (Offset(fields.i64()?), Offset(fields.i64()?));
             let last = self.ended.back().map_or(Offset::NONE, |last| last.marker);
             if first >= marker || marker <= last {
-                return Err(FormatError::Value);
+                return Err(FormatError::InvalidValue);
             }
-            self.ended.push_back(Ended { first, marker });
+            self.ended
+                .push_back(UnreplicatedTransaction { first, marker });
         }
         Ok(())
     }
@@ -110,7 +112,7 @@ mod tests {
 
     #[test]
     fn a_transaction_is_open_until_its_marker_is_committed() {
-        let mut transactions = Transactions::default();
+        let mut transactions = UnstableTransactions::default();
         transactions.begin(Offset(10), ProducerId(1));
         transactions.begin(Offset(12), ProducerId(2));
         assert_eq!(transactions.end(Offset(10), Offset(20)), Offset(12));
@@ -126,13 +128,13 @@ mod tests {
 
     #[test]
     fn too_many_uncommitted_markers_hold_readers_back_longer_never_shorter() {
-        let mut transactions = Transactions::default();
-        let count = ENDED_KEPT as i64 + 50;
+        let mut transactions = UnstableTransactions::default();
+        let count = MAX_UNCOMMITTED_MARKERS as i64 + 50;
         for n in 0..count {
             transactions.begin(Offset(2 * n), ProducerId(n));
             transactions.end(Offset(2 * n), Offset(2 * n + 1));
         }
-        assert_eq!(transactions.ended.len(), ENDED_KEPT);
+        assert_eq!(transactions.ended.len(), MAX_UNCOMMITTED_MARKERS);
         for high_watermark in 0..=2 * count {
             let due = high_watermark / 2 * 2;
             let first = transactions.first_unstable(Offset(high_watermark));

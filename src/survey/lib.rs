@@ -1,120 +1,121 @@
-//! What Kafka's protocol reveals of any cluster, asked within a budget. *Pure.*
+//! Polls any Kafka cluster for everything that the protocol reveals, within a request budget. *Pure.*
 //!
-//! A [`Survey`] is a client as a state machine. It lists all names first, and asks for details only of the rows in view.
-//! It keeps one connection to each broker, with one request under way. Every request it can send is a row of
-//! `questions`, and none of them writes.
+//! A [`Survey`] is a client written as a state machine. It lists all names first, and requests details only for the
+//! visible rows. It keeps one connection to each broker, with one request in flight. Every request it can send is an
+//! entry in `probes`, and none of them writes.
 //!
-//! Reading order: `questions` (what is asked), `schedule` and `budget` (when), `lines` (where), `findings` (the result).
+//! Reading order: `probes` (what is requested), `schedule` and `budget` (when), `pool` (where), `model` (the result).
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod budget;
-mod findings;
-mod line;
-mod lines;
-mod questions;
+mod connection;
+mod failures;
+mod model;
+mod pool;
+mod probes;
 mod schedule;
-mod troubles;
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, Time};
-use klar_client::{Action, Address, CallError, LinkId, Machine};
+use klar_client::{BrokerAddress, ClientAction, ClientError, ClientMachine, LinkId};
 use klar_inspect::{
-    Absent, ClusterSnapshot, EventKind, Fact, Failure, Focus, RemoteSnapshot, RemoteState, Sight,
+    ClusterSnapshot, EventKind, FactKind, Failure, MissingFact, RemoteSnapshot, RemoteState,
+    SnapshotFocus, VisibleRows,
 };
 
-use self::budget::Budget;
+use self::budget::RequestBudget;
 pub use self::budget::{MAX_BYTES_PER_S, MAX_REQUESTS_PER_S};
-use self::findings::Findings;
-use self::line::{Answer, Heard};
-use self::lines::Lines;
-use self::questions::{Asking, QUESTIONS, Reading, Subject, Whom};
-use self::schedule::{Schedule, Slot};
+use self::connection::{ProbeResponse, SurveyFrame};
+use self::model::RemoteClusterModel;
+use self::pool::SurveyConnectionPool;
+use self::probes::{PROBES, ProbeDecoder, ProbeEncoder, ProbeSubject, ProbeTarget};
+use self::schedule::{ProbeSchedule, ProbeSlot};
 
-/// Between two looks at the schedule while no answer arrives, milliseconds.
+/// How often the schedule is checked while no response arrives.
 const TICK_MS: i64 = 50;
 
-/// Keeps a picture of one cluster fresh.
+/// Keeps the snapshot of one cluster up to date.
 pub struct Survey {
-    lines: Lines,
-    budget: Budget,
-    schedule: Schedule,
-    findings: Findings,
+    pool: SurveyConnectionPool,
+    budget: RequestBudget,
+    schedule: ProbeSchedule,
+    model: RemoteClusterModel,
     state: RemoteState,
-    /// Nobody looks, so nothing is asked.
-    is_resting: bool,
-    stepped: Time,
-    /// `Findings::changes` at the last call of `take_news`.
-    reported: u64,
+    /// The snapshot is not being read, so no requests are sent.
+    is_suspended: bool,
+    last_step: Time,
+    /// `RemoteClusterModel::changes` at the last call of `take_changed`.
+    reported_changes: u64,
 }
 
 impl Survey {
-    pub fn new(now: Time, bootstrap: Vec<Address>) -> Survey {
+    pub fn new(now: Time, bootstrap: Vec<BrokerAddress>) -> Survey {
         Survey {
-            lines: Lines::new(bootstrap),
-            budget: Budget::default(),
-            schedule: Schedule::default(),
-            findings: Findings::default(),
+            pool: SurveyConnectionPool::new(bootstrap),
+            budget: RequestBudget::default(),
+            schedule: ProbeSchedule::default(),
+            model: RemoteClusterModel::default(),
             state: RemoteState::Connecting {
                 since: now,
                 trouble: None,
             },
-            is_resting: false,
-            stepped: now,
-            reported: 0,
+            is_suspended: false,
+            last_step: now,
+            reported_changes: 0,
         }
     }
 
     /// Call when the window shows other lanes or another record.
-    pub fn set_focus(&mut self, now: Time, focus: Focus) {
-        self.findings.set_focus(now, focus);
+    pub fn set_focus(&mut self, now: Time, focus: SnapshotFocus) {
+        self.model.set_focus(now, focus);
     }
 
     /// Call when the window shows other rows.
-    pub fn set_sight(&mut self, now: Time, sight: Sight) {
-        self.findings.set_sight(now, sight);
+    pub fn set_visible_rows(&mut self, now: Time, visible_rows: VisibleRows) {
+        self.model.set_visible_rows(now, visible_rows);
     }
 
-    /// Call when nobody reads pictures, and again when somebody does.
-    pub fn rest(&mut self, is_resting: bool) {
-        self.is_resting = is_resting;
+    /// Suspends polling while snapshots are not being read, or resumes it.
+    pub fn set_suspended(&mut self, is_suspended: bool) {
+        self.is_suspended = is_suspended;
     }
 
-    /// Call after klar has changed the cluster: asks everything again as soon as the budget allows.
+    /// Call after klar has changed the cluster. It repeats all requests as soon as the budget allows.
     pub fn refresh(&mut self) {
-        let subjects = QUESTIONS.iter().map(|question| question.subject);
-        self.findings.hurried.extend(subjects);
+        let subjects = PROBES.iter().map(|probe| probe.subject);
+        self.model.urgent.extend(subjects);
     }
 
     /// Call after klar has created or deleted a topic, so that it shows before all topics are listed again.
     pub fn expect_change(&mut self, now: Time, topic: &str) {
-        self.findings.expect_change(now, topic);
+        self.model.expect_change(now, topic);
     }
 
     /// Call instead of `on_disconnected` when dialing failed for a known reason.
-    pub fn on_refused(&mut self, now: Time, link: LinkId, failure: Failure, is_final: bool) {
-        self.lines.on_refused(now, link, failure, is_final);
+    pub fn on_dial_failed(&mut self, now: Time, link: LinkId, failure: Failure, is_final: bool) {
+        self.pool.on_dial_failed(now, link, failure, is_final);
     }
 
     pub fn state(&self) -> &RemoteState {
         &self.state
     }
 
-    /// True once after the picture has changed in more than what was spent.
-    pub fn take_news(&mut self) -> bool {
-        std::mem::replace(&mut self.reported, self.findings.changes) != self.findings.changes
+    /// Returns true once after the snapshot has changed in more than the budget usage.
+    pub fn take_changed(&mut self) -> bool {
+        std::mem::replace(&mut self.reported_changes, self.model.changes) != self.model.changes
     }
 
     /// The changes noticed since the last call.
     pub fn take_events(&mut self) -> Vec<EventKind> {
-        std::mem::take(&mut self.findings.events)
+        std::mem::take(&mut self.model.events)
     }
 
-    /// Everything known. The caller adds the cluster's name, its lock and klar's own clients.
-    pub fn picture(&mut self, now: Time) -> (ClusterSnapshot, RemoteSnapshot) {
-        let mut absent = self.schedule.absent();
-        absent.push(Absent {
-            what: Fact::Inside,
+    /// Returns everything that is known. The caller adds the cluster's name, its lock state and klar's own clients.
+    pub fn snapshot(&mut self, now: Time) -> (ClusterSnapshot, RemoteSnapshot) {
+        let mut missing = self.schedule.missing_facts();
+        missing.push(MissingFact {
+            what: FactKind::Inside,
             why: "Kafka's protocol does not report connections, requests or segments".into(),
         });
         let remote = RemoteSnapshot {
@@ -123,61 +124,67 @@ impl Survey {
             security: String::new(),
             state: self.state.clone(),
             unlocked_until: None,
-            spent: self.budget.spent(now),
-            absent,
+            spent: self.budget.usage(now),
+            absent: missing,
             brokers: self
-                .findings
-                .remote_brokers(|id| self.lines.trouble_of(now, id)),
-            described: self.findings.described(),
-            listed: self.findings.listed,
+                .model
+                .remote_brokers(|id| self.pool.broker_error(now, id)),
+            described: self.model.described_groups(),
+            listed: self.model.listed_at,
         };
-        (self.findings.picture(now), remote)
+        (self.model.snapshot(now), remote)
     }
 
     fn is_active(&self) -> bool {
-        !self.is_resting && !matches!(self.state, RemoteState::Refused(_))
+        !self.is_suspended && !matches!(self.state, RemoteState::Refused(_))
     }
 
     fn step(&mut self, now: Time) {
-        self.stepped = now;
-        for slot in self.lines.take_lost(now) {
+        self.last_step = now;
+        for slot in self.pool.take_lost(now) {
             self.schedule.on_lost(now, slot);
-            self.findings.hurried.insert(Subject::Placement);
+            self.model.urgent.insert(ProbeSubject::Placement);
         }
         self.update_state(now);
-        self.findings.forget_unseen(now);
-        self.lines.open(now, &mut self.budget);
+        self.model.expire_details(now);
+        self.pool.maintain(now, &mut self.budget);
         while self.budget.allows(now) {
-            for subject in std::mem::take(&mut self.findings.hurried) {
-                self.schedule.hurry(subject);
+            for subject in std::mem::take(&mut self.model.urgent) {
+                self.schedule.mark_urgent(subject);
             }
-            let Some((slot, link)) = self.most_due(now) else {
+            let Some((slot, link)) = self.most_overdue(now) else {
                 break;
             };
-            self.ask(now, slot, link);
+            self.send_probe(now, slot, link);
         }
     }
 
-    /// The question that has waited longest among those whose connection is free.
-    fn most_due(&self, now: Time) -> Option<(Slot, LinkId)> {
+    /// Returns the most overdue probe among those whose connection is idle.
+    fn most_overdue(&self, now: Time) -> Option<(ProbeSlot, LinkId)> {
         let mut free = Vec::new();
-        let anyone = self.lines.free_home(now);
-        for (row, question) in QUESTIONS.iter().enumerate() {
-            let slot = |broker| Slot { row, broker };
-            match question.whom {
-                Whom::Anyone => free.extend(anyone.map(|link| (slot(None), link))),
-                Whom::Controller => {
-                    let is_it = |(id, _): &(BrokerId, _)| Some(*id) == self.findings.controller;
+        let default_link = self.pool.idle_default(now);
+        for (probe_index, probe) in PROBES.iter().enumerate() {
+            let slot = |broker| ProbeSlot {
+                probe_index,
+                broker,
+            };
+            match probe.target {
+                ProbeTarget::AnyBroker => free.extend(default_link.map(|link| (slot(None), link))),
+                ProbeTarget::Controller => {
+                    let is_controller =
+                        |(id, _): &(BrokerId, _)| Some(*id) == self.model.controller;
                     free.extend(
-                        self.lines
-                            .free()
-                            .find(is_it)
+                        self.pool
+                            .idle_brokers()
+                            .find(is_controller)
                             .map(|(_, link)| (slot(None), link)),
                     );
                 }
-                Whom::Each => {
-                    free.extend(self.lines.free().map(|(id, link)| (slot(Some(id)), link)))
-                }
+                ProbeTarget::EveryBroker => free.extend(
+                    self.pool
+                        .idle_brokers()
+                        .map(|(id, link)| (slot(Some(id)), link)),
+                ),
             }
         }
         let due = free
@@ -186,14 +193,14 @@ impl Survey {
         due.min_by_key(|(slot, _)| self.schedule.due(*slot))
     }
 
-    fn ask(&mut self, now: Time, slot: Slot, link: LinkId) {
-        let question = slot.question();
-        let findings = &mut self.findings;
-        let sent = self.lines.ask(now, link, slot, |writer, version| {
+    fn send_probe(&mut self, now: Time, slot: ProbeSlot, link: LinkId) {
+        let probe = slot.probe();
+        let model = &mut self.model;
+        let sent = self.pool.send(now, link, slot, |writer, version| {
             let broker = slot.broker();
-            (question.ask)(
-                findings,
-                Asking {
+            (probe.encode)(
+                model,
+                ProbeEncoder {
                     now,
                     broker,
                     version,
@@ -204,58 +211,58 @@ impl Survey {
         match sent {
             Ok(true) => {
                 self.budget.count_request(now);
-                self.schedule.on_asked(now, slot);
+                self.schedule.on_sent(now, slot);
             }
             Ok(false) => self.schedule.on_skipped(now, slot),
             Err(error) => {
-                let is_unsupported = matches!(error, CallError::Unsupported { .. });
-                self.findings.has_no_quorum |=
-                    is_unsupported && question.subject == Subject::Quorum;
-                self.schedule.on_unanswerable(now, slot, &error);
+                let is_unsupported = matches!(error, ClientError::Unsupported { .. });
+                self.model.has_no_quorum |= is_unsupported && probe.subject == ProbeSubject::Quorum;
+                self.schedule.on_unsupported(now, slot, &error);
             }
         }
     }
 
-    fn read(&mut self, now: Time, answer: Answer, bytes: usize) {
-        let slot = answer.slot;
-        let before = self.findings.changes;
-        let mut reading = Reading::new(now, slot.broker(), answer.version, answer.reader);
-        let read = (slot.question().read)(&mut self.findings, &mut reading);
-        self.budget.throttle(now, reading.throttle_ms);
-        if reading.is_outdated {
-            self.findings.hurried.insert(Subject::Placement);
+    fn handle_response(&mut self, now: Time, response: ProbeResponse, bytes: usize) {
+        let slot = response.slot;
+        let before = self.model.changes;
+        let mut context = ProbeDecoder::new(now, slot.broker(), response.version, response.reader);
+        let read = (slot.probe().handle)(&mut self.model, &mut context);
+        self.budget.throttle(now, context.throttle_ms);
+        if context.is_metadata_stale {
+            self.model.urgent.insert(ProbeSubject::Placement);
         }
         let unreadable = read
             .err()
-            .map(|error| CallError::Malformed(error.to_string()));
-        match unreadable.or(reading.refusal()) {
-            Some(error) => self.schedule.on_refused(now, slot, bytes, &error),
+            .map(|error| ClientError::Malformed(error.to_string()));
+        match unreadable.or(context.overall_error()) {
+            Some(error) => self.schedule.on_error(now, slot, bytes, &error),
             None => {
-                let has_news = self.findings.changes != before;
-                let every_ms = (slot.question().every_ms)(&self.findings.sight);
+                let changed = self.model.changes != before;
+                let every_ms = (slot.probe().interval_ms)(&self.model.visible_rows);
                 self.schedule
-                    .on_answered(now, slot, bytes, every_ms, has_news);
+                    .on_response(now, slot, bytes, every_ms, changed);
             }
         }
-        if slot.question().fact == Fact::Topics {
-            let addresses = self.findings.addresses();
-            self.schedule.keep_brokers(|id| addresses.contains_key(&id));
-            self.lines.know(&addresses);
+        if slot.probe().fact == FactKind::Topics {
+            let addresses = self.model.addresses();
+            self.schedule
+                .retain_brokers(|id| addresses.contains_key(&id));
+            self.pool.set_brokers(&addresses);
         }
     }
 
     fn update_state(&mut self, now: Time) {
-        let trouble = self.lines.trouble(now);
-        let has_names = self.findings.listed.is_some();
-        let refusal = self.lines.refusal(now, has_names);
+        let trouble = self.pool.current_error(now);
+        let has_names = self.model.listed_at.is_some();
+        let refusal = self.pool.fatal_error(now, has_names);
         let state = match (
-            self.findings.refusal.clone().or(refusal),
+            self.model.fatal_error.clone().or(refusal),
             &self.state,
             trouble,
         ) {
             (Some(refusal), ..) => RemoteState::Refused(refusal),
             (_, RemoteState::Connecting { since, .. }, trouble) if !has_names => {
-                let trouble = trouble.or_else(|| self.schedule.refusal(Subject::Topics));
+                let trouble = trouble.or_else(|| self.schedule.error_for(ProbeSubject::Topics));
                 RemoteState::Connecting {
                     since: *since,
                     trouble,
@@ -272,46 +279,46 @@ impl Survey {
         }
         match (&self.state, &state) {
             (_, RemoteState::Refused(_)) => {
-                self.lines.close_all();
+                self.pool.close_all();
                 self.budget.stop();
             }
             (RemoteState::Lost { .. }, RemoteState::Connected) => self.refresh(),
             _ => {}
         }
         self.state = state;
-        self.findings.changes += 1;
+        self.model.changes += 1;
     }
 }
 
-impl Machine for Survey {
+impl ClientMachine for Survey {
     fn on_connected(&mut self, _: Time, link: LinkId) {
-        self.lines.on_connected(link);
+        self.pool.on_connected(link);
     }
 
     fn on_frame(&mut self, now: Time, link: LinkId, frame: Bytes) {
         let bytes = frame.len();
-        self.budget.count_answer(now, bytes);
-        match self.lines.on_frame(now, link, frame) {
-            Some(Heard::Answer(answer)) => self.read(now, answer, bytes),
-            // Another cluster may answer at this address by now.
-            Some(Heard::Versions) => self.findings.hurried.extend([Subject::Placement]),
+        self.budget.count_response(now, bytes);
+        match self.pool.on_frame(now, link, frame) {
+            Some(SurveyFrame::Response(response)) => self.handle_response(now, response, bytes),
+            // A different cluster may be at this address by now.
+            Some(SurveyFrame::ApiVersions) => self.model.urgent.extend([ProbeSubject::Placement]),
             None => {}
         }
     }
 
     fn on_disconnected(&mut self, now: Time, link: LinkId, why: &str) {
-        self.lines.on_disconnected(now, link, why);
-        self.findings.hurried.insert(Subject::Placement);
+        self.pool.on_disconnected(now, link, why);
+        self.model.urgent.insert(ProbeSubject::Placement);
     }
 
-    fn poll_action(&mut self, now: Time) -> Option<Action> {
-        if self.lines.actions.is_empty() && self.is_active() {
+    fn poll_action(&mut self, now: Time) -> Option<ClientAction> {
+        if self.pool.actions.is_empty() && self.is_active() {
             self.step(now);
         }
-        self.lines.actions.pop_front()
+        self.pool.actions.pop_front()
     }
 
     fn next_wakeup(&self) -> Option<Time> {
-        self.is_active().then(|| self.stepped.plus_ms(TICK_MS))
+        self.is_active().then(|| self.last_step.plus_ms(TICK_MS))
     }
 }

@@ -1,189 +1,186 @@
-//! When each question is asked next: less often while its answer stays the same, is large, or is an error.
+//! Decides when each probe is sent next: less often while its response is unchanged, large, or an error.
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, Time};
-use klar_client::CallError;
-use klar_inspect::{Absent, Fact, Failure, one_line};
+use klar_client::ClientError;
+use klar_inspect::{FactKind, Failure, MissingFact, one_line};
 use klar_wire::ErrorCode;
 
 use super::budget::{backoff_ms, cost_us};
-use super::line::SLOW_MS;
-use super::questions::{QUESTIONS, Question, Subject};
+use super::connection::SLOW_MS;
+use super::probes::{PROBES, ProbeSubject, SurveyProbe};
 
-/// Between an answer and the same question to the same broker, however urgent, milliseconds.
+/// The minimum time between a response and the same probe to the same broker, however urgent.
 const MIN_GAP_MS: i64 = 200;
-/// Until a question that had nothing to ask about is considered again, milliseconds.
+/// The delay before a probe that had nothing to request is considered again.
 const SKIPPED_MS: i64 = 1_000;
-/// Each answer without news adds one interval to the wait, up to this many in all.
+/// Each unchanged response adds one interval to the wait, up to this many intervals in total.
 const MAX_STRETCH: i64 = 4;
-/// One question that repeats gets a tenth of the budget of bytes.
-const SHARES: u64 = 10;
-/// Retriable errors in a row after which the picture reports them.
-const REPORTED_AFTER: u32 = 4;
+/// A repeating probe may use a tenth of the byte budget.
+const BUDGET_SHARES: u64 = 10;
+/// The number of consecutive retriable errors after which the snapshot reports them.
+const REPORT_AFTER_FAILURES: u32 = 4;
 
-/// One question, and the broker it goes to if each broker is asked.
+/// A probe, and its broker if the probe goes to every broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Slot {
-    pub row: usize,
+pub struct ProbeSlot {
+    pub probe_index: usize,
     pub broker: Option<BrokerId>,
 }
 
-impl Slot {
-    pub fn question(self) -> &'static Question {
-        &QUESTIONS[self.row]
+impl ProbeSlot {
+    pub fn probe(self) -> &'static SurveyProbe {
+        &PROBES[self.probe_index]
     }
 
-    /// Kafka's −1 where any broker may answer.
+    /// The slot's broker, or Kafka's −1 if any broker may respond.
     pub fn broker(self) -> BrokerId {
         self.broker.unwrap_or(BrokerId(-1))
     }
 }
 
 #[derive(Default)]
-pub struct Schedule {
-    turns: BTreeMap<Slot, Turn>,
+pub struct ProbeSchedule {
+    timers: BTreeMap<ProbeSlot, ProbeTimer>,
 }
 
 #[derive(Default)]
-struct Turn {
+struct ProbeTimer {
     due: Time,
-    /// Not earlier, even if hurried.
+    /// The earliest time, even if the probe is urgent.
     not_before: Time,
-    is_hurried: bool,
-    /// Answers in a row without news.
+    is_urgent: bool,
+    /// The number of consecutive unchanged responses.
     unchanged: i64,
     failures: u32,
-    refusal: Option<Failure>,
+    error: Option<Failure>,
 }
 
-impl Schedule {
-    pub fn due(&self, slot: Slot) -> Time {
-        match self.turns.get(&slot) {
-            Some(turn) if turn.is_hurried => turn.not_before,
-            Some(turn) => turn.due.max(turn.not_before),
+impl ProbeSchedule {
+    pub fn due(&self, slot: ProbeSlot) -> Time {
+        match self.timers.get(&slot) {
+            Some(timer) if timer.is_urgent => timer.not_before,
+            Some(timer) => timer.due.max(timer.not_before),
             None => Time::default(),
         }
     }
 
-    pub fn hurry(&mut self, subject: Subject) {
-        for (slot, turn) in &mut self.turns {
-            if slot.question().subject == subject {
-                turn.is_hurried = true;
-                turn.unchanged = 0;
+    pub fn mark_urgent(&mut self, subject: ProbeSubject) {
+        for (slot, timer) in &mut self.timers {
+            if slot.probe().subject == subject {
+                timer.is_urgent = true;
+                timer.unchanged = 0;
             }
         }
     }
 
-    /// If the answer is slow, another broker may be asked instead.
-    pub fn on_asked(&mut self, now: Time, slot: Slot) {
-        let turn = self.turns.entry(slot).or_default();
-        turn.is_hurried = false;
-        turn.due = now;
-        turn.not_before = now.plus_ms(SLOW_MS);
+    /// If the response is slow, the probe may be sent to another broker instead.
+    pub fn on_sent(&mut self, now: Time, slot: ProbeSlot) {
+        let timer = self.timers.entry(slot).or_default();
+        timer.is_urgent = false;
+        timer.due = now;
+        timer.not_before = now.plus_ms(SLOW_MS);
     }
 
-    pub fn on_skipped(&mut self, now: Time, slot: Slot) {
-        let turn = Turn {
+    pub fn on_skipped(&mut self, now: Time, slot: ProbeSlot) {
+        let timer = ProbeTimer {
             due: now.plus_ms(SKIPPED_MS),
             not_before: now,
-            ..Turn::default()
+            ..ProbeTimer::default()
         };
-        self.turns.insert(slot, turn);
+        self.timers.insert(slot, timer);
     }
 
-    pub fn on_answered(
+    pub fn on_response(
         &mut self,
         now: Time,
-        slot: Slot,
+        slot: ProbeSlot,
         bytes: usize,
-        every_ms: i64,
-        has_news: bool,
+        base_interval_ms: i64,
+        changed: bool,
     ) {
-        let turn = self.turns.entry(slot).or_default();
-        turn.unchanged = if has_news { 0 } else { turn.unchanged + 1 };
-        turn.not_before = rested(now, slot, bytes);
-        let interval_ms = every_ms.max(turn.not_before.as_ms() - now.as_ms());
-        turn.due = now.plus_ms(interval_ms * turn.unchanged.clamp(1, MAX_STRETCH));
-        turn.failures = 0;
-        turn.refusal = None;
+        let timer = self.timers.entry(slot).or_default();
+        timer.unchanged = if changed { 0 } else { timer.unchanged + 1 };
+        timer.not_before = earliest_repeat(now, slot, bytes);
+        let interval_ms = base_interval_ms.max(timer.not_before.as_ms() - now.as_ms());
+        timer.due = now.plus_ms(interval_ms * timer.unchanged.clamp(1, MAX_STRETCH));
+        timer.failures = 0;
+        timer.error = None;
     }
 
-    /// The answer had nothing but errors.
-    pub fn on_refused(&mut self, now: Time, slot: Slot, bytes: usize, error: &CallError) {
-        let turn = self.back_off(now, slot);
-        turn.not_before = turn.not_before.max(rested(now, slot, bytes));
-        let is_passing = matches!(error, CallError::Broker { code, .. } if ErrorCode::answered(*code).retriable());
-        if !is_passing {
-            turn.due = now.plus_ms(backoff_ms(u32::MAX));
+    /// The response contained only errors.
+    pub fn on_error(&mut self, now: Time, slot: ProbeSlot, bytes: usize, error: &ClientError) {
+        let timer = self.back_off(now, slot);
+        timer.not_before = timer.not_before.max(earliest_repeat(now, slot, bytes));
+        let is_retriable = matches!(error, ClientError::Broker { code, .. } if ErrorCode::from_code_or_unknown(*code).retriable());
+        if !is_retriable {
+            timer.due = now.plus_ms(backoff_ms(u32::MAX));
         }
-        if !is_passing || turn.failures >= REPORTED_AFTER {
-            turn.refusal = Some(error.to_failure());
+        if !is_retriable || timer.failures >= REPORT_AFTER_FAILURES {
+            timer.error = Some(error.to_failure());
         }
     }
 
-    /// The request was not sent: the broker has no version of it that klar speaks.
-    pub fn on_unanswerable(&mut self, now: Time, slot: Slot, error: &CallError) {
-        self.back_off(now, slot).refusal = Some(error.to_failure());
+    /// The request was not sent, because the broker supports no version of it that klar does.
+    pub fn on_unsupported(&mut self, now: Time, slot: ProbeSlot, error: &ClientError) {
+        self.back_off(now, slot).error = Some(error.to_failure());
     }
 
-    /// The connection ended before the answer came.
-    pub fn on_lost(&mut self, now: Time, slot: Slot) {
+    /// The connection closed before the response arrived.
+    pub fn on_lost(&mut self, now: Time, slot: ProbeSlot) {
         self.back_off(now, slot);
     }
 
-    fn back_off(&mut self, now: Time, slot: Slot) -> &mut Turn {
-        let turn = self.turns.entry(slot).or_default();
-        turn.failures = turn.failures.saturating_add(1);
-        let pause_ms = backoff_ms(turn.failures);
-        turn.is_hurried = false;
-        turn.due = now.plus_ms(pause_ms);
-        // Other rows in view may be allowed where these were not.
-        turn.not_before = now.plus_ms(pause_ms.min(SLOW_MS));
-        turn
+    fn back_off(&mut self, now: Time, slot: ProbeSlot) -> &mut ProbeTimer {
+        let timer = self.timers.entry(slot).or_default();
+        timer.failures = timer.failures.saturating_add(1);
+        let pause_ms = backoff_ms(timer.failures);
+        timer.is_urgent = false;
+        timer.due = now.plus_ms(pause_ms);
+        // Retry soon if urgent: other visible rows may be authorized although these were not.
+        timer.not_before = now.plus_ms(pause_ms.min(SLOW_MS));
+        timer
     }
 
-    pub fn keep_brokers(&mut self, is_listed: impl Fn(BrokerId) -> bool) {
-        self.turns
+    pub fn retain_brokers(&mut self, is_listed: impl Fn(BrokerId) -> bool) {
+        self.timers
             .retain(|slot, _| slot.broker.is_none_or(&is_listed));
     }
 
-    pub fn refusal(&self, subject: Subject) -> Option<Failure> {
-        let found = self
-            .refusals()
-            .find(|(question, _)| question.subject == subject);
-        found.map(|(_, refusal)| refusal.clone())
+    pub fn error_for(&self, subject: ProbeSubject) -> Option<Failure> {
+        let found = self.errors().find(|(probe, _)| probe.subject == subject);
+        found.map(|(_, failure)| failure.clone())
     }
 
-    /// The kinds of facts that the cluster refuses, each with one reason.
-    pub fn absent(&self) -> Vec<Absent> {
-        let reasons = self
-            .refusals()
-            .map(|(question, refusal)| (question.fact, refusal));
-        let reasons: BTreeMap<Fact, &Failure> = reasons.collect();
-        let absent = |(what, refusal): (Fact, &Failure)| Absent {
+    /// The kinds of facts that the cluster refuses to provide, each with one reason.
+    pub fn missing_facts(&self) -> Vec<MissingFact> {
+        let reasons = self.errors().map(|(probe, failure)| (probe.fact, failure));
+        let reasons: BTreeMap<FactKind, &Failure> = reasons.collect();
+        let absent = |(what, failure): (FactKind, &Failure)| MissingFact {
             what,
             why: format!(
                 "{}: {}",
-                refusal.name,
-                one_line(refusal.what.trim_end_matches('.'))
+                failure.name,
+                one_line(failure.what.trim_end_matches('.'))
             ),
         };
         reasons.into_iter().map(absent).collect()
     }
 
-    fn refusals(&self) -> impl Iterator<Item = (&Question, &Failure)> {
-        let turns = self.turns.iter();
-        turns.filter_map(|(slot, turn)| Some((slot.question(), turn.refusal.as_ref()?)))
+    fn errors(&self) -> impl Iterator<Item = (&SurveyProbe, &Failure)> {
+        let timers = self.timers.iter();
+        timers.filter_map(|(slot, timer)| Some((slot.probe(), timer.error.as_ref()?)))
     }
 }
 
-/// When a question may be repeated after an answer of this size. Records are read only once, so they get no share.
-fn rested(now: Time, slot: Slot, bytes: usize) -> Time {
-    let shares = if slot.question().fact == Fact::Records {
+/// The earliest time to repeat a probe after a response of this size. Records are fetched only once, so no share
+/// applies to them.
+fn earliest_repeat(now: Time, slot: ProbeSlot, bytes: usize) -> Time {
+    let shares = if slot.probe().fact == FactKind::Records {
         0
     } else {
-        SHARES
+        BUDGET_SHARES
     };
     now.plus_ms(MIN_GAP_MS)
         .max(now.plus_us(cost_us(bytes) * shares))

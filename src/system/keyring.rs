@@ -12,17 +12,17 @@ const SERVICE: &str = "klar";
 
 /// Secrets by account name. Each call may wait for the user to unlock the keyring, so call none on the window's thread.
 #[derive(Debug, Clone, Copy)]
-pub struct Keyring {
+pub struct DesktopKeyring {
     /// `None` if the account has no secret.
     pub get: fn(&str) -> io::Result<Option<Vec<u8>>>,
     /// Replaces the account's secret.
     pub set: fn(&str, &[u8]) -> io::Result<()>,
-    /// Succeeds if there is none.
+    /// Also succeeds if the account has no secret.
     pub delete: fn(&str) -> io::Result<()>,
 }
 
-impl Keyring {
-    pub const DESKTOP: Keyring = Keyring { get, set, delete };
+impl DesktopKeyring {
+    pub const DESKTOP: DesktopKeyring = DesktopKeyring { get, set, delete };
 }
 
 fn get(account: &str) -> io::Result<Option<Vec<u8>>> {

@@ -1,7 +1,8 @@
-//! What operating systems do differently: files, ports, signals, the console, the pointer, the keyring, and the socket of `klar ctl`.
+//! Everything that differs between operating systems: files, ports, signals, the console, the mouse pointer, the
+//! keyring, and the socket of `klar ctl`.
 //!
-//! `unix` and `windows` offer the same functions with the same promises. The Unix functions document them, and the Windows
-//! ones document what differs. No other module names an operating system's interfaces.
+//! `unix` and `windows` offer the same functions with the same guarantees. The Unix functions document them, and the
+//! Windows ones document only what differs. No other module uses an operating system's interfaces directly.
 
 #[cfg(feature = "window")]
 mod keyring;
@@ -12,42 +13,42 @@ mod user_files;
 mod windows;
 
 #[cfg(feature = "window")]
-pub use keyring::Keyring;
+pub use keyring::DesktopKeyring;
 pub use this::files::{
-    MAPS_FILES, absolute, exact, make_private_dir, owner, patiently, read_at, sync_path, volume,
-    write_all_at,
+    MAPS_FILES, absolute, make_private_dir, owner, read_at, retry_if_busy, sync_path,
+    verbatim_path, volume, write_all_at,
 };
 pub use this::local::{
     LocalAcceptor, LocalClient, LocalListener, LocalStream, connect, local_path,
 };
 #[cfg(feature = "window")]
-pub use this::pointer::Pointer;
+pub use this::pointer::ScreenPointer;
 pub use this::process::{
-    HOLD, StopSignals, bind, leave_own_console, open_files, raise_open_files, shows_colours,
-    without_console,
+    PORT_RESERVATION, StopSignals, bind, leave_own_console, open_files, raise_open_files,
+    shows_colours, without_console,
 };
 #[cfg(unix)]
 use unix as this;
-pub use user_files::{NewFile, open_regular};
+pub use user_files::{AtomicFile, open_regular};
 #[cfg(windows)]
 use windows as this;
 
-/// The size of a volume, bytes.
+/// The size of a volume in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Volume {
+pub struct VolumeCapacity {
     pub total: u64,
     /// What this process may still write.
     pub usable: u64,
 }
 
-/// How a port is kept from other programs while nobody listens on it.
+/// How a port is reserved against other programs while nothing listens on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Hold {
-    /// By a bound socket that stays beside the one that listens.
-    Beside,
-    /// By a bound socket whenever none listens: two sockets never have the same port.
-    Between,
-    /// Not at all: a bound socket would keep the port from us, too.
+pub enum PortReservation {
+    /// By a bound socket that stays open alongside the listening one.
+    Alongside,
+    /// By a bound socket whenever none is listening, because two sockets cannot share a port.
+    WhileClosed,
+    /// Not at all, because a bound socket would block our own listener too.
     Never,
 }
 
@@ -60,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_are_read_and_written_where_they_are_wanted() {
+    fn bytes_are_read_and_written_at_an_offset() {
         let file = tempfile::tempfile().unwrap();
         write_all_at(&file, b"records", 3).unwrap();
         write_all_at(&file, b"R", 3).unwrap();
@@ -81,9 +82,9 @@ mod tests {
         assert_eq!(gone.kind(), std::io::ErrorKind::NotFound);
     }
 
-    /// Windows takes some names for devices, also with an ending, unless it is asked for exactly this one.
+    /// Windows treats some names as devices, even with an extension, unless the path is verbatim.
     #[test]
-    fn names_of_devices_are_names_of_directories_like_others() {
+    fn device_names_work_as_directory_names() {
         let home = tempfile::tempdir().unwrap();
         for name in [
             "con.orders-0",
@@ -93,12 +94,12 @@ mod tests {
             "ends.with-dot.",
         ] {
             let dir = home.path().join(name);
-            std::fs::create_dir_all(exact(&dir)).unwrap();
-            std::fs::write(exact(&dir.join("nul")), b"x").unwrap();
-            let listed = std::fs::read_dir(exact(home.path())).unwrap();
+            std::fs::create_dir_all(verbatim_path(&dir)).unwrap();
+            std::fs::write(verbatim_path(&dir.join("nul")), b"x").unwrap();
+            let listed = std::fs::read_dir(verbatim_path(home.path())).unwrap();
             let mut listed = listed.map(|entry| entry.unwrap().file_name());
             assert!(listed.any(|listed| listed == name), "{name}");
-            std::fs::remove_dir_all(exact(&dir)).unwrap();
+            std::fs::remove_dir_all(verbatim_path(&dir)).unwrap();
         }
     }
 
@@ -115,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_local_socket_takes_one_asker_after_another() {
+    fn local_socket_accepts_one_client_after_another() {
         let dir = tempfile::tempdir().unwrap();
         let path = local_path(&dir.path().join("socket"));
         let listener = LocalListener::bind(&path).unwrap();

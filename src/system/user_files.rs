@@ -1,5 +1,5 @@
-//! Files that users name. They are opened only if they can be read again, and written so that a reader sees the old file or
-//! the whole new one.
+//! Files that users name. They are opened only if they can be read twice, and written atomically, so that a reader sees
+//! either the old file or the complete new one.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -16,29 +16,29 @@ pub fn open_regular(path: &Path) -> io::Result<File> {
     }
 }
 
-/// A file that appears under its name with [`NewFile::finish`]. Dropped before, it leaves nothing behind.
+/// A file that appears under its name on [`AtomicFile::finish`]. If it is dropped earlier, it leaves nothing behind.
 #[derive(Debug)]
-pub struct NewFile {
+pub struct AtomicFile {
     target: PathBuf,
-    /// What it is called until then, beside its target.
-    unfinished: PathBuf,
+    /// The temporary path, in the target's directory.
+    temporary: PathBuf,
     file: Option<File>,
     replace: bool,
 }
 
-/// Tells files apart that are written at the same time.
-static WRITTEN: AtomicU64 = AtomicU64::new(0);
+/// Distinguishes the temporary names of files that are written concurrently.
+static NEXT_TEMPORARY: AtomicU64 = AtomicU64::new(0);
 
-impl NewFile {
-    /// Begins a file that is to be `path`.
+impl AtomicFile {
+    /// Starts writing a file that will become `path`.
     ///
     /// # Errors
-    /// A file is there and not to be replaced, it is not a regular one, or none can be written beside it.
-    pub fn create(path: &Path, replace: bool) -> io::Result<NewFile> {
-        // What a link points to is replaced, not the link.
+    /// The file exists and `replace` is false, it is not a regular file, or its directory is not writable.
+    pub fn create(path: &Path, replace: bool) -> io::Result<AtomicFile> {
+        // A symbolic link's target is replaced, not the link.
         let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let before = match fs::metadata(&target) {
-            Ok(_) if !replace => return Err(is_there()),
+            Ok(_) if !replace => return Err(already_exists()),
             Ok(found) if !found.is_file() => {
                 return Err(io::Error::other("it is not a regular file"));
             }
@@ -49,49 +49,49 @@ impl NewFile {
         let Some(name) = target.file_name() else {
             return Err(io::Error::other("this names no file"));
         };
-        let number = WRITTEN.fetch_add(1, Ordering::Relaxed);
-        let mut unfinished = OsString::from(".");
-        unfinished.push(name);
-        unfinished.push(format!(".{}-{number}.new", std::process::id()));
-        let unfinished = target.with_file_name(unfinished);
+        let number = NEXT_TEMPORARY.fetch_add(1, Ordering::Relaxed);
+        let mut temporary = OsString::from(".");
+        temporary.push(name);
+        temporary.push(format!(".{}-{number}.new", std::process::id()));
+        let temporary = target.with_file_name(temporary);
         let file = File::options()
             .write(true)
             .create_new(true)
-            .open(&unfinished)?;
-        let new = NewFile {
+            .open(&temporary)?;
+        let new = AtomicFile {
             target,
-            unfinished,
+            temporary,
             file: Some(file),
             replace,
         };
         if let Some(before) = before {
-            fs::set_permissions(&new.unfinished, before.permissions())?;
+            fs::set_permissions(&new.temporary, before.permissions())?;
         }
         Ok(new)
     }
 
-    /// Gives the file its name.
+    /// Syncs the file and gives it its final name.
     ///
     /// # Errors
-    /// The disk did not take all of it, or somebody made a file of that name meanwhile, which stays.
+    /// Syncing failed, or a file of that name was created in the meantime; that file is kept.
     pub fn finish(mut self) -> io::Result<()> {
         if let Some(file) = self.file.take() {
             file.sync_all()?;
         }
         if self.replace {
-            return fs::rename(&self.unfinished, &self.target);
+            return fs::rename(&self.temporary, &self.target);
         }
-        // A link never replaces what is there. Some file systems have none.
-        match fs::hard_link(&self.unfinished, &self.target) {
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(is_there()),
-            Err(_) if self.target.exists() => Err(is_there()),
-            Err(_) => fs::rename(&self.unfinished, &self.target),
+        // Unlike a rename, a hard link never replaces an existing file. Some file systems have no hard links.
+        match fs::hard_link(&self.temporary, &self.target) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(already_exists()),
+            Err(_) if self.target.exists() => Err(already_exists()),
+            Err(_) => fs::rename(&self.temporary, &self.target),
             Ok(()) => Ok(()),
         }
     }
 }
 
-impl Write for NewFile {
+impl Write for AtomicFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let file = self.file.as_mut();
         file.expect("it is open until it is finished").write(bytes)
@@ -102,16 +102,16 @@ impl Write for NewFile {
     }
 }
 
-impl Drop for NewFile {
+impl Drop for AtomicFile {
     fn drop(&mut self) {
-        // An open file cannot be removed everywhere.
+        // Some systems cannot remove an open file.
         self.file = None;
-        // Gone already when it was renamed.
-        let _ = fs::remove_file(&self.unfinished);
+        // This fails if the file was already renamed.
+        let _ = fs::remove_file(&self.temporary);
     }
 }
 
-fn is_there() -> io::Error {
+fn already_exists() -> io::Error {
     io::Error::new(ErrorKind::AlreadyExists, "it is there already")
 }
 
@@ -129,16 +129,16 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_there_whole_or_not_at_all() {
+    fn file_appears_complete_or_not_at_all() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.csv");
-        let mut file = NewFile::create(&path, false).unwrap();
+        let mut file = AtomicFile::create(&path, false).unwrap();
         file.write_all(b"half").unwrap();
         assert!(!path.exists());
         drop(file);
         assert_eq!(names(dir.path()), [""; 0]);
 
-        let mut file = NewFile::create(&path, false).unwrap();
+        let mut file = AtomicFile::create(&path, false).unwrap();
         file.write_all(b"whole").unwrap();
         file.finish().unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"whole");
@@ -149,15 +149,15 @@ mod tests {
     fn an_existing_file_is_replaced_only_when_asked() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.csv");
-        let late = NewFile::create(&path, false).unwrap();
+        let late = AtomicFile::create(&path, false).unwrap();
         fs::write(&path, "theirs").unwrap();
         let refused = |error: io::Error| assert_eq!(error.kind(), ErrorKind::AlreadyExists);
-        refused(NewFile::create(&path, false).unwrap_err());
+        refused(AtomicFile::create(&path, false).unwrap_err());
         refused(late.finish().unwrap_err());
         assert_eq!(fs::read(&path).unwrap(), b"theirs");
-        NewFile::create(&path, true).unwrap().finish().unwrap();
+        AtomicFile::create(&path, true).unwrap().finish().unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"");
         assert_eq!(names(dir.path()), ["a.csv"]);
-        assert!(NewFile::create(dir.path(), true).is_err());
+        assert!(AtomicFile::create(dir.path(), true).is_err());
     }
 }

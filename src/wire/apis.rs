@@ -5,7 +5,7 @@
 use std::ops::RangeInclusive;
 
 use super::ErrorCode;
-use super::fields::{Kind, Row, Shape};
+use super::fields::{FieldSchema, MessageSchema, WireType};
 use super::messages::api_versions::{
     ApiVersion, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
@@ -14,7 +14,7 @@ include!(concat!(env!("OUT_DIR"), "/apis.rs"));
 
 /// One API: a row of the table.
 #[derive(Debug)]
-pub struct Api {
+pub struct ApiSpec {
     pub key: ApiKey,
     /// Kafka's name for it: `OffsetFetch`.
     pub name: &'static str,
@@ -36,12 +36,12 @@ pub struct Api {
     /// Whether it may be sent to a controller.
     pub on_controller: bool,
     /// The request's fields.
-    pub request: &'static Shape,
+    pub request: &'static MessageSchema,
     /// The response's fields.
-    pub response: &'static Shape,
+    pub response: &'static MessageSchema,
 }
 
-impl Api {
+impl ApiSpec {
     /// The versions that can be read.
     pub fn versions(&self) -> RangeInclusive<i16> {
         self.min..=self.max
@@ -68,7 +68,7 @@ impl ApiKey {
 }
 
 /// The API's row.
-pub fn api(key: ApiKey) -> &'static Api {
+pub fn api(key: ApiKey) -> &'static ApiSpec {
     let index = APIS
         .binary_search_by_key(&key, |api| api.key)
         .expect("every key has a row: both are generated from the same definitions");
@@ -77,7 +77,7 @@ pub fn api(key: ApiKey) -> &'static Api {
 
 /// One feature of a cluster and its levels (KIP-584).
 #[derive(Debug, Clone, Copy)]
-pub struct Feature {
+pub struct FeatureLevels {
     pub name: &'static str,
     /// Lowest level this program speaks.
     pub min: i16,
@@ -90,10 +90,10 @@ pub struct Feature {
 /// The features advertised, at Kafka 4.4's levels. Clients choose by them: without
 /// `transaction.version` 2 the Java producer takes the old transaction path, without `group.version` 1
 /// consumers cannot use KIP-848 groups.
-pub static FEATURES: &[Feature] = &[
+pub static FEATURES: &[FeatureLevels] = &[
     feature("eligible.leader.replicas.version", 0, 1),
     feature("group.version", 0, 1),
-    Feature {
+    FeatureLevels {
         finalized: 0,
         ..feature("kraft.version", 0, 1)
     },
@@ -103,8 +103,8 @@ pub static FEATURES: &[Feature] = &[
     feature("transaction.version", 0, 2),
 ];
 
-const fn feature(name: &'static str, min: i16, max: i16) -> Feature {
-    Feature {
+const fn feature(name: &'static str, min: i16, max: i16) -> FeatureLevels {
+    FeatureLevels {
         name,
         min,
         max,
@@ -112,36 +112,36 @@ const fn feature(name: &'static str, min: i16, max: i16) -> Feature {
     }
 }
 
-/// The answer to ApiVersions in `version`: the ranges of the APIs in `answered`, and the features with
-/// the epoch they were finalized in. A version above ours gets error 35 and only the range of ApiVersions, to be sent
-/// in version 0 ([`api_versions_answer_version`]).
+/// Builds the ApiVersions response for `version`: the version ranges of the `supported` APIs, and the features with the
+/// epoch they were finalized in. A version above ours gets error 35 and only the range of ApiVersions, to be sent in
+/// version 0 ([`api_versions_response_version`]).
 pub fn api_versions(
     version: i16,
-    answered: impl Fn(&Api) -> bool,
+    supported: impl Fn(&ApiSpec) -> bool,
     features_epoch: i64,
 ) -> ApiVersionsResponse {
     let known = api(ApiKey::ApiVersions).versions().contains(&version);
     let api_keys = APIS
         .iter()
-        .filter(|api| answered(api) && (known || api.key == ApiKey::ApiVersions))
+        .filter(|api| supported(api) && (known || api.key == ApiKey::ApiVersions))
         .map(|api| ApiVersion {
             api_key: api.key as i16,
             min_version: api.advertised_min,
             max_version: api.advertised_max,
         });
-    let mut answer = ApiVersionsResponse {
+    let mut response = ApiVersionsResponse {
         error_code: ErrorCode::None.code(),
         api_keys: api_keys.collect(),
         ..Default::default()
     };
     if !known {
-        answer.error_code = ErrorCode::UnsupportedVersion.code();
-        return answer;
+        response.error_code = ErrorCode::UnsupportedVersion.code();
+        return response;
     }
-    answer.finalized_features_epoch = features_epoch;
+    response.finalized_features_epoch = features_epoch;
     // Clients that ask in version 3 cannot read a lowest level of 0 (KAFKA-17492).
-    let readable = |feature: &&Feature| version >= 4 || feature.min > 0;
-    answer.supported_features = FEATURES
+    let readable = |feature: &&FeatureLevels| version >= 4 || feature.min > 0;
+    response.supported_features = FEATURES
         .iter()
         .filter(readable)
         .map(|feature| SupportedFeatureKey {
@@ -150,7 +150,7 @@ pub fn api_versions(
             max_version: feature.max,
         })
         .collect();
-    answer.finalized_features = FEATURES
+    response.finalized_features = FEATURES
         .iter()
         .filter(|feature| feature.finalized > 0)
         .map(|feature| FinalizedFeatureKey {
@@ -159,11 +159,11 @@ pub fn api_versions(
             min_version_level: feature.finalized,
         })
         .collect();
-    answer
+    response
 }
 
-/// The version to answer an ApiVersions request of `version` in: 0 if we do not have it (KIP-511).
-pub fn api_versions_answer_version(version: i16) -> i16 {
+/// The version of the response to an ApiVersions request of `version`: 0 if it is unsupported (KIP-511).
+pub fn api_versions_response_version(version: i16) -> i16 {
     if api(ApiKey::ApiVersions).versions().contains(&version) {
         version
     } else {
@@ -203,17 +203,17 @@ mod tests {
 
     #[test]
     fn an_unknown_version_of_api_versions_is_answered_in_version_0() {
-        let answer = api_versions(99, |api| api.on_broker, 1);
-        assert_eq!(answer.error_code, 35);
-        let listed = answer.api_keys.iter();
+        let response = api_versions(99, |api| api.on_broker, 1);
+        assert_eq!(response.error_code, 35);
+        let listed = response.api_keys.iter();
         let listed: Vec<_> = listed.map(|api| (api.api_key, api.max_version)).collect();
         assert_eq!(listed, [(18, 5)], "all that the client needs to ask again");
-        assert!(answer.supported_features.is_empty());
-        assert_eq!(api_versions_answer_version(99), 0);
-        assert_eq!(api_versions_answer_version(4), 4);
+        assert!(response.supported_features.is_empty());
+        assert_eq!(api_versions_response_version(99), 0);
+        assert_eq!(api_versions_response_version(4), 4);
     }
 
-    /// As a cluster that Apache Kafka 4.4 formatted runs.
+    /// The levels of a cluster formatted by Apache Kafka 4.4.
     const FINALIZED: &[(&str, i16)] = &[
         ("eligible.leader.replicas.version", 1),
         ("group.version", 1),
@@ -226,11 +226,11 @@ mod tests {
     #[test]
     fn features_with_a_lowest_level_of_0_are_kept_from_version_3() {
         let names = |version| -> Vec<String> {
-            let answer = api_versions(version, |_| false, 1);
-            let levels = answer.finalized_features.iter();
+            let response = api_versions(version, |_| false, 1);
+            let levels = response.finalized_features.iter();
             let levels = levels.map(|f| (f.name.as_str(), f.max_version_level));
             assert_eq!(levels.collect::<Vec<_>>(), FINALIZED);
-            answer
+            response
                 .supported_features
                 .into_iter()
                 .map(|f| f.name)

@@ -1,12 +1,12 @@
-//! What generated structs are made of: the trait each implements, the errors, records in pieces.
+//! The building blocks of the generated structs: their trait, the error types, and [`RecordRanges`].
 //!
-//! [`Item`] is one thing that can be an array element; whole messages have their own `decode` and `encode`, which check the
-//! version first. `Reader` and `Writer` implement the whole wire format.
+//! An [`Item`] is anything that can be an array element; whole messages have their own `decode` and `encode`, which
+//! check the version first. `WireReader` and `WireWriter` implement the wire format.
 
 use bytes::Bytes;
 use klar_base::ids::TopicId;
 
-use super::{Reader, Writer};
+use super::{WireReader, WireWriter};
 
 /// Something that reads and writes itself in a given version: an array's element, a message's part.
 pub trait Item: Sized {
@@ -14,30 +14,30 @@ pub trait Item: Sized {
     /// elements than the remaining bytes could hold is refused by it.
     const SMALLEST: usize;
 
-    /// Reads one. What the version lacks keeps its default.
+    /// Reads one. Fields that the version lacks keep their defaults.
     ///
     /// # Errors
-    /// Any malformed byte, and any attempt to make this build more than the reader's budget.
-    fn decode(reader: &mut Reader, version: i16) -> Result<Self, DecodeError>;
+    /// Malformed bytes, or more content than the reader's allocation budget.
+    fn decode(reader: &mut WireReader, version: i16) -> Result<Self, DecodeError>;
 
     /// Writes one.
     ///
     /// # Errors
     /// A value the version cannot carry and that may not be dropped, or one that is too long.
-    fn encode(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError>;
+    fn encode(&self, writer: &mut WireWriter, version: i16) -> Result<(), EncodeError>;
 }
 
 /// Why bytes are not the message they should be. `at` counts bytes from the start of the frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     #[error("the frame ends at byte {at}, {wanted} more were expected")]
-    Short { at: usize, wanted: usize },
+    Truncated { at: usize, wanted: usize },
     #[error("byte {at}: a length of {length}")]
     BadLength { at: usize, length: i64 },
     #[error("byte {at}: null where the protocol has no null")]
     Null { at: usize },
     #[error("byte {at}: the text is not UTF-8")]
-    NotText { at: usize },
+    InvalidUtf8 { at: usize },
     #[error("byte {at}: a variable-length number does not fit 32 bits")]
     LongVarint { at: usize },
     #[error("byte {at}: {count} elements do not fit the {remaining} bytes that follow")]
@@ -48,7 +48,7 @@ pub enum DecodeError {
     },
     #[error("byte {at}: the message would take more memory than its size warrants")]
     OverBudget { at: usize },
-    #[error("byte {at}: {count} tagged fields, more than {most}", most = Reader::MAX_TAGS)]
+    #[error("byte {at}: {count} tagged fields, more than {most}", most = WireReader::MAX_TAGS)]
     TooManyTags { at: usize, count: u32 },
     #[error("byte {at}: a tagged field is not as long as it says")]
     TagLength { at: usize },
@@ -62,7 +62,7 @@ pub enum DecodeError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EncodeError {
     #[error("{field} is set, but version {version} has no such field")]
-    Absent { field: &'static str, version: i16 },
+    UnsupportedField { field: &'static str, version: i16 },
     #[error("{field} is null, but this version has no null for it")]
     Null { field: &'static str },
     #[error("a value of {length} bytes or elements does not fit its length field")]
@@ -74,13 +74,12 @@ pub enum EncodeError {
 impl EncodeError {
     /// The error for a field that is set while the version lacks it.
     pub(super) fn absent(field: &'static str, version: i16) -> EncodeError {
-        EncodeError::Absent { field, version }
+        EncodeError::UnsupportedField { field, version }
     }
 }
 
-/// The records of one partition in a response: pieces in order, each left where it is (a batch in
-/// memory, a stretch of a mapped segment) until the socket takes it. Equal when the bytes are, however
-/// they are cut.
+/// The records of one partition in a response, as a list of slices (of a cached batch or a mapped segment) that are not
+/// copied before they reach the socket. Equality compares the bytes, however they are split.
 #[derive(Debug, Clone, Default)]
 pub struct RecordRanges(Vec<Bytes>);
 
@@ -141,10 +140,10 @@ macro_rules! numbers {
     ($($type:ty, $method:ident, $size:literal;)*) => {$(
         impl Item for $type {
             const SMALLEST: usize = $size;
-            fn decode(reader: &mut Reader, _: i16) -> Result<Self, DecodeError> {
+            fn decode(reader: &mut WireReader, _: i16) -> Result<Self, DecodeError> {
                 reader.$method()
             }
-            fn encode(&self, writer: &mut Writer, _: i16) -> Result<(), EncodeError> {
+            fn encode(&self, writer: &mut WireWriter, _: i16) -> Result<(), EncodeError> {
                 writer.$method(*self);
                 Ok(())
             }
@@ -161,20 +160,20 @@ numbers! {
 
 impl Item for String {
     const SMALLEST: usize = 1;
-    fn decode(reader: &mut Reader, _: i16) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut WireReader, _: i16) -> Result<Self, DecodeError> {
         reader.string()
     }
-    fn encode(&self, writer: &mut Writer, _: i16) -> Result<(), EncodeError> {
+    fn encode(&self, writer: &mut WireWriter, _: i16) -> Result<(), EncodeError> {
         writer.string(self)
     }
 }
 
 impl Item for Bytes {
     const SMALLEST: usize = 1;
-    fn decode(reader: &mut Reader, _: i16) -> Result<Self, DecodeError> {
+    fn decode(reader: &mut WireReader, _: i16) -> Result<Self, DecodeError> {
         reader.bytes()
     }
-    fn encode(&self, writer: &mut Writer, _: i16) -> Result<(), EncodeError> {
+    fn encode(&self, writer: &mut WireWriter, _: i16) -> Result<(), EncodeError> {
         writer.bytes(self)
     }
 }
@@ -197,7 +196,7 @@ macro_rules! message {
             ///
             /// # Errors
             /// An unknown version, malformed bytes, or more content than the reader's budget.
-            pub fn decode(reader: &mut Reader, version: i16) -> Result<Self, DecodeError> {
+            pub fn decode(reader: &mut WireReader, version: i16) -> Result<Self, DecodeError> {
                 reader.begin(version, $min, $max, $flexible_from)?;
                 Item::decode(reader, version)
             }
@@ -206,7 +205,7 @@ macro_rules! message {
             ///
             /// # Errors
             /// An unknown version, a value the version cannot carry, or one that is too long.
-            pub fn encode(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError> {
+            pub fn encode(&self, writer: &mut WireWriter, version: i16) -> Result<(), EncodeError> {
                 writer.begin(version, $min, $max, $flexible_from)?;
                 Item::encode(self, writer, version)?;
                 writer.check_size()

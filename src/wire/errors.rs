@@ -24,8 +24,8 @@ impl ErrorCode {
         Some(ERRORS.get(index)?.error)
     }
 
-    /// The error that an answer names; UNKNOWN_SERVER_ERROR for a number that the protocol does not know.
-    pub fn answered(code: i16) -> ErrorCode {
+    /// The error for a code in a response; UNKNOWN_SERVER_ERROR if the protocol does not define it.
+    pub fn from_code_or_unknown(code: i16) -> ErrorCode {
         ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError)
     }
 
@@ -60,14 +60,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_error_stands_at_its_number() {
+    fn errors_are_indexed_by_code() {
         for row in ERRORS {
             assert_eq!(ErrorCode::from_code(row.error.code()), Some(row.error));
             assert_eq!(row.error.name(), row.name);
         }
         assert_eq!(ErrorCode::from_code(-2), None);
         assert_eq!(ErrorCode::from_code(1000), None);
-        assert_eq!(ErrorCode::answered(1000), ErrorCode::UnknownServerError);
+        assert_eq!(
+            ErrorCode::from_code_or_unknown(1000),
+            ErrorCode::UnknownServerError
+        );
         assert_eq!(ErrorCode::NotLeaderOrFollower.code(), 6);
         assert!(ErrorCode::NotLeaderOrFollower.retriable());
         assert!(!ErrorCode::MessageTooLarge.retriable());

@@ -9,14 +9,14 @@ use std::ops::Range;
 use bytes::Bytes;
 use klar_base::ids::TopicId;
 
-use super::{ApiKey, DecodeError, Reader, apis, response};
+use super::{ApiKey, DecodeError, WireReader, apis, response};
 
 /// How many nodes one tree may have; further elements are left out.
 pub const MAX_NODES: usize = 10_000;
 
 /// What a field holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum WireType {
     Bool,
     Int8,
     Int16,
@@ -33,10 +33,10 @@ pub enum Kind {
 
 /// One field of a request, a response or a record value, in all its versions.
 #[derive(Debug)]
-pub struct Row {
+pub struct FieldSchema {
     /// Kafka's name for it: `throttle_time_ms`.
     pub name: &'static str,
-    pub kind: Kind,
+    pub kind: WireType,
     pub array: bool,
     /// First version that has it.
     pub from: i16,
@@ -50,10 +50,10 @@ pub struct Row {
     /// What it names (`topicName`, `brokerId`, `groupId` …); empty if nothing.
     pub entity: &'static str,
     /// A struct's fields.
-    pub fields: &'static [Row],
+    pub fields: &'static [FieldSchema],
 }
 
-impl Row {
+impl FieldSchema {
     pub fn is_in(&self, version: i16) -> bool {
         self.from <= version && version <= self.to
     }
@@ -65,25 +65,25 @@ impl Row {
 
 /// A request, a response or a record value, in all its versions.
 #[derive(Debug)]
-pub struct Shape {
+pub struct MessageSchema {
     pub name: &'static str,
     pub min: i16,
     pub max: i16,
     /// First version with compact lengths and tagged fields; `i16::MAX` if there is none.
     pub flexible_from: i16,
-    pub fields: &'static [Row],
+    pub fields: &'static [FieldSchema],
 }
 
 /// Which way a frame goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Side {
+pub enum FrameDirection {
     Request,
     Response,
 }
 
-/// What a field says.
+/// A field's decoded value.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Value {
+pub enum DecodedValue {
     Null,
     Bool(bool),
     Int(i64),
@@ -92,33 +92,33 @@ pub enum Value {
     Text(String),
     /// Opaque bytes or records: the node's range holds them.
     Bytes,
-    /// So many elements; fewer children if the tree is cut short.
+    /// The number of elements. The node has fewer children if the tree is truncated.
     Array(usize),
     Struct,
 }
 
 /// One field of a frame.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Node {
+pub struct DecodedField {
     pub name: &'static str,
     /// Its place in the array it is an element of.
     pub index: Option<usize>,
     /// Its bytes, counted from the start of the frame, lengths included.
     pub range: Range<usize>,
-    pub value: Value,
+    pub value: DecodedValue,
     pub entity: &'static str,
-    pub children: Vec<Node>,
+    pub children: Vec<DecodedField>,
 }
 
 /// A frame as a tree.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Tree {
+pub struct DecodedFrame {
     /// `header` and `body`, as far as they could be read.
-    pub nodes: Vec<Node>,
+    pub nodes: Vec<DecodedField>,
     /// Why reading ended before the frame did.
     pub problem: Option<DecodeError>,
     /// Whether elements were left out because there were too many.
-    pub cut_short: bool,
+    pub truncated: bool,
 }
 
 /// Name of a tagged field no table knows.
@@ -126,73 +126,74 @@ const UNKNOWN_TAG: &str = "unknown tagged field";
 
 /// Describes a whole frame without its length prefix: header and body of a request or response of `key`
 /// in `version`.
-pub fn describe(key: ApiKey, version: i16, side: Side, frame: &Bytes) -> Tree {
+pub fn describe(key: ApiKey, version: i16, side: FrameDirection, frame: &Bytes) -> DecodedFrame {
     let api = apis::api(key);
-    let (header, shape, tags) = match side {
-        Side::Request => (REQUEST_HEADER, api.request, api.is_flexible(version)),
-        Side::Response => (
+    let (header, schema, tags) = match side {
+        FrameDirection::Request => (REQUEST_HEADER, api.request, api.is_flexible(version)),
+        FrameDirection::Response => (
             RESPONSE_HEADER,
             api.response,
             response::has_tags(key, version),
         ),
     };
-    let mut walk = Walk {
-        reader: Reader::new(frame.clone()),
+    let mut walker = FrameWalker {
+        reader: WireReader::new(frame.clone()),
         nodes_left: MAX_NODES,
     };
     let mut nodes = Vec::new();
-    let problem = walk
+    let problem = walker
         .part("header", header, version, tags, &mut nodes)
         .and_then(|()| {
-            walk.reader
-                .begin(version, shape.min, shape.max, shape.flexible_from)?;
-            let flexible = version >= shape.flexible_from;
-            walk.part("body", shape.fields, version, flexible, &mut nodes)
+            walker
+                .reader
+                .begin(version, schema.min, schema.max, schema.flexible_from)?;
+            let flexible = version >= schema.flexible_from;
+            walker.part("body", schema.fields, version, flexible, &mut nodes)
         })
         .err();
-    Tree {
+    DecodedFrame {
         nodes,
         problem,
-        cut_short: walk.nodes_left == 0,
+        truncated: walker.nodes_left == 0,
     }
 }
 
 /// Describes a value found inside a record or inside opaque bytes, by its shape.
-pub fn describe_value(shape: &'static Shape, version: i16, bytes: &Bytes) -> Tree {
-    let mut walk = Walk {
-        reader: Reader::new(bytes.clone()),
+pub fn describe_value(schema: &'static MessageSchema, version: i16, bytes: &Bytes) -> DecodedFrame {
+    let mut walker = FrameWalker {
+        reader: WireReader::new(bytes.clone()),
         nodes_left: MAX_NODES,
     };
     let mut nodes = Vec::new();
-    let problem = walk
+    let problem = walker
         .reader
-        .begin(version, shape.min, shape.max, shape.flexible_from)
+        .begin(version, schema.min, schema.max, schema.flexible_from)
         .and_then(|()| {
-            let flexible = version >= shape.flexible_from;
-            walk.part(shape.name, shape.fields, version, flexible, &mut nodes)
+            let flexible = version >= schema.flexible_from;
+            walker.part(schema.name, schema.fields, version, flexible, &mut nodes)
         })
         .err();
-    Tree {
+    DecodedFrame {
         nodes,
         problem,
-        cut_short: walk.nodes_left == 0,
+        truncated: walker.nodes_left == 0,
     }
 }
 
-struct Walk {
-    reader: Reader,
+struct FrameWalker {
+    reader: WireReader,
     nodes_left: usize,
 }
 
-impl Walk {
+impl FrameWalker {
     /// A header or body as one node, kept even if it could not be read to its end.
     fn part(
         &mut self,
         name: &'static str,
-        rows: &'static [Row],
+        rows: &'static [FieldSchema],
         version: i16,
         flexible: bool,
-        nodes: &mut Vec<Node>,
+        nodes: &mut Vec<DecodedField>,
     ) -> Result<(), DecodeError> {
         let start = self.reader.position();
         let mut children = Vec::new();
@@ -204,11 +205,11 @@ impl Walk {
             self.reader.set_flexible(flexible);
             result = self.tagged_fields(rows, version, &mut children);
         }
-        nodes.push(Node {
+        nodes.push(DecodedField {
             name,
             index: None,
             range: start..self.reader.position(),
-            value: Value::Struct,
+            value: DecodedValue::Struct,
             entity: "",
             children,
         });
@@ -217,9 +218,9 @@ impl Walk {
 
     fn plain_fields(
         &mut self,
-        rows: &'static [Row],
+        rows: &'static [FieldSchema],
         version: i16,
-        nodes: &mut Vec<Node>,
+        nodes: &mut Vec<DecodedField>,
     ) -> Result<(), DecodeError> {
         for row in rows {
             if row.tag < 0 && row.is_in(version) {
@@ -231,9 +232,9 @@ impl Walk {
 
     fn tagged_fields(
         &mut self,
-        rows: &'static [Row],
+        rows: &'static [FieldSchema],
         version: i16,
-        nodes: &mut Vec<Node>,
+        nodes: &mut Vec<DecodedField>,
     ) -> Result<(), DecodeError> {
         let mut tags = self.reader.open_tags()?;
         while let Some(tag) = self.reader.next_tag(&mut tags)? {
@@ -245,7 +246,7 @@ impl Walk {
             } else {
                 let start = self.reader.position();
                 self.reader.skip_tag(&tag);
-                self.leaf(UNKNOWN_TAG, "", start, Value::Bytes, nodes);
+                self.leaf(UNKNOWN_TAG, "", start, DecodedValue::Bytes, nodes);
             }
             self.reader.close_tag(tag)?;
         }
@@ -254,17 +255,17 @@ impl Walk {
 
     fn field(
         &mut self,
-        row: &'static Row,
+        row: &'static FieldSchema,
         version: i16,
-        nodes: &mut Vec<Node>,
+        nodes: &mut Vec<DecodedField>,
     ) -> Result<(), DecodeError> {
         let start = self.reader.position();
         if row.array {
             return self.array(row, version, nodes);
         }
-        if row.kind == Kind::Struct {
+        if row.kind == WireType::Struct {
             if row.may_be_null_in(version) && self.reader.i8()? < 0 {
-                self.leaf(row.name, row.entity, start, Value::Null, nodes);
+                self.leaf(row.name, row.entity, start, DecodedValue::Null, nodes);
                 return Ok(());
             }
             return self.element(row, None, version, start, nodes);
@@ -276,13 +277,13 @@ impl Walk {
 
     fn array(
         &mut self,
-        row: &'static Row,
+        row: &'static FieldSchema,
         version: i16,
-        nodes: &mut Vec<Node>,
+        nodes: &mut Vec<DecodedField>,
     ) -> Result<(), DecodeError> {
         let start = self.reader.position();
         let Some(count) = self.reader.length(false)? else {
-            self.leaf(row.name, row.entity, start, Value::Null, nodes);
+            self.leaf(row.name, row.entity, start, DecodedValue::Null, nodes);
             return if row.may_be_null_in(version) {
                 Ok(())
             } else {
@@ -301,7 +302,7 @@ impl Walk {
         let mut result = Ok(());
         for index in 0..count {
             let at = self.reader.position();
-            result = if row.kind == Kind::Struct {
+            result = if row.kind == WireType::Struct {
                 self.element(row, Some(index), version, at, &mut children)
             } else {
                 self.value(row.kind, false).map(|value| {
@@ -315,25 +316,31 @@ impl Walk {
                 break;
             }
         }
-        self.leaf(row.name, row.entity, start, Value::Array(count), nodes);
-        adopt(nodes, start, children);
+        self.leaf(
+            row.name,
+            row.entity,
+            start,
+            DecodedValue::Array(count),
+            nodes,
+        );
+        set_children(nodes, start, children);
         result
     }
 
     /// A struct, alone or as an element; kept even if it could not be read to its end.
     fn element(
         &mut self,
-        row: &'static Row,
+        row: &'static FieldSchema,
         index: Option<usize>,
         version: i16,
         start: usize,
-        nodes: &mut Vec<Node>,
+        nodes: &mut Vec<DecodedField>,
     ) -> Result<(), DecodeError> {
         let mut children = Vec::new();
         let result = self
             .plain_fields(row.fields, version, &mut children)
             .and_then(|()| self.tagged_fields(row.fields, version, &mut children));
-        if self.leaf(row.name, row.entity, start, Value::Struct, nodes) {
+        if self.leaf(row.name, row.entity, start, DecodedValue::Struct, nodes) {
             let node = nodes.last_mut().expect("a node was just added");
             node.index = index;
             node.children = children;
@@ -341,24 +348,24 @@ impl Walk {
         result
     }
 
-    fn value(&mut self, kind: Kind, null: bool) -> Result<Value, DecodeError> {
+    fn value(&mut self, kind: WireType, null: bool) -> Result<DecodedValue, DecodeError> {
         let reader = &mut self.reader;
         Ok(match kind {
-            Kind::Bool => Value::Bool(reader.bool()?),
-            Kind::Int8 => Value::Int(reader.i8()?.into()),
-            Kind::Int16 => Value::Int(reader.i16()?.into()),
-            Kind::Uint16 => Value::Int(reader.u16()?.into()),
-            Kind::Int32 => Value::Int(reader.i32()?.into()),
-            Kind::Int64 => Value::Int(reader.i64()?),
-            Kind::Float64 => Value::Float(reader.f64()?),
-            Kind::Uuid => Value::Uuid(reader.uuid()?),
-            Kind::String => reader
+            WireType::Bool => DecodedValue::Bool(reader.bool()?),
+            WireType::Int8 => DecodedValue::Int(reader.i8()?.into()),
+            WireType::Int16 => DecodedValue::Int(reader.i16()?.into()),
+            WireType::Uint16 => DecodedValue::Int(reader.u16()?.into()),
+            WireType::Int32 => DecodedValue::Int(reader.i32()?.into()),
+            WireType::Int64 => DecodedValue::Int(reader.i64()?),
+            WireType::Float64 => DecodedValue::Float(reader.f64()?),
+            WireType::Uuid => DecodedValue::Uuid(reader.uuid()?),
+            WireType::String => reader
                 .nullable_string(null)?
-                .map_or(Value::Null, Value::Text),
-            Kind::Bytes | Kind::Records => reader
+                .map_or(DecodedValue::Null, DecodedValue::Text),
+            WireType::Bytes | WireType::Records => reader
                 .nullable_bytes(null)?
-                .map_or(Value::Null, |_| Value::Bytes),
-            Kind::Struct => Value::Struct,
+                .map_or(DecodedValue::Null, |_| DecodedValue::Bytes),
+            WireType::Struct => DecodedValue::Struct,
         })
     }
 
@@ -368,14 +375,14 @@ impl Walk {
         name: &'static str,
         entity: &'static str,
         start: usize,
-        value: Value,
-        nodes: &mut Vec<Node>,
+        value: DecodedValue,
+        nodes: &mut Vec<DecodedField>,
     ) -> bool {
         if self.nodes_left == 0 {
             return false;
         }
         self.nodes_left -= 1;
-        nodes.push(Node {
+        nodes.push(DecodedField {
             name,
             index: None,
             range: start..self.reader.position(),
@@ -387,15 +394,15 @@ impl Walk {
     }
 }
 
-/// Gives the node that starts at `start`, if it found room, its children.
-fn adopt(nodes: &mut [Node], start: usize, children: Vec<Node>) {
+/// Sets the children of the node that starts at `start`, unless it was left out.
+fn set_children(nodes: &mut [DecodedField], start: usize, children: Vec<DecodedField>) {
     if let Some(last) = nodes.last_mut().filter(|node| node.range.start == start) {
         last.children = children;
     }
 }
 
-const fn header_row(name: &'static str, kind: Kind, null_from: i16) -> Row {
-    Row {
+const fn header_row(name: &'static str, kind: WireType, null_from: i16) -> FieldSchema {
+    FieldSchema {
         name,
         kind,
         array: false,
@@ -409,11 +416,11 @@ const fn header_row(name: &'static str, kind: Kind, null_from: i16) -> Row {
     }
 }
 
-static REQUEST_HEADER: &[Row] = &[
-    header_row("request_api_key", Kind::Int16, i16::MAX),
-    header_row("request_api_version", Kind::Int16, i16::MAX),
-    header_row("correlation_id", Kind::Int32, i16::MAX),
-    header_row("client_id", Kind::String, 0),
+static REQUEST_HEADER: &[FieldSchema] = &[
+    header_row("request_api_key", WireType::Int16, i16::MAX),
+    header_row("request_api_version", WireType::Int16, i16::MAX),
+    header_row("correlation_id", WireType::Int32, i16::MAX),
+    header_row("client_id", WireType::String, 0),
 ];
 
-static RESPONSE_HEADER: &[Row] = &[header_row("correlation_id", Kind::Int32, i16::MAX)];
+static RESPONSE_HEADER: &[FieldSchema] = &[header_row("correlation_id", WireType::Int32, i16::MAX)];

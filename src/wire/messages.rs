@@ -10,7 +10,7 @@ mod prelude {
     pub use klar_base::ids::TopicId;
 
     pub(super) use super::super::codec::message;
-    pub use super::super::{DecodeError, EncodeError, Item, Reader, RecordRanges, Writer};
+    pub use super::super::{DecodeError, EncodeError, Item, RecordRanges, WireReader, WireWriter};
 }
 
 include!(concat!(env!("OUT_DIR"), "/messages.rs"));

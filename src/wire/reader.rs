@@ -1,17 +1,16 @@
-//! Reads one frame, trusting nothing in it.
+//! Decodes the primitives of one untrusted frame.
 //!
-//! Guarantees: no panic, no read past the end, and no more memory built than
-//! `8 × frame + 64 KiB`: every array and every text is charged before it is allocated. Byte fields are
-//! slices of the frame and cost nothing. Does not know any message.
+//! It never panics, never reads past the end, and allocates at most `8 × frame + 64 KiB`: every array and string is
+//! charged to a budget before it is allocated. Byte fields are slices of the frame and cost nothing.
 
 use bytes::Bytes;
 use klar_base::ids::TopicId;
 
 use super::{DecodeError, Item, RecordRanges};
 
-/// A frame being read, and how much may still be built from it.
+/// A frame being read, with its remaining allocation budget.
 #[derive(Debug, Clone)]
-pub struct Reader {
+pub struct WireReader {
     frame: Bytes,
     at: usize,
     /// Where reading ends: the frame's end, or that of the tagged field being read.
@@ -31,17 +30,17 @@ pub struct OpenTag {
     outer_end: usize,
 }
 
-impl Reader {
-    /// How many bytes may be built for each byte of the frame.
+impl WireReader {
+    /// How many bytes may be allocated for each byte of the frame.
     pub const BUDGET_PER_BYTE: usize = 8;
-    /// How many bytes may be built on top of that, so that small frames are never refused.
+    /// How many bytes may be allocated on top of that, so that small frames are never rejected.
     pub const BUDGET_BASE_BYTES: usize = 64 * 1024;
     /// How many tagged fields one struct may have.
     pub const MAX_TAGS: u32 = 64;
 
     /// Starts at the first byte of `frame`, which has no length prefix.
-    pub fn new(frame: Bytes) -> Reader {
-        Reader {
+    pub fn new(frame: Bytes) -> WireReader {
+        WireReader {
             at: 0,
             end: frame.len(),
             budget: frame.len() * Self::BUDGET_PER_BYTE + Self::BUDGET_BASE_BYTES,
@@ -88,7 +87,7 @@ impl Reader {
     /// Moves on by `count` bytes; the position before.
     fn skip(&mut self, count: usize) -> Result<usize, DecodeError> {
         if count > self.remaining() {
-            return Err(DecodeError::Short {
+            return Err(DecodeError::Truncated {
                 at: self.end,
                 wanted: count - self.remaining(),
             });
@@ -200,7 +199,7 @@ impl Reader {
         self.charge(length)?;
         match std::str::from_utf8(&self.frame[start..start + length]) {
             Ok(text) => Ok(Some(text.to_owned())),
-            Err(_) => Err(DecodeError::NotText { at: start }),
+            Err(_) => Err(DecodeError::InvalidUtf8 { at: start }),
         }
     }
 
@@ -323,7 +322,7 @@ impl Reader {
         Ok(Some(OpenTag { number, outer_end }))
     }
 
-    /// Passes over a tagged field nobody knows.
+    /// Skips an unknown tagged field.
     pub fn skip_tag(&mut self, _: &OpenTag) {
         self.at = self.end;
     }

@@ -3,10 +3,10 @@
 //! Which of its two forms a request has follows from its key and version alone, so a header can be read
 //! before anything is known of the body. The client id keeps its 16-bit length in both forms (KIP-511).
 
-use super::apis::{self, Api};
-use super::{ApiKey, DecodeError, EncodeError, Reader, Writer};
+use super::apis::{self, ApiSpec};
+use super::{ApiKey, DecodeError, EncodeError, WireReader, WireWriter};
 
-/// What stands before every request.
+/// The header of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestHeader {
     pub api_key: ApiKey,
@@ -17,13 +17,12 @@ pub struct RequestHeader {
 }
 
 impl RequestHeader {
-    /// The API asked for.
-    pub fn api(&self) -> &'static Api {
+    pub fn api(&self) -> &'static ApiSpec {
         apis::api(self.api_key)
     }
 
-    /// Whether the API has the version asked for. If not, only ApiVersions gets an answer.
-    pub fn version_known(&self) -> bool {
+    /// Whether the API supports the request's version. If not, only ApiVersions gets a response.
+    pub fn is_version_supported(&self) -> bool {
         self.api().versions().contains(&self.api_version)
     }
 
@@ -31,7 +30,7 @@ impl RequestHeader {
     ///
     /// # Errors
     /// A client id longer than 32,767 bytes.
-    pub fn encode(&self, writer: &mut Writer) -> Result<(), EncodeError> {
+    pub fn encode(&self, writer: &mut WireWriter) -> Result<(), EncodeError> {
         writer.set_flexible(false);
         writer.i16(self.api_key as i16);
         writer.i16(self.api_version);
@@ -47,8 +46,8 @@ impl RequestHeader {
 ///
 /// # Errors
 /// A key no API has ([`DecodeError::UnknownApi`]), or malformed bytes. An unknown version is no error
-/// here: see [`RequestHeader::version_known`].
-pub fn decode_header(reader: &mut Reader) -> Result<RequestHeader, DecodeError> {
+/// here: see [`RequestHeader::is_version_supported`].
+pub fn decode_header(reader: &mut WireReader) -> Result<RequestHeader, DecodeError> {
     reader.set_flexible(false);
     let key = reader.i16()?;
     let api_version = reader.i16()?;

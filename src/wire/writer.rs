@@ -1,7 +1,7 @@
-//! Writes one frame as parts: small things into one buffer, records as they are.
+//! Encodes one frame as a list of parts: small fields share one buffer, and records are passed through.
 //!
-//! Guarantees: record bytes of [`Writer::SHARE_FROM_BYTES`] or more are never copied, and everything
-//! else lives in one allocation whose slices the parts share. Does not know any message.
+//! Record bytes of [`WireWriter::SHARE_FROM_BYTES`] or more are never copied, and everything else is in one allocation
+//! whose slices the parts share.
 
 use bytes::Bytes;
 use klar_base::ids::TopicId;
@@ -13,18 +13,18 @@ const PREFIX_BYTES: usize = 4;
 
 /// A frame being written.
 #[derive(Debug, Clone)]
-pub struct Writer {
+pub struct WireWriter {
     /// Everything copied, starting with room for the length.
     copied: Vec<u8>,
     /// Bytes that are not copied, with the position in `copied` they stand at.
     shared: Vec<(usize, Bytes)>,
     shared_bytes: usize,
     flexible: bool,
-    /// How many tagged fields are open; inside one everything is copied, because its size stands first.
-    open: u32,
+    /// How many tagged fields are open. Inside one everything is copied, because its size precedes it.
+    open_tag_count: u32,
 }
 
-/// Where the number of tagged fields stands.
+/// The position of a section's count of tagged fields.
 #[derive(Clone, Copy)]
 pub struct TagCount(usize);
 
@@ -32,23 +32,23 @@ pub struct TagCount(usize);
 #[must_use]
 pub struct TagStart(usize);
 
-impl Default for Writer {
-    fn default() -> Writer {
-        Writer::new()
+impl Default for WireWriter {
+    fn default() -> WireWriter {
+        WireWriter::new()
     }
 }
 
-impl Writer {
+impl WireWriter {
     /// Byte fields from this size up become parts of their own; smaller ones are cheaper to copy.
     pub const SHARE_FROM_BYTES: usize = 512;
 
-    pub fn new() -> Writer {
-        Writer {
+    pub fn new() -> WireWriter {
+        WireWriter {
             copied: vec![0; PREFIX_BYTES],
             shared: Vec::new(),
             shared_bytes: 0,
             flexible: false,
-            open: 0,
+            open_tag_count: 0,
         }
     }
 
@@ -194,7 +194,7 @@ impl Writer {
 
     pub fn bytes(&mut self, bytes: &Bytes) -> Result<(), EncodeError> {
         self.length(Some(bytes.len()), false)?;
-        self.piece(bytes);
+        self.raw_bytes(bytes);
         Ok(())
     }
 
@@ -213,8 +213,8 @@ impl Writer {
     }
 
     /// Bytes as they are, without a length.
-    pub fn piece(&mut self, bytes: &Bytes) {
-        if bytes.len() < Self::SHARE_FROM_BYTES || self.open > 0 {
+    pub fn raw_bytes(&mut self, bytes: &Bytes) {
+        if bytes.len() < Self::SHARE_FROM_BYTES || self.open_tag_count > 0 {
             self.copied.extend_from_slice(bytes);
         } else {
             self.shared.push((self.copied.len(), bytes.clone()));
@@ -225,7 +225,7 @@ impl Writer {
     pub fn ranges(&mut self, ranges: &RecordRanges) -> Result<(), EncodeError> {
         self.length(Some(ranges.len()), false)?;
         for piece in ranges.pieces() {
-            self.piece(piece);
+            self.raw_bytes(piece);
         }
         Ok(())
     }
@@ -307,7 +307,7 @@ impl Writer {
     pub fn begin_tag(&mut self, tags: TagCount, number: u32) -> TagStart {
         self.copied[tags.0] += 1;
         self.uvarint(number);
-        self.open += 1;
+        self.open_tag_count += 1;
         TagStart(self.copied.len())
     }
 
@@ -318,7 +318,7 @@ impl Writer {
         let (bytes, count) = uvarint(size);
         self.copied
             .splice(tag.0..tag.0, bytes[..count].iter().copied());
-        self.open -= 1;
+        self.open_tag_count -= 1;
     }
 }
 

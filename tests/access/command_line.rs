@@ -9,7 +9,7 @@ use klar::ClusterConfig;
 
 use crate::mock::Mock;
 
-/// Runs klar with a display that does not exist, and returns what it said.
+/// Runs klar with a display that does not exist, and returns its error output.
 fn fails(home: &Path, arguments: &[&str]) -> String {
     let mut klar = Command::new(env!("CARGO_BIN_EXE_klar"));
     klar.env_clear().current_dir(home).args(arguments);

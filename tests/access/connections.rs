@@ -1,12 +1,12 @@
-//! What klar accepts of a server, and what it says about the rest.
+//! Tests which servers klar accepts, and its error messages for the others.
 
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
 
-use klar::client::Address;
-use klar_access::Access;
+use klar::client::BrokerAddress;
+use klar_access::ClusterAccess;
 
-use crate::mock::{Judge, Mock, listen, only};
+use crate::mock::{Mock, SaslResponder, listen, only};
 use crate::{assert_like, outcome, read};
 
 const TLS: &str = "security.protocol=SSL ssl.ca.location=KEYS/ca.pem";
@@ -156,7 +156,7 @@ fn a_server_must_have_the_key_of_its_certificate() {
 }
 
 #[test]
-fn every_kind_of_store_gets_a_client_in() {
+fn every_kind_of_store_authenticates_a_client() {
     let mut mock = Mock::tls("broker.pem");
     mock.wants_certificate = true;
     let address = mock.start();
@@ -195,7 +195,7 @@ fn a_protocol_that_does_not_fit_names_the_one_that_does() {
 }
 
 #[test]
-fn what_is_no_broker_is_named() {
+fn server_that_is_not_a_broker_is_identified() {
     let cases: [(&[u8], &str, &str); 6] = [
         (b"HTTP/1.1 400 Bad Request\r\n", "", "…replied with HTTP…"),
         (b"HTTP/1.1 400 Bad Request\r\n", TLS, "No TLS on this port…"),
@@ -215,7 +215,7 @@ fn what_is_no_broker_is_named() {
 
 #[test]
 fn an_address_that_leads_nowhere_is_named_and_the_next_one_tried() {
-    // Bound, so that nobody else gets the port, but not listening.
+    // The port is bound, so that no other process gets it, but nothing listens.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let address = closed.local_addr().unwrap().to_string();
@@ -223,12 +223,12 @@ fn an_address_that_leads_nowhere_is_named_and_the_next_one_tried() {
     check(&format!("{address},{}", Mock::default().start()), "", "in");
     // A name with a zero byte fails before any resolver is asked.
     let host = "no\0where".to_owned();
-    let access = Access::plain(vec![Address { host, port: 1 }]);
+    let access = ClusterAccess::plain(vec![BrokerAddress { host, port: 1 }]);
     assert_like(&outcome(&access), "Unknown host…VPN.");
 }
 
 #[test]
-fn a_servers_words_are_cut_escaped_and_free_of_the_password() {
+fn server_message_is_truncated_escaped_and_free_of_the_password() {
     let echo = Mock::sasl("PLAIN", |said| Err(said.into())).start();
     check(&echo, PLAIN, "…rejected the login of alice. Check…");
     let long = Mock::sasl("PLAIN", |_| Err("\x1b[2J and\n".repeat(3_000))).start();
@@ -244,7 +244,7 @@ fn scram_trusts_no_server_that_cannot_prove_itself() {
             None => "v=AAAA".into(),
         })
     }
-    let cases: [(Judge, &str); 5] = [
+    let cases: [(SaslResponder, &str); 5] = [
         (|said| reply(said, 4_096), "did not prove"),
         (|said| reply(said, 1), "1 iterations"),
         (|said| reply(said, u32::MAX), "4294967295 iterations"),

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use klar_access::{Password, Passwords, Profile, Secret, addresses};
+use klar_access::{ConnectionProfile, PasswordKind, Passwords, SecretString, parse_addresses};
 
 use crate::mock::{Mock, only};
 use crate::{KEYS, assert_like, outcome, read, read_bytes};
@@ -59,7 +59,7 @@ fn kcat_drops_backslashes_before_colons_and_equals_signs() {
 }
 
 #[test]
-fn pem_text_may_stand_in_the_file() {
+fn pem_text_may_be_inline() {
     let mut mock = Mock::tls("broker.pem");
     mock.wants_certificate = true;
     let java = [
@@ -118,12 +118,12 @@ fn a_mistake_is_named_with_its_line() {
             &error.sentence,
             &format!("…client.properties, line 5: …{why}…"),
         );
-        assert_eq!(error.wants, None);
+        assert_eq!(error.missing_password, None);
     }
 }
 
 #[test]
-fn keys_that_are_left_aside_are_named() {
+fn ignored_keys_are_reported() {
     let text = "acks=all\ninterceptor.classes=a.B\nsasl.password=a-secret";
     let said = read("kafka", text).unwrap().ignored().join(" ");
     assert_like(&said, "…line 2…loads no classes…line 3…PLAINTEXT.");
@@ -137,15 +137,15 @@ fn missing_passwords_are_asked_for_one_by_one() {
     );
     let mut given = Passwords::new();
     for (wanted, typed) in [
-        (Password::Truststore, "wrong-secret"),
-        (Password::Truststore, "store-secret"),
-        (Password::Key, "wrong-secret"),
-        (Password::Key, "key-secret"),
-        (Password::Sasl, "alice-secret"),
+        (PasswordKind::Truststore, "wrong-secret"),
+        (PasswordKind::Truststore, "store-secret"),
+        (PasswordKind::Key, "wrong-secret"),
+        (PasswordKind::Key, "key-secret"),
+        (PasswordKind::Sasl, "alice-secret"),
     ] {
         let error = read_bytes("kafka", text.as_bytes(), &given).unwrap_err();
-        assert_eq!(error.wants, Some(wanted), "{error}");
-        given.insert(wanted, Secret::new(typed));
+        assert_eq!(error.missing_password, Some(wanted), "{error}");
+        given.insert(wanted, SecretString::new(typed));
     }
     read_bytes("kafka", text.as_bytes(), &given).unwrap();
 }
@@ -157,7 +157,7 @@ fn a_store_that_is_cut_short_is_not_blamed_on_the_password() {
         ("security.protocol", "SSL"),
         ("ssl.truststore.location", file.path().to_str().unwrap()),
     ];
-    let profile = Profile {
+    let profile = ConnectionProfile {
         connect: "kafka".into(),
         file: None,
         settings: settings
@@ -176,12 +176,12 @@ fn a_store_that_is_cut_short_is_not_blamed_on_the_password() {
 
 #[test]
 fn addresses_are_read_as_clients_write_them() {
-    let found = addresses("a:1, SASL_SSL://b_c.d:2,,[::1]:3 e,[::2]").unwrap();
+    let found = parse_addresses("a:1, SASL_SSL://b_c.d:2,,[::1]:3 e,[::2]").unwrap();
     let found: Vec<_> = found.iter().map(ToString::to_string).collect();
     assert_eq!(found, ["a:1", "b_c.d:2", "[::1]:3", "e:9092", "[::2]:9092"]);
     for wrong in [
         ",", "9092", ":1", "a:", "a:0", "a:65536", "a:1;b:2", "\"a:1\"",
     ] {
-        assert!(addresses(wrong).is_err(), "{wrong}");
+        assert!(parse_addresses(wrong).is_err(), "{wrong}");
     }
 }

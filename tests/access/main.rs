@@ -9,19 +9,23 @@ mod connections;
 mod files;
 mod mock;
 
-use klar_access::{Access, ConfigError, Passwords, Profile};
+use klar_access::{ClientConfigError, ClusterAccess, ConnectionProfile, Passwords};
 
 const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/access/keys");
 
 /// Reads a configuration file with this content. Every password of the tests ends in `-secret`, and none may show.
-fn read_bytes(connect: &str, bytes: &[u8], passwords: &Passwords) -> Result<Access, ConfigError> {
+fn read_bytes(
+    connect: &str,
+    bytes: &[u8],
+    passwords: &Passwords,
+) -> Result<ClusterAccess, ClientConfigError> {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("client.properties");
     std::fs::write(&file, bytes).unwrap();
-    let profile = Profile {
+    let profile = ConnectionProfile {
         connect: connect.into(),
         file: Some(file),
-        ..Profile::default()
+        ..ConnectionProfile::default()
     };
     let read = profile.access(passwords);
     assert!(!format!("{read:?} {passwords:?}").contains("-secret"));
@@ -29,18 +33,18 @@ fn read_bytes(connect: &str, bytes: &[u8], passwords: &Passwords) -> Result<Acce
 }
 
 /// `KEYS/` in the text is the directory of the certificates.
-fn read(connect: &str, text: &str) -> Result<Access, ConfigError> {
+fn read(connect: &str, text: &str) -> Result<ClusterAccess, ClientConfigError> {
     let text = text.replace("=KEYS/", &format!("={KEYS}/"));
     read_bytes(connect, text.as_bytes(), &Passwords::new())
 }
 
-/// `in`, or the failure's name and sentences, with `(final)` if trying again is pointless.
-fn outcome(access: &Access) -> String {
+/// Returns `in` on success, or the failure's name and message, with `(final)` if retrying is pointless.
+fn outcome(access: &ClusterAccess) -> String {
     let Err(error) = access.check() else {
         return "in".into();
     };
     assert!(!format!("{error:?}").contains("-secret"), "{error}");
-    let trouble = klar_access::failure(&error).unwrap();
+    let trouble = klar_access::dial_error(&error).unwrap();
     assert!(!trouble.failure.what_to_do.is_empty());
     let end = if trouble.is_final { " (final)" } else { "" };
     format!("{}: {error}{end}", trouble.failure.name)

@@ -15,8 +15,8 @@ use rustls::{
 
 use super::KEYS;
 
-/// Answers a SASL message, or rejects it with a reason.
-pub type Judge = fn(&str) -> Result<String, String>;
+/// Responds to a SASL message, or rejects it with a reason.
+pub type SaslResponder = fn(&str) -> Result<String, String>;
 
 #[derive(Clone, Copy, Default)]
 pub struct Mock {
@@ -24,7 +24,7 @@ pub struct Mock {
     pub certificate: Option<&'static str>,
     pub key: Option<&'static str>,
     pub wants_certificate: bool,
-    pub sasl: Option<(&'static str, Judge)>,
+    pub sasl: Option<(&'static str, SaslResponder)>,
 }
 
 /// Serves each connection on a thread until the tests end. Returns the address.
@@ -35,7 +35,7 @@ pub fn listen(serve: impl Fn(&mut TcpStream) -> io::Result<()> + Copy + Send + '
         for mut socket in listener.incoming().flatten() {
             std::thread::spawn(move || {
                 let _ = serve(&mut socket);
-                // Closing with unread bytes would reset the connection and might lose the answer.
+                // Closing with unread bytes would reset the connection and might lose the response.
                 let _ = socket.shutdown(std::net::Shutdown::Write);
                 let _ = io::copy(&mut socket, &mut io::sink());
             });
@@ -52,7 +52,7 @@ impl Mock {
         }
     }
 
-    pub fn sasl(mechanism: &'static str, judge: Judge) -> Mock {
+    pub fn sasl(mechanism: &'static str, judge: SaslResponder) -> Mock {
         Mock {
             sasl: Some((mechanism, judge)),
             ..Mock::default()
@@ -61,8 +61,8 @@ impl Mock {
 
     pub fn start(self) -> String {
         listen(move |socket| match self.certificate {
-            Some(file) => self.converse(StreamOwned::new(self.session(file), socket)),
-            None => self.converse(socket),
+            Some(file) => self.serve(StreamOwned::new(self.session(file), socket)),
+            None => self.serve(socket),
         })
     }
 
@@ -87,7 +87,7 @@ impl Mock {
         ServerConnection::new(config.with_cert_resolver(Arc::new(identity)).into()).unwrap()
     }
 
-    fn converse(self, mut stream: impl Read + Write) -> io::Result<()> {
+    fn serve(self, mut stream: impl Read + Write) -> io::Result<()> {
         loop {
             let mut length = [0; 4];
             stream.read_exact(&mut length)?;
@@ -97,16 +97,16 @@ impl Mock {
             let mut request = vec![0; length.into()];
             stream.read_exact(&mut request)?;
             let body = &request[10 + usize::from(request[9])..];
-            let Some(answer) = self.answer(request[1], body) else {
+            let Some(answer) = self.respond(request[1], body) else {
                 return Ok(());
             };
-            stream.write_all(&sized(4, &[&request[4..8], &answer].concat()))?;
+            stream.write_all(&length_prefixed(4, &[&request[4..8], &answer].concat()))?;
             stream.flush()?;
         }
     }
 
-    /// `None` hangs up.
-    fn answer(self, api: u8, body: &[u8]) -> Option<Vec<u8>> {
+    /// Returns the response, or `None` to close the connection.
+    fn respond(self, api: u8, body: &[u8]) -> Option<Vec<u8>> {
         let shorts =
             |all: &[i16]| -> Vec<u8> { all.iter().flat_map(|n| n.to_be_bytes()).collect() };
         Some(match (api, self.sasl) {
@@ -116,11 +116,16 @@ impl Mock {
             (17, None) => shorts(&[34, 0, 0]),
             (17, Some((name, _))) => {
                 let error = if body[2..] == *name.as_bytes() { 0 } else { 33 };
-                [shorts(&[error, 0, 1]), sized(2, name.as_bytes())].concat()
+                [shorts(&[error, 0, 1]), length_prefixed(2, name.as_bytes())].concat()
             }
             (36, Some((_, judge))) => match judge(std::str::from_utf8(&body[4..]).unwrap()) {
-                Ok(reply) => [shorts(&[0, -1]), sized(4, reply.as_bytes())].concat(),
-                Err(why) => [shorts(&[58]), sized(2, why.as_bytes()), sized(4, b"")].concat(),
+                Ok(reply) => [shorts(&[0, -1]), length_prefixed(4, reply.as_bytes())].concat(),
+                Err(why) => [
+                    shorts(&[58]),
+                    length_prefixed(2, why.as_bytes()),
+                    length_prefixed(4, b""),
+                ]
+                .concat(),
             },
             _ => return None,
         })
@@ -162,7 +167,7 @@ impl Signer for P521Key {
     }
 }
 
-fn sized(width: usize, bytes: &[u8]) -> Vec<u8> {
+fn length_prefixed(width: usize, bytes: &[u8]) -> Vec<u8> {
     [&(bytes.len() as u32).to_be_bytes()[4 - width..], bytes].concat()
 }
 

@@ -11,18 +11,17 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Longest they may take to start.
-const PATIENCE: Duration = Duration::from_secs(300);
+const START_TIMEOUT: Duration = Duration::from_secs(300);
 /// Any 16 bytes will do.
 const CLUSTER_ID: &str = "a2xhci1iZW5jaC0wMDAwMQ";
 /// Runs a program until the pipe to this shell's stdin closes, which it does however our process ends.
 pub const UNTIL_CLOSED: &str =
     "\"$0\" \"$@\" </dev/null & program=$!; cat >/dev/null; kill -9 $program; wait $program";
 /// An ApiVersions request of version 0.
-const ARE_YOU_THERE: &[u8] = &[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
+const API_VERSIONS_REQUEST: &[u8] = &[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
 
-/// One to many brokers; the first one is the controller, too.
-pub struct Apache {
+/// One or more Apache Kafka brokers; the first one is also the controller.
+pub struct ApacheCluster {
     /// Where the first broker listens.
     pub bootstrap: String,
     dir: PathBuf,
@@ -31,23 +30,23 @@ pub struct Apache {
     listeners: Vec<(&'static str, u16)>,
 }
 
-/// What brokers have beyond a PLAINTEXT listener.
+/// Listeners and formatting options beyond a plain PLAINTEXT broker.
 #[derive(Default)]
-struct Extras {
+struct ExtraSetup {
     listeners: &'static [&'static str],
     /// Arguments of `kafka-storage format`.
     format: &'static [&'static str],
 }
 
-impl Apache {
+impl ApacheCluster {
     /// Starts them on an empty directory, with these options for Java and these settings beside what a broker needs.
     pub fn start(
         dir: &Path,
         brokers: usize,
         options: &[&str],
         settings: &[&str],
-    ) -> io::Result<Apache> {
-        Apache::start_with(dir, brokers, options, settings, &Extras::default())
+    ) -> io::Result<ApacheCluster> {
+        ApacheCluster::start_with(dir, brokers, options, settings, &ExtraSetup::default())
     }
 
     fn start_with(
@@ -55,15 +54,15 @@ impl Apache {
         brokers: usize,
         options: &[&str],
         settings: &[&str],
-        extras: &Extras,
-    ) -> io::Result<Apache> {
+        extras: &ExtraSetup,
+    ) -> io::Result<ApacheCluster> {
         let libs = installed()?;
         let _ = fs::remove_dir_all(dir);
         fs::create_dir_all(dir)?;
         let names = [&["PLAINTEXT"], extras.listeners].concat();
         let mut free = free_ports(1 + brokers * names.len())?;
         let controller = free.remove(0);
-        let mut apache = Apache {
+        let mut apache = ApacheCluster {
             bootstrap: String::new(),
             dir: dir.to_path_buf(),
             children: Vec::new(),
@@ -95,8 +94,8 @@ impl Apache {
         }
         apache.bootstrap = format!("127.0.0.1:{}", ports[0]);
         let begun = Instant::now();
-        while !ports.iter().all(|port| answers(*port)) {
-            if begun.elapsed() > PATIENCE {
+        while !ports.iter().all(|port| is_responding(*port)) {
+            if begun.elapsed() > START_TIMEOUT {
                 return Err(io::Error::other("Apache Kafka does not start"));
             }
             std::thread::sleep(Duration::from_millis(100));
@@ -105,8 +104,8 @@ impl Apache {
     }
 }
 
-impl Apache {
-    /// The processes of the brokers themselves, below the shells that end them.
+impl ApacheCluster {
+    /// The pids of the brokers themselves, not of the shells that stop them.
     #[allow(
         dead_code,
         reason = "not every program that shares this file weighs them"
@@ -130,7 +129,7 @@ impl Apache {
     }
 }
 
-impl Drop for Apache {
+impl Drop for ApacheCluster {
     fn drop(&mut self) {
         for child in &mut self.children {
             drop(child.stdin.take());
@@ -140,7 +139,7 @@ impl Drop for Apache {
     }
 }
 
-/// Writes what one broker is to read; where that is.
+/// Writes one broker's properties file and returns its path.
 fn write_settings(
     dir: &Path,
     node: usize,
@@ -159,7 +158,7 @@ fn write_settings(
         _ => ("broker", listeners),
     };
     if node > 1 {
-        // All that formatting a mere broker's directory would do, without a Java process for it.
+        // This is all that formatting a broker-only directory would do, and it saves starting a Java process.
         fs::create_dir_all(&logs)?;
         let identity = format!("version=1\ncluster.id={CLUSTER_ID}\nnode.id={node}\n");
         fs::write(logs.join("meta.properties"), identity)?;
@@ -195,17 +194,17 @@ fn log(dir: &Path, name: &str) -> io::Result<fs::File> {
     fs::File::create(dir.join(format!("{name}.log")))
 }
 
-fn answers(port: u16) -> bool {
+fn is_responding(port: u16) -> bool {
     let ask = || -> io::Result<()> {
         let mut stream = TcpStream::connect(("127.0.0.1", port))?;
         stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-        stream.write_all(ARE_YOU_THERE)?;
+        stream.write_all(API_VERSIONS_REQUEST)?;
         stream.read_exact(&mut [0; 4])
     };
     ask().is_ok()
 }
 
-/// Its jars, below the repository's `target/`.
+/// The directory of Apache Kafka's jars, below the repository's `target/`. Installs them if necessary.
 pub fn installed() -> io::Result<PathBuf> {
     let here = std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or(env!("CARGO_MANIFEST_DIR").into());
     let here = Path::new(&here);
@@ -221,7 +220,7 @@ pub fn installed() -> io::Result<PathBuf> {
         .expect("pom.xml lies two directories deep")
         .join("target/apache-kafka");
     let libs = home.join("libs");
-    // What was installed last, so that another version is fetched anew.
+    // Record what was installed, so that a change of version triggers a new download.
     let done = home.join("done.xml");
     if fs::read_to_string(&done).is_ok_and(|done| done == wanted) {
         return Ok(libs);
@@ -247,7 +246,7 @@ pub fn installed() -> io::Result<PathBuf> {
     Ok(libs)
 }
 
-/// All are held until the last is found, so that none comes twice.
+/// All ports stay bound until the last is found, so that none is returned twice.
 fn free_ports(count: usize) -> io::Result<Vec<u16>> {
     let held = (0..count).map(|_| TcpListener::bind("127.0.0.1:0"));
     let held = held.collect::<io::Result<Vec<_>>>()?;

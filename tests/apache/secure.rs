@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::{Apache, Extras};
+use super::{ApacheCluster, ExtraSetup};
 
 const CA: &str = include_str!("../access/keys/ca.pem");
 const CERTIFICATE: &str = include_str!("../access/keys/broker.pem");
 const KEY: &str = include_str!("../access/keys/broker.key");
 
 const OPTIONS: &[&str] = &["-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
-const EXTRAS: Extras = Extras {
+const EXTRAS: ExtraSetup = ExtraSetup {
     listeners: &["SASL_SSL", "SASL_PLAINTEXT", "SSL"],
     format: &[
         "--add-scram",
@@ -44,15 +44,15 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 ssl.truststore.type=PEM
 "#;
 
-impl Apache {
+impl ApacheCluster {
     /// Starts them with a listener for each security protocol. `bootstrap` is the first broker's SASL_SSL listener, which
     /// has every mechanism. SASL_PLAINTEXT has SCRAM-SHA-512 only, and SSL requires a client certificate.
-    pub fn start_secure(dir: &Path) -> io::Result<Apache> {
+    pub fn start_secure(dir: &Path) -> io::Result<ApacheCluster> {
         let inline = |key: &str, pem: &str| format!("{key}={}", pem.replace('\n', " "));
         let trust = inline("ssl.truststore.certificates", CA);
         let chain = inline("ssl.keystore.certificate.chain", CERTIFICATE);
         let settings = [SETTINGS, &trust, &chain, &inline("ssl.keystore.key", KEY)];
-        let mut apache = Apache::start_with(dir, 3, OPTIONS, &settings, &EXTRAS)?;
+        let mut apache = ApacheCluster::start_with(dir, 3, OPTIONS, &settings, &EXTRAS)?;
         apache.bootstrap = apache.address(1, "SASL_SSL");
         let client = format!("bootstrap.servers={}{CLIENT}{trust}\n", apache.bootstrap);
         fs::write(apache.client_properties(), client)?;
@@ -71,7 +71,7 @@ impl Apache {
         format!("127.0.0.1:{port}")
     }
 
-    /// Ends a broker with SIGKILL. Broker 1 is the only controller, so the cluster survives only the others' deaths.
+    /// Kills a broker with SIGKILL. Broker 1 is the only controller, so the cluster survives only the others' deaths.
     pub fn kill(&mut self, node: usize) {
         let child = &mut self.children[node - 1];
         drop(child.stdin.take());

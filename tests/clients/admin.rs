@@ -1,7 +1,7 @@
-//! The answers to admin clients: each case is a verb of a driver and asserted there.
+//! Admin client tests. Each case is a driver command, and the driver makes the assertions.
 
-use crate::broker::Broker;
-use crate::driver::Driver;
+use crate::broker::ClusterUnderTest;
+use crate::driver::ClientDriver;
 
 macro_rules! cases {
     ($($client:ident: $($case:ident)*;)*) => {
@@ -23,5 +23,5 @@ cases! {
 
 fn case(client: &str, case: &str) {
     let topic = format!("{client}-admin-{case}");
-    Driver::of(client).admin(Broker::get(), &topic, case);
+    ClientDriver::for_client(client).admin(ClusterUnderTest::get(), &topic, case);
 }

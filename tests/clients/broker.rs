@@ -10,12 +10,12 @@ use std::sync::OnceLock;
 pub const BROKERS: usize = 3;
 
 /// Brokers of the cluster that most tests share, and replicas of each partition there. Drivers read the same variable.
-pub fn shared() -> usize {
+pub fn shared_broker_count() -> usize {
     let count = std::env::var("KLAR_TEST_BROKERS");
     count.map_or(BROKERS, |count| count.parse().expect("KLAR_TEST_BROKERS"))
 }
 
-pub struct Broker {
+pub struct ClusterUnderTest {
     pub bootstrap: String,
     /// Where directories named `<topic>-<partition>` are.
     pub logs: PathBuf,
@@ -23,7 +23,8 @@ pub struct Broker {
     _process: Option<Child>,
 }
 
-/// Members of the new group protocol beat and are missed as soon as those of the classic one are in these tests.
+/// Gives members of the new group protocol the same heartbeat interval and session timeout that classic ones have in
+/// these tests.
 const SETTINGS: &[&str] = &[
     "num.partitions=3",
     "group.consumer.min.heartbeat.interval.ms=500",
@@ -32,7 +33,7 @@ const SETTINGS: &[&str] = &[
     "group.consumer.session.timeout.ms=6000",
 ];
 
-/// Files of this run. Another may go on beside it, so only those of runs that are over are removed.
+/// This run's scratch directory. Another run may be in progress, so only the directories of finished runs are removed.
 pub fn scratch() -> &'static Path {
     static SCRATCH: OnceLock<PathBuf> = OnceLock::new();
     SCRATCH.get_or_init(|| {
@@ -55,24 +56,24 @@ pub fn klar() -> String {
     std::env::var("KLAR_BIN").unwrap_or_else(|_| env!("CARGO_BIN_EXE_klar").to_string())
 }
 
-impl Broker {
-    pub fn get() -> &'static Broker {
-        static BROKER: OnceLock<Broker> = OnceLock::new();
+impl ClusterUnderTest {
+    pub fn get() -> &'static ClusterUnderTest {
+        static BROKER: OnceLock<ClusterUnderTest> = OnceLock::new();
         BROKER.get_or_init(|| match std::env::var("KLAR_TEST_BOOTSTRAP") {
-            Ok(bootstrap) => Broker {
+            Ok(bootstrap) => ClusterUnderTest {
                 bootstrap,
                 logs: std::env::var("KLAR_TEST_LOG_DIR")
                     .expect("KLAR_TEST_LOG_DIR")
                     .into(),
                 _process: None,
             },
-            Err(_) => Broker::start("broker", shared(), SETTINGS),
+            Err(_) => ClusterUnderTest::start("broker", shared_broker_count(), SETTINGS),
         })
     }
 
-    /// New brokers with a data directory of this name. Statics are never dropped, so klar runs below a
-    /// shell that ends it when this process's end of the pipe closes, however this process ends.
-    pub fn start(name: &str, brokers: usize, settings: &[&str]) -> Broker {
+    /// Starts new brokers with a data directory of this name. Statics are never dropped, so klar runs below a shell
+    /// that stops it when this process's end of the pipe closes, however this process exits.
+    pub fn start(name: &str, brokers: usize, settings: &[&str]) -> ClusterUnderTest {
         let logs = scratch().join(name);
         let script = "\"$0\" serve --port 0 --data-dir \"$@\" </dev/null & \
                       klar=$!; cat >/dev/null; kill $klar; wait $klar";
@@ -96,7 +97,7 @@ impl Broker {
         let ready: serde_json::Value = serde_json::from_str(&ready)
             .unwrap_or_else(|e| panic!("no ready line: {e}: {ready:?}"));
         let bootstrap = ready["bootstrap"].as_str().expect("bootstrap").to_string();
-        Broker {
+        ClusterUnderTest {
             bootstrap,
             logs,
             _process: Some(process),

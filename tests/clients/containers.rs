@@ -13,31 +13,31 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::broker::{Broker, klar, scratch};
+use crate::broker::{ClusterUnderTest, klar, scratch};
 use crate::install;
 
 const DOCKER: &str = "/var/run/docker.sock";
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// An engine that has the image `klar`, made of the klar under test.
-pub struct Engine {
+/// A container engine with the image `klar`, built from the klar under test.
+pub struct ContainerEngine {
     /// As `DOCKER_HOST` has it.
     pub host: String,
     /// Held so that the pipe to its stdin stays open as long as this process lives.
     _process: Option<Child>,
 }
 
-impl Engine {
-    /// The engine all tests share. `None` where there is none, which is said once.
-    pub fn get() -> Option<&'static Engine> {
-        static ENGINE: OnceLock<Option<Engine>> = OnceLock::new();
-        let engine = ENGINE.get_or_init(|| match Engine::find() {
+impl ContainerEngine {
+    /// The engine that all tests share. `None` if there is none, which is reported once.
+    pub fn get() -> Option<&'static ContainerEngine> {
+        static ENGINE: OnceLock<Option<ContainerEngine>> = OnceLock::new();
+        let engine = ENGINE.get_or_init(|| match ContainerEngine::find() {
             Ok(engine) => {
                 engine.load();
                 Some(engine)
             }
             Err(why) => {
-                // Past the capture of the tests' output: a test that tried nothing must not look like one that did.
+                // Bypass the capture of test output: a skipped test must not look like one that ran.
                 let line =
                     format!("NOT TRIED: klar in a container, for want of an engine: {why}\n");
                 std::io::stderr().write_all(line.as_bytes()).unwrap();
@@ -47,15 +47,15 @@ impl Engine {
         engine.as_ref()
     }
 
-    fn find() -> Result<Engine, String> {
+    fn find() -> Result<ContainerEngine, String> {
         let named = std::env::var("DOCKER_HOST").ok();
         let socket = named
             .as_deref()
             .and_then(|host| host.strip_prefix("unix://"));
         let socket = socket.unwrap_or(DOCKER);
-        if answers(Path::new(socket)) {
+        if is_responding(Path::new(socket)) {
             let host = format!("unix://{socket}");
-            return Ok(Engine {
+            return Ok(ContainerEngine {
                 host,
                 _process: None,
             });
@@ -79,13 +79,13 @@ impl Engine {
             return Err(why.trim().replace('\n', "; "));
         }
         let host = format!("unix://{}", socket.trim());
-        Ok(Engine {
+        Ok(ContainerEngine {
             host,
             _process: Some(process),
         })
     }
 
-    /// Makes the image of the klar under test, without what only a debugger reads, and loads it.
+    /// Builds the image of the klar under test, without debug information, and loads it.
     fn load(&self) {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
         let stripped = scratch().join("klar");
@@ -103,13 +103,15 @@ impl Engine {
         succeed(self.command(&["load", "-i"]).arg(archive));
     }
 
-    /// Whether podman answers for Docker.
+    /// Whether the Docker socket is served by podman.
     pub fn is_podman(&self) -> bool {
         let version = self.command(&["version"]).output().unwrap();
-        succeeded(&version).to_lowercase().contains("podman")
+        stdout_of_success(&version)
+            .to_lowercase()
+            .contains("podman")
     }
 
-    /// `docker` or, where only that is there, `podman`, which takes the same words.
+    /// A `docker` command or, if only that is installed, a `podman` command with the same arguments.
     pub fn command(&self, arguments: &[&str]) -> Command {
         let paths = std::env::var_os("PATH").unwrap_or_default();
         let has_docker = std::env::split_paths(&paths).any(|path| path.join("docker").is_file());
@@ -124,7 +126,7 @@ impl Engine {
     }
 
     /// A new container of klar's image.
-    fn run(&'static self, options: &[&str], arguments: &[&str]) -> Container {
+    fn run(&'static self, options: &[&str], arguments: &[&str]) -> RunningContainer {
         self.run_image("klar", options, arguments)
     }
 
@@ -134,15 +136,15 @@ impl Engine {
         image: &str,
         options: &[&str],
         arguments: &[&str],
-    ) -> Container {
+    ) -> RunningContainer {
         let run = self
             .command(&["run", "--detach"])
             .args(options)
             .arg(image)
             .args(arguments)
             .output();
-        let id = succeeded(&run.unwrap());
-        Container {
+        let id = stdout_of_success(&run.unwrap());
+        RunningContainer {
             engine: self,
             id: id.trim().to_owned(),
         }
@@ -150,12 +152,12 @@ impl Engine {
 }
 
 /// A container, removed at the end.
-pub struct Container {
-    engine: &'static Engine,
+pub struct RunningContainer {
+    engine: &'static ContainerEngine,
     id: String,
 }
 
-impl Container {
+impl RunningContainer {
     fn exec(&self, command: &[&str]) -> Output {
         let mut exec = self.engine.command(&["exec", &self.id]);
         exec.args(command).output().unwrap()
@@ -176,13 +178,13 @@ impl Container {
             .status
             .success()
         {
-            assert!(began.elapsed() < PATIENCE, "not healthy:\n{}", self.log());
+            assert!(began.elapsed() < TIMEOUT, "not healthy:\n{}", self.log());
             std::thread::sleep(Duration::from_millis(50));
         }
     }
 }
 
-impl Drop for Container {
+impl Drop for RunningContainer {
     fn drop(&mut self) {
         let _gone = self
             .engine
@@ -191,7 +193,7 @@ impl Drop for Container {
     }
 }
 
-fn answers(socket: &Path) -> bool {
+fn is_responding(socket: &Path) -> bool {
     let ask = || -> std::io::Result<String> {
         let mut stream = UnixStream::connect(socket)?;
         stream.set_read_timeout(Some(Duration::from_secs(5)))?;
@@ -204,11 +206,11 @@ fn answers(socket: &Path) -> bool {
 }
 
 pub fn succeed(command: &mut Command) {
-    succeeded(&command.output().unwrap());
+    stdout_of_success(&command.output().unwrap());
 }
 
 /// What a command printed, which must have succeeded.
-pub fn succeeded(output: &Output) -> String {
+pub fn stdout_of_success(output: &Output) -> String {
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{}: {errors}", output.status);
     String::from_utf8(output.stdout.clone()).unwrap()
@@ -220,7 +222,7 @@ fn write_and_read(bootstrap: &str, value: &str) -> String {
     let kcat = format!(
         "echo '{value}' | kcat -b {bootstrap} -t orders -P && kcat -b {bootstrap} -t orders -C -o beginning -e -q"
     );
-    succeeded(
+    stdout_of_success(
         &Command::new("bash")
             .args(["-o", "pipefail", "-c", &kcat])
             .output()
@@ -228,7 +230,7 @@ fn write_and_read(bootstrap: &str, value: &str) -> String {
     )
 }
 
-/// So many free ports in a row on this machine; the first one. No two tests get the same.
+/// The first of `count` consecutive free ports. No two tests get the same ones.
 pub fn free_ports(count: u16) -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(20_000);
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
@@ -237,10 +239,10 @@ pub fn free_ports(count: u16) -> u16 {
     free.expect("free ports")
 }
 
-/// Where the client that asks there is told to reach broker 1.
-fn told(bootstrap: &str) -> String {
+/// The address of broker 1 that is advertised to a client of this bootstrap address.
+fn advertised_address(bootstrap: &str) -> String {
     let listed = Command::new("kcat").args(["-b", bootstrap, "-L"]).output();
-    let listed = succeeded(&listed.unwrap());
+    let listed = stdout_of_success(&listed.unwrap());
     let broker = listed.split("broker 1 at ").nth(1);
     let broker = broker.and_then(|rest| rest.split_whitespace().next());
     broker.unwrap_or_else(|| panic!("{listed}")).to_owned()
@@ -248,7 +250,9 @@ fn told(bootstrap: &str) -> String {
 
 #[test]
 fn a_forwarded_port_is_all_a_client_needs() {
-    let Some(engine) = Engine::get() else { return };
+    let Some(engine) = ContainerEngine::get() else {
+        return;
+    };
     let port = free_ports(2);
     let here = format!("127.0.0.1:{port}:{port}");
     let elsewhere = format!("127.0.0.1:{}:19092", port + 1);
@@ -265,18 +269,26 @@ fn a_forwarded_port_is_all_a_client_needs() {
     assert_eq!(write_and_read(&format!("127.0.0.1:{port}"), "one"), "one\n");
     // Clients on this machine and those in other containers come through different ports.
     assert_eq!(
-        told(&format!("127.0.0.1:{port}")),
+        advertised_address(&format!("127.0.0.1:{port}")),
         format!("localhost:{port}")
     );
-    assert_eq!(told(&format!("127.0.0.1:{}", port + 1)), "shop:19092");
-    assert_eq!(succeeded(&container.exec(&["id", "-u"])).trim(), "1000");
-    let listed = succeeded(&container.exec(&["klar", "ctl", "topics", "list"]));
+    assert_eq!(
+        advertised_address(&format!("127.0.0.1:{}", port + 1)),
+        "shop:19092"
+    );
+    assert_eq!(
+        stdout_of_success(&container.exec(&["id", "-u"])).trim(),
+        "1000"
+    );
+    let listed = stdout_of_success(&container.exec(&["klar", "ctl", "topics", "list"]));
     assert!(listed.contains("orders"), "{listed}");
 }
 
 #[test]
 fn three_brokers_are_reached_through_three_ports() {
-    let Some(engine) = Engine::get() else { return };
+    let Some(engine) = ContainerEngine::get() else {
+        return;
+    };
     let first = free_ports(3);
     let ports = format!("{first}-{}", first + 2);
     let port = first.to_string();
@@ -286,7 +298,7 @@ fn three_brokers_are_reached_through_three_ports() {
         &["--brokers", "3", "--port", &port],
     );
     container.wait_until_healthy();
-    succeeded(&container.exec(&[
+    stdout_of_success(&container.exec(&[
         "klar",
         "ctl",
         "topics",
@@ -311,14 +323,16 @@ fn three_brokers_are_reached_through_three_ports() {
         let line =
             format!("echo '{key}' | kcat {kcat} -K: -P && kcat {kcat} -C -o beginning -e -q");
         let read = Command::new("bash").args(["-c", &line]).output().unwrap();
-        assert_eq!(succeeded(&read).trim(), value);
+        assert_eq!(stdout_of_success(&read).trim(), value);
     }
 }
 
 /// The variables are those of the single broker in Apache's own compose files.
 #[test]
 fn variables_of_kafkas_image_and_its_volume_mean_the_same() {
-    let Some(engine) = Engine::get() else { return };
+    let Some(engine) = ContainerEngine::get() else {
+        return;
+    };
     let port = free_ports(1);
     let publish = format!("127.0.0.1:{port}:9092");
     let volume = format!("klar-{}:/var/lib/kafka/data", std::process::id());
@@ -350,7 +364,7 @@ fn variables_of_kafkas_image_and_its_volume_mean_the_same() {
     let first = engine.run(&options, &[]);
     first.wait_until_healthy();
     assert_eq!(write_and_read(&bootstrap, "one"), "one\n");
-    let listed = succeeded(&first.exec(&["klar", "ctl", "topics", "list"]));
+    let listed = stdout_of_success(&first.exec(&["klar", "ctl", "topics", "list"]));
     assert!(listed.contains("2 partitions"), "{listed}");
     drop(first);
     let second = engine.run(&options, &[]);
@@ -364,15 +378,19 @@ fn variables_of_kafkas_image_and_its_volume_mean_the_same() {
 
 #[test]
 fn another_command_runs_instead() {
-    let Some(engine) = Engine::get() else { return };
+    let Some(engine) = ContainerEngine::get() else {
+        return;
+    };
     let mut run = engine.command(&["run", "--rm", "klar", "klar", "--version"]);
-    let version = succeeded(&run.output().unwrap());
+    let version = stdout_of_success(&run.output().unwrap());
     assert!(version.contains(env!("CARGO_PKG_VERSION")), "{version}");
 }
 
 #[test]
 fn health_checks_and_init_containers_find_their_tools() {
-    let Some(engine) = Engine::get() else { return };
+    let Some(engine) = ContainerEngine::get() else {
+        return;
+    };
     let variables = [
         "--env",
         "KAFKA_CFG_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093",
@@ -380,13 +398,13 @@ fn health_checks_and_init_containers_find_their_tools() {
     let container = engine.run(&variables, &[]);
     container.wait_until_healthy();
     let script = include_str!("image-tools");
-    succeeded(&container.exec(&["sh", "-ec", script, "sh", "localhost", "9092"]));
+    stdout_of_success(&container.exec(&["sh", "-ec", script, "sh", "localhost", "9092"]));
 }
 
 /// This needs no engine.
 #[test]
 fn klars_tools_print_what_apache_kafkas_print() {
-    let broker = Broker::start("image-tools", 1, &[]);
+    let broker = ClusterUnderTest::start("image-tools", 1, &[]);
     let both = |name: &str, class: &str, options: &str| {
         let mut ours = Command::new(klar());
         ours.arg0(name);

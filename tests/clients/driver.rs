@@ -1,4 +1,4 @@
-//! One long-lived driver process per client, spoken to in lines. A driver answers one command at a time.
+//! One long-lived driver process per client, controlled by a line protocol. A driver handles one command at a time.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
@@ -9,34 +9,34 @@ use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use crate::broker::{self, Broker};
+use crate::broker::{self, ClusterUnderTest};
 use crate::install;
 use crate::records::ReadBack;
 
 /// Longer than any deadline inside a driver: past it the driver hangs.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
-static DRIVERS: Mutex<BTreeMap<String, Arc<Driver>>> = Mutex::new(BTreeMap::new());
+static DRIVERS: Mutex<BTreeMap<String, Arc<ClientDriver>>> = Mutex::new(BTreeMap::new());
 static FILES: AtomicUsize = AtomicUsize::new(0);
 
-pub struct Driver {
+pub struct ClientDriver {
     client: String,
-    process: Mutex<Process>,
+    process: Mutex<DriverProcess>,
 }
 
-struct Process {
+struct DriverProcess {
     child: Child,
     commands: ChildStdin,
-    answers: Receiver<String>,
+    responses: Receiver<String>,
 }
 
-impl Driver {
+impl ClientDriver {
     /// The driver of this client, installed and started when it is first asked for.
-    pub fn of(client: &str) -> Arc<Driver> {
+    pub fn for_client(client: &str) -> Arc<ClientDriver> {
         let mut drivers = DRIVERS.lock().unwrap_or_else(PoisonError::into_inner);
-        let start = || Driver {
+        let start = || ClientDriver {
             client: client.to_string(),
-            process: Mutex::new(Process::start(client)),
+            process: Mutex::new(DriverProcess::start(client)),
         };
         drivers
             .entry(client.to_string())
@@ -44,17 +44,17 @@ impl Driver {
             .clone()
     }
 
-    pub fn create(&self, broker: &Broker, topic: &str, partitions: usize) {
-        self.ask(&format!(
+    pub fn create(&self, broker: &ClusterUnderTest, topic: &str, partitions: usize) {
+        self.execute(&format!(
             "create\t{}\t{topic}\t{partitions}\t{}",
             broker.bootstrap,
-            broker::shared()
+            broker::shared_broker_count()
         ));
     }
 
     pub fn produce(
         &self,
-        broker: &Broker,
+        broker: &ClusterUnderTest,
         topic: &str,
         codec: &str,
         idempotent: bool,
@@ -62,7 +62,7 @@ impl Driver {
     ) {
         let idempotent = u8::from(idempotent);
         let file = file.display();
-        self.ask(&format!(
+        self.execute(&format!(
             "produce\t{}\t{topic}\t{codec}\t{idempotent}\t{file}",
             broker.bootstrap
         ));
@@ -72,7 +72,7 @@ impl Driver {
     /// to `limit` records (0: no limit).
     pub fn read(
         &self,
-        broker: &Broker,
+        broker: &ClusterUnderTest,
         topic: &str,
         partitions: &str,
         start: &str,
@@ -80,37 +80,37 @@ impl Driver {
     ) -> ReadBack {
         let bootstrap = &broker.bootstrap;
         let command = format!("read\t{bootstrap}\t{topic}\t{partitions}\t{start}\t{limit}");
-        ReadBack::parse(&self.client, &self.ask_for_file(topic, &command))
+        ReadBack::parse(&self.client, &self.execute_into_file(topic, &command))
     }
 
-    /// Has the client ask the cluster for one thing with its admin client, and judge the answers.
-    pub fn admin(&self, broker: &Broker, topic: &str, case: &str) {
-        self.ask(&format!("admin\t{}\t{topic}\t{case}", broker.bootstrap));
+    /// Runs one admin client case in the driver, which checks the responses.
+    pub fn admin(&self, broker: &ClusterUnderTest, topic: &str, case: &str) {
+        self.execute(&format!("admin\t{}\t{topic}\t{case}", broker.bootstrap));
     }
 
-    /// Reads everything in a topic of numbered records; what it holds as runs, see the README.
-    pub fn runs(&self, broker: &Broker, topic: &str, partitions: &str) -> String {
+    /// Reads a whole topic of numbered records and returns its content as runs; see the README.
+    pub fn runs(&self, broker: &ClusterUnderTest, topic: &str, partitions: &str) -> String {
         let bootstrap = &broker.bootstrap;
-        self.ask_for_file(topic, &format!("runs\t{bootstrap}\t{topic}\t{partitions}"))
+        self.execute_into_file(topic, &format!("runs\t{bootstrap}\t{topic}\t{partitions}"))
     }
 
     /// What a command that ends with the name of a file writes into it.
-    fn ask_for_file(&self, topic: &str, command: &str) -> String {
+    fn execute_into_file(&self, topic: &str, command: &str) -> String {
         let number = FILES.fetch_add(1, Ordering::Relaxed);
         let path = broker::scratch().join(format!("{topic}.{}.{number}.read", self.client));
-        self.ask(&format!("{command}\t{}", path.display()));
+        self.execute(&format!("{command}\t{}", path.display()));
         let text = std::fs::read_to_string(&path).unwrap();
         std::fs::remove_file(&path).unwrap();
         text
     }
 
-    fn ask(&self, command: &str) {
+    fn execute(&self, command: &str) {
         let mut process = self.process.lock().unwrap_or_else(PoisonError::into_inner);
-        let answer = process.ask(command);
+        let answer = process.execute(command);
         if answer.as_deref() != Some("ok") {
-            // One bad answer must not make the next one look bad: begin again with a fresh process.
+            // One failure must not affect the next command, so start again with a fresh process.
             if answer.is_none() {
-                *process = Process::start(&self.client);
+                *process = DriverProcess::start(&self.client);
             }
             drop(process);
             let answer = answer.unwrap_or_else(|| "no answer: it ended or hangs".to_string());
@@ -124,21 +124,22 @@ impl Driver {
     }
 }
 
-/// Hands on the lines a child writes, until it ends or they are refused. What a kill cut off in the middle is no line.
-pub fn follow(child: &mut Child, told: impl Fn(String) -> bool + Send + 'static) {
+/// Passes each line that a child writes to the callback, until the child exits or the callback returns false. A line
+/// cut off by a kill is dropped.
+pub fn forward_lines(child: &mut Child, on_line: impl Fn(String) -> bool + Send + 'static) {
     let mut stdout = BufReader::new(child.stdout.take().expect("a pipe"));
     std::thread::spawn(move || {
         loop {
             let mut line = String::new();
             let whole = stdout.read_line(&mut line).is_ok() && line.ends_with('\n');
-            if !whole || !told(line.trim_end_matches(['\r', '\n']).to_owned()) {
+            if !whole || !on_line(line.trim_end_matches(['\r', '\n']).to_owned()) {
                 return;
             }
         }
     });
 }
 
-impl Process {
+impl DriverProcess {
     fn start(client: &str) -> Self {
         let mut child = install::driver(client)
             .stdin(Stdio::piped())
@@ -147,24 +148,24 @@ impl Process {
             .spawn()
             .unwrap_or_else(|error| panic!("the driver of {client} does not start: {error}"));
         let commands = child.stdin.take().unwrap();
-        let (sender, answers) = channel();
-        follow(&mut child, move |line| {
+        let (sender, responses) = channel();
+        forward_lines(&mut child, move |line| {
             // Anything else on stdout is chatter of a client library.
-            let answers = line == "ok" || line.starts_with("error ");
-            !answers || sender.send(line).is_ok()
+            let responses = line == "ok" || line.starts_with("error ");
+            !responses || sender.send(line).is_ok()
         });
         Self {
             child,
             commands,
-            answers,
+            responses,
         }
     }
 
-    fn ask(&mut self, command: &str) -> Option<String> {
+    fn execute(&mut self, command: &str) -> Option<String> {
         let sent = writeln!(self.commands, "{command}").and_then(|()| self.commands.flush());
         let answer = sent
             .ok()
-            .and_then(|()| self.answers.recv_timeout(ANSWER_TIMEOUT).ok());
+            .and_then(|()| self.responses.recv_timeout(RESPONSE_TIMEOUT).ok());
         if answer.is_none() {
             let _ = self.child.kill();
             let _ = self.child.wait();

@@ -12,8 +12,8 @@ use std::process::{Child, ChildStdin, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-use crate::broker::{self, BROKERS, Broker};
-use crate::driver::{Driver, follow};
+use crate::broker::{self, BROKERS, ClusterUnderTest};
+use crate::driver::{ClientDriver, forward_lines};
 use crate::failover::load;
 use crate::install;
 use crate::soak::ends;
@@ -27,11 +27,11 @@ const SECONDS: u64 = 20;
 /// Processes of a program.
 const PROCESSES: usize = 2;
 /// A broker dies this often, and comes back this much later.
-const KILLS: Duration = Duration::from_secs(5);
+const KILL_INTERVAL: Duration = Duration::from_secs(5);
 const DEAD_FOR: Duration = Duration::from_secs(2);
-/// Longest until everything has come through after the last kill: a transaction that was left open, and the group of those
-/// that read, have to time out before.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// How long everything may take to come through after the last kill. An abandoned transaction and the consumers' group
+/// have to time out first.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
 const SETTINGS: &[&str] = &[
     "leader.imbalance.check.interval.seconds=3",
     // These programs keep a machine busy, and a broker that waits for its turn is not dead.
@@ -44,11 +44,11 @@ macro_rules! programs {
         $(mod $program {
             #[test]
             fn while_one_of_three_brokers_dies() {
-                crate::exactly_once::copies(stringify!($program), crate::broker::BROKERS);
+                crate::exactly_once::check_copying(stringify!($program), crate::broker::BROKERS);
             }
             #[test]
             fn while_the_only_broker_dies() {
-                crate::exactly_once::copies(stringify!($program), 1);
+                crate::exactly_once::check_copying(stringify!($program), 1);
             }
         })*
     };
@@ -59,40 +59,40 @@ programs! { java confluent franz sarama }
 mod streams {
     #[test]
     fn while_one_of_three_brokers_dies() {
-        crate::exactly_once::counts(crate::broker::BROKERS);
+        crate::exactly_once::check_counting(crate::broker::BROKERS);
     }
     #[test]
     fn while_the_only_broker_dies() {
-        crate::exactly_once::counts(1);
+        crate::exactly_once::check_counting(1);
     }
 }
 
-/// Numbers by partition, from 0 up to this one.
-type Ends = BTreeMap<i32, i64>;
+/// For each partition, the exclusive end of the record numbers, which start at 0.
+type PartitionEnds = BTreeMap<i32, i64>;
 
 /// One program, and the brokers it works with.
-struct Trial {
-    klar: Broker,
-    processes: Vec<Process>,
+struct ExactlyOnceRun {
+    klar: ClusterUnderTest,
+    processes: Vec<TransformProcess>,
 }
 
-struct Process {
+struct TransformProcess {
     child: Child,
     commands: ChildStdin,
     lines: Receiver<String>,
-    /// What it could not go on with, or had to do again.
-    troubles: Vec<String>,
+    /// The errors and retries that it reported.
+    problems: Vec<String>,
 }
 
-fn copies(program: &str, brokers: usize) {
-    let mut trial = Trial::start(program, brokers);
+fn check_copying(program: &str, brokers: usize) {
+    let mut trial = ExactlyOnceRun::start(program, brokers);
     for number in 0..PROCESSES {
         let mut command = install::transform(program);
         command.args([&trial.klar.bootstrap, FROM, TO, "copiers"]);
         trial.run(command.arg(format!("copier-{number}")));
     }
-    let (ends, kills) = trial.live(program);
-    trial.wait(&ends, |klar| copied(klar, &ends));
+    let (ends, kills) = trial.produce_under_kills(program);
+    trial.wait(&ends, |klar| verify_copied(klar, &ends));
     println!(
         "{program}: {} records copied exactly once with {brokers} brokers, of which {kills} were killed",
         ends.values().sum::<i64>()
@@ -101,16 +101,16 @@ fn copies(program: &str, brokers: usize) {
 }
 
 /// Counts words, and each record is one: a number that every partition has.
-fn counts(brokers: usize) {
-    let mut trial = Trial::start("streams", brokers);
+fn check_counting(brokers: usize) {
+    let mut trial = ExactlyOnceRun::start("streams", brokers);
     for number in 0..PROCESSES {
         let state = broker::scratch().join(format!("streams-{brokers}-{number}"));
         let mut command = install::tool("WordCount");
         command.args([&trial.klar.bootstrap, "counters", FROM, TO]);
         trial.run(command.arg(state).arg("exactly_once_v2"));
     }
-    let (ends, kills) = trial.live("streams");
-    trial.wait(&ends, |klar| counted(klar, &ends));
+    let (ends, kills) = trial.produce_under_kills("streams");
+    trial.wait(&ends, |klar| verify_counted(klar, &ends));
     println!(
         "streams: {} records counted exactly once with {brokers} brokers, of which {kills} were killed",
         ends.values().sum::<i64>()
@@ -118,9 +118,9 @@ fn counts(brokers: usize) {
     trial.close();
 }
 
-impl Trial {
-    fn start(program: &str, brokers: usize) -> Trial {
-        let klar = Broker::start(&format!("once-{program}-{brokers}"), brokers, SETTINGS);
+impl ExactlyOnceRun {
+    fn start(program: &str, brokers: usize) -> ExactlyOnceRun {
+        let klar = ClusterUnderTest::start(&format!("once-{program}-{brokers}"), brokers, SETTINGS);
         for topic in [FROM, TO] {
             klar.ctl_ok(&[
                 "topics",
@@ -130,7 +130,7 @@ impl Trial {
                 &PARTITIONS.to_string(),
             ]);
         }
-        Trial {
+        ExactlyOnceRun {
             klar,
             processes: Vec::new(),
         }
@@ -145,30 +145,30 @@ impl Trial {
             .unwrap();
         let commands = child.stdin.take().unwrap();
         let (sender, lines) = channel();
-        follow(&mut child, move |line| sender.send(line).is_ok());
-        self.processes.push(Process {
+        forward_lines(&mut child, move |line| sender.send(line).is_ok());
+        self.processes.push(TransformProcess {
             child,
             commands,
             lines,
-            troubles: Vec::new(),
+            problems: Vec::new(),
         });
     }
 
-    /// Writes and kills; what was written, and how many brokers died.
-    fn live(&mut self, program: &str) -> (Ends, usize) {
+    /// Produces records while killing brokers. Returns what was written and how many brokers were killed.
+    fn produce_under_kills(&mut self, program: &str) -> (PartitionEnds, usize) {
         let seconds = std::env::var("KLAR_EXACTLY_ONCE_SECONDS");
         let seconds = seconds.map_or(SECONDS, |seconds| seconds.parse().expect("seconds"));
         let log = broker::scratch().join(format!("once-{program}.acks"));
         let mut writer = load(&self.klar, FROM, PARTITIONS, RATE, seconds, &log);
         let mut kills = 0;
         while writer.try_wait().unwrap().is_none() {
-            std::thread::sleep(KILLS - DEAD_FOR);
+            std::thread::sleep(KILL_INTERVAL - DEAD_FOR);
             let victim = self.victim(kills).to_string();
             self.klar.ctl_ok(&["kill", &victim]);
             std::thread::sleep(DEAD_FOR);
             self.klar.ctl_ok(&["restart", &victim]);
             kills += 1;
-            self.listen();
+            self.drain_output();
         }
         (ends(&fs::read_to_string(log).unwrap()), kills)
     }
@@ -181,37 +181,41 @@ impl Trial {
         ((controller - 1 + kills % BROKERS) % brokers + 1) as u64
     }
 
-    fn listen(&mut self) {
+    fn drain_output(&mut self) {
         for process in &mut self.processes {
             let lines = process.lines.try_iter();
             let troubles = lines.filter(|line| !line.starts_with("committed"));
-            process.troubles.extend(troubles);
+            process.problems.extend(troubles);
             let ended = process.child.try_wait().unwrap();
-            assert!(ended.is_none(), "gave up: {:#?}", process.troubles);
+            assert!(ended.is_none(), "gave up: {:#?}", process.problems);
         }
     }
 
-    /// Waits until `holds` has nothing to complain of. It panics itself about what can never become right.
-    fn wait(&mut self, ends: &Ends, holds: impl Fn(&Broker) -> Result<(), String>) {
+    /// Waits until `holds` succeeds. That check panics by itself on errors that cannot resolve.
+    fn wait(
+        &mut self,
+        ends: &PartitionEnds,
+        holds: impl Fn(&ClusterUnderTest) -> Result<(), String>,
+    ) {
         let began = Instant::now();
         while let Err(missing) = holds(&self.klar) {
-            self.listen();
-            let troubles: Vec<_> = self.processes.iter().map(|one| &one.troubles).collect();
+            self.drain_output();
+            let troubles: Vec<_> = self.processes.iter().map(|one| &one.problems).collect();
             assert!(
-                began.elapsed() < PATIENCE,
+                began.elapsed() < CATCH_UP_TIMEOUT,
                 "of {ends:?} {missing}; {troubles:#?}"
             );
             std::thread::sleep(Duration::from_millis(500));
         }
     }
 
-    /// Has every process end in order.
+    /// Stops every process cleanly.
     fn close(&mut self) {
         for process in &mut self.processes {
             writeln!(process.commands, "close").unwrap();
             assert!(process.child.wait().unwrap().success());
-            process.troubles.extend(process.lines.try_iter());
-            let restarts = process.troubles.iter();
+            process.problems.extend(process.lines.try_iter());
+            let restarts = process.problems.iter();
             for restart in restarts.filter(|line| line.starts_with("again")) {
                 println!("{restart}");
             }
@@ -219,7 +223,7 @@ impl Trial {
     }
 }
 
-impl Drop for Trial {
+impl Drop for ExactlyOnceRun {
     fn drop(&mut self) {
         for process in &mut self.processes {
             let _gone = process.child.kill();
@@ -229,9 +233,9 @@ impl Drop for Trial {
 }
 
 /// The numbers in each partition, from 0 on without a gap.
-fn copied(klar: &Broker, ends: &Ends) -> Result<(), String> {
-    let runs = Driver::of("franz").runs(klar, TO, &crate::partitions(PARTITIONS));
-    let mut next = Ends::new();
+fn verify_copied(klar: &ClusterUnderTest, ends: &PartitionEnds) -> Result<(), String> {
+    let runs = ClientDriver::for_client("franz").runs(klar, TO, &crate::partitions(PARTITIONS));
+    let mut next = PartitionEnds::new();
     for line in runs.lines() {
         let words: Vec<i64> = line.split('\t').map(|word| word.parse().unwrap()).collect();
         let [partition, number, offset, count, _epoch] = words[..] else {
@@ -249,9 +253,9 @@ fn copied(klar: &Broker, ends: &Ends) -> Result<(), String> {
 }
 
 /// Every number was counted from 1 up to how many partitions have it, and each count was written once.
-fn counted(klar: &Broker, ends: &Ends) -> Result<(), String> {
+fn verify_counted(klar: &ClusterUnderTest, ends: &PartitionEnds) -> Result<(), String> {
     let all = crate::partitions(PARTITIONS);
-    let back = Driver::of("franz").read(klar, TO, &all, "earliest", 0);
+    let back = ClientDriver::for_client("franz").read(klar, TO, &all, "earliest", 0);
     let mut counts: BTreeMap<String, i64> = BTreeMap::new();
     for log in back.partitions.values() {
         for line in log {

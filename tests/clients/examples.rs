@@ -6,52 +6,52 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::broker::{klar, scratch};
-use crate::containers::Engine;
+use crate::containers::ContainerEngine;
 use crate::install;
 
 /// One project, with the commands that run either of its tests and what they print when it has run and passed.
-struct Example {
+struct ExampleProject {
     name: &'static str,
     program: &'static [&'static str],
     container: &'static [&'static str],
     passed: &'static str,
 }
 
-const JUNIT: Example = Example {
+const JUNIT: ExampleProject = ExampleProject {
     name: "junit",
     program: &["mvn", "-B", "test", "-Dtest=ProgramTest"],
     container: &["mvn", "-B", "test", "-Dtest=ContainerTest"],
     passed: "Tests run: 1, Failures: 0, Errors: 0, Skipped: 0",
 };
 
-const PYTEST: Example = Example {
+const PYTEST: ExampleProject = ExampleProject {
     name: "pytest",
     program: &["venv/bin/python", "-m", "pytest", "test_program.py"],
     container: &["venv/bin/python", "-m", "pytest", "test_container.py"],
     passed: "1 passed",
 };
 
-const NODE: Example = Example {
+const NODE: ExampleProject = ExampleProject {
     name: "node",
     program: &["node", "--test", "--test-reporter=tap", "program.test.js"],
     container: &["node", "--test", "--test-reporter=tap", "container.test.js"],
     passed: "# pass 1",
 };
 
-const GO: Example = Example {
+const GO: ExampleProject = ExampleProject {
     name: "go",
     program: &["go", "test", "-count=1", "-v", "-run=Program"],
     container: &["go", "test", "-count=1", "-v", "-run=Container"],
     passed: "--- PASS",
 };
 
-impl Example {
+impl ExampleProject {
     fn with_a_program(&self) {
         self.run(&self.copy("program"), self.program, None);
     }
 
     fn with_a_container(&self) {
-        if let Some(engine) = Engine::get() {
+        if let Some(engine) = ContainerEngine::get() {
             let copy = self.copy("container");
             if self.name == "node" && engine.is_podman() {
                 // The module waits until every port is forwarded that podman names, and podman names also those that
@@ -84,7 +84,7 @@ impl Example {
     }
 
     /// Runs one of its tests with the klar under test as `klar`, and returns what it printed.
-    fn run(&self, copy: &Path, command: &[&str], engine: Option<&Engine>) -> String {
+    fn run(&self, copy: &Path, command: &[&str], engine: Option<&ContainerEngine>) -> String {
         let programs = scratch().join("programs");
         std::fs::create_dir_all(&programs).unwrap();
         // Another test may have made it.
@@ -96,10 +96,11 @@ impl Example {
             .current_dir(copy)
             .env("PATH", std::env::join_paths(paths).unwrap());
         if let Some(engine) = engine {
-            // Ryuk, which would clean up after a crash, is an image of its own that has to be downloaded.
+            // Ryuk, which would clean up after a crash, is a separate image that would have to be downloaded.
             test.env("DOCKER_HOST", &engine.host)
                 .env("TESTCONTAINERS_RYUK_DISABLED", "true")
-                // This machine may be a container itself, beside which they would look for the ports.
+                // This machine may itself be a container, in which case Testcontainers would look for the ports on its
+                // host.
                 .env("TESTCONTAINERS_HOST_OVERRIDE", "127.0.0.1")
                 .env("TESTCONTAINERS_CONNECTION_MODE", "docker_host");
         }
@@ -117,7 +118,7 @@ impl Example {
 }
 
 /// Runs the test with Testcontainers' `KafkaContainer` against another image, and returns what Maven printed.
-pub fn junit_with_image(engine: &Engine, image: &str) -> String {
+pub fn junit_with_image(engine: &ContainerEngine, image: &str) -> String {
     let copy = JUNIT.copy(image);
     let test = copy.join("src/test/java/orders/ContainerTest.java");
     edit(&test, "parse(\"klar\")", &format!("parse(\"{image}\")"));

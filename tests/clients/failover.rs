@@ -11,21 +11,21 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use crate::broker::{self, BROKERS, Broker};
-use crate::driver::Driver;
+use crate::broker::{self, BROKERS, ClusterUnderTest};
+use crate::driver::ClientDriver;
 use crate::install;
 
 const TOPIC: &str = "failover";
 const PARTITIONS: usize = 9;
 /// Records a second over all partitions.
 const RATE: u64 = 20_000;
-const KILLS: Every = Every {
+const KILLS: FaultSchedule = FaultSchedule {
     first_ms: 5_000,
     ms: 15_000,
     lasts_ms: 6_000,
 };
 /// At 2, 7 or 12 s after a kill.
-const CUTS: Every = Every {
+const CUTS: FaultSchedule = FaultSchedule {
     first_ms: 12_000,
     ms: 20_000,
     lasts_ms: 2_500,
@@ -33,36 +33,36 @@ const CUTS: Every = Every {
 /// No fault begins this shortly before the end.
 const QUIET_MS: u64 = 8_000;
 /// Longest until everything is in sync again after the last fault, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn nothing_acked_is_lost() {
-    Trial::run(30);
+    FailoverRun::run(30);
 }
 
 #[test]
 #[ignore = "takes ten minutes: make failover"]
 fn for_as_long_as_told() {
     let seconds = std::env::var("KLAR_FAILOVER_SECONDS").expect("KLAR_FAILOVER_SECONDS");
-    Trial::run(seconds.parse().expect("seconds")).print();
+    FailoverRun::run(seconds.parse().expect("seconds")).print();
 }
 
-struct Every {
+struct FaultSchedule {
     first_ms: u64,
     ms: u64,
     lasts_ms: u64,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub enum Step {
+pub enum FaultStep {
     Kill,
     Restart,
     Cut,
     Heal,
 }
 
-/// One broker's end, and what it led: partition and leader epoch.
-pub struct Kill {
+/// One kill of a broker, and the partitions it led with their leader epochs.
+pub struct BrokerKill {
     at_us: u64,
     controller: bool,
     led: Vec<(usize, i32)>,
@@ -72,49 +72,49 @@ pub struct Kill {
 
 /// A run of records of one partition whose numbers and offsets grow by one.
 #[derive(Debug, Clone, Copy)]
-struct Run {
+struct RecordRun {
     number: u64,
     offset: u64,
     count: u64,
 }
 
 /// Runs by partition, each with when it was acked or the epoch it was written in.
-type Runs = BTreeMap<usize, Vec<(Run, i64)>>;
+type RunsByPartition = BTreeMap<usize, Vec<(RecordRun, i64)>>;
 
-struct Trial {
+struct FailoverRun {
     sent: u64,
-    kills: Vec<Kill>,
+    kills: Vec<BrokerKill>,
     cuts: usize,
     /// With when each was acked, microseconds since the Unix epoch.
-    acked: Runs,
+    acked: RunsByPartition,
     /// With the leader epoch.
-    read: Runs,
+    read: RunsByPartition,
 }
 
-impl Trial {
-    fn run(seconds: u64) -> Trial {
-        let klar = Broker::start(
+impl FailoverRun {
+    fn run(seconds: u64) -> FailoverRun {
+        let klar = ClusterUnderTest::start(
             "failover",
             BROKERS,
             &["leader.imbalance.check.interval.seconds=3"],
         );
-        let reader = Driver::of("franz");
+        let reader = ClientDriver::for_client("franz");
         reader.create(&klar, TOPIC, PARTITIONS);
         let log = broker::scratch().join("failover.acks");
         let mut load = load(&klar, TOPIC, PARTITIONS, RATE, seconds, &log);
         let began = Instant::now();
-        let mut faults = Faults::new(TOPIC);
+        let mut faults = FaultInjector::new(TOPIC);
         for (at_ms, step) in steps(seconds * 1000) {
             let at = Duration::from_millis(at_ms);
             std::thread::sleep(at.saturating_sub(began.elapsed()));
-            faults.take(&klar, step);
+            faults.execute(&klar, step);
         }
         assert!(load.wait().unwrap().success(), "the load ends");
-        until_in_sync(&klar);
+        wait_until_in_sync(&klar);
 
         let (sent, acked) = acks(&fs::read_to_string(log).unwrap());
         let read = by_partition(&reader.runs(&klar, TOPIC, &crate::partitions(PARTITIONS)));
-        let trial = Trial {
+        let trial = FailoverRun {
             sent,
             kills: faults.kills,
             cuts: faults.cuts,
@@ -166,7 +166,7 @@ impl Trial {
     }
 
     /// Milliseconds from a kill to the first record acked by a partition's next leader.
-    fn outages_ms(&self, kill: &Kill) -> Vec<u64> {
+    fn outages_ms(&self, kill: &BrokerKill) -> Vec<u64> {
         let outage = |(partition, epoch): &(usize, i32)| {
             let mut acked = self.acked[partition].iter();
             let (_, when) = acked.find(|(run, when)| {
@@ -186,7 +186,7 @@ impl Trial {
             self.kills.len(),
             self.cuts
         );
-        let outages = |kills: &dyn Fn(&Kill) -> bool| {
+        let outages = |kills: &dyn Fn(&BrokerKill) -> bool| {
             let chosen = self.kills.iter().filter(|kill| kills(kill));
             let mut all: Vec<u64> = chosen.flat_map(|kill| self.outages_ms(kill)).collect();
             all.sort_unstable();
@@ -221,18 +221,18 @@ impl Trial {
     }
 }
 
-/// Carries out faults and remembers them.
-pub struct Faults {
+/// Injects faults and records them.
+pub struct FaultInjector {
     /// Its leaders are killed.
     topic: &'static str,
-    pub kills: Vec<Kill>,
+    pub kills: Vec<BrokerKill>,
     dead: Option<u64>,
     pub cuts: usize,
 }
 
-impl Faults {
-    pub fn new(topic: &'static str) -> Faults {
-        Faults {
+impl FaultInjector {
+    pub fn new(topic: &'static str) -> FaultInjector {
+        FaultInjector {
             topic,
             kills: Vec::new(),
             dead: None,
@@ -240,10 +240,10 @@ impl Faults {
         }
     }
 
-    pub fn take(&mut self, klar: &Broker, step: Step) {
+    pub fn execute(&mut self, klar: &ClusterUnderTest, step: FaultStep) {
         match step {
-            Step::Kill => self.kill(klar),
-            Step::Restart => {
+            FaultStep::Kill => self.kill(klar),
+            FaultStep::Restart => {
                 let elected_ms = self.elections_ms(klar).expect("a kill is an event");
                 if let Some(kill) = self.kills.last_mut() {
                     kill.elected_ms = elected_ms;
@@ -251,19 +251,19 @@ impl Faults {
                 let dead = self.dead.take().expect("a restart follows a kill");
                 klar.ctl_ok(&["restart", &dead.to_string()]);
             }
-            Step::Cut => {
+            FaultStep::Cut => {
                 let [a, b] = [["1", "2"], ["2", "3"], ["3", "1"]][self.cuts % BROKERS];
                 klar.ctl_ok(&["cut", a, b]);
                 self.cuts += 1;
             }
-            Step::Heal => {
+            FaultStep::Heal => {
                 klar.ctl_ok(&["heal"]);
             }
         }
     }
 
     /// Kills the controller or the broker that leads most.
-    fn kill(&mut self, klar: &Broker) {
+    fn kill(&mut self, klar: &ClusterUnderTest) {
         let snapshot = klar.snapshot();
         let controller = snapshot["controller"].as_u64();
         let mut led: BTreeMap<u64, Vec<(usize, i32)>> = BTreeMap::new();
@@ -283,7 +283,7 @@ impl Faults {
         let at_us = now_us();
         klar.ctl_ok(&["kill", &victim.to_string()]);
         self.dead = Some(victim);
-        self.kills.push(Kill {
+        self.kills.push(BrokerKill {
             at_us,
             controller: controller == Some(victim),
             led: led.remove(&victim).unwrap_or_default(),
@@ -291,8 +291,8 @@ impl Faults {
         });
     }
 
-    /// When the broker that is about to start again was followed as a leader.
-    fn elections_ms(&self, klar: &Broker) -> Option<Vec<u64>> {
+    /// How long the election of each successor took, for the broker that is about to restart.
+    fn elections_ms(&self, klar: &ClusterUnderTest) -> Option<Vec<u64>> {
         let snapshot = klar.snapshot();
         let events = snapshot["events"].as_array()?;
         let dead = self.dead?;
@@ -311,11 +311,11 @@ impl Faults {
 }
 
 /// Every fault and its end, in order.
-pub fn steps(length_ms: u64) -> Vec<(u64, Step)> {
+pub fn steps(length_ms: u64) -> Vec<(u64, FaultStep)> {
     let mut steps = Vec::new();
     for (every, begin, end) in [
-        (KILLS, Step::Kill, Step::Restart),
-        (CUTS, Step::Cut, Step::Heal),
+        (KILLS, FaultStep::Kill, FaultStep::Restart),
+        (CUTS, FaultStep::Cut, FaultStep::Heal),
     ] {
         let mut at_ms = every.first_ms;
         while at_ms + QUIET_MS <= length_ms {
@@ -328,9 +328,9 @@ pub fn steps(length_ms: u64) -> Vec<(u64, Step)> {
     steps
 }
 
-/// A steady load of numbered records, and where it writes down what was acked.
+/// Starts a steady load of numbered records, and names the file in which it logs the acks.
 pub fn load(
-    klar: &Broker,
+    klar: &ClusterUnderTest,
     topic: &str,
     partitions: usize,
     rate: u64,
@@ -355,7 +355,7 @@ fn partitions_of<'a>(snapshot: &'a serde_json::Value, topic: &str) -> &'a [serde
 }
 
 /// Waits until every replica of the topic is in sync.
-fn until_in_sync(klar: &Broker) {
+fn wait_until_in_sync(klar: &ClusterUnderTest) {
     let began = Instant::now();
     loop {
         let snapshot = klar.snapshot();
@@ -365,13 +365,16 @@ fn until_in_sync(klar: &Broker) {
         if partitions.iter().all(whole) {
             return;
         }
-        assert!(began.elapsed() < PATIENCE, "not in sync: {partitions:#?}");
+        assert!(
+            began.elapsed() < RECOVERY_TIMEOUT,
+            "not in sync: {partitions:#?}"
+        );
         std::thread::sleep(Duration::from_millis(100));
     }
 }
 
-/// What the load wrote down: how many records it handed over, and the acks.
-fn acks(text: &str) -> (u64, Runs) {
+/// Parses the load's log: the number of records sent, and the acks.
+fn acks(text: &str) -> (u64, RunsByPartition) {
     let mut sent = None;
     let mut acked = String::new();
     for line in text.lines() {
@@ -388,8 +391,8 @@ fn acks(text: &str) -> (u64, Runs) {
 }
 
 /// Lines of `partition number offset count when-or-epoch`.
-fn by_partition(text: &str) -> Runs {
-    let mut runs = Runs::new();
+fn by_partition(text: &str) -> RunsByPartition {
+    let mut runs = RunsByPartition::new();
     for line in text.lines() {
         let words: Vec<i64> = line.split('\t').map(|word| word.parse().unwrap()).collect();
         let [partition, number, offset, count, mark] = words[..] else {
@@ -397,7 +400,7 @@ fn by_partition(text: &str) -> Runs {
         };
         let [number, offset, count] =
             [number, offset, count].map(|n| u64::try_from(n).expect("not negative"));
-        let run = Run {
+        let run = RecordRun {
             number,
             offset,
             count,
@@ -409,7 +412,7 @@ fn by_partition(text: &str) -> Runs {
     runs
 }
 
-fn count(runs: &Runs) -> u64 {
+fn count(runs: &RunsByPartition) -> u64 {
     runs.values().flatten().map(|(run, _)| run.count).sum()
 }
 

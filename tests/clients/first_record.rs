@@ -1,11 +1,11 @@
-//! How long it takes from nothing to the first record, with klar's image and with Apache Kafka in one that starts in the
-//! same way. It prints figures and tests nothing but that both work.
+//! Measures the time from nothing to the first record, with klar's image and with a comparable image of Apache Kafka.
+//! It prints figures and asserts only that both work.
 
 use std::process::Command;
 use std::time::Instant;
 
 use crate::broker::scratch;
-use crate::containers::{Engine, free_ports, succeed, succeeded};
+use crate::containers::{ContainerEngine, free_ports, stdout_of_success, succeed};
 use crate::{apache, examples, install};
 
 /// How often each is started; odd, so that one run is in the middle.
@@ -15,7 +15,7 @@ const APACHE: &str = "apache-kafka";
 #[test]
 #[ignore = "measures; run it alone, with --nocapture"]
 fn of_klar_and_apache_kafka() {
-    let engine = Engine::get().expect("a container engine");
+    let engine = ContainerEngine::get().expect("a container engine");
     install::home("kcat");
     let files = scratch().join("apache-kafka.tar");
     let mut pack = Command::new("tests/apache/image");
@@ -49,7 +49,7 @@ fn print(what: &str, mut seconds: Vec<f64>) {
 }
 
 /// Starts a container and has kcat write a record as soon as it can.
-fn after_docker_run(engine: &'static Engine, image: &str) -> f64 {
+fn after_docker_run(engine: &'static ContainerEngine, image: &str) -> f64 {
     let port = free_ports(1);
     let publish = format!("127.0.0.1:{port}:9092");
     let advertised = format!("KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://127.0.0.1:{port}");
@@ -79,7 +79,7 @@ fn after_docker_run(engine: &'static Engine, image: &str) -> f64 {
         .args(["180", "bash", "-c", &write])
         .output();
     let seconds = began.elapsed().as_secs_f64();
-    succeeded(&written.unwrap());
+    stdout_of_success(&written.unwrap());
     drop(container);
     seconds
 }

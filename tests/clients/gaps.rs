@@ -6,30 +6,30 @@ use std::process::Command;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use crate::broker::{self, BROKERS, Broker};
-use crate::driver::Driver;
+use crate::broker::{self, BROKERS, ClusterUnderTest};
+use crate::driver::ClientDriver;
 use crate::install;
 
 /// A topic of one partition, and the offsets of the records that a consumer of committed records gets.
-struct Case {
+struct GapCase {
     topic: &'static str,
     offsets: &'static [i64],
 }
 
-const fn case(topic: &'static str, offsets: &'static [i64]) -> Case {
-    Case { topic, offsets }
+const fn case(topic: &'static str, offsets: &'static [i64]) -> GapCase {
+    GapCase { topic, offsets }
 }
 
-const COMPACTED: &[Case] = &[
+const COMPACTED: &[GapCase] = &[
     case("one-producer", &[3]),
     case("three-leaders", &[0, 4]),
     case("last-tombstone", &[0, 2]),
     case("earlier-tombstone", &[0, 3]),
 ];
-const ABORTED: &[Case] = &[case("aborted", &[0, 3]), case("aborted-compacted", &[0, 3])];
-const DELETED: &[Case] = &[case("deleted-partly", &[2, 3]), case("deleted-wholly", &[])];
+const ABORTED: &[GapCase] = &[case("aborted", &[0, 3]), case("aborted-compacted", &[0, 3])];
+const DELETED: &[GapCase] = &[case("deleted-partly", &[2, 3]), case("deleted-wholly", &[])];
 /// The topics of `stored-compacted.tar.gz`, which the README describes.
-const STORED: &[Case] = &[
+const STORED: &[GapCase] = &[
     case("one-producer", &[3]),
     case("ends-empty", &[0, 1, 2]),
     case("ends-in-batch", &[0]),
@@ -63,8 +63,8 @@ macro_rules! readers {
 readers! { kcat confluent kafka_python java franz sarama kafka_go kafkajs }
 
 /// A driver returns only when its client's position has reached the end of the log.
-fn read_all(client: &str, broker: &Broker, cases: &[Case]) {
-    for Case { topic, offsets } in cases {
+fn read_all(client: &str, broker: &ClusterUnderTest, cases: &[GapCase]) {
+    for GapCase { topic, offsets } in cases {
         let expected = match (client, *topic) {
             // kafka-go hands out aborted records and markers, also from Apache Kafka.
             ("kafka_go", "aborted") => &[0, 1, 2, 3, 4, 5, 6],
@@ -77,7 +77,7 @@ fn read_all(client: &str, broker: &Broker, cases: &[Case]) {
         } else {
             0
         };
-        let back = Driver::of(client).read(broker, topic, "0", "earliest", limit);
+        let back = ClientDriver::for_client(client).read(broker, topic, "0", "earliest", limit);
         let lines = back.partitions.values().flatten();
         let offset = |line: &String| line.split('\t').nth(1).unwrap().parse().unwrap();
         let found: Vec<i64> = lines.map(offset).collect();
@@ -85,10 +85,10 @@ fn read_all(client: &str, broker: &Broker, cases: &[Case]) {
     }
 }
 
-fn cluster() -> &'static Broker {
-    static CLUSTER: OnceLock<Broker> = OnceLock::new();
+fn cluster() -> &'static ClusterUnderTest {
+    static CLUSTER: OnceLock<ClusterUnderTest> = OnceLock::new();
     CLUSTER.get_or_init(|| {
-        let klar = Broker::start("gaps", BROKERS, &[]);
+        let klar = ClusterUnderTest::start("gaps", BROKERS, &[]);
         write_compacted(&klar);
         write_aborted(&klar);
         write_deleted(&klar);
@@ -100,15 +100,15 @@ fn cluster() -> &'static Broker {
     })
 }
 
-fn stored_cluster() -> &'static Broker {
-    static CLUSTER: OnceLock<Broker> = OnceLock::new();
+fn stored_cluster() -> &'static ClusterUnderTest {
+    static CLUSTER: OnceLock<ClusterUnderTest> = OnceLock::new();
     CLUSTER.get_or_init(|| {
         let archive =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/stored-compacted.tar.gz");
         let mut tar = Command::new("tar");
         tar.arg("xzf").arg(archive).arg("-C").arg(broker::scratch());
         assert!(tar.status().unwrap().success());
-        let klar = Broker::start("stored-compacted", 1, &[]);
+        let klar = ClusterUnderTest::start("stored-compacted", 1, &[]);
         for case in STORED {
             wait_for(&klar, case.topic, "leader", 1);
         }
@@ -116,7 +116,7 @@ fn stored_cluster() -> &'static Broker {
     })
 }
 
-fn write_compacted(klar: &Broker) {
+fn write_compacted(klar: &ClusterUnderTest) {
     for case in COMPACTED {
         create(
             klar,
@@ -145,10 +145,10 @@ fn write_compacted(klar: &Broker) {
 }
 
 /// A record, and transactions of one record that abort, commit and abort.
-fn write_aborted(klar: &Broker) {
+fn write_aborted(klar: &ClusterUnderTest) {
     create(klar, "aborted", &[]);
     create(klar, "aborted-compacted", &["cleanup.policy=compact"]);
-    for Case { topic, .. } in ABORTED {
+    for GapCase { topic, .. } in ABORTED {
         write(klar, topic, true, &[("0a", "01")]);
         for end in ["abort", "commit", "abort"] {
             let record = ["produce", topic, "--key", "k", "--value", end];
@@ -160,7 +160,7 @@ fn write_aborted(klar: &Broker) {
     }
 }
 
-fn write_deleted(klar: &Broker) {
+fn write_deleted(klar: &ClusterUnderTest) {
     for (topic, before) in [("deleted-partly", "2"), ("deleted-wholly", "4")] {
         create(klar, topic, &[]);
         write(klar, topic, true, &[("0a", "01"); 4]);
@@ -170,24 +170,24 @@ fn write_deleted(klar: &Broker) {
     }
 }
 
-fn create(klar: &Broker, topic: &str, configs: &[&str]) {
+fn create(klar: &ClusterUnderTest, topic: &str, configs: &[&str]) {
     let mut arguments = vec!["topics", "create", topic];
     arguments.extend(configs.iter().flat_map(|config| ["--config", config]));
     klar.ctl_ok(&arguments);
 }
 
 /// Writes keys and values, which are in hexadecimal, with one producer.
-fn write(klar: &Broker, topic: &str, idempotent: bool, records: &[(&str, &str)]) {
+fn write(klar: &ClusterUnderTest, topic: &str, idempotent: bool, records: &[(&str, &str)]) {
     let lines = records
         .iter()
         .map(|(key, value)| format!("-\t{key}\t{value}\t\n"));
     let path = broker::scratch().join(format!("{topic}.records"));
     fs::write(&path, lines.collect::<String>()).unwrap();
-    Driver::of("java").produce(klar, topic, "none", idempotent, &path);
+    ClientDriver::for_client("java").produce(klar, topic, "none", idempotent, &path);
 }
 
 /// Waits until a field of the topic's only partition has a value.
-fn wait_for(klar: &Broker, topic: &str, field: &str, value: i64) {
+fn wait_for(klar: &ClusterUnderTest, topic: &str, field: &str, value: i64) {
     let deadline = Instant::now() + Duration::from_secs(60);
     while partition_field(klar, topic, field) != Some(value) {
         assert!(
@@ -198,7 +198,7 @@ fn wait_for(klar: &Broker, topic: &str, field: &str, value: i64) {
     }
 }
 
-fn partition_field(klar: &Broker, topic: &str, field: &str) -> Option<i64> {
+fn partition_field(klar: &ClusterUnderTest, topic: &str, field: &str) -> Option<i64> {
     let snapshot = klar.snapshot();
     let topic = snapshot["topics"]
         .as_array()?

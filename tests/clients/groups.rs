@@ -10,18 +10,18 @@ use std::process::{Child, ChildStdin, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-use crate::broker::Broker;
-use crate::driver::{Driver, follow};
+use crate::broker::ClusterUnderTest;
+use crate::driver::{ClientDriver, forward_lines};
 use crate::install;
-use crate::records::Produced;
+use crate::records::ProducedRecords;
 
 const PARTITIONS: i32 = 6;
 /// Records of each round.
 const ROUND: usize = 300;
 /// Longest any step may take on a busy machine; a session is 6 s.
-const PATIENCE: Duration = Duration::from_secs(60);
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Each way of agreeing that a client has.
+/// Generates a test for each group protocol and assignor that a client supports.
 macro_rules! members {
     ($($name:ident: $client:ident $protocol:literal $instance:literal;)*) => {
         $(#[test]
@@ -50,7 +50,8 @@ members! {
     java_consumer: java "consumer" false;
 }
 
-/// Each client that takes a group over to the consumer protocol and back, beside members that speak `protocol`.
+/// Generates a test for each client that migrates a group to the consumer protocol and back, beside members that speak
+/// `protocol`.
 macro_rules! migrations {
     ($($name:ident: $client:ident $protocol:literal, $other:ident;)*) => {
         $(#[test]
@@ -73,26 +74,26 @@ migrations! {
 }
 
 /// A member of a group, in a process of its own.
-struct Member {
+struct MemberProcess {
     name: String,
     child: Child,
     commands: ChildStdin,
     lines: Receiver<String>,
 }
 
-/// What members of a group told, all together.
+/// Everything that a group's members have reported.
 #[derive(Default)]
-struct Told {
+struct MemberReports {
     owned: BTreeMap<String, BTreeSet<i32>>,
-    got: BTreeSet<(i32, i64)>,
-    /// Where each partition's commits have come to.
-    done: BTreeMap<i32, i64>,
-    /// Commits that were refused, which a rebalance does to those on their way.
+    received: BTreeSet<(i32, i64)>,
+    /// Each partition's committed offset.
+    committed: BTreeMap<i32, i64>,
+    /// Commits that were rejected, as happens to those in flight during a rebalance.
     refused: Vec<String>,
 }
 
-impl Told {
-    fn take(&mut self, member: &str, line: &str) {
+impl MemberReports {
+    fn record(&mut self, member: &str, line: &str) {
         let words: Vec<&str> = line.split(' ').collect();
         let number = |at: usize| words[at].parse::<i64>().unwrap();
         match words[0] {
@@ -105,16 +106,16 @@ impl Told {
             }
             "got" => {
                 let (partition, offset) = (i32::try_from(number(1)).unwrap(), number(2));
-                let done = self.done.get(&partition).copied().unwrap_or(0);
+                let done = self.committed.get(&partition).copied().unwrap_or(0);
                 assert!(
                     offset >= done,
                     "{member} read {partition}@{offset} again, which was committed up to {done}"
                 );
-                self.got.insert((partition, offset));
+                self.received.insert((partition, offset));
             }
             "done" => {
                 let partition = i32::try_from(number(1)).unwrap();
-                self.done.insert(partition, number(2));
+                self.committed.insert(partition, number(2));
             }
             "not-done" => self.refused.push(format!("{member}: {line}")),
             "error" => panic!("{member}: {line}"),
@@ -123,9 +124,9 @@ impl Told {
     }
 
     /// How many partitions a member owns, if all are owned and none twice.
-    fn shares(&self, members: &[&Member]) -> Option<Vec<usize>> {
+    fn shares(&self, members: &[&MemberProcess]) -> Option<Vec<usize>> {
         let none = BTreeSet::new();
-        let of = |member: &&Member| self.owned.get(&member.name).unwrap_or(&none);
+        let of = |member: &&MemberProcess| self.owned.get(&member.name).unwrap_or(&none);
         let all: BTreeSet<i32> = members.iter().flat_map(|m| of(m).iter().copied()).collect();
         let shares: Vec<usize> = members.iter().map(|m| of(m).len()).collect();
         let whole = i32::try_from(all.len()) == Ok(PARTITIONS);
@@ -134,20 +135,26 @@ impl Told {
 }
 
 /// One group on one topic.
-struct Group<'a> {
-    broker: &'a Broker,
+struct GroupUnderTest<'a> {
+    broker: &'a ClusterUnderTest,
     name: String,
     client: &'static str,
     protocol: &'static str,
-    told: Told,
+    reports: MemberReports,
 }
 
-impl Group<'_> {
-    fn start(&self, name: &str, instance: Option<&str>) -> Member {
+impl GroupUnderTest<'_> {
+    fn start(&self, name: &str, instance: Option<&str>) -> MemberProcess {
         self.start_as(self.client, self.protocol, name, instance)
     }
 
-    fn start_as(&self, client: &str, protocol: &str, name: &str, instance: Option<&str>) -> Member {
+    fn start_as(
+        &self,
+        client: &str,
+        protocol: &str,
+        name: &str,
+        instance: Option<&str>,
+    ) -> MemberProcess {
         let mut child = install::member(client)
             .args([&self.broker.bootstrap, &self.name, &self.name])
             .args([name, protocol, instance.unwrap_or("-")])
@@ -158,8 +165,8 @@ impl Group<'_> {
             .unwrap();
         let commands = child.stdin.take().unwrap();
         let (sender, receiver) = channel();
-        follow(&mut child, move |line| sender.send(line).is_ok());
-        Member {
+        forward_lines(&mut child, move |line| sender.send(line).is_ok());
+        MemberProcess {
             name: name.to_owned(),
             child,
             commands,
@@ -167,91 +174,101 @@ impl Group<'_> {
         }
     }
 
-    fn listen(&mut self, member: &Member) {
+    fn drain_output(&mut self, member: &MemberProcess) {
         while let Ok(line) = member.lines.try_recv() {
-            self.told.take(&member.name, &line);
+            self.reports.record(&member.name, &line);
         }
     }
 
-    fn wait(&mut self, what: &str, members: &[&Member], holds: impl Fn(&Told) -> bool) {
+    fn wait(
+        &mut self,
+        what: &str,
+        members: &[&MemberProcess],
+        holds: impl Fn(&MemberReports) -> bool,
+    ) {
         let began = Instant::now();
         loop {
             for member in members {
-                self.listen(member);
+                self.drain_output(member);
             }
-            if holds(&self.told) {
+            if holds(&self.reports) {
                 return;
             }
             assert!(
-                began.elapsed() < PATIENCE,
+                began.elapsed() < STEP_TIMEOUT,
                 "{}: waited in vain: {what}; owned {:?}, read {}, committed {:?}, refused {:?}, shown {}",
                 self.name,
-                self.told.owned,
-                self.told.got.len(),
-                self.told.done,
-                self.told.refused,
-                self.shown()
+                self.reports.owned,
+                self.reports.received.len(),
+                self.reports.committed,
+                self.reports.refused,
+                self.coordinator_view()
             );
             std::thread::sleep(Duration::from_millis(20));
         }
     }
 
-    fn wait_for_shares(&mut self, members: &[&Member], least: usize) {
+    fn wait_for_shares(&mut self, members: &[&MemberProcess], least: usize) {
         let what = format!("each of {} owns {least} or more", members.len());
-        self.wait(&what, members, |told| {
-            told.shares(members)
+        self.wait(&what, members, |reports| {
+            reports
+                .shares(members)
                 .is_some_and(|shares| shares.iter().all(|share| *share >= least))
         });
     }
 
     fn produce(&self) {
-        let records = Produced::regular(&self.name, ROUND);
+        let records = ProducedRecords::regular(&self.name, ROUND);
         let file = records.write_file(&self.name);
-        Driver::of("franz").produce(self.broker, &self.name, "none", true, &file);
+        ClientDriver::for_client("franz").produce(self.broker, &self.name, "none", true, &file);
     }
 
-    fn wait_for_rounds(&mut self, members: &[&Member], rounds: usize) {
+    fn wait_for_rounds(&mut self, members: &[&MemberProcess], rounds: usize) {
         let all = rounds * ROUND;
         self.wait(
             &format!("{all} records are read and committed"),
             members,
-            |told| {
-                let done: i64 = told.done.values().sum();
-                told.got.len() == all && done == i64::try_from(all).unwrap()
+            |reports| {
+                let done: i64 = reports.committed.values().sum();
+                reports.received.len() == all && done == i64::try_from(all).unwrap()
             },
         );
     }
 
-    fn close(&mut self, mut member: Member) {
+    fn close(&mut self, mut member: MemberProcess) {
         writeln!(member.commands, "close").unwrap();
         let began = Instant::now();
         while member.child.try_wait().unwrap().is_none() {
-            self.listen(&member);
-            assert!(began.elapsed() < PATIENCE, "{} does not close", member.name);
+            self.drain_output(&member);
+            assert!(
+                began.elapsed() < STEP_TIMEOUT,
+                "{} does not close",
+                member.name
+            );
             std::thread::sleep(Duration::from_millis(20));
         }
-        self.listen(&member);
-        self.told.owned.remove(&member.name);
+        self.drain_output(&member);
+        self.reports.owned.remove(&member.name);
     }
 
-    fn kill(&mut self, mut member: Member) {
-        self.listen(&member);
+    fn kill(&mut self, mut member: MemberProcess) {
+        self.drain_output(&member);
         member.child.kill().unwrap();
         member.child.wait().unwrap();
-        self.listen(&member);
-        self.told.owned.remove(&member.name);
+        self.drain_output(&member);
+        self.reports.owned.remove(&member.name);
     }
 
     /// The group as its coordinator shows it.
-    fn shown(&self) -> serde_json::Value {
+    fn coordinator_view(&self) -> serde_json::Value {
         let snapshot = self.broker.snapshot();
         let groups = snapshot["groups"].as_array().unwrap();
         let mut found = groups.iter().filter(|g| g["group"] == self.name.as_str());
         found.next().expect("the group is shown").clone()
     }
 
-    fn assert_shown(&self, state: &str, members: usize) {
-        let shown = self.shown();
+    fn assert_coordinator_view(&self, state: &str, members: usize) {
+        let shown = self.coordinator_view();
         assert_eq!(shown["state"], state, "{shown}");
         assert_eq!(
             shown["members"].as_array().unwrap().len(),
@@ -260,25 +277,25 @@ impl Group<'_> {
         );
         for offset in shown["offsets"].as_array().unwrap() {
             let partition = i32::try_from(offset["partition"].as_i64().unwrap()).unwrap();
-            let done = self.told.done.get(&partition).copied().unwrap_or(0);
+            let done = self.reports.committed.get(&partition).copied().unwrap_or(0);
             assert_eq!(offset["committed"].as_i64(), Some(done), "{partition}");
         }
     }
 }
 
-/// Members of the classic protocol read on while one of the consumer protocol joins, takes the group over with them in
-/// it and leaves again, or the other way round.
+/// Classic members keep consuming while a member of the consumer protocol joins, migrates the group and leaves again,
+/// or the other way round.
 fn go_over_and_back(name: &str, client: &'static str, protocol: &'static str, other: &'static str) {
-    let broker = Broker::get();
-    let mut group = Group {
+    let broker = ClusterUnderTest::get();
+    let mut group = GroupUnderTest {
         broker,
         name: format!("both-{}", name.replace('_', "-")),
         client,
         protocol,
-        told: Told::default(),
+        reports: MemberReports::default(),
     };
     let partitions = usize::try_from(PARTITIONS).unwrap();
-    Driver::of("franz").create(broker, &group.name, partitions);
+    ClientDriver::for_client("franz").create(broker, &group.name, partitions);
     let a = group.start("a", None);
     group.wait_for_shares(&[&a], partitions);
     group.produce();
@@ -288,8 +305,8 @@ fn go_over_and_back(name: &str, client: &'static str, protocol: &'static str, ot
     group.wait_for_shares(&[&a, &b], 2);
     group.produce();
     group.wait_for_rounds(&[&a, &b], 2);
-    assert_eq!(group.shown()["kind"], "consumer");
-    group.assert_shown("Stable", 2);
+    assert_eq!(group.coordinator_view()["kind"], "consumer");
+    group.assert_coordinator_view("Stable", 2);
 
     let c = group.start("c", None);
     group.wait_for_shares(&[&a, &b, &c], 1);
@@ -302,22 +319,22 @@ fn go_over_and_back(name: &str, client: &'static str, protocol: &'static str, ot
     group.wait_for_shares(&[&c], partitions);
     group.produce();
     group.wait_for_rounds(&[&c], 4);
-    assert_eq!(group.shown()["kind"], "classic");
+    assert_eq!(group.coordinator_view()["kind"], "classic");
     group.close(c);
-    group.assert_shown("Empty", 0);
+    group.assert_coordinator_view("Empty", 0);
 }
 
 fn come_and_go(name: &str, client: &'static str, protocol: &'static str, fixed: bool) {
-    let broker = Broker::get();
-    let mut group = Group {
+    let broker = ClusterUnderTest::get();
+    let mut group = GroupUnderTest {
         broker,
         name: format!("members-{}", name.replace('_', "-")),
         client,
         protocol,
-        told: Told::default(),
+        reports: MemberReports::default(),
     };
     let partitions = usize::try_from(PARTITIONS).unwrap();
-    Driver::of("franz").create(broker, &group.name, partitions);
+    ClientDriver::for_client("franz").create(broker, &group.name, partitions);
     let instance = |name: &'static str| fixed.then_some(name);
 
     let a = group.start("a", instance("one"));
@@ -329,13 +346,13 @@ fn come_and_go(name: &str, client: &'static str, protocol: &'static str, fixed: 
     group.wait_for_shares(&[&a, &b], 2);
     group.produce();
     group.wait_for_rounds(&[&a, &b], 2);
-    group.assert_shown("Stable", 2);
+    group.assert_coordinator_view("Stable", 2);
 
-    // It dies; the other one, or it itself when it is a static member, goes on where it had come to.
+    // It dies. The other member continues from its committed offsets, or it does so itself if it is a static member.
     group.kill(a);
     group.produce();
     let a = fixed.then(|| group.start("a-again", instance("one")));
-    let left: Vec<&Member> = a.iter().chain([&b]).collect();
+    let left: Vec<&MemberProcess> = a.iter().chain([&b]).collect();
     group.wait_for_shares(&left, 2);
     group.wait_for_rounds(&left, 3);
 
@@ -348,6 +365,6 @@ fn come_and_go(name: &str, client: &'static str, protocol: &'static str, fixed: 
     group.wait_for_rounds(&[&c], 4);
     group.close(c);
     if !fixed {
-        group.assert_shown("Empty", 0);
+        group.assert_coordinator_view("Empty", 0);
     }
 }

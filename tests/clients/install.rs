@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 
 /// One client: what it needs from the system, the files that pin its version, the shell commands that
 /// install it into the current directory, and the driver's command line. `$DRIVERS` is where the drivers are.
-struct Client {
+struct ClientPackage {
     names: &'static [&'static str],
     /// Programs that must be there, each with the Debian packages that bring it.
     programs: &'static [(&'static str, &'static str)],
@@ -18,15 +18,15 @@ struct Client {
     install: &'static str,
 }
 
-const CLIENTS: &[Client] = &[
-    Client {
+const CLIENTS: &[ClientPackage] = &[
+    ClientPackage {
         names: &["kcat", "confluent", "kafka_python"],
         programs: &[("kcat", "kcat"), ("python3", "python3 python3-venv")],
         pins: &["python/requirements.txt"],
         install: "python3 -m venv venv || \"$ROOT/.ci/packages\" python3-venv && python3 -m venv venv && \
                   venv/bin/python -m pip install -q -r \"$DRIVERS/python/requirements.txt\"",
     },
-    Client {
+    ClientPackage {
         names: &["java"],
         programs: &[("javac", "default-jdk-headless"), ("mvn", "maven")],
         pins: &[
@@ -40,7 +40,7 @@ const CLIENTS: &[Client] = &[
                   mvn -q -B dependency:copy-dependencies -DoutputDirectory=libs && \
                   javac -cp 'libs/*' -d classes \"$DRIVERS\"/java/*.java",
     },
-    Client {
+    ClientPackage {
         names: &["tools"],
         programs: &[("javac", "default-jdk-headless"), ("mvn", "maven")],
         pins: &["tools/pom.xml", "tools/WordCount.java"],
@@ -48,14 +48,14 @@ const CLIENTS: &[Client] = &[
                   mvn -q -B dependency:copy-dependencies -DoutputDirectory=libs && \
                   javac -cp 'libs/*' -d classes \"$DRIVERS\"/tools/*.java",
     },
-    Client {
+    ClientPackage {
         names: &["connect"],
         programs: &[("java", "default-jre-headless"), ("mvn", "maven")],
         pins: &["connect/pom.xml"],
         install: "cp \"$DRIVERS/connect/pom.xml\" . && \
                   mvn -q -B dependency:copy-dependencies -DoutputDirectory=libs",
     },
-    Client {
+    ClientPackage {
         names: &["kafka_go", "sarama", "franz"],
         programs: &[("go", "golang-go")],
         pins: &[
@@ -72,7 +72,7 @@ const CLIENTS: &[Client] = &[
                   go build -mod=readonly -o \"$to/group-member\" ./member && \
                   go build -mod=readonly -o \"$to/transform\" ./transform",
     },
-    Client {
+    ClientPackage {
         names: &["kafkajs"],
         programs: &[("node", "nodejs"), ("npm", "npm")],
         pins: &[
@@ -85,27 +85,27 @@ const CLIENTS: &[Client] = &[
                   npm ci --no-audit --no-fund --loglevel=error",
     },
     // The projects of docs/examples: what they depend on. `examples.rs` copies the projects themselves.
-    Client {
+    ClientPackage {
         names: &["example-junit"],
         programs: &[("javac", "default-jdk-headless"), ("mvn", "maven")],
         pins: &["../../../docs/examples/junit/pom.xml"],
         install: "cp \"$ROOT/docs/examples/junit/pom.xml\" . && mvn -q -B dependency:resolve",
     },
-    Client {
+    ClientPackage {
         names: &["example-pytest"],
         programs: &[("python3", "python3 python3-venv")],
         pins: &["../../../docs/examples/pytest/requirements.txt"],
         install: "python3 -m venv venv || \"$ROOT/.ci/packages\" python3-venv && python3 -m venv venv && \
                   venv/bin/python -m pip install -q -r \"$ROOT/docs/examples/pytest/requirements.txt\"",
     },
-    Client {
+    ClientPackage {
         names: &["example-node"],
         programs: &[("node", "nodejs"), ("npm", "npm")],
         pins: &["../../../docs/examples/node/package.json"],
         install: "cp \"$ROOT/docs/examples/node/package.json\" . && \
                   npm install --no-audit --no-fund --loglevel=error",
     },
-    Client {
+    ClientPackage {
         names: &["example-go"],
         programs: &[("go", "golang-go")],
         pins: &[
@@ -116,7 +116,7 @@ const CLIENTS: &[Client] = &[
     },
 ];
 
-/// One installation at a time: apt and the package caches do not like company.
+/// Only one installation runs at a time, because apt and the package caches do not allow concurrent use.
 static INSTALLING: Mutex<()> = Mutex::new(());
 
 fn root() -> &'static Path {
@@ -233,7 +233,7 @@ pub fn script(name: &str) -> Command {
 }
 
 /// The directory of an installed client.
-fn installed(client: &Client) -> PathBuf {
+fn installed(client: &ClientPackage) -> PathBuf {
     let _one_at_a_time = INSTALLING.lock().unwrap_or_else(PoisonError::into_inner);
     let home = root()
         .join("tests/clients/.installed")
@@ -241,7 +241,7 @@ fn installed(client: &Client) -> PathBuf {
     let stamp = home.join("stamp");
     let wanted = wanted_stamp(client);
     for (program, packages) in client.programs {
-        if !is_there(program) {
+        if !is_on_path(program) {
             run(
                 Command::new(root().join(".ci/packages")).args(packages.split(' ')),
                 packages,
@@ -262,7 +262,7 @@ fn installed(client: &Client) -> PathBuf {
     home
 }
 
-fn wanted_stamp(client: &Client) -> String {
+fn wanted_stamp(client: &ClientPackage) -> String {
     let mut hasher = DefaultHasher::new();
     client.install.hash(&mut hasher);
     for pin in client.pins {
@@ -271,7 +271,7 @@ fn wanted_stamp(client: &Client) -> String {
     format!("{:016x}\n", hasher.finish())
 }
 
-fn is_there(program: &str) -> bool {
+fn is_on_path(program: &str) -> bool {
     let paths = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&paths).any(|path| path.join(program).is_file())
 }

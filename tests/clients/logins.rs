@@ -1,13 +1,14 @@
-//! klar as a client of Apache Kafka: every mechanism gets in, and every mismatch gets the right sentence.
+//! klar as a client of Apache Kafka: it logs in with every mechanism, and every misconfiguration gets the right error
+//! message.
 
 use std::fs;
 use std::path::Path;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
-use klar_access::{Access, failure};
+use klar_access::{ClusterAccess, dial_error};
 
-use crate::apache::Apache;
+use crate::apache::ApacheCluster;
 
 const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/access/keys");
 const DENIED: &str = "SASL_AUTHENTICATION_FAILED (58)";
@@ -41,17 +42,20 @@ const CASES: &[(&str, &str, &str)] = &[
 ];
 
 fn outcome(address: &str, file: &Path) -> String {
-    let Err(error) = Access::open(Some(address), Some(file)).unwrap().check() else {
+    let Err(error) = ClusterAccess::open(Some(address), Some(file))
+        .unwrap()
+        .check()
+    else {
         return "in".into();
     };
     println!("{error}");
-    failure(&error).unwrap().failure.name.clone()
+    dial_error(&error).unwrap().failure.name.clone()
 }
 
 #[test]
 fn klar_logs_in_to_apache_kafka_or_says_why_not() {
     let home = tempfile::tempdir().unwrap();
-    let mut apache = Apache::start_secure(&home.path().join("kafka")).unwrap();
+    let mut apache = ApacheCluster::start_secure(&home.path().join("kafka")).unwrap();
     for (name, expires) in [("valid", 4_000_000_000_u64), ("expired", 1_000_000_000)] {
         let claims = BASE64.encode(format!(r#"{{"sub":"alice","iat":1,"exp":{expires}}}"#));
         let token = format!("{}.{claims}.\n", BASE64.encode(r#"{"alg":"none"}"#));

@@ -35,9 +35,9 @@ mod tools;
 #[path = "../cluster/remote/watcher.rs"]
 mod watcher;
 
-use broker::Broker;
-use driver::Driver;
-use records::{Produced, ReadBack};
+use broker::ClusterUnderTest;
+use driver::ClientDriver;
+use records::{ProducedRecords, ReadBack};
 
 /// Partitions of every topic; kcat gets them from `num.partitions`.
 const PARTITIONS: usize = 3;
@@ -91,11 +91,11 @@ fn kafka_go_writes_in_every_codec() {
 }
 
 fn ten_thousand_records(client: &str, codec: &str, idempotent: bool) {
-    let broker = Broker::get();
+    let broker = ClusterUnderTest::get();
     let kind = if idempotent { "idempotent" } else { "plain" };
     let topic = format!("{client}-{codec}-{kind}");
-    let produced = Produced::regular(client, RECORDS);
-    let writer = Driver::of(client);
+    let produced = ProducedRecords::regular(client, RECORDS);
+    let writer = ClientDriver::for_client(client);
     writer.create(broker, &topic, PARTITIONS);
     writer.produce(
         broker,
@@ -107,7 +107,13 @@ fn ten_thousand_records(client: &str, codec: &str, idempotent: bool) {
 
     let mut first: Option<ReadBack> = None;
     for reader in READERS {
-        let back = Driver::of(reader).read(broker, &topic, &partitions(PARTITIONS), "earliest", 0);
+        let back = ClientDriver::for_client(reader).read(
+            broker,
+            &topic,
+            &partitions(PARTITIONS),
+            "earliest",
+            0,
+        );
         match &first {
             None => {
                 produced.assert_is(&back);
@@ -126,11 +132,11 @@ fn ten_thousand_records(client: &str, codec: &str, idempotent: bool) {
         PARTITIONS,
         codec,
         idempotent,
-        RECORDS * broker::shared(),
+        RECORDS * broker::shared_broker_count(),
     );
 }
 
-/// All of so many partitions, as drivers are told.
+/// The comma-separated list of all `count` partitions, as drivers expect it.
 fn partitions(count: usize) -> String {
     (0..count)
         .map(|p| p.to_string())
@@ -139,8 +145,8 @@ fn partitions(count: usize) -> String {
 }
 
 /// In the fullest partition: from the middle by offset, from a third by time, and from after the end by time.
-fn seeks(broker: &Broker, topic: &str, reader: &str, whole: &ReadBack) {
-    let reader = Driver::of(reader);
+fn seeks(broker: &ClusterUnderTest, topic: &str, reader: &str, whole: &ReadBack) {
+    let reader = ClientDriver::for_client(reader);
     let partition = whole.fullest_partition();
     let place = partition.to_string();
     let log = whole.partition(partition);
@@ -194,15 +200,21 @@ macro_rules! odd_records {
 odd_records! { confluent kafka_python java franz }
 
 fn odd_records(client: &str) {
-    let broker = Broker::get();
+    let broker = ClusterUnderTest::get();
     let topic = format!("{client}-odd");
-    let produced = Produced::odd(client);
-    let writer = Driver::of(client);
+    let produced = ProducedRecords::odd(client);
+    let writer = ClientDriver::for_client(client);
     writer.create(broker, &topic, PARTITIONS);
     writer.produce(broker, &topic, "none", true, &produced.write_file(&topic));
     // kafka-go returns null for an empty key or value.
     for reader in READERS.iter().filter(|reader| **reader != "kafka_go") {
-        let back = Driver::of(reader).read(broker, &topic, &partitions(PARTITIONS), "earliest", 0);
+        let back = ClientDriver::for_client(reader).read(
+            broker,
+            &topic,
+            &partitions(PARTITIONS),
+            "earliest",
+            0,
+        );
         // kcat prints headers as text, so a null value there cannot be told from the word NULL.
         match *reader {
             "kcat" => produced

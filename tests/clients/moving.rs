@@ -10,8 +10,8 @@ use std::time::Instant;
 
 use klar::inspect::CopyState;
 
-use crate::apache::Apache;
-use crate::broker::{Broker, klar, scratch};
+use crate::apache::ApacheCluster;
+use crate::broker::{ClusterUnderTest, klar, scratch};
 
 const RECORDS: u64 = 1_000_000;
 const PARTITIONS: u64 = 6;
@@ -27,8 +27,8 @@ fn words(line: &str) -> Vec<&str> {
 }
 
 /// An aborted record and its marker come first in partition 0, so its offsets differ by 2 on the target.
-fn filled_source() -> Broker {
-    let source = Broker::start("moving", 3, &[]);
+fn filled_source() -> ClusterUnderTest {
+    let source = ClusterUnderTest::start("moving", 3, &[]);
     let ctl = |line: &str| source.ctl_ok(&words(line));
     ctl(&format!(
         "topics create orders --partitions {PARTITIONS} --config retention.ms=-1"
@@ -51,7 +51,12 @@ fn filled_source() -> Broker {
     source
 }
 
-fn copy(local: &Broker, direction: &str, apache: &Apache, arguments: &str) -> Command {
+fn copy(
+    local: &ClusterUnderTest,
+    direction: &str,
+    apache: &ApacheCluster,
+    arguments: &str,
+) -> Command {
     let mut copy = Command::new(klar());
     copy.args(["copy", "--yes", "--data-dir"]).arg(&local.logs);
     copy.args([direction, &apache.bootstrap, &format!("{direction}-config")]);
@@ -60,7 +65,11 @@ fn copy(local: &Broker, direction: &str, apache: &Apache, arguments: &str) -> Co
 }
 
 /// Runs the move, sends it a signal after so many records, and returns its exit code.
-fn run(source: &Broker, apache: &Apache, mut signal: Option<(&str, u64)>) -> Option<i32> {
+fn run(
+    source: &ClusterUnderTest,
+    apache: &ApacheCluster,
+    mut signal: Option<(&str, u64)>,
+) -> Option<i32> {
     let mut copy = copy(source, "--to", apache, "orders --all-groups --json");
     let mut child = copy.stdout(Stdio::piped()).spawn().unwrap();
     let (began, pid) = (Instant::now(), child.id().to_string());
@@ -93,7 +102,7 @@ fn run(source: &Broker, apache: &Apache, mut signal: Option<(&str, u64)>) -> Opt
     child.wait().unwrap().code()
 }
 
-fn tool(apache: &Apache, line: &str) -> String {
+fn tool(apache: &ApacheCluster, line: &str) -> String {
     let (class, arguments) = line.split_once(' ').unwrap();
     let mut java = crate::install::tool(&format!("org.apache.kafka.tools.{class}"));
     java.args(words(arguments));
@@ -107,7 +116,7 @@ fn tool(apache: &Apache, line: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-fn assert_each_record_once(apache: &Apache) {
+fn assert_each_record_once(apache: &ApacheCluster) {
     let shown = ["timestamp", "partition", "offset", "headers", "key"];
     let shown = shown
         .map(|part| format!("--formatter-property print.{part}=true"))
@@ -143,7 +152,7 @@ fn assert_each_record_once(apache: &Apache) {
 #[ignore = "takes minutes"]
 fn a_million_records_move_to_apache_kafka_although_the_copy_is_interrupted_twice() {
     let source = filled_source();
-    let apache = Apache::start_secure(&scratch().join("moved")).unwrap();
+    let apache = ApacheCluster::start_secure(&scratch().join("moved")).unwrap();
     assert_eq!(run(&source, &apache, Some(("KILL", RECORDS / 4))), None);
     assert_eq!(run(&source, &apache, Some(("INT", RECORDS / 2))), Some(130));
     assert_eq!(run(&source, &apache, None), Some(0));

@@ -15,7 +15,7 @@ const LARGE_VALUE: usize = 900 * 1024;
 const KEYS: usize = 500;
 
 /// The records given to a client, in order: `timestamp key value headers`, tab-separated.
-pub struct Produced {
+pub struct ProducedRecords {
     lines: Vec<String>,
     /// kcat stamps records itself, so their timestamps are not known before.
     timestamped: bool,
@@ -62,7 +62,7 @@ fn first_timestamp_ms() -> u128 {
         - 3_600_000
 }
 
-impl Produced {
+impl ProducedRecords {
     /// Keyed records with three headers, two of them of one name. For kcat: text only, the same headers on
     /// all records, no timestamps of their own.
     pub fn regular(client: &str, count: usize) -> Self {
@@ -91,8 +91,7 @@ impl Produced {
         }
     }
 
-    /// Records no test thinks of. kafka-python itself refuses a null header value, and a null value without
-    /// a key.
+    /// Edge-case records. kafka-python itself refuses a null header value, and a null value without a key.
     pub fn odd(client: &str) -> Self {
         let nulls = client != "kafka_python";
         let base = first_timestamp_ms();

@@ -1,48 +1,49 @@
-//! klar's picture of three Apache Kafka brokers behind SASL_SSL, beside what Kafka's own tools print, before and after one
-//! broker is killed. With `--nocapture` it prints the table.
+//! Compares klar's snapshot of three Apache Kafka brokers behind SASL_SSL with what Kafka's own tools print, before and
+//! after one broker is killed. With `--nocapture` it prints the table.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use klar::ids::{BrokerId, Offset, PartitionIndex};
 use klar::inspect::*;
-use klar::source::Source as _;
-use klar_access::Access;
+use klar::source::SnapshotSource as _;
+use klar_access::ClusterAccess;
 
-use crate::apache::Apache;
+use crate::apache::ApacheCluster;
 use crate::install;
 use crate::watcher::Watcher;
 
 const TOPIC: &str = "orders";
 const FIRST: PartitionIndex = PartitionIndex(0);
-/// How long the picture may lag behind the tools.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// How long the snapshot may lag behind the tools.
+const CONVERGE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Values by what they are.
+/// The compared values, by name.
 type Facts = BTreeMap<String, String>;
 
 #[test]
 #[ignore = "runs three brokers of Apache Kafka for minutes"]
 fn every_number_equals_that_of_kafkas_tools() {
     let dir = tempfile::tempdir().unwrap();
-    let mut apache = Apache::start_secure(dir.path()).unwrap();
-    let watcher = Watcher::open(Access::open(None, Some(&apache.client_properties())).unwrap());
-    watcher.until("three brokers", |picture| picture.brokers.len() == 3);
+    let mut apache = ApacheCluster::start_secure(dir.path()).unwrap();
+    let watcher =
+        Watcher::open(ClusterAccess::open(None, Some(&apache.client_properties())).unwrap());
+    watcher.until("three brokers", |snapshot| snapshot.brokers.len() == 3);
     let ranges = (0..3)
         .map(|index| (PartitionIndex(index), Offset(0), 1_000))
         .collect();
-    let focus = Focus {
+    let focus = SnapshotFocus {
         lanes: vec![LaneFocus {
             topic: TOPIC.into(),
             ranges,
         }],
-        ..Focus::default()
+        ..SnapshotFocus::default()
     };
     let groups = ["classic", "modern", "behind"].map(String::from).into();
-    watcher.0.set_sight(Sight {
+    watcher.0.set_sight(VisibleRows {
         groups,
         moves: true,
-        ..Sight::default()
+        ..VisibleRows::default()
     });
     watcher.0.set_focus(focus);
     write(&watcher);
@@ -50,12 +51,12 @@ fn every_number_equals_that_of_kafkas_tools() {
     compare("three brokers", &apache, &watcher);
 
     apache.kill(3);
-    watcher.until("broker 3 is in no ISR", |picture| {
-        picture
+    watcher.until("broker 3 is in no ISR", |snapshot| {
+        snapshot
             .partitions()
             .all(|one| !one.isr.contains(&BrokerId(3)))
     });
-    // A move to a dead broker stays under way.
+    // A reassignment to a dead broker stays in progress.
     let brokers = [1, 2, 3].map(BrokerId);
     for brokers in [&brokers[..2], &brokers] {
         watcher
@@ -102,8 +103,8 @@ fn write(watcher: &Watcher) {
             .unwrap()
             .producer
             .unwrap();
-        watcher.until("all are written", |picture| {
-            picture.producer(id).unwrap().acked == count
+        watcher.until("all are written", |snapshot| {
+            snapshot.producer(id).unwrap().acked == count
         });
     };
     produce(100);
@@ -126,8 +127,8 @@ fn write(watcher: &Watcher) {
     watcher
         .run(Command::ProduceTransaction(Box::new(open)))
         .unwrap();
-    watcher.until("the lanes have every record", |picture| {
-        picture
+    watcher.until("the lanes have every record", |snapshot| {
+        snapshot
             .lanes
             .iter()
             .map(|lane| lane.cells.len())
@@ -155,7 +156,7 @@ fn read(watcher: &Watcher) {
     ] {
         let member = MemberPlan {
             group: group.into(),
-            subscription: Subscribed::Topics(vec![TOPIC.into()]),
+            subscription: TopicSubscription::Topics(vec![TOPIC.into()]),
             protocol,
             instance: None,
             reset: AutoOffsetReset::Earliest,
@@ -163,16 +164,16 @@ fn read(watcher: &Watcher) {
             max_poll_records: 500,
         };
         let plan = ConsumerPlan {
-            reads: ConsumerReads::Group(member),
+            reads: ConsumerMode::Group(member),
             rate: 0.0,
         };
         watcher
             .run(Command::StartConsumer { plan, members: 1 })
             .unwrap();
-        watcher.until("the group has read everything", |picture| {
-            picture.group(group).is_some_and(|group| {
+        watcher.until("the group has read everything", |snapshot| {
+            snapshot.group(group).is_some_and(|group| {
                 group
-                    .lags(picture)
+                    .lags(snapshot)
                     .iter()
                     .map(GroupLag::lag)
                     .eq([Some(0); 3])
@@ -181,14 +182,14 @@ fn read(watcher: &Watcher) {
     }
 }
 
-fn compare(title: &str, apache: &Apache, watcher: &Watcher) {
-    let mut theirs = of_logs(apache);
-    theirs.extend(of_coordinators(apache));
+fn compare(title: &str, apache: &ApacheCluster, watcher: &Watcher) {
+    let mut theirs = log_facts_from_tools(apache);
+    theirs.extend(coordinator_facts_from_tools(apache));
     let begun = Instant::now();
-    let picture = watcher.until(title, |picture| {
-        of_picture(picture) == theirs || begun.elapsed() > PATIENCE
+    let snapshot = watcher.until(title, |snapshot| {
+        snapshot_facts(snapshot) == theirs || begun.elapsed() > CONVERGE_TIMEOUT
     });
-    let ours = of_picture(&picture);
+    let ours = snapshot_facts(&snapshot);
     println!(
         "\n| {title}: {} facts | klar | Kafka's tools |\n|---|---|---|",
         theirs.len()
@@ -207,7 +208,7 @@ fn list(ids: &[BrokerId]) -> String {
     ids.join(",")
 }
 
-fn of_topic(topic: &TopicSnapshot) -> Facts {
+fn topic_facts(topic: &TopicSnapshot) -> Facts {
     let mut facts = Facts::new();
     let mut put = |what: String, value: &dyn ToString| facts.insert(what, value.to_string());
     put(
@@ -251,11 +252,11 @@ fn of_topic(topic: &TopicSnapshot) -> Facts {
     facts
 }
 
-fn of_picture(picture: &ClusterSnapshot) -> Facts {
-    let mut facts = of_topic(picture.topic(TOPIC).unwrap());
+fn snapshot_facts(snapshot: &ClusterSnapshot) -> Facts {
+    let mut facts = topic_facts(snapshot.topic(TOPIC).unwrap());
     let mut put = |what: String, value: &dyn ToString| facts.insert(what, value.to_string());
-    for group in &picture.groups {
-        for lag in group.lags(picture) {
+    for group in &snapshot.groups {
+        for lag in group.lags(snapshot) {
             let owner = lag.owner.map_or("-", |member| &member.client_id);
             let (committed, behind) = (
                 lag.committed.unwrap_or(Offset::NONE),
@@ -267,7 +268,7 @@ fn of_picture(picture: &ClusterSnapshot) -> Facts {
             );
         }
     }
-    for one in &picture.transactions {
+    for one in &snapshot.transactions {
         put(
             format!("transaction {}", one.id),
             &format!(
@@ -278,16 +279,16 @@ fn of_picture(picture: &ClusterSnapshot) -> Facts {
             ),
         );
     }
-    put("ClusterId".into(), &picture.cluster_id);
-    put("LeaderId".into(), &list(picture.controller.as_slice()));
+    put("ClusterId".into(), &snapshot.cluster_id);
+    put("LeaderId".into(), &list(snapshot.controller.as_slice()));
     put(
         "LeaderEpoch".into(),
-        &picture.quorum.as_ref().map_or(-1, |quorum| quorum.epoch.0),
+        &snapshot.quorum.as_ref().map_or(-1, |quorum| quorum.epoch.0),
     );
     facts
 }
 
-fn tool(apache: &Apache, class: &str, arguments: &str) -> String {
+fn tool(apache: &ApacheCluster, class: &str, arguments: &str) -> String {
     let mut command = install::tool(&format!("org.apache.kafka.tools.{class}"));
     command.args(["--bootstrap-server", &apache.bootstrap, "--command-config"]);
     let output = command
@@ -299,7 +300,7 @@ fn tool(apache: &Apache, class: &str, arguments: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-fn of_logs(apache: &Apache) -> Facts {
+fn log_facts_from_tools(apache: &ApacheCluster) -> Facts {
     let mut facts = Facts::new();
     for line in tool(apache, "TopicCommand", "--describe --topic orders").lines() {
         let fields: BTreeMap<&str, &str> = line
@@ -348,7 +349,7 @@ fn of_logs(apache: &Apache) -> Facts {
     facts
 }
 
-fn of_coordinators(apache: &Apache) -> Facts {
+fn coordinator_facts_from_tools(apache: &ApacheCluster) -> Facts {
     let printed = [
         (
             "consumer.group.ConsumerGroupCommand",

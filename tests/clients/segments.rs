@@ -4,9 +4,9 @@
 use std::fs;
 use std::path::Path;
 
-use crate::broker::Broker;
+use crate::broker::ClusterUnderTest;
 
-/// Bytes before a batch's length counts, and in its whole header.
+/// The bytes of a batch that its length field does not count; `HEADER` is the whole header.
 const PREFIX: usize = 12;
 const HEADER: usize = 61;
 /// librdkafka sends a batch as it is when compressing does not make it smaller, so not every batch of a
@@ -16,7 +16,7 @@ const COMPRESSED_SHARE: f64 = 0.95;
 const CODECS: &[&str] = &["none", "gzip", "snappy", "lz4", "zstd"];
 
 pub fn assert_written(
-    broker: &Broker,
+    broker: &ClusterUnderTest,
     topic: &str,
     partitions: usize,
     codec: &str,
@@ -52,13 +52,13 @@ pub fn assert_written(
     );
 }
 
-struct Batch {
+struct BatchOnDisk {
     codec: &'static str,
     producer_id: i64,
     records: usize,
 }
 
-fn batches(dir: &Path) -> Vec<Batch> {
+fn batches(dir: &Path) -> Vec<BatchOnDisk> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
@@ -76,8 +76,8 @@ fn batches(dir: &Path) -> Vec<Batch> {
     found
 }
 
-fn parse(batch: &[u8]) -> Batch {
-    Batch {
+fn parse(batch: &[u8]) -> BatchOnDisk {
+    BatchOnDisk {
         codec: CODECS[usize::from(batch[22] & 7)],
         producer_id: i64::from_be_bytes(batch[43..51].try_into().unwrap()),
         records: number(&batch[57..61]) as usize,

@@ -6,12 +6,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::broker::{self, Broker};
+use crate::broker::{self, ClusterUnderTest};
 use crate::install;
 
 #[test]
 fn kcat() {
-    runs("kcat", "kcat", |file| {
+    assert_runs("kcat", "kcat", |file| {
         let mut command = Command::new("bash");
         command.arg(file);
         command
@@ -20,7 +20,7 @@ fn kcat() {
 
 #[test]
 fn python() {
-    runs("python", "confluent", |file| {
+    assert_runs("python", "confluent", |file| {
         let mut command = Command::new(install::home("confluent").join("venv/bin/python"));
         command.arg(file);
         command
@@ -29,7 +29,7 @@ fn python() {
 
 #[test]
 fn java() {
-    runs("java", "java", |file| {
+    assert_runs("java", "java", |file| {
         let named = file.with_file_name("Hello.java");
         fs::copy(file, &named).unwrap();
         let mut command = Command::new("java");
@@ -41,7 +41,7 @@ fn java() {
 
 #[test]
 fn go() {
-    runs("go", "franz", |file| {
+    assert_runs("go", "franz", |file| {
         let module = file.with_extension("module");
         fs::create_dir_all(&module).unwrap();
         let drivers = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/drivers/go");
@@ -57,7 +57,7 @@ fn go() {
 
 #[test]
 fn node() {
-    runs("node", "kafkajs", |file| {
+    assert_runs("node", "kafkajs", |file| {
         let mut command = Command::new("node");
         command.arg(file);
         command.env("NODE_PATH", install::home("kafkajs").join("node_modules"));
@@ -65,11 +65,11 @@ fn node() {
     });
 }
 
-fn runs(name: &str, client: &str, command: impl Fn(&Path) -> Command) {
+fn assert_runs(name: &str, client: &str, command: impl Fn(&Path) -> Command) {
     install::home(client);
-    let broker = Broker::get();
+    let broker = ClusterUnderTest::get();
     let topic = format!("connect-{name}");
-    let file = written(name, &broker.bootstrap, &topic);
+    let file = write_snippet(name, &broker.bootstrap, &topic);
     for run in ["first", "second"] {
         let output = command(&file).output().unwrap();
         let said = String::from_utf8_lossy(&output.stdout);
@@ -90,19 +90,19 @@ fn runs(name: &str, client: &str, command: impl Fn(&Path) -> Command) {
 }
 
 /// The program with its blanks filled in, as the card's copy button gives it.
-fn written(name: &str, bootstrap: &str, topic: &str) -> PathBuf {
+fn write_snippet(name: &str, bootstrap: &str, topic: &str) -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let program = root.join(format!("src/app/dialogs/snippets/{name}.txt"));
     let program = fs::read_to_string(program).unwrap();
     let program = program
         .replace("BOOTSTRAP", bootstrap)
         .replace("TOPIC", topic);
-    let file = broker::scratch().join(format!("connect-{name}.{}", ending(name)));
+    let file = broker::scratch().join(format!("connect-{name}.{}", file_extension(name)));
     fs::write(&file, program).unwrap();
     file
 }
 
-fn ending(name: &str) -> &str {
+fn file_extension(name: &str) -> &str {
     match name {
         "python" => "py",
         "java" => "java",

@@ -13,9 +13,9 @@ use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
-use crate::broker::{self, BROKERS, Broker};
-use crate::driver::{Driver, follow};
-use crate::failover::{Faults, Step, load, steps};
+use crate::broker::{self, BROKERS, ClusterUnderTest};
+use crate::driver::{ClientDriver, forward_lines};
+use crate::failover::{FaultInjector, FaultStep, load, steps};
 use crate::install;
 
 const TOPIC: &str = "soak";
@@ -25,7 +25,7 @@ const RATE: u64 = 60;
 /// A member is killed and another one started this often, the groups in turn.
 const CHURN: Duration = Duration::from_secs(10);
 /// Longest until all groups have read everything after the last fault, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(120);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
 /// Lines of memory printed on the way.
 const MEMORY_LINES: u32 = 12;
 const SETTINGS: &[&str] = &[
@@ -55,35 +55,35 @@ fn for_as_long_as_told() {
     run(seconds.parse().expect("seconds"));
 }
 
-/// A line of a member, and of which group.
-type Line = (usize, String, String);
+/// A line of a member's output, with its group and name.
+type MemberLine = (usize, String, String);
 
-struct Member {
+struct SoakMember {
     name: String,
     child: Child,
-    /// Its end tells the member to leave.
+    /// Closing it tells the member to leave.
     commands: std::process::ChildStdin,
 }
 
 #[derive(Default)]
-struct Group {
-    members: Vec<Member>,
+struct SoakGroup {
+    members: Vec<SoakMember>,
     started: usize,
-    /// By partition: which offsets were read, as the end of what is read without a gap and what lies behind one.
-    read: BTreeMap<i32, Read>,
-    /// Where each partition's commits have come to.
-    done: BTreeMap<i32, i64>,
+    /// The offsets that were read, by partition: the end of the contiguous prefix, and those beyond it.
+    read: BTreeMap<i32, ReadOffsets>,
+    /// Each partition's committed offset.
+    committed: BTreeMap<i32, i64>,
     refused: usize,
-    again: usize,
+    reread: usize,
 }
 
 #[derive(Default)]
-struct Read {
+struct ReadOffsets {
     next: i64,
     beyond: std::collections::BTreeSet<i64>,
 }
 
-impl Read {
+impl ReadOffsets {
     /// False if it was read before.
     fn add(&mut self, offset: i64) -> bool {
         let new = offset >= self.next && self.beyond.insert(offset);
@@ -94,25 +94,25 @@ impl Read {
     }
 }
 
-impl Group {
-    fn take(&mut self, name: &str, line: &str) {
+impl SoakGroup {
+    fn record(&mut self, name: &str, line: &str) {
         let words: Vec<&str> = line.split(' ').collect();
         let number = |at: usize| words[at].parse::<i64>().unwrap();
         let partition = |at: usize| i32::try_from(number(at)).unwrap();
         match words[0] {
             "got" => {
                 let (partition, offset) = (partition(1), number(2));
-                let done = self.done.get(&partition).copied().unwrap_or(0);
+                let done = self.committed.get(&partition).copied().unwrap_or(0);
                 assert!(
                     offset >= done,
                     "{name} read {partition}@{offset} again, which was committed up to {done}"
                 );
                 if !self.read.entry(partition).or_default().add(offset) {
-                    self.again += 1;
+                    self.reread += 1;
                 }
             }
             "done" => {
-                let done = self.done.entry(partition(1)).or_default();
+                let done = self.committed.entry(partition(1)).or_default();
                 *done = number(2).max(*done);
             }
             "not-done" | "error" => self.refused += 1,
@@ -120,29 +120,29 @@ impl Group {
         }
     }
 
-    fn read_of(&self, ends: &BTreeMap<i32, i64>) -> bool {
+    fn has_read_up_to(&self, ends: &BTreeMap<i32, i64>) -> bool {
         let read = |(partition, end): (&i32, &i64)| {
             let next = self.read.get(partition).map_or(0, |read| read.next);
-            next == *end && self.done.get(partition).copied().unwrap_or(0) == *end
+            next == *end && self.committed.get(partition).copied().unwrap_or(0) == *end
         };
         ends.iter().all(read)
     }
 }
 
-struct Soak {
-    klar: Broker,
-    groups: Vec<Group>,
-    sender: Sender<Line>,
-    lines: Receiver<Line>,
+struct SoakRun {
+    klar: ClusterUnderTest,
+    groups: Vec<SoakGroup>,
+    sender: Sender<MemberLine>,
+    lines: Receiver<MemberLine>,
 }
 
 fn run(seconds: u64) {
-    let klar = Broker::start("soak", BROKERS, SETTINGS);
-    Driver::of("franz").create(&klar, TOPIC, PARTITIONS);
+    let klar = ClusterUnderTest::start("soak", BROKERS, SETTINGS);
+    ClientDriver::for_client("franz").create(&klar, TOPIC, PARTITIONS);
     let (sender, lines) = channel();
-    let mut soak = Soak {
+    let mut soak = SoakRun {
         klar,
-        groups: GROUPS.iter().map(|_| Group::default()).collect(),
+        groups: GROUPS.iter().map(|_| SoakGroup::default()).collect(),
         sender,
         lines,
     };
@@ -152,9 +152,9 @@ fn run(seconds: u64) {
     let log = broker::scratch().join("soak.acks");
     let mut writer = load(&soak.klar, TOPIC, PARTITIONS, RATE, seconds, &log);
     let began = Instant::now();
-    let (kills, cuts) = soak.live_through(seconds, began);
+    let (kills, cuts) = soak.inject_faults(seconds, began);
     while writer.try_wait().unwrap().is_none() {
-        soak.listen(Duration::from_millis(100));
+        soak.collect_output(Duration::from_millis(100));
     }
     let ends = ends(&fs::read_to_string(log).unwrap());
     soak.wait_until_read(&ends);
@@ -166,14 +166,14 @@ fn run(seconds: u64) {
     for ((client, protocol, _), group) in GROUPS.iter().zip(&soak.groups) {
         println!(
             "  {client} {protocol}: {} members, {} records read again, {} commits refused",
-            group.started, group.again, group.refused
+            group.started, group.reread, group.refused
         );
     }
     soak.print_memory(began);
     soak.leave();
 }
 
-impl Soak {
+impl SoakRun {
     fn start(&mut self, index: usize) {
         let (client, protocol, _) = GROUPS[index];
         let group = &mut self.groups[index];
@@ -189,25 +189,25 @@ impl Soak {
             .spawn()
             .unwrap();
         let (sender, teller) = (self.sender.clone(), name.clone());
-        follow(&mut child, move |line| {
+        forward_lines(&mut child, move |line| {
             sender.send((index, teller.clone(), line)).is_ok()
         });
         let commands = child.stdin.take().unwrap();
-        group.members.push(Member {
+        group.members.push(SoakMember {
             name,
             child,
             commands,
         });
     }
 
-    /// Takes what members tell for so long; none of them may have ended by itself.
-    fn listen(&mut self, long: Duration) {
+    /// Collects the members' output for this long. None of them may have exited.
+    fn collect_output(&mut self, long: Duration) {
         let until = Instant::now() + long;
         while let Ok((index, name, line)) = self
             .lines
             .recv_timeout(until.saturating_duration_since(Instant::now()))
         {
-            self.groups[index].take(&name, &line);
+            self.groups[index].record(&name, &line);
         }
         for member in self.groups.iter_mut().flat_map(|group| &mut group.members) {
             let ended = member.child.try_wait().unwrap();
@@ -215,18 +215,18 @@ impl Soak {
         }
     }
 
-    /// Carries out all faults; returns how many brokers were killed and links cut.
-    fn live_through(&mut self, seconds: u64, began: Instant) -> (usize, usize) {
+    /// Injects all faults. Returns how many brokers were killed and how many links were cut.
+    fn inject_faults(&mut self, seconds: u64, began: Instant) -> (usize, usize) {
         let mut faults = steps(seconds * 1000).into_iter().peekable();
         let length = Duration::from_secs(seconds);
         let (mut churn, mut printed) = (CHURN, 0);
         let mut turn = 0;
-        let mut carried = Faults::new(TOPIC);
+        let mut carried = FaultInjector::new(TOPIC);
         while began.elapsed() < length {
             if let Some((_, step)) =
                 faults.next_if(|(at_ms, _)| Duration::from_millis(*at_ms) <= began.elapsed())
             {
-                carried.take(&self.klar, step);
+                carried.execute(&self.klar, step);
             }
             if began.elapsed() >= churn && churn + CHURN < length {
                 churn += CHURN;
@@ -237,10 +237,12 @@ impl Soak {
                 printed += 1;
                 self.print_memory(began);
             }
-            self.listen(Duration::from_millis(100));
+            self.collect_output(Duration::from_millis(100));
         }
-        for (_, step) in faults.filter(|(_, step)| matches!(step, Step::Restart | Step::Heal)) {
-            carried.take(&self.klar, step);
+        for (_, step) in
+            faults.filter(|(_, step)| matches!(step, FaultStep::Restart | FaultStep::Heal))
+        {
+            carried.execute(&self.klar, step);
         }
         (carried.kills.len(), carried.cuts)
     }
@@ -254,20 +256,20 @@ impl Soak {
 
     fn wait_until_read(&mut self, ends: &BTreeMap<i32, i64>) {
         let began = Instant::now();
-        while !self.groups.iter().all(|group| group.read_of(ends)) {
+        while !self.groups.iter().all(|group| group.has_read_up_to(ends)) {
             let stuck = GROUPS.iter().zip(&self.groups);
-            let stuck = stuck.filter(|(_, group)| !group.read_of(ends));
+            let stuck = stuck.filter(|(_, group)| !group.has_read_up_to(ends));
             let stuck: Vec<_> = stuck
                 .map(|(group, told)| {
                     let read = told.read.iter().map(|(at, read)| (*at, read.next));
-                    (group, read.collect::<Vec<_>>(), &told.done)
+                    (group, read.collect::<Vec<_>>(), &told.committed)
                 })
                 .collect();
             assert!(
-                began.elapsed() < PATIENCE,
+                began.elapsed() < CATCH_UP_TIMEOUT,
                 "not read to {ends:?}: {stuck:#?}"
             );
-            self.listen(Duration::from_millis(100));
+            self.collect_output(Duration::from_millis(100));
         }
         for group in self.klar.snapshot()["groups"].as_array().unwrap() {
             for offset in group["offsets"].as_array().unwrap() {
@@ -287,7 +289,7 @@ impl Soak {
         );
     }
 
-    /// Has every member leave in order.
+    /// Makes every member leave cleanly.
     fn leave(&mut self) {
         for group in &mut self.groups {
             for member in &mut group.members {

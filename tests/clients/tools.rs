@@ -7,8 +7,8 @@ use std::io::{BufRead as _, BufReader, Write};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::broker::{self, Broker};
-use crate::driver::Driver;
+use crate::broker::{self, ClusterUnderTest};
+use crate::driver::ClientDriver;
 use crate::install;
 
 const GROUPS: &str = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
@@ -16,11 +16,11 @@ const CONSOLE_CONSUMER: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer"
 const CONSOLE_PRODUCER: &str = "org.apache.kafka.tools.ConsoleProducer";
 const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 const TRANSACTIONS: &str = "org.apache.kafka.tools.TransactionsCommand";
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs one to its end; what it printed.
+/// Runs a tool to completion and returns its output.
 fn run(class: &str, arguments: &[&str]) -> String {
-    let broker = Broker::get();
+    let broker = ClusterUnderTest::get();
     let mut command = install::tool(class);
     command.args(["--bootstrap-server", &broker.bootstrap]);
     let output = command.args(arguments).output().unwrap();
@@ -35,7 +35,7 @@ fn run(class: &str, arguments: &[&str]) -> String {
 
 /// Has the console producer write lines.
 fn write_lines(topic: &str, lines: &[String]) {
-    let broker = Broker::get();
+    let broker = ClusterUnderTest::get();
     let mut child = install::tool(CONSOLE_PRODUCER)
         .args(["--bootstrap-server", &broker.bootstrap, "--topic", topic])
         .stdin(Stdio::piped())
@@ -127,10 +127,10 @@ fn a_group_is_read_described_reset_and_deleted() {
 #[test]
 fn a_live_group_is_described_with_its_members() {
     let (topic, group) = ("tools-live", "tools-live");
-    Driver::of("franz").create(Broker::get(), topic, 3);
+    ClientDriver::for_client("franz").create(ClusterUnderTest::get(), topic, 3);
     let mut member = install::member("franz")
         .args([
-            &Broker::get().bootstrap,
+            &ClusterUnderTest::get().bootstrap,
             topic,
             group,
             "reader",
@@ -151,7 +151,7 @@ fn a_live_group_is_described_with_its_members() {
         if printed.lines().any(owns) {
             break;
         }
-        assert!(began.elapsed() < PATIENCE, "{printed}");
+        assert!(began.elapsed() < TIMEOUT, "{printed}");
     }
     let state = run(GROUPS, &["--describe", "--group", group, "--state"]);
     assert!(
@@ -189,9 +189,9 @@ fn row(arguments: &[&str]) -> Option<Vec<String>> {
 
 #[test]
 fn an_open_transaction_is_listed_described_and_aborted() {
-    let broker = Broker::get();
+    let broker = ClusterUnderTest::get();
     let (topic, id) = ("tools-open", "tools-open");
-    Driver::of("franz").create(broker, topic, 1);
+    ClientDriver::for_client("franz").create(broker, topic, 1);
     let mut writer = install::script("open_transaction.py")
         .args([&broker.bootstrap, topic, id])
         .stdin(Stdio::piped())
@@ -220,7 +220,7 @@ fn an_open_transaction_is_listed_described_and_aborted() {
     run(TRANSACTIONS, &on_it(&["abort", "--start-offset", "0"]));
     assert_eq!(producer()[5], "None");
 
-    // The coordinator did not hear of that and commits what is left: nothing.
+    // The coordinator does not know of that abort and commits what is left, which is nothing.
     writeln!(writer.stdin.as_ref().unwrap(), "close").unwrap();
     assert_eq!(said.next().unwrap().unwrap(), "committed");
     assert!(writer.wait().unwrap().success());
@@ -231,9 +231,9 @@ fn an_open_transaction_is_listed_described_and_aborted() {
 }
 
 /// A program of Kafka's that runs until it is told to stop.
-struct Running(Child);
+struct RunningTool(Child);
 
-impl Drop for Running {
+impl Drop for RunningTool {
     fn drop(&mut self) {
         let _gone = self.0.kill();
         let _waited = self.0.wait();
@@ -243,14 +243,14 @@ impl Drop for Running {
 fn wait(what: &str, mut holds: impl FnMut() -> bool) {
     let began = Instant::now();
     while !holds() {
-        assert!(began.elapsed() < PATIENCE, "waited in vain: {what}");
+        assert!(began.elapsed() < TIMEOUT, "waited in vain: {what}");
         std::thread::sleep(Duration::from_millis(100));
     }
 }
 
 #[test]
 fn connect_carries_a_file_through_a_topic_into_another() {
-    let broker = Broker::get();
+    let broker = ClusterUnderTest::get();
     let dir = broker::scratch().join("connect");
     fs::create_dir_all(&dir).unwrap();
     let path = |name: &str| dir.join(name).display().to_string();
@@ -286,7 +286,7 @@ fn connect_carries_a_file_through_a_topic_into_another() {
     );
     let lines: String = (0..50).map(|n| format!("line {n}\n")).collect();
     fs::write(&from, &lines).unwrap();
-    let _connect = Running(
+    let _connect = RunningTool(
         install::connect()
             .args([worker, source, sink])
             .stdout(Stdio::null())
@@ -310,10 +310,10 @@ fn connect_carries_a_file_through_a_topic_into_another() {
 
 #[test]
 fn streams_counts_words_and_goes_on_after_a_restart() {
-    let broker = Broker::get();
+    let broker = ClusterUnderTest::get();
     let (from, to) = ("tools-words", "tools-counts");
     for topic in [from, to] {
-        Driver::of("franz").create(broker, topic, 2);
+        ClientDriver::for_client("franz").create(broker, topic, 2);
     }
     let state = broker::scratch().join("streams");
     let start = || {
@@ -324,7 +324,7 @@ fn streams_counts_words_and_goes_on_after_a_restart() {
             .stdout(Stdio::inherit())
             .spawn()
             .unwrap();
-        Running(child)
+        RunningTool(child)
     };
     let counted = || {
         let reading = ["--topic", to, "--from-beginning", "--timeout-ms", "3000"];
@@ -344,7 +344,7 @@ fn streams_counts_words_and_goes_on_after_a_restart() {
     wait("words are counted", || {
         counted() == BTreeMap::from([so_many("a", "3"), so_many("b", "2")])
     });
-    // Told to stop it leaves its group and commits; the next one goes on from there.
+    // When stopped, it leaves its group and commits; the next instance continues from there.
     drop(streams.0.stdin.take());
     assert!(streams.0.wait().unwrap().success());
     write_lines(from, &["a c".to_owned()]);

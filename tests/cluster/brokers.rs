@@ -1,4 +1,4 @@
-//! Several brokers in one klar, and what can be done to one of them.
+//! Tests several brokers in one klar process, and the commands that act on one of them.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
@@ -6,10 +6,10 @@ use std::net::TcpStream;
 use crate::client::Client;
 use crate::program::{Klar, eventually, fresh_dir};
 
-fn three(dir: &tempfile::TempDir) -> Klar {
+fn start_three_brokers(dir: &tempfile::TempDir) -> Klar {
     let path = dir.path().to_str().unwrap();
     let brokers = ["--port", "0", "--data-dir", path, "--brokers", "3"];
-    // A busy machine may keep a broker from its heartbeats for a second: that is not what is tried here.
+    // A busy machine may delay a broker's heartbeats for a second, which is not what these tests are about.
     let patient = ["--set", "broker.session.timeout.ms=3000"];
     Klar::with(&[&brokers[..], &patient].concat())
 }
@@ -31,7 +31,7 @@ fn has_event(klar: &Klar, broker: usize, kind: &str) -> bool {
 }
 
 /// Leader and replicas of the only topic's first partition.
-fn placed(klar: &Klar) -> (i64, Vec<i64>) {
+fn placement(klar: &Klar) -> (i64, Vec<i64>) {
     let partition = klar.snapshot()["topics"][0]["partitions"][0].clone();
     let replicas = partition["replicas"].as_array().unwrap().iter();
     let replicas = replicas.map(|replica| replica["broker"].as_i64().unwrap());
@@ -41,8 +41,8 @@ fn placed(klar: &Klar) -> (i64, Vec<i64>) {
     )
 }
 
-/// The name of what a command is refused with.
-fn refusal(klar: &Klar, command: &[&str]) -> String {
+/// The name of the failure that a command is rejected with.
+fn failure_name(klar: &Klar, command: &[&str]) -> String {
     let output = klar.ctl(command);
     assert!(!output.status.success(), "{command:?}");
     let said = String::from_utf8(output.stderr).unwrap();
@@ -62,10 +62,10 @@ fn started_clean(klar: &Klar, broker: usize) -> bool {
     starts.all(|start| start["kind"]["clean"] == true)
 }
 
-/// Writes a record through any broker to the leader of a topic's only partition; where that is.
+/// Produces a record to the leader of a topic's only partition, found through any broker. Returns the leader's address.
 fn produce(klar: &Klar, by: &str, topic: &str, value: &[u8]) -> String {
     let mut client = Client::connect(by).unwrap();
-    client.make_topic(topic);
+    client.auto_create_topic(topic);
     let leader = client.leader(topic);
     let mut client = Client::connect(&leader).unwrap();
     client.produce(topic, value).unwrap();
@@ -74,9 +74,9 @@ fn produce(klar: &Klar, by: &str, topic: &str, value: &[u8]) -> String {
 }
 
 #[test]
-fn brokers_listen_in_a_row_and_keep_their_own_directories() {
+fn brokers_listen_on_consecutive_ports_and_have_their_own_directories() {
     let dir = fresh_dir();
-    let mut klar = three(&dir);
+    let mut klar = start_three_brokers(&dir);
     let ports: Vec<u16> = addresses(&klar)
         .iter()
         .map(|address| address.rsplit(':').next().unwrap().parse().unwrap())
@@ -101,7 +101,7 @@ fn brokers_listen_in_a_row_and_keep_their_own_directories() {
 #[test]
 fn a_killed_broker_resets_its_connections_and_comes_back_where_it_was() {
     let dir = fresh_dir();
-    let klar = three(&dir);
+    let klar = start_three_brokers(&dir);
     let second = addresses(&klar)[1].clone();
     let leader = produce(&klar, &second, "kept", b"before");
     let number = addresses(&klar).iter().position(|a| *a == leader).unwrap() + 1;
@@ -138,7 +138,7 @@ fn a_dead_brokers_logs_are_read_from_its_files() {
     let klar = Klar::on(dir.path());
     produce(&klar, &klar.ready.bootstrap, "t", b"one");
     assert_eq!(klar.snapshot()["topics"][0]["partitions"][0]["log_end"], 1);
-    // Written after the last picture: only the file knows.
+    // This record is written after the last snapshot, so only the file has it.
     produce(&klar, &klar.ready.bootstrap, "t", b"two");
     klar.ctl_ok(&["kill", "1"]);
     let partition = eventually("its files are read", || {
@@ -154,9 +154,9 @@ fn a_dead_brokers_logs_are_read_from_its_files() {
 }
 
 #[test]
-fn while_its_leader_is_dead_a_partition_is_shown_by_the_next_one() {
+fn partition_is_reported_by_its_new_leader_after_a_kill() {
     let dir = fresh_dir();
-    let klar = three(&dir);
+    let klar = start_three_brokers(&dir);
     klar.ctl_ok(&["topics", "create", "t", "--replication-factor", "3"]);
     let first = addresses(&klar)[0].clone();
     let leader = Client::connect(&first).unwrap().leader("t");
@@ -211,7 +211,7 @@ fn while_its_leader_is_dead_a_partition_is_shown_by_the_next_one() {
     let registration = klar.snapshot()["brokers"][number - 1]["registration"].clone();
     assert_eq!(registration["fenced"], true);
 
-    // Records go on appearing.
+    // New records keep appearing.
     let serving = addresses(&klar)[next - 1].clone();
     eventually("the next leader takes a record", || {
         Client::connect(&serving).ok()?.produce("t", b"two").ok()
@@ -227,15 +227,15 @@ fn while_its_leader_is_dead_a_partition_is_shown_by_the_next_one() {
 }
 
 #[test]
-fn a_broker_that_stands_still_answers_when_it_goes_on() {
+fn paused_broker_responds_once_resumed() {
     let dir = fresh_dir();
-    let klar = three(&dir);
+    let klar = start_three_brokers(&dir);
     let third = addresses(&klar)[2].clone();
     klar.ctl_ok(&["topics", "create", "t", "--replication-factor", "3"]);
     klar.ctl_ok(&["pause", "3"]);
     assert_eq!(state(&klar, 3), "paused");
     let asking = std::thread::spawn(move || {
-        // The system accepts for it; its answer comes when it goes on.
+        // The operating system accepts the connection; the response comes once the broker resumes.
         Client::connect(&third).unwrap().leader("t");
     });
     std::thread::sleep(std::time::Duration::from_millis(200));
@@ -250,12 +250,12 @@ fn a_broker_that_stands_still_answers_when_it_goes_on() {
 #[test]
 fn one_broker_stops_and_starts_while_the_others_serve() {
     let dir = fresh_dir();
-    let klar = three(&dir);
+    let klar = start_three_brokers(&dir);
     klar.ctl_ok(&["topics", "create", "t", "--replication-factor", "3"]);
     klar.ctl_ok(&["elect", "t-0", "2"]);
     klar.ctl_ok(&["stop", "2"]);
     assert_eq!(state(&klar, 2), "stopped");
-    let (leader, _) = placed(&klar);
+    let (leader, _) = placement(&klar);
     assert!(leader == 1 || leader == 3, "it handed over before it went");
     TcpStream::connect(&addresses(&klar)[0]).unwrap();
     klar.ctl_ok(&["restart", "2"]);
@@ -268,14 +268,14 @@ fn one_broker_stops_and_starts_while_the_others_serve() {
 }
 
 #[test]
-fn klar_stops_whatever_its_brokers_are() {
+fn klar_stops_whatever_state_its_brokers_are_in() {
     let dir = fresh_dir();
-    let mut klar = three(&dir);
+    let mut klar = start_three_brokers(&dir);
     klar.ctl_ok(&["kill", "1"]);
     klar.ctl_ok(&["pause", "2"]);
     klar.ctl_ok(&["stop"]);
     assert_eq!(klar.wait().code(), Some(0));
-    let mut klar = three(&dir);
+    let mut klar = start_three_brokers(&dir);
     for broker in ["1", "2", "3"] {
         klar.ctl_ok(&["kill", broker]);
     }
@@ -287,7 +287,7 @@ fn klar_stops_whatever_its_brokers_are() {
 }
 
 #[test]
-fn memory_outlives_a_broker() {
+fn in_memory_records_survive_a_broker_restart() {
     let ephemeral = ["--port", "0", "--ephemeral", "--brokers", "1"];
     let klar = Klar::with(&[&ephemeral[..], &["--durability", "memory"]].concat());
     let address = addresses(&klar)[0].clone();
@@ -301,7 +301,7 @@ fn memory_outlives_a_broker() {
 #[test]
 fn links_are_cut_slowed_and_healed() {
     let dir = fresh_dir();
-    let klar = three(&dir);
+    let klar = start_three_brokers(&dir);
     klar.ctl_ok(&["cut", "1", "2"]);
     klar.ctl_ok(&["cut", "2>3"]);
     klar.ctl_ok(&["slow", "1", "3", "40"]);
@@ -362,25 +362,31 @@ fn a_broker_is_added_and_belongs_to_the_cluster_from_then_on() {
 #[test]
 fn a_topic_moves_to_an_added_broker_and_back_and_the_broker_is_removed() {
     let dir = fresh_dir();
-    let klar = three(&dir);
-    // Ready is when all three count on each other.
+    let klar = start_three_brokers(&dir);
+    // The ready line means that all three brokers have joined.
     klar.ctl_ok(&["topics", "create", "t", "--replication-factor", "3"]);
     for broker in ["3", "1", "2", "2"] {
         klar.ctl_ok(&["elect", "t-0", broker]);
-        let (leader, replicas) = placed(&klar);
+        let (leader, replicas) = placement(&klar);
         assert_eq!(
             (leader.to_string(), replicas[0].to_string()),
             (broker.into(), broker.into())
         );
     }
-    assert_eq!(refusal(&klar, &["elect", "t-0", "9"]), "NO_SUCH_REPLICA");
-    assert_eq!(refusal(&klar, &["elect", "t-7", "1"]), "NO_SUCH_PARTITION");
+    assert_eq!(
+        failure_name(&klar, &["elect", "t-0", "9"]),
+        "NO_SUCH_REPLICA"
+    );
+    assert_eq!(
+        failure_name(&klar, &["elect", "t-7", "1"]),
+        "NO_SUCH_PARTITION"
+    );
     klar.ctl_ok(&["produce", "t", "--key", "k", "--value", "v"]);
 
     klar.ctl_ok(&["add-broker"]);
     klar.ctl_ok(&["move", "t-0", "4,2,1"]);
     eventually("the replicas moved", || {
-        (placed(&klar).1 == [4, 2, 1]).then_some(())
+        (placement(&klar).1 == [4, 2, 1]).then_some(())
     });
     assert_eq!(
         klar.ctl_ok(&["moves"]).trim(),
@@ -401,17 +407,17 @@ fn a_topic_moves_to_an_added_broker_and_back_and_the_broker_is_removed() {
         "it wants a --yes"
     );
     assert_eq!(
-        refusal(&klar, &["remove-broker", "4", "--yes"]),
+        failure_name(&klar, &["remove-broker", "4", "--yes"]),
         "BROKER_RUNS"
     );
     klar.ctl_ok(&["stop", "4"]);
     assert_eq!(
-        refusal(&klar, &["remove-broker", "4", "--yes"]),
+        failure_name(&klar, &["remove-broker", "4", "--yes"]),
         "BROKER_HOLDS_REPLICAS"
     );
     klar.ctl_ok(&["move", "t-0", "1,2,3"]);
     eventually("the replicas are back", || {
-        (placed(&klar).1 == [1, 2, 3]).then_some(())
+        (placement(&klar).1 == [1, 2, 3]).then_some(())
     });
     klar.ctl_ok(&["remove-broker", "4", "--yes"]);
     assert_eq!(klar.snapshot()["brokers"].as_array().unwrap().len(), 3);
@@ -419,13 +425,13 @@ fn a_topic_moves_to_an_added_broker_and_back_and_the_broker_is_removed() {
     assert!(klar.dir().join("removed-broker-4-1").is_dir());
     klar.ctl_ok(&["stop", "1"]);
     assert_eq!(
-        refusal(&klar, &["remove-broker", "1", "--yes"]),
+        failure_name(&klar, &["remove-broker", "1", "--yes"]),
         "BROKER_VOTES"
     );
 }
 
 #[test]
-fn a_lone_broker_gets_company_and_keeps_what_it_has() {
+fn single_broker_cluster_grows_and_keeps_its_data() {
     let dir = fresh_dir();
     let mut klar = Klar::on(dir.path());
     klar.ctl_ok(&["topics", "create", "t"]);
@@ -450,17 +456,17 @@ fn a_lone_broker_gets_company_and_keeps_what_it_has() {
 #[test]
 fn a_broker_that_is_being_removed_is_not_started() {
     let dir = fresh_dir();
-    let klar = three(&dir);
+    let klar = start_three_brokers(&dir);
     klar.ctl_ok(&["add-broker"]);
     klar.ctl_ok(&["stop", "4"]);
-    // The cluster is asked by one of klar's own clients, which stands still as well.
+    // The removal is requested by one of klar's own clients, which is paused too.
     klar.ctl_ok(&["time", "pause"]);
-    let mut asker = klar.asker();
+    let mut asker = klar.connect_control();
     let removal = r#"{"ask":"run","command":{"command":"remove_broker","broker":4}}"#;
     writeln!(asker, "{removal}").unwrap();
-    // Who asks later is answered later.
+    // Requests are answered in order.
     klar.snapshot();
-    assert_eq!(refusal(&klar, &["restart", "4"]), "BROKER_IS_REMOVED");
+    assert_eq!(failure_name(&klar, &["restart", "4"]), "BROKER_IS_REMOVED");
     klar.ctl_ok(&["time", "resume"]);
     let mut told = String::new();
     BufReader::new(asker).read_line(&mut told).unwrap();
@@ -472,7 +478,7 @@ fn a_broker_that_is_being_removed_is_not_started() {
 #[test]
 fn a_broker_that_cannot_start_says_why() {
     let dir = fresh_dir();
-    let klar = three(&dir);
+    let klar = start_three_brokers(&dir);
     klar.ctl_ok(&["kill", "2"]);
     let vote = klar.dir().join("broker-2/quorum-state");
     std::fs::remove_file(&vote).unwrap();
@@ -518,15 +524,15 @@ fn a_restarted_cluster_has_its_preferred_leaders() {
         let partitions = topic["partitions"].as_array().unwrap().iter();
         partitions.map(|p| p["leader"].clone()).collect()
     };
-    let mut klar = three(&dir);
+    let mut klar = start_three_brokers(&dir);
     let layout = ["--partitions", "6", "--replication-factor", "3"];
     klar.ctl_ok(&[&["topics", "create", "t"], &layout[..]].concat());
     let preferred = leaders(&klar);
     let are_back = |klar: &Klar| (leaders(klar) == preferred).then_some(());
     assert!(klar.terminate().success());
-    let klar = three(&dir);
+    let klar = start_three_brokers(&dir);
     eventually("preferred leaders after a stop", || are_back(&klar));
     klar.kill();
-    let klar = three(&dir);
+    let klar = start_three_brokers(&dir);
     eventually("preferred leaders after a crash", || are_back(&klar));
 }

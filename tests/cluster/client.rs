@@ -1,4 +1,4 @@
-//! A blocking client that speaks a few requests, one at a time.
+//! A minimal blocking Kafka client that sends one request at a time.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;
@@ -10,9 +10,9 @@ use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, Metad
 use klar_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use klar_wire::records::{BatchBuilder, Record, batches};
+use klar_wire::records::{BatchBuilder, RecordView, batches};
 use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, Reader, Writer, response};
+use klar_wire::{ApiKey, WireReader, WireWriter, response};
 
 pub struct Client {
     pub stream: TcpStream,
@@ -26,25 +26,25 @@ impl Client {
         Ok(Client { stream })
     }
 
-    /// Sends a request and returns its answer's body.
-    pub fn ask(
+    /// Sends a request and returns the response body.
+    pub fn call(
         &mut self,
         api: ApiKey,
         version: i16,
-        write: impl FnOnce(&mut Writer),
-    ) -> io::Result<Reader> {
+        write: impl FnOnce(&mut WireWriter),
+    ) -> io::Result<WireReader> {
         self.stream.write_all(&request(api, version, write))?;
         let mut length = [0; 4];
         self.stream.read_exact(&mut length)?;
         let mut frame = vec![0; u32::from_be_bytes(length) as usize];
         self.stream.read_exact(&mut frame)?;
-        let mut reader = Reader::new(Bytes::from(frame));
+        let mut reader = WireReader::new(Bytes::from(frame));
         assert_eq!(response::decode_header(&mut reader, api, version), Ok(7));
         Ok(reader)
     }
 
-    /// Makes a topic by asking for it.
-    pub fn make_topic(&mut self, topic: &str) {
+    /// Auto-creates a topic by requesting its metadata.
+    pub fn auto_create_topic(&mut self, topic: &str) {
         loop {
             let request = MetadataRequest {
                 topics: Some(vec![MetadataRequestTopic {
@@ -55,7 +55,7 @@ impl Client {
                 ..MetadataRequest::default()
             };
             let mut reader = self
-                .ask(ApiKey::Metadata, 12, |writer| {
+                .call(ApiKey::Metadata, 12, |writer| {
                     request.encode(writer, 12).unwrap();
                 })
                 .unwrap();
@@ -82,7 +82,7 @@ impl Client {
             ..MetadataRequest::default()
         };
         let mut reader = self
-            .ask(ApiKey::Metadata, 12, |writer| {
+            .call(ApiKey::Metadata, 12, |writer| {
                 request.encode(writer, 12).unwrap();
             })
             .unwrap();
@@ -95,7 +95,7 @@ impl Client {
     /// Writes one record to partition 0; its offset once acknowledged.
     pub fn produce(&mut self, topic: &str, value: &[u8]) -> io::Result<i64> {
         let request = produce_request(topic, value);
-        let mut reader = self.ask(ApiKey::Produce, 9, |writer| {
+        let mut reader = self.call(ApiKey::Produce, 9, |writer| {
             request.encode(writer, 9).unwrap();
         })?;
         let answer = ProduceResponse::decode(&mut reader, 9).unwrap();
@@ -124,14 +124,14 @@ impl Client {
         topic: &str,
         partition: i32,
         from: i64,
-        mut take: impl FnMut(&Record<'_>),
+        mut take: impl FnMut(&RecordView<'_>),
     ) -> Option<()> {
         let mut next = from;
         loop {
             let begun = next;
             let request = fetch_request(topic, partition, next);
             let mut reader = self
-                .ask(ApiKey::Fetch, 12, |writer| {
+                .call(ApiKey::Fetch, 12, |writer| {
                     request.encode(writer, 12).unwrap();
                 })
                 .unwrap();
@@ -162,8 +162,8 @@ impl Client {
 }
 
 /// A whole request with its length, correlation id 7.
-pub fn request(api: ApiKey, version: i16, write: impl FnOnce(&mut Writer)) -> Vec<u8> {
-    let mut writer = Writer::new();
+pub fn request(api: ApiKey, version: i16, write: impl FnOnce(&mut WireWriter)) -> Vec<u8> {
+    let mut writer = WireWriter::new();
     RequestHeader {
         api_key: api,
         api_version: version,

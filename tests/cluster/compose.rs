@@ -157,7 +157,11 @@ fn a_bad_value_is_reported_under_the_name_of_its_variable() {
             "true or false",
         ),
         ("KAFKA_CFG_LISTENERS", "SSL://127.0.0.1:0", "neither TLS"),
-        ("KAFKA_ADVERTISED_LISTENERS", "kafka:9092", "is no listener"),
+        (
+            "KAFKA_ADVERTISED_LISTENERS",
+            "kafka:9092",
+            "is not a valid listener",
+        ),
         ("KAFKA_ADVERTISED_HOST_NAME", "a b", "no host name"),
         ("KAFKA_CREATE_TOPICS", "a:many:1", "NAME:PARTITIONS"),
         ("KAFKA_CREATE_TOPICS", "a:1:1:squeeze", "cleanup.policy"),

@@ -4,21 +4,21 @@ use std::sync::Arc;
 
 use klar::ids::{BrokerId, Offset, PartitionIndex};
 use klar::inspect::{
-    AutoOffsetReset, ClassicAssignor, ClusterSnapshot, Command, CommitWhen, ConsumerPlan,
-    ConsumerReads, ConsumerSnapshot, ConsumerState, Durability, MemberPlan, MemberProtocol,
-    ReadFrom, Subscribed,
+    AutoOffsetReset, ClassicAssignor, ClusterSnapshot, Command, CommitWhen, ConsumerMode,
+    ConsumerPlan, ConsumerSnapshot, ConsumerState, Durability, MemberPlan, MemberProtocol,
+    ReadFrom, TopicSubscription,
 };
 
-use crate::live::Live;
+use crate::live::LiveCluster;
 use crate::program::fresh_dir;
 
-/// `group.min.session.timeout.ms`: the shortest that a coordinator takes.
+/// `group.min.session.timeout.ms`: the shortest timeout that a coordinator accepts.
 const SHORT_SESSION_MS: i32 = 6_000;
 
 fn member(group: &str, commit: CommitWhen) -> MemberPlan {
     MemberPlan {
         group: group.into(),
-        subscription: Subscribed::Topics(vec!["t".into()]),
+        subscription: TopicSubscription::Topics(vec!["t".into()]),
         protocol: MemberProtocol::Classic {
             assignor: ClassicAssignor::Range,
             session_timeout_ms: SHORT_SESSION_MS,
@@ -32,28 +32,28 @@ fn member(group: &str, commit: CommitWhen) -> MemberPlan {
 
 fn plan(member: MemberPlan, rate: f64) -> ConsumerPlan {
     ConsumerPlan {
-        reads: ConsumerReads::Group(member),
+        reads: ConsumerMode::Group(member),
         rate,
     }
 }
 
-impl Live {
+impl LiveCluster {
     fn consume(&self, plan: &ConsumerPlan, members: u32) -> Vec<u64> {
         let plan = plan.clone();
         let done = self.run(Command::StartConsumer { plan, members });
         done.unwrap().consumers
     }
 
-    fn when(
+    fn wait_for_consumer(
         &self,
         what: &str,
         id: u64,
         test: impl Fn(&ConsumerSnapshot) -> bool,
     ) -> Arc<ClusterSnapshot> {
-        self.until(what, |picture| consumer(picture, id).is_some_and(&test))
+        self.wait_until(what, |snapshot| consumer(snapshot, id).is_some_and(&test))
     }
 
-    /// Writes so many records, numbered by their values.
+    /// Produces `records` records whose values are their numbers.
     fn write(&self, records: i32) {
         for n in 0..records {
             self.produce("t", "k", &n.to_string());
@@ -61,33 +61,33 @@ impl Live {
     }
 }
 
-fn consumer(picture: &ClusterSnapshot, id: u64) -> Option<&ConsumerSnapshot> {
-    picture.consumers.iter().find(|one| one.id == id)
+fn consumer(snapshot: &ClusterSnapshot, id: u64) -> Option<&ConsumerSnapshot> {
+    snapshot.consumers.iter().find(|one| one.id == id)
 }
 
-fn committed(picture: &ClusterSnapshot, group: &str) -> Option<Offset> {
-    let group = picture.group(group)?;
+fn committed(snapshot: &ClusterSnapshot, group: &str) -> Option<Offset> {
+    let group = snapshot.group(group)?;
     Some(group.offset("t", PartitionIndex(0))?.committed)
 }
 
 #[test]
 fn two_members_share_the_partitions_and_one_that_stops_leaves_at_once() {
-    let live = Live::start();
+    let live = LiveCluster::start();
     live.create("t", 4);
     let mut slow = member("g", CommitWhen::After);
-    // Nobody is missed for as long as this test may take.
+    // No session expires during this test.
     slow.protocol = MemberProtocol::Classic {
         assignor: ClassicAssignor::CooperativeSticky,
         session_timeout_ms: 600_000,
     };
     let both = live.consume(&plan(slow, 0.0), 2);
-    let picture = live.until("two partitions each", |picture| {
+    let snapshot = live.wait_until("two partitions each", |snapshot| {
         both.iter()
-            .all(|id| consumer(picture, *id).is_some_and(|one| one.partitions.len() == 2))
+            .all(|id| consumer(snapshot, *id).is_some_and(|one| one.partitions.len() == 2))
     });
-    // The coordinator says the same of the same members.
-    let shares = live.until("the same in the group", |picture| {
-        picture.group("g").is_some_and(|group| {
+    // The coordinator reports the same members and assignments.
+    let shares = live.wait_until("the same in the group", |snapshot| {
+        snapshot.group("g").is_some_and(|group| {
             group.state == "Stable" && group.members.iter().all(|m| m.assigned.len() == 1)
         })
     });
@@ -98,76 +98,84 @@ fn two_members_share_the_partitions_and_one_that_stops_leaves_at_once() {
         let owns: Vec<PartitionIndex> = own.partitions.iter().map(|p| p.partition).collect();
         assert_eq!(owns, one.assigned[0].partitions);
     }
-    drop(picture);
+    drop(snapshot);
     live.write(8);
-    live.until("all is read", |picture| {
-        picture.consumers.iter().map(|one| one.records).sum::<u64>() == 8
+    live.wait_until("all is read", |snapshot| {
+        snapshot
+            .consumers
+            .iter()
+            .map(|one| one.records)
+            .sum::<u64>()
+            == 8
     });
     live.run(Command::StopConsumer { id: both[0] }).unwrap();
-    let picture = live.when("four partitions", both[1], |one| one.partitions.len() == 4);
-    assert_eq!(picture.group("g").unwrap().members.len(), 1);
-    let stopped = live.when("an end", both[0], |one| one.state == ConsumerState::Stopped);
+    let snapshot =
+        live.wait_for_consumer("four partitions", both[1], |one| one.partitions.len() == 4);
+    assert_eq!(snapshot.group("g").unwrap().members.len(), 1);
+    let stopped =
+        live.wait_for_consumer("an end", both[0], |one| one.state == ConsumerState::Stopped);
     assert_eq!(committed_sum(&stopped), 8);
 }
 
-/// Over all partitions of the group's topic.
-fn committed_sum(picture: &ClusterSnapshot) -> i64 {
-    let offsets = &picture.group("g").unwrap().offsets;
+/// The sum of the committed offsets over all partitions of the group's topic.
+fn committed_sum(snapshot: &ClusterSnapshot) -> i64 {
+    let offsets = &snapshot.group("g").unwrap().offsets;
     offsets.iter().map(|offset| offset.committed.0).sum()
 }
 
-/// Crashes a member that has processed some of a poll of ten records, and lets another one go on.
+/// Crashes a member that has processed part of a poll of ten records, and lets another member continue.
 fn after_a_crash(commit: CommitWhen) -> (ConsumerSnapshot, Arc<ClusterSnapshot>) {
-    let live = Live::start();
+    let live = LiveCluster::start();
     live.create("t", 1);
     live.write(10);
     let slow = plan(member("g", commit), 4.0);
     let first = live.consume(&slow, 1)[0];
-    live.when("some records", first, |one| one.records >= 2);
+    live.wait_for_consumer("some records", first, |one| one.records >= 2);
     live.run(Command::CrashConsumer { id: first }).unwrap();
-    let crashed = live.when("a crash", first, |one| one.state == ConsumerState::Crashed);
+    let crashed =
+        live.wait_for_consumer("a crash", first, |one| one.state == ConsumerState::Crashed);
     let crashed = consumer(&crashed, first).unwrap().clone();
     assert!((2..10).contains(&crashed.records), "{crashed:?}");
-    // Nobody was told: the coordinator has it until its session is over.
+    // The member sent no LeaveGroup, so the coordinator keeps it until its session expires.
     assert_eq!(live.source_group_members(), 1);
     let next = live.consume(&plan(member("g", commit), 0.0), 1)[0];
-    live.until("the crashed one is missed", |picture| {
-        let has = |id: u64| consumer(picture, id).is_some_and(|one| one.partitions.len() == 1);
-        has(next) && picture.group("g").is_some_and(|g| g.members.len() == 1)
+    live.wait_until("the crashed one is missed", |snapshot| {
+        let has = |id: u64| consumer(snapshot, id).is_some_and(|one| one.partitions.len() == 1);
+        has(next) && snapshot.group("g").is_some_and(|g| g.members.len() == 1)
     });
     live.produce("t", "k", "the last");
-    let picture = live.when("the end", next, |one| {
+    let snapshot = live.wait_for_consumer("the end", next, |one| {
         one.newest.first().is_some_and(|r| r.offset == Offset(10))
     });
-    (crashed, picture)
+    (crashed, snapshot)
 }
 
-impl Live {
+impl LiveCluster {
     fn source_group_members(&self) -> usize {
-        let picture = self.until("the group", |picture| picture.group("g").is_some());
-        picture.group("g").unwrap().members.len()
+        let snapshot = self.wait_until("the group", |snapshot| snapshot.group("g").is_some());
+        snapshot.group("g").unwrap().members.len()
     }
 }
 
 #[test]
 fn a_crash_before_the_commit_has_records_delivered_again() {
-    let (crashed, picture) = after_a_crash(CommitWhen::After);
-    // Where it began is all it committed.
+    let (crashed, snapshot) = after_a_crash(CommitWhen::After);
+    // It committed only its starting offset.
     assert!(
         crashed.partitions[0]
             .committed
             .is_none_or(|at| at == Offset(0))
     );
-    let next = picture.consumers.last().unwrap();
-    // All of the poll that was not committed, and the new one.
+    let next = snapshot.consumers.last().unwrap();
+    // The whole uncommitted poll, plus the new record.
     assert_eq!(next.records, 11, "{next:?}");
 }
 
 #[test]
 fn a_crash_after_the_commit_loses_what_was_not_processed() {
-    let (crashed, picture) = after_a_crash(CommitWhen::Before);
+    let (crashed, snapshot) = after_a_crash(CommitWhen::Before);
     assert_eq!(crashed.partitions[0].committed, Some(Offset(10)));
-    let next = picture.consumers.last().unwrap();
+    let next = snapshot.consumers.last().unwrap();
     assert_eq!(next.records, 1, "{next:?}");
     assert_eq!(
         crashed.in_hand,
@@ -177,92 +185,93 @@ fn a_crash_after_the_commit_loses_what_was_not_processed() {
 }
 
 #[test]
-fn a_paused_member_stays_in_its_group_and_reads_on_where_it_was() {
-    let live = Live::start();
+fn paused_member_stays_in_its_group_and_resumes_at_its_position() {
+    let live = LiveCluster::start();
     live.create("t", 1);
     live.write(10);
     let id = live.consume(&plan(member("g", CommitWhen::After), 5.0), 1)[0];
-    live.when("a record", id, |one| one.records >= 1);
+    live.wait_for_consumer("a record", id, |one| one.records >= 1);
     live.run(Command::PauseConsumer { id }).unwrap();
-    let picture = live.when("a pause", id, |one| one.state == ConsumerState::Paused);
-    let paused = consumer(&picture, id).unwrap();
+    let snapshot = live.wait_for_consumer("a pause", id, |one| one.state == ConsumerState::Paused);
+    let paused = consumer(&snapshot, id).unwrap();
     assert!(paused.partitions[0].paused);
     assert_eq!(paused.in_hand, 0);
     let done = Offset(paused.records as i64);
     assert_eq!(paused.partitions[0].position, Some(done));
-    let picture = live.until("its commit", |picture| {
-        committed(picture, "g") == Some(done)
+    let snapshot = live.wait_until("its commit", |snapshot| {
+        committed(snapshot, "g") == Some(done)
     });
-    assert_eq!(picture.group("g").unwrap().members.len(), 1);
+    assert_eq!(snapshot.group("g").unwrap().members.len(), 1);
     let again = live.run(Command::PauseConsumer { id }).unwrap_err();
     assert_eq!(again.name, "WRONG_STATE");
     live.run(Command::ResumeConsumer { id }).unwrap();
-    let picture = live.when("the rest", id, |one| {
+    let snapshot = live.wait_for_consumer("the rest", id, |one| {
         one.newest.first().is_some_and(|r| r.offset == Offset(9))
     });
-    // Each once: what was in hand was put back, not lost, not read twice.
-    assert_eq!(consumer(&picture, id).unwrap().records, 10);
+    // Each record arrives once: unprocessed records were neither lost nor read twice.
+    assert_eq!(consumer(&snapshot, id).unwrap().records, 10);
 }
 
 #[test]
 fn a_member_that_stops_within_a_poll_commits_what_it_processed() {
     for commit in [CommitWhen::After, CommitWhen::Before] {
-        let live = Live::start();
+        let live = LiveCluster::start();
         live.create("t", 1);
         live.write(10);
         let id = live.consume(&plan(member("g", commit), 4.0), 1)[0];
-        live.when("a record", id, |one| one.records >= 1);
+        live.wait_for_consumer("a record", id, |one| one.records >= 1);
         live.run(Command::StopConsumer { id }).unwrap();
-        let picture = live.when("an end", id, |one| one.state == ConsumerState::Stopped);
-        let done = consumer(&picture, id).unwrap().records;
+        let snapshot =
+            live.wait_for_consumer("an end", id, |one| one.state == ConsumerState::Stopped);
+        let done = consumer(&snapshot, id).unwrap().records;
         assert!(done < 10);
-        live.until("its commit", |picture| {
-            let empty = picture.group("g").is_some_and(|g| g.members.is_empty());
-            empty && committed(picture, "g") == Some(Offset(done as i64))
+        live.wait_until("its commit", |snapshot| {
+            let empty = snapshot.group("g").is_some_and(|g| g.members.is_empty());
+            empty && committed(snapshot, "g") == Some(Offset(done as i64))
         });
     }
 }
 
 #[test]
 fn a_consumer_group_of_the_new_protocol_reads_topics_by_pattern() {
-    let live = Live::start();
+    let live = LiveCluster::start();
     live.create("t", 2);
     live.write(3);
     let mut modern = member("g", CommitWhen::Interval { ms: 100 });
     modern.protocol = MemberProtocol::Consumer {
         assignor: Some("uniform".into()),
     };
-    modern.subscription = Subscribed::Pattern("t|u".into());
+    modern.subscription = TopicSubscription::Pattern("t|u".into());
     let id = live.consume(&plan(modern, 0.0), 1)[0];
-    live.when("all of t", id, |one| {
+    live.wait_for_consumer("all of t", id, |one| {
         one.records == 3 && one.partitions.len() == 2
     });
-    live.until("its commits", |picture| {
-        let offsets = picture.group("g").map(|group| group.offsets.iter());
+    live.wait_until("its commits", |snapshot| {
+        let offsets = snapshot.group("g").map(|group| group.offsets.iter());
         offsets.is_some_and(|offsets| offsets.map(|o| o.committed.0).sum::<i64>() == 3)
     });
     live.create("u", 1);
-    live.when("u as well", id, |one| one.partition_count == 3);
+    live.wait_for_consumer("u as well", id, |one| one.partition_count == 3);
 }
 
 #[test]
 fn a_standalone_consumer_reads_a_partition_from_an_offset_and_all_from_their_starts() {
-    let live = Live::start();
+    let live = LiveCluster::start();
     live.create("t", 2);
     live.write(10);
     let reads = |partition, from| ConsumerPlan {
-        reads: ConsumerReads::Standalone {
+        reads: ConsumerMode::Standalone {
             topic: "t".into(),
             partition,
             from,
         },
         rate: 0.0,
     };
-    let picture = live.until("all records", |picture| {
-        let topic = picture.topics.iter().find(|topic| topic.name == "t");
+    let snapshot = live.wait_until("all records", |snapshot| {
+        let topic = snapshot.topics.iter().find(|topic| topic.name == "t");
         topic.is_some_and(|t| t.partitions.iter().any(|p| p.high_watermark == Offset(10)))
     });
-    let topic = picture
+    let topic = snapshot
         .topics
         .iter()
         .find(|topic| topic.name == "t")
@@ -274,31 +283,31 @@ fn a_standalone_consumer_reads_a_partition_from_an_offset_and_all_from_their_sta
         .unwrap();
     let from = ReadFrom::Offset(Offset(7));
     let id = live.consume(&reads(Some(full.index), from), 1)[0];
-    let picture = live.when("three records", id, |one| one.records == 3);
-    let one = consumer(&picture, id).unwrap();
+    let snapshot = live.wait_for_consumer("three records", id, |one| one.records == 3);
+    let one = consumer(&snapshot, id).unwrap();
     let offsets: Vec<i64> = one.newest.iter().map(|r| r.offset.0).collect();
     assert_eq!(offsets, [9, 8, 7]);
     assert_eq!(one.newest[0].value.as_deref(), Some(&b"9"[..]));
     assert_eq!(one.partitions[0].position, Some(Offset(10)));
-    assert!(picture.groups.is_empty(), "it is in no group");
+    assert!(snapshot.groups.is_empty(), "it is in no group");
     let all = live.consume(&reads(None, ReadFrom::Earliest), 1)[0];
-    let picture = live.when("all", all, |one| one.records == 10);
-    assert_eq!(consumer(&picture, all).unwrap().partition_count, 2);
+    let snapshot = live.wait_for_consumer("all", all, |one| one.records == 10);
+    assert_eq!(consumer(&snapshot, all).unwrap().partition_count, 2);
     live.run(Command::StopConsumer { id: all }).unwrap();
-    live.when("an end", all, |one| one.state == ConsumerState::Stopped);
-    // Its start is the end: nothing before counts.
+    live.wait_for_consumer("an end", all, |one| one.state == ConsumerState::Stopped);
+    // It starts at the log end, so earlier records do not count.
     let tail = live.consume(&reads(Some(full.index), ReadFrom::Latest), 1)[0];
-    live.when("its start", tail, |one| {
+    live.wait_for_consumer("its start", tail, |one| {
         one.partitions[0].position == Some(Offset(10))
     });
     live.produce("t", "k", "new");
-    live.when("the new one", tail, |one| one.records == 1);
+    live.wait_for_consumer("the new one", tail, |one| one.records == 1);
 }
 
 #[test]
-fn members_leave_in_order_when_klar_ends() {
+fn members_leave_their_groups_when_klar_stops() {
     let dir = fresh_dir();
-    let on = || Live::on(Some(dir.path().to_owned()), Durability::Os);
+    let on = || LiveCluster::on(Some(dir.path().to_owned()), Durability::Os);
     let mut patient = member("g", CommitWhen::After);
     // A member that had not left would be waited for longer than this test waits.
     patient.protocol = MemberProtocol::Classic {
@@ -310,34 +319,34 @@ fn members_leave_in_order_when_klar_ends() {
     live.create("t", 1);
     live.write(1);
     let id = live.consume(&patient, 1)[0];
-    live.when("its record", id, |one| one.records == 1);
+    live.wait_for_consumer("its record", id, |one| one.records == 1);
     live.stop();
     let live = on();
     let id = live.consume(&patient, 1)[0];
-    let picture = live.when("the partition", id, |one| {
+    let snapshot = live.wait_for_consumer("the partition", id, |one| {
         one.partitions
             .first()
             .is_some_and(|p| p.position == Some(Offset(1)))
     });
-    assert_eq!(consumer(&picture, id).unwrap().records, 0);
+    assert_eq!(consumer(&snapshot, id).unwrap().records, 0);
     live.stop();
 }
 
 #[test]
 fn a_consumer_crashes_though_no_broker_runs() {
-    let live = Live::start();
+    let live = LiveCluster::start();
     live.create("t", 1);
     let id = live.consume(&plan(member("g", CommitWhen::After), 0.0), 1)[0];
-    live.when("a partition", id, |one| one.partitions.len() == 1);
+    live.wait_for_consumer("a partition", id, |one| one.partitions.len() == 1);
     let broker = BrokerId(1);
     live.run(Command::KillBroker { broker }).unwrap();
     live.run(Command::CrashConsumer { id }).unwrap();
-    live.when("a crash", id, |one| one.state == ConsumerState::Crashed);
+    live.wait_for_consumer("a crash", id, |one| one.state == ConsumerState::Crashed);
 }
 
 #[test]
 fn what_cannot_be_started_says_why() {
-    let live = Live::start();
+    let live = LiveCluster::start();
     let start = |plan: ConsumerPlan, members| {
         let failed = live.run(Command::StartConsumer { plan, members });
         failed.unwrap_err().name
@@ -350,7 +359,7 @@ fn what_cannot_be_started_says_why() {
     none.max_poll_records = 0;
     assert_eq!(start(plan(none, 1.0), 1), "POLL_OUT_OF_RANGE");
     let mut broken = good();
-    broken.subscription = Subscribed::Pattern("(".into());
+    broken.subscription = TopicSubscription::Pattern("(".into());
     assert_eq!(start(plan(broken, 1.0), 1), "contradicting settings");
     let gone = live.run(Command::CrashConsumer { id: 9 });
     assert_eq!(gone.unwrap_err().name, "NO_SUCH_CONSUMER");

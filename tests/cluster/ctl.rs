@@ -1,4 +1,4 @@
-//! `klar ctl`: the same commands and pictures as the window's.
+//! Tests `klar ctl`, which has the same commands and snapshots as the window.
 
 use crate::program::{Klar, command, eventually, fresh_dir};
 
@@ -107,7 +107,7 @@ fn compaction_and_retention_name_the_broker_that_took_no_part() {
 }
 
 #[test]
-fn events_are_told_as_text_and_as_json_lines() {
+fn events_are_printed_as_text_and_as_json_lines() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     klar.ctl_ok(&["topics", "create", "orders"]);
@@ -126,7 +126,7 @@ fn events_are_told_as_text_and_as_json_lines() {
 }
 
 #[test]
-fn a_refusal_is_name_what_and_what_to_do() {
+fn failure_has_a_name_a_cause_and_advice() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     klar.ctl_ok(&["topics", "create", "a"]);
@@ -138,7 +138,7 @@ fn a_refusal_is_name_what_and_what_to_do() {
 }
 
 #[test]
-fn a_record_is_sent_and_emptied_away() {
+fn record_is_produced_and_its_topic_emptied() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     klar.ctl_ok(&["topics", "create", "t"]);
@@ -152,7 +152,7 @@ fn a_record_is_sent_and_emptied_away() {
 }
 
 #[test]
-fn a_deletion_can_be_taken_back() {
+fn deletion_can_be_undone() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     klar.ctl_ok(&["topics", "create", "t"]);
@@ -166,7 +166,7 @@ fn a_deletion_can_be_taken_back() {
 }
 
 #[test]
-fn a_deletion_that_waits_happens_when_klar_stops() {
+fn scheduled_deletion_happens_when_klar_stops() {
     let dir = fresh_dir();
     let mut klar = Klar::on(dir.path());
     klar.ctl_ok(&["topics", "create", "t"]);
@@ -189,7 +189,7 @@ fn stop_returns_when_klar_has_stopped() {
 }
 
 #[test]
-fn the_socket_is_its_owners_and_works_below_a_long_path() {
+fn socket_is_private_and_works_below_a_long_path() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     #[cfg(unix)]
@@ -204,7 +204,7 @@ fn the_socket_is_its_owners_and_works_below_a_long_path() {
 }
 
 #[test]
-fn nonsense_is_answered_and_costs_nothing() {
+fn invalid_request_gets_an_error_and_does_no_harm() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     assert!(
@@ -213,7 +213,7 @@ fn nonsense_is_answered_and_costs_nothing() {
             .status
             .success()
     );
-    let mut stream = klar.asker();
+    let mut stream = klar.connect_control();
     std::io::Write::write_all(&mut stream, b"what?\n").unwrap();
     let mut answer = String::new();
     std::io::Read::read_to_string(&mut stream, &mut answer).unwrap();
@@ -273,7 +273,7 @@ fn the_files_of_a_broker_that_does_not_run_are_listed() {
 }
 
 #[test]
-fn ctl_says_who_is_missing() {
+fn ctl_fails_if_no_klar_is_running() {
     let dir = fresh_dir();
     let output = command()
         .args(["ctl", "--data-dir", dir.path().to_str().unwrap(), "stop"])
@@ -283,7 +283,7 @@ fn ctl_says_who_is_missing() {
 }
 
 #[test]
-fn what_is_sent_may_begin_with_a_dash_and_a_change_changes_something() {
+fn values_may_begin_with_a_dash_and_an_empty_alter_succeeds() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     let said = klar.ctl_ok(&["topics", "create", "t"]);

@@ -1,4 +1,4 @@
-//! What the connection doctor says of clients that are scripted byte by byte.
+//! Tests the connection doctor's diagnosis of clients that are scripted byte by byte.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -8,8 +8,8 @@ use crate::program::{Klar, eventually, fresh_dir};
 const API_VERSIONS: i16 = 18;
 const METADATA: i16 = 3;
 
-/// Asks with a client id, in a version without tagged fields, and waits for the answer.
-fn ask(stream: &mut TcpStream, api: i16, version: i16, body: &[u8]) {
+/// Sends a request with a client id, in a version without tagged fields, and waits for the response.
+fn send_request(stream: &mut TcpStream, api: i16, version: i16, body: &[u8]) {
     let client_id = "lost app";
     let mut frame = Vec::new();
     frame.extend(api.to_be_bytes());
@@ -27,7 +27,7 @@ fn ask(stream: &mut TcpStream, api: i16, version: i16, body: &[u8]) {
     stream.read_exact(&mut answer).unwrap();
 }
 
-/// What the doctor says once it says this.
+/// Waits until the doctor's output contains `wanted`, and returns it.
 fn doctor(klar: &Klar, arguments: &[&str], wanted: &str) -> String {
     let line: Vec<&str> = ["doctor"].iter().chain(arguments).copied().collect();
     eventually(wanted, || {
@@ -37,14 +37,14 @@ fn doctor(klar: &Klar, arguments: &[&str], wanted: &str) -> String {
 }
 
 #[test]
-fn a_client_that_never_dials_again_is_found_and_stays_known_when_it_is_gone() {
+fn client_that_never_reconnects_is_diagnosed_even_after_it_disconnects() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     for _ in 0..3 {
         let mut stream = TcpStream::connect(&klar.ready.bootstrap).unwrap();
-        ask(&mut stream, API_VERSIONS, 0, &[]);
+        send_request(&mut stream, API_VERSIONS, 0, &[]);
         // All topics.
-        ask(&mut stream, METADATA, 1, &(-1_i32).to_be_bytes());
+        send_request(&mut stream, METADATA, 1, &(-1_i32).to_be_bytes());
     }
     let said = doctor(&klar, &["lost app"], "second dial missing");
     let told = format!(
@@ -59,7 +59,7 @@ fn a_client_that_never_dials_again_is_found_and_stays_known_when_it_is_gone() {
 }
 
 #[test]
-fn a_client_that_speaks_tls_is_told_why_it_was_turned_away() {
+fn tls_client_is_diagnosed_with_the_reason_for_its_disconnect() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     let mut stream = TcpStream::connect(&klar.ready.bootstrap).unwrap();

@@ -28,7 +28,7 @@ fn a_group_is_made_moved_described_and_deleted() {
         let reset = ["groups", "reset", "billing", "--topic", "orders"];
         klar.ctl_ok(&[&reset[..], to].concat())
     };
-    // The first offsets a group ever has come from here, too.
+    // This also creates a group's very first offsets.
     let said = reset(&["--to-latest"]);
     assert!(said.contains("Set 2 offsets of group billing."), "{said}");
     let listed = klar.ctl_ok(&["groups", "list"]);
@@ -66,9 +66,9 @@ fn a_group_is_made_moved_described_and_deleted() {
     assert!(said.contains("GROUP_ID_NOT_FOUND (69)"), "{said}");
 }
 
-/// A terminal, a reader of columns and a pasting shell each take some characters for orders.
+/// Terminals, column parsers and shells each interpret some characters as commands.
 #[test]
-fn a_groups_name_is_text_wherever_it_is_printed() {
+fn group_name_is_escaped_wherever_it_is_printed() {
     let dir = fresh_dir();
     let klar = with_records(dir.path());
     let name = "x\u{1b}[2J\t'; reboot; '\u{202e}\u{9b}y";

@@ -5,11 +5,11 @@ use std::path::Path;
 use klar::inspect::{BrowseFrom, BrowseQuery, BrowseState, Command};
 use klar_wire::ApiKey;
 use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::records::{BatchBuilder, Codec, MAX_DECOMPRESSED_BYTES};
+use klar_wire::records::{BatchBuilder, CompressionCodec, MAX_DECOMPRESSED_BYTES};
 use serde_json::Value;
 
 use crate::client::{Client, produce_request};
-use crate::live::Live;
+use crate::live::LiveCluster;
 use crate::program::{Klar, command, fresh_dir};
 
 /// 5 MB of text that ends in a word.
@@ -19,12 +19,12 @@ fn document(last_word: &str) -> String {
 
 /// Writes one batch with one record to the topic `t`.
 fn produce(bootstrap: &str, value: &[u8]) {
-    let mut batch = BatchBuilder::new().codec(Codec::Zstd);
+    let mut batch = BatchBuilder::new().codec(CompressionCodec::Zstd);
     batch.push(-1, Some(b"k"), Some(value), &[]);
     let mut request = produce_request("t", b"");
     request.topic_data[0].partition_data[0].records = Some(batch.build().unwrap().into());
     let mut client = Client::connect(bootstrap).unwrap();
-    let response = client.ask(ApiKey::Produce, 9, |w| request.encode(w, 9).unwrap());
+    let response = client.call(ApiKey::Produce, 9, |w| request.encode(w, 9).unwrap());
     let response = ProduceResponse::decode(&mut response.unwrap(), 9).unwrap();
     assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
 }
@@ -113,7 +113,7 @@ fn an_export_reads_every_large_record_of_a_response_and_names_the_limit() {
 
 #[test]
 fn the_window_finds_a_word_at_the_end_of_a_large_record() {
-    let live = Live::start();
+    let live = LiveCluster::start();
     live.create("t", 1);
     live.cluster.wait_until_led().unwrap();
     for name in ["hay", "needle"] {
@@ -128,7 +128,7 @@ fn the_window_finds_a_word_at_the_end_of_a_large_record() {
         ..BrowseQuery::default()
     };
     live.run(Command::Browse(query)).unwrap();
-    let snapshot = live.until("the search ends", |snapshot| {
+    let snapshot = live.wait_until("the search ends", |snapshot| {
         let browse = snapshot.browse.as_ref();
         browse.is_some_and(|browse| browse.state != BrowseState::Running)
     });

@@ -13,21 +13,21 @@ use crate::program::{Klar, command, eventually};
 const RECORDS: usize = 40;
 const EPHEMERAL: [&str; 3] = ["--ephemeral", "--durability", "memory"];
 
-/// What the broker at an address says of the cluster; `None` if it ends meanwhile.
+/// The metadata from the broker at an address; `None` if the broker stops meanwhile.
 fn metadata(at: &str) -> Option<MetadataResponse> {
     let request = MetadataRequest {
         topics: None,
         ..MetadataRequest::default()
     };
     let mut client = Client::connect(at).ok()?;
-    let answer = client.ask(ApiKey::Metadata, 12, |writer| {
+    let answer = client.call(ApiKey::Metadata, 12, |writer| {
         request.encode(writer, 12).unwrap();
     });
     Some(MetadataResponse::decode(&mut answer.ok()?, 12).unwrap())
 }
 
-/// Where the brokers are, as one of them tells a client that reached it there.
-fn told(at: &str) -> Vec<String> {
+/// The broker addresses that are advertised to a client connected at `at`.
+fn advertised(at: &str) -> Vec<String> {
     let brokers = metadata(at).expect("it answers").brokers.into_iter();
     brokers.map(|b| format!("{}:{}", b.host, b.port)).collect()
 }
@@ -39,7 +39,7 @@ fn ports(klar: &Klar, listener: usize) -> Vec<u64> {
     ports.map(|port| port["opened"].as_u64().unwrap()).collect()
 }
 
-/// Writes a record through whichever broker leads, found from any that answers.
+/// Produces a record to the current leader, found through any broker that responds.
 fn write(addresses: &[String], value: &[u8]) {
     eventually("an acknowledged record", || {
         let answer = addresses.iter().find_map(|at| metadata(at))?;
@@ -53,15 +53,17 @@ fn write(addresses: &[String], value: &[u8]) {
             "{leader} is none of {addresses:?}"
         );
         let request = produce_request("orders", value);
-        let answer = Client::connect(&leader).ok()?.ask(ApiKey::Produce, 9, |w| {
-            request.encode(w, 9).unwrap();
-        });
+        let answer = Client::connect(&leader)
+            .ok()?
+            .call(ApiKey::Produce, 9, |w| {
+                request.encode(w, 9).unwrap();
+            });
         let answer = ProduceResponse::decode(&mut answer.ok()?, 9).unwrap();
         (answer.responses[0].partition_responses[0].error_code == 0).then_some(())
     });
 }
 
-/// All that a client wrote under this name is there, once at least.
+/// Asserts that every record written under this name is present at least once.
 fn assert_written(at: &str, name: &str) {
     let read = eventually("a leader", || {
         let leader = Client::connect(at).unwrap().try_leader("orders")?;
@@ -100,9 +102,11 @@ fn two_clients_use_two_listeners_while_a_broker_dies_returns_and_another_joins()
         ports.map(|port| format!("{host}:{port}")).collect()
     };
     let (first, second) = (at("127.0.0.1", 0), at("localhost", 1));
-    assert_eq!(told(&first[1]), first);
-    assert_eq!(told(&second[2]), second);
-    Client::connect(&first[0]).unwrap().make_topic("orders");
+    assert_eq!(advertised(&first[1]), first);
+    assert_eq!(advertised(&second[2]), second);
+    Client::connect(&first[0])
+        .unwrap()
+        .auto_create_topic("orders");
 
     // Each client knows the addresses of its own listener alone.
     let through = |addresses: Vec<String>, name: &'static str| {
@@ -125,16 +129,16 @@ fn two_clients_use_two_listeners_while_a_broker_dies_returns_and_another_joins()
     }
     let alive = (leader + 1) % 3;
     eventually("the dead broker is left out", || {
-        (told(&second[alive]).len() == 2).then_some(())
+        (advertised(&second[alive]).len() == 2).then_some(())
     });
-    assert!(!told(&second[alive]).contains(&second[leader]));
+    assert!(!advertised(&second[alive]).contains(&second[leader]));
 
     klar.ctl_ok(&["restart", &broker]);
     klar.ctl_ok(&["add-broker"]);
     let (first, second) = (at("127.0.0.1", 0), at("localhost", 1));
     assert_eq!(first.len(), 4);
     for (all, listener) in [(&first, "the first"), (&second, "the second")] {
-        eventually(listener, || (told(&all[3]) == *all).then_some(()));
+        eventually(listener, || (advertised(&all[3]) == *all).then_some(()));
     }
     for name in ["one", "other"] {
         assert_written(&second[alive], name);
@@ -169,9 +173,9 @@ fn variables_of_kafkas_image_describe_one_broker() {
         ],
     );
     let plaintext = format!("127.0.0.1:{}", ports(&klar, 0)[0]);
-    assert_eq!(told(&plaintext), ["localhost:32781"]);
+    assert_eq!(advertised(&plaintext), ["localhost:32781"]);
     let broker = format!("127.0.0.1:{}", ports(&klar, 1)[0]);
-    assert_eq!(told(&broker), [broker.as_str()]);
+    assert_eq!(advertised(&broker), [broker.as_str()]);
     assert_eq!(klar.ready.bootstrap, broker);
     // klar's own clients work, though nothing listens at the advertised port.
     klar.ctl_ok(&["produce", "orders", "--value", "v"]);
@@ -182,7 +186,7 @@ fn variables_of_kafkas_image_describe_one_broker() {
 }
 
 #[test]
-fn the_command_line_outweighs_the_environment() {
+fn command_line_overrides_the_environment() {
     let variables = [
         ("KAFKA_LISTENERS", "SSL://:1"),
         ("KAFKA_NUM_PARTITIONS", "3"),
@@ -194,8 +198,8 @@ fn the_command_line_outweighs_the_environment() {
     assert!(settings.any(|one| one[0] == "num.partitions" && one[1] == "2"));
 }
 
-/// What a start that fails says.
-fn refusal(arguments: &[&str]) -> String {
+/// The error message of a failed start.
+fn start_error(arguments: &[&str]) -> String {
     let mut serve = command();
     let serve = serve.arg("serve").args(EPHEMERAL).args(arguments);
     let output = serve.output().unwrap();
@@ -204,11 +208,11 @@ fn refusal(arguments: &[&str]) -> String {
 }
 
 #[test]
-fn a_listener_for_others_is_told_by_its_host_and_refused_where_its_port_is_taken() {
+fn external_listener_advertises_its_host_and_fails_if_its_port_is_taken() {
     let taken = TcpListener::bind("0.0.0.0:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     let advertise = format!("host.docker.internal:{port}");
-    let said = refusal(&["--port", "0", "--brokers", "1", "--advertise", &advertise]);
+    let said = start_error(&["--port", "0", "--brokers", "1", "--advertise", &advertise]);
     assert!(
         said.contains("listener EXTERNAL of broker 1 cannot have"),
         "{said}"
@@ -221,15 +225,15 @@ fn a_listener_for_others_is_told_by_its_host_and_refused_where_its_port_is_taken
     let expected = ports
         .iter()
         .map(|port| format!("host.docker.internal:{port}"));
-    assert_eq!(told(&first), expected.collect::<Vec<_>>());
+    assert_eq!(advertised(&first), expected.collect::<Vec<_>>());
     let bootstrap: Vec<&str> = klar.ready.bootstrap.split(',').collect();
-    assert_eq!(told(bootstrap[0]), bootstrap);
+    assert_eq!(advertised(bootstrap[0]), bootstrap);
     assert_eq!(klar.snapshot()["listens_beyond_loopback"], true);
 }
 
 #[test]
-fn a_broker_that_finds_no_room_among_the_listeners_does_not_join() {
-    // Below the ports that the system gives to whoever names none.
+fn broker_is_not_added_if_its_ports_would_overlap() {
+    // These ports are below the system's ephemeral range.
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let mut pairs = (20_000..30_000).step_by(2);
     let first = pairs.find(|first| is_free(*first) && is_free(first + 1));
@@ -248,11 +252,11 @@ fn a_broker_that_finds_no_room_among_the_listeners_does_not_join() {
 }
 
 #[test]
-fn rows_that_run_into_each_other_are_refused_with_the_fix() {
-    let said = refusal(&["--set", "listeners=PLAINTEXT://:9092,SSL://:9093"]);
+fn overlapping_port_ranges_are_rejected_with_advice() {
+    let said = start_error(&["--set", "listeners=PLAINTEXT://:9092,SSL://:9093"]);
     assert!(said.contains("neither TLS nor authentication"), "{said}");
     let map = "listener.security.protocol.map=A:PLAINTEXT,PLAINTEXT:PLAINTEXT";
     let listeners = "listeners=PLAINTEXT://127.0.0.1:9092,A://127.0.0.1:9093";
-    let said = refusal(&["--brokers", "3", "--set", listeners, "--set", map]);
+    let said = start_error(&["--brokers", "3", "--set", listeners, "--set", map]);
     assert!(said.contains("leave 3 ports for each"), "{said}");
 }

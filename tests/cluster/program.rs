@@ -1,4 +1,4 @@
-//! A klar in its own process, ended when dropped.
+//! Runs klar in its own process, which is ended on drop.
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
@@ -6,18 +6,18 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use klar::cluster::control::socket_of;
+use klar::cluster::control::socket_path;
 use klar_system::{LocalClient, connect};
 use serde::Deserialize;
 use tempfile::TempDir;
 
-/// Longest a klar may take to serve or to end, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// How long klar may take to become ready or to exit, on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The line that says clients can connect.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Ready {
+pub struct ReadyLine {
     pub ready: bool,
     pub bootstrap: String,
     pub cluster_id: String,
@@ -27,7 +27,7 @@ pub struct Ready {
 
 pub struct Klar {
     child: Child,
-    pub ready: Ready,
+    pub ready: ReadyLine,
     /// Everything that came on stdout after the ready line, once it has ended.
     rest: mpsc::Receiver<String>,
     pub took: Duration,
@@ -74,7 +74,7 @@ impl Klar {
             stdout.read_to_string(&mut more).unwrap();
             let _ = ends.send(more);
         });
-        let line = first.recv_timeout(PATIENCE).expect("a ready line");
+        let line = first.recv_timeout(TIMEOUT).expect("a ready line");
         let ready = serde_json::from_str(&line).unwrap_or_else(|e| panic!("{line:?}: {e}"));
         Klar {
             child,
@@ -84,7 +84,7 @@ impl Klar {
         }
     }
 
-    /// Asks it to end as `kill PID` does, and waits. On Windows only a console or `klar ctl` can ask.
+    /// Stops klar as `kill PID` does, and waits. On Windows only a console or `klar ctl` can request that.
     pub fn terminate(&mut self) -> ExitStatus {
         if cfg!(windows) {
             drop(self.ctl_ok(&["stop"]))
@@ -94,7 +94,7 @@ impl Klar {
         self.wait()
     }
 
-    /// Ends it as no program can prevent.
+    /// Kills the process, which it cannot prevent.
     pub fn kill(mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
@@ -112,14 +112,14 @@ impl Klar {
             if let Some(status) = self.child.try_wait().unwrap() {
                 return status;
             }
-            assert!(began.elapsed() < PATIENCE, "it does not end");
+            assert!(began.elapsed() < TIMEOUT, "it does not end");
             std::thread::sleep(Duration::from_millis(5));
         }
     }
 
     /// What stdout held besides the ready line. Call after the end.
     pub fn more_output(&self) -> String {
-        self.rest.recv_timeout(PATIENCE).unwrap()
+        self.rest.recv_timeout(TIMEOUT).unwrap()
     }
 
     pub fn dir(&self) -> PathBuf {
@@ -127,8 +127,8 @@ impl Klar {
     }
 
     /// Connects to the socket of `klar ctl`.
-    pub fn asker(&self) -> LocalClient {
-        connect(&socket_of(&self.dir())).unwrap()
+    pub fn connect_control(&self) -> LocalClient {
+        connect(&socket_path(&self.dir())).unwrap()
     }
 
     /// Runs `klar ctl` against it.
@@ -172,7 +172,7 @@ pub fn eventually<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = probe() {
             return found;
         }
-        assert!(began.elapsed() < PATIENCE, "never: {what}");
+        assert!(began.elapsed() < TIMEOUT, "never: {what}");
         std::thread::sleep(Duration::from_millis(10));
     }
 }

@@ -13,10 +13,10 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use klar::inspect::EventKind;
-use klar::source::recording::Recording;
+use klar::source::recording::SnapshotRecording;
 use klar_wire::ApiKey;
 use klar_wire::messages::fetch::FetchRequest;
-use klar_wire::records::Record;
+use klar_wire::records::RecordView;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -24,9 +24,9 @@ use tempfile::TempDir;
 use crate::client::{Client, fetch_request, request};
 use crate::program::{Klar, command, eventually, fresh_dir};
 
-/// Longest a command may take until it answers as it did.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Time passes, and a frozen directory gets older than any retention.
+/// How long a command may take to produce the expected output.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// Disables retention, because a frozen directory eventually gets older than any retention time.
 const KEEP_ALL: [&str; 4] = [
     "--set",
     "log.retention.ms=-1",
@@ -105,9 +105,9 @@ fn a_copy_that_732e46f_began_is_resumed() {
 
 #[test]
 fn a_recording_of_732e46f_opens_whole() {
-    let recording = Recording::open(&released("732e46f/failover.klar")).unwrap();
+    let recording = SnapshotRecording::open(&released("732e46f/failover.klar")).unwrap();
     assert_eq!((recording.len(), recording.damage()), (100, None));
-    let last = recording.picture(99).unwrap();
+    let last = recording.snapshot(99).unwrap();
     let topics = last.topics.iter().filter(|topic| !topic.internal);
     let topics: Vec<&str> = topics.map(|topic| topic.name.as_str()).collect();
     assert_eq!(topics, ["pay", "positions"]);
@@ -132,7 +132,7 @@ fn opens_whole(name: &str) {
             found == expected,
             "{name}.json says otherwise than {printed}"
         );
-        // What is superseded goes, and everything else is there the next time.
+        // Superseded records are removed, and everything else is still there on the next start.
         klar.ctl_ok(&["topics", "compact"]);
         assert!(klar.terminate().success());
     }
@@ -235,10 +235,10 @@ fn records(snapshot: &Value, topic: &str, partition: &Value, compacted: bool) ->
     json!({ "log_start": start, "records": all.len(), "checksum": checksum })
 }
 
-/// All that a reader gets of a record.
-fn text(record: &Record<'_>) -> String {
+/// Everything that a consumer sees of a record.
+fn text(record: &RecordView<'_>) -> String {
     let headers: Vec<_> = record.headers().collect();
-    let Record {
+    let RecordView {
         offset,
         timestamp_ms,
         key,
@@ -250,7 +250,7 @@ fn text(record: &Record<'_>) -> String {
 
 /// A command of an earlier release.
 #[derive(Deserialize)]
-struct Written {
+struct ReleasedCommand {
     command: String,
     exit: i32,
     /// Paths like `.brokers[].id`; none where it prints text.
@@ -258,21 +258,21 @@ struct Written {
 }
 
 #[test]
-fn commands_of_format_1_keep_their_answers() {
-    keep_their_answers("format-1", &[]);
+fn commands_of_format_1_keep_their_output() {
+    assert_output_is_compatible("format-1", &[]);
 }
 
 #[test]
-fn commands_of_732e46f_keep_their_answers() {
-    keep_their_answers("732e46f", &["start.toml", "records.csv"]);
+fn commands_of_732e46f_keep_their_output() {
+    assert_output_is_compatible("732e46f", &["start.toml", "records.csv"]);
 }
 
 /// Runs a release's commands in a data directory that has these of its files. `{other}` is another cluster's address.
-fn keep_their_answers(release: &str, files: &[&str]) {
+fn assert_output_is_compatible(release: &str, files: &[&str]) {
     let other = klar::Cluster::with_brokers(1).unwrap();
     let script = fs::read_to_string(released(release).join("ctl.json")).unwrap();
     let script = script.replace("{other}", other.bootstrap());
-    let script: Vec<Written> = serde_json::from_str(&script).unwrap();
+    let script: Vec<ReleasedCommand> = serde_json::from_str(&script).unwrap();
     let dir = fresh_dir();
     for file in files {
         fs::copy(released(release).join(file), dir.path().join(file)).unwrap();
@@ -284,21 +284,21 @@ fn keep_their_answers(release: &str, files: &[&str]) {
         let began = Instant::now();
         // The cluster may still be busy with the command before.
         while let Err(why) = written.try_on(&klar) {
-            assert!(began.elapsed() < PATIENCE, "{}: {why}", written.command);
+            assert!(began.elapsed() < TIMEOUT, "{}: {why}", written.command);
             std::thread::sleep(Duration::from_millis(50));
         }
         if written.command.starts_with("ctl topics create orders") {
             read_by_a_group(&klar);
-            // One visitor has gone, one stays: both are shown.
-            drop(visitor(&klar));
-            visitors.push(visitor(&klar));
+            // One client has disconnected and one stays; both are shown.
+            drop(metadata_client(&klar));
+            visitors.push(metadata_client(&klar));
             visitors.push(waiting_consumer(&klar));
         }
     }
 }
 
-impl Written {
-    /// Runs it; what is not as it was.
+impl ReleasedCommand {
+    /// Runs the command. The error describes what differs from the release.
     fn try_on(&self, klar: &Klar) -> Result<(), String> {
         let mut arguments: Vec<&str> = self.command.split(' ').collect();
         if arguments[0] == "ctl" {
@@ -349,7 +349,7 @@ fn paths(at: &str, value: &Value, found: &mut BTreeSet<String>) {
     }
 }
 
-/// What the commands after it speak of: records of `orders`, and offsets that the group `billing` committed.
+/// Creates what later commands refer to: records in `orders`, and offsets that the group `billing` committed.
 fn read_by_a_group(klar: &Klar) {
     klar.ctl_ok(&["run", PRODUCER]);
     klar.ctl_ok(&["run", CONSUMER]);
@@ -366,8 +366,8 @@ fn read_by_a_group(klar: &Klar) {
     klar.ctl_ok(&["run", &stop]);
 }
 
-/// A client that has asked where the brokers are.
-fn visitor(klar: &Klar) -> Client {
+/// Returns a client that has requested metadata.
+fn metadata_client(klar: &Klar) -> Client {
     let first = klar.ready.bootstrap.split(',').next().unwrap();
     let mut client = Client::connect(first).unwrap();
     client.leader("orders");
@@ -376,7 +376,7 @@ fn visitor(klar: &Klar) -> Client {
 
 /// A client whose fetch stays in flight.
 fn waiting_consumer(klar: &Klar) -> Client {
-    let mut client = Client::connect(&visitor(klar).leader("orders")).unwrap();
+    let mut client = Client::connect(&metadata_client(klar).leader("orders")).unwrap();
     let fetch = FetchRequest {
         max_wait_ms: 120_000,
         min_bytes: 1 << 20,

@@ -1,4 +1,4 @@
-//! Starting, stopping, being killed.
+//! Tests how `klar serve` starts, stops and recovers from being killed.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ fn the_ready_line_is_all_there_is_on_stdout_and_sigterm_stops_cleanly() {
     assert_eq!(klar.dir(), klar_system::absolute(dir.path()).unwrap());
     Client::connect(&klar.ready.bootstrap)
         .unwrap()
-        .make_topic("a");
+        .auto_create_topic("a");
     assert_eq!(klar.terminate().code(), Some(0));
     assert_eq!(klar.more_output(), "");
 }
@@ -26,7 +26,9 @@ fn ctrl_c_stops_cleanly_and_the_cluster_id_stays() {
     let dir = fresh_dir();
     let mut klar = Klar::on(dir.path());
     let first = klar.ready.clone();
-    Client::connect(&first.bootstrap).unwrap().make_topic("a");
+    Client::connect(&first.bootstrap)
+        .unwrap()
+        .auto_create_topic("a");
     klar.signal("-INT");
     assert_eq!(klar.wait().code(), Some(0));
     let again = Klar::on(dir.path());
@@ -41,7 +43,7 @@ fn ctrl_c_stops_cleanly_and_the_cluster_id_stays() {
 fn signals_that_come_together_stop_cleanly() {
     let mut klar = Klar::with(&["--port", "0", "--ephemeral", "--brokers", "1"]);
     let client = Client::connect(&klar.ready.bootstrap);
-    client.unwrap().make_topic("a");
+    client.unwrap().auto_create_topic("a");
     klar.signal("-INT");
     klar.signal("-TERM");
     assert_eq!(klar.wait().code(), Some(0));
@@ -63,7 +65,7 @@ fn a_directory_that_cannot_be_made_is_named() {
 }
 
 #[test]
-fn a_second_instance_is_refused_with_a_sentence() {
+fn second_instance_is_refused_with_a_message() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     let second = command()
@@ -86,7 +88,7 @@ fn a_taken_port_leads_to_the_next_free_one() {
 }
 
 #[test]
-fn too_many_brokers_and_nonsense_are_refused_with_a_sentence() {
+fn too_many_brokers_and_invalid_options_are_refused_with_a_message() {
     for (arguments, sentence) in [
         (["--brokers", "11"], "1..=10"),
         (["--set", "nonsense"], "key=value"),
@@ -136,7 +138,7 @@ fn an_ephemeral_cluster_leaves_nothing_behind() {
         let ephemeral = ["--port", "0", "--ephemeral", "--brokers", "1"];
         let mut klar = Klar::with(&[&ephemeral[..], &["--durability", durability]].concat());
         let mut client = Client::connect(&klar.ready.bootstrap).unwrap();
-        client.make_topic("t");
+        client.auto_create_topic("t");
         assert_eq!(client.produce("t", b"v").unwrap(), 0);
         assert_eq!(client.read_all("t"), [(0, b"v".to_vec())]);
         assert!(klar.snapshot()["data_dir"].is_null());
@@ -204,7 +206,7 @@ fn acknowledged_records_survive_kills_and_clean_stops() {
             ];
             let mut klar = Klar::with(&arguments);
             let mut client = Client::connect(&klar.ready.bootstrap).unwrap();
-            client.make_topic("kept");
+            client.auto_create_topic("kept");
             assert_eq!(
                 client.read_all("kept"),
                 expected,
@@ -224,9 +226,9 @@ fn acknowledged_records_survive_kills_and_clean_stops() {
     }
 }
 
-/// Whoever looked at what its brokers left found their directories gone, and said so.
+/// Regression test: the scan of the stopped brokers' logs found their directories deleted, and logged a warning.
 #[test]
-fn an_ephemeral_cluster_ends_without_a_complaint() {
+fn ephemeral_cluster_stops_without_a_warning() {
     let temporary = fresh_dir();
     std::fs::create_dir(temporary.path().join("klar-of-somebody-else")).unwrap();
     let mut child = command()
@@ -281,7 +283,7 @@ fn a_restart_without_a_port_listens_where_it_did() {
 /// Some clients take `localhost` for `::1`, others for 127.0.0.1; each stays on the address by which it came in.
 /// On a machine without IPv6, such as many containers, klar must still serve at 127.0.0.1.
 #[test]
-fn clients_come_in_at_either_loopback_address() {
+fn clients_connect_on_either_loopback_address() {
     let hosts: &[&str] = match std::net::TcpListener::bind("[::1]:0") {
         Ok(_) => &["127.0.0.1", "[::1]"],
         Err(_) => &["127.0.0.1"],
@@ -291,7 +293,7 @@ fn clients_come_in_at_either_loopback_address() {
     let port = klar.ready.bootstrap.rsplit(':').next().unwrap();
     for (n, host) in hosts.iter().enumerate() {
         let mut client = Client::connect(&format!("{host}:{port}")).unwrap();
-        client.make_topic("t");
+        client.auto_create_topic("t");
         assert_eq!(client.produce("t", b"a").unwrap(), n as i64);
     }
 }
@@ -301,7 +303,7 @@ fn dump_prints_a_segment() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     let mut client = Client::connect(&klar.ready.bootstrap).unwrap();
-    client.make_topic("seen");
+    client.auto_create_topic("seen");
     client.produce("seen", b"a value").unwrap();
     let file = klar.dir().join("broker-1/seen-0/00000000000000000000.log");
     let output = command().arg("dump").arg(&file).output().unwrap();

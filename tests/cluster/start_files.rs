@@ -41,28 +41,28 @@ const RECORDS: &str = r#"{"key": "a", "value": {"qty": 1}, "partition": 0}
 {"key": "c", "value": "three", "partition": 2, "timestamp": "2026-01-31T12:00:00Z"}
 "#;
 
-fn written(dir: &Path) -> String {
+fn write_start_file(dir: &Path) -> String {
     let file = dir.join("orders.toml");
     std::fs::write(&file, ORDERS).unwrap();
     std::fs::write(dir.join("orders.jsonl"), RECORDS).unwrap();
     file.to_str().unwrap().to_owned()
 }
 
-fn topic<'a>(picture: &'a Value, name: &str) -> &'a Value {
-    let topics = picture["topics"].as_array().unwrap();
+fn topic<'a>(snapshot: &'a Value, name: &str) -> &'a Value {
+    let topics = snapshot["topics"].as_array().unwrap();
     topics.iter().find(|topic| topic["name"] == name).unwrap()
 }
 
-fn ends(picture: &Value, name: &str) -> Vec<i64> {
-    let partitions = topic(picture, name)["partitions"].as_array().unwrap();
+fn ends(snapshot: &Value, name: &str) -> Vec<i64> {
+    let partitions = topic(snapshot, name)["partitions"].as_array().unwrap();
     partitions
         .iter()
         .map(|p| p["high_watermark"].as_i64().unwrap())
         .collect()
 }
 
-fn committed(picture: &Value, name: &str) -> Vec<i64> {
-    let groups = picture["groups"].as_array().unwrap();
+fn committed(snapshot: &Value, name: &str) -> Vec<i64> {
+    let groups = snapshot["groups"].as_array().unwrap();
     let group = groups.iter().find(|group| group["group"] == name).unwrap();
     let offsets = group["offsets"].as_array().unwrap();
     offsets
@@ -71,8 +71,8 @@ fn committed(picture: &Value, name: &str) -> Vec<i64> {
         .collect()
 }
 
-fn own_topics(picture: &Value) -> Vec<String> {
-    let topics = picture["topics"].as_array().unwrap().iter();
+fn own_topics(snapshot: &Value) -> Vec<String> {
+    let topics = snapshot["topics"].as_array().unwrap().iter();
     let own = topics.filter(|topic| topic["internal"] == false);
     own.map(|topic| topic["name"].as_str().unwrap().to_owned())
         .collect()
@@ -81,14 +81,14 @@ fn own_topics(picture: &Value) -> Vec<String> {
 #[test]
 fn ready_means_that_everything_in_the_start_file_is_there_and_nothing_is_done_twice() {
     let dir = fresh_dir();
-    let file = written(dir.path());
+    let file = write_start_file(dir.path());
     let klar = Klar::with(&["--port", "0", "--ephemeral", "--start", &file]);
-    let picture = klar.snapshot();
-    assert_eq!(picture["brokers"].as_array().unwrap().len(), 3);
-    assert_eq!(ends(&picture, "orders"), [2, 0, 1]);
-    assert_eq!(committed(&picture, "billing"), [0, 0, 0]);
-    assert_eq!(committed(&picture, "archive"), [2, 0, 1]);
-    assert_eq!(picture["producers"][0]["running"], true);
+    let snapshot = klar.snapshot();
+    assert_eq!(snapshot["brokers"].as_array().unwrap().len(), 3);
+    assert_eq!(ends(&snapshot, "orders"), [2, 0, 1]);
+    assert_eq!(committed(&snapshot, "billing"), [0, 0, 0]);
+    assert_eq!(committed(&snapshot, "archive"), [2, 0, 1]);
+    assert_eq!(snapshot["producers"][0]["running"], true);
     let leader = Client::connect(klar.ready.bootstrap.split(',').next().unwrap())
         .unwrap()
         .leader("orders");
@@ -113,17 +113,17 @@ fn ready_means_that_everything_in_the_start_file_is_there_and_nothing_is_done_tw
     assert_eq!(again["producers"].as_array().unwrap().len(), 1);
     assert_eq!(
         topic(&again, "orders")["id"],
-        topic(&picture, "orders")["id"]
+        topic(&snapshot, "orders")["id"]
     );
 }
 
 #[test]
 fn a_reset_leaves_what_the_file_describes_and_nothing_else() {
     let dir = fresh_dir();
-    let file = written(dir.path());
+    let file = write_start_file(dir.path());
     let klar = Klar::with(&["--port", "0", "--ephemeral", "--start", &file]);
     let refused = klar.ctl(&["reset"]);
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("say --yes"));
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("confirm with --yes"));
     for round in 0..3 {
         klar.ctl_ok(&["topics", "create", "left-over", "--partitions", "6"]);
         klar.ctl_ok(&["produce", "orders", "--value", "more"]);
@@ -139,16 +139,16 @@ fn a_reset_leaves_what_the_file_describes_and_nothing_else() {
         klar.ctl_ok(&["slow", "1", "2", "1"]);
         let said = klar.ctl_ok(&["reset", "--yes"]);
         println!("round {round}: {said}");
-        let picture = klar.snapshot();
-        assert_eq!(own_topics(&picture), ["clicks", "orders"]);
-        assert_eq!(ends(&picture, "orders"), [2, 0, 1]);
-        assert_eq!(committed(&picture, "billing"), [0, 0, 0]);
-        assert_eq!(picture["groups"].as_array().unwrap().len(), 2);
-        assert_eq!(picture["links"].as_array().unwrap().len(), 0);
-        let running = picture["producers"].as_array().unwrap().iter();
+        let snapshot = klar.snapshot();
+        assert_eq!(own_topics(&snapshot), ["clicks", "orders"]);
+        assert_eq!(ends(&snapshot, "orders"), [2, 0, 1]);
+        assert_eq!(committed(&snapshot, "billing"), [0, 0, 0]);
+        assert_eq!(snapshot["groups"].as_array().unwrap().len(), 2);
+        assert_eq!(snapshot["links"].as_array().unwrap().len(), 0);
+        let running = snapshot["producers"].as_array().unwrap().iter();
         assert_eq!(running.filter(|p| p["running"] == true).count(), 1);
     }
-    // The second reset leaves the topic alone, because nobody wrote to it. The file has made it all the same.
+    // The second reset leaves the topic alone, because it was never written to. It still counts as created by the file.
     let quiet = dir.path().join("quiet.toml");
     std::fs::write(&quiet, "[[topic]]\nname = \"quiet\"\n").unwrap();
     for _ in 0..2 {
@@ -186,7 +186,7 @@ fn what_cannot_be_applied_is_named_and_what_was_done_too() {
     assert!(said.contains("Done were: topic good made"), "{said}");
     let said = apply("[[producer]]\ntopic = \"nowhere\"\nrate = 1\n");
     assert!(said.contains("there is no topic nowhere"), "{said}");
-    // No cluster stays that is not as described.
+    // A cluster that does not match its start file does not keep running.
     let started = command()
         .args([
             "serve",
@@ -215,7 +215,7 @@ fn what_cannot_be_applied_is_named_and_what_was_done_too() {
 #[test]
 fn an_exported_cluster_applied_to_an_empty_one_gives_the_same() {
     let dir = fresh_dir();
-    let file = written(dir.path());
+    let file = write_start_file(dir.path());
     let first = Klar::with(&["--port", "0", "--ephemeral", "--start", &file]);
     first.ctl_ok(&[
         "groups",
@@ -239,7 +239,7 @@ fn an_exported_cluster_applied_to_an_empty_one_gives_the_same() {
     for group in ["billing", "archive"] {
         assert_eq!(committed(&after, group), committed(&before, group));
     }
-    let plan = |picture: &Value| picture["producers"][0]["plan"].clone();
+    let plan = |snapshot: &Value| snapshot["producers"][0]["plan"].clone();
     assert_eq!(plan(&after), plan(&before));
     assert_eq!(second.ctl_ok(&["export"]), first.ctl_ok(&["export"]));
 }
@@ -270,12 +270,12 @@ fn scenes_and_examples_are_applied_as_they_stand() {
     for file in &files {
         let name = file.file_name().unwrap().to_str().unwrap();
         klar.ctl_ok(&["apply", file.to_str().unwrap()]);
-        let picture = klar.snapshot();
-        let made = picture["made"].as_array().unwrap();
+        let snapshot = klar.snapshot();
+        let made = snapshot["made"].as_array().unwrap();
         assert_eq!(made.last().unwrap()["name"], name);
         eventually("records flow", || {
-            let picture = klar.snapshot();
-            let producers = picture["producers"].as_array().unwrap();
+            let snapshot = klar.snapshot();
+            let producers = snapshot["producers"].as_array().unwrap();
             let running = producers.iter().filter(|p| p["running"] == true);
             running
                 .clone()
@@ -326,7 +326,7 @@ fn records_are_checked_before_any_is_written_and_guesses_are_reported() {
         "{said}"
     );
     assert!(said.contains(r#"(text_column = "date")"#), "{said}");
-    let both = |picture: Value| (ends(&picture, "lines"), ends(&picture, "due"));
+    let both = |snapshot: Value| (ends(&snapshot, "lines"), ends(&snapshot, "due"));
     assert_eq!(both(klar.snapshot()), (vec![0], vec![0]));
     let said =
         String::from_utf8(apply(", text_column = 'date', compression = 'zstd'").stdout).unwrap();

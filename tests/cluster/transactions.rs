@@ -3,7 +3,7 @@
 
 use std::process::Stdio;
 
-use klar::inspect::{Command, ConsumerPlan, ConsumerReads, IsolatedPlan, Isolation, ReadFrom};
+use klar::inspect::{Command, ConsumerMode, ConsumerPlan, IsolatedPlan, Isolation, ReadFrom};
 use serde_json::Value;
 
 use crate::program::{Klar, command, eventually, fresh_dir};
@@ -29,7 +29,7 @@ fn uncommitted(klar: &Klar, topic: &str) -> Vec<String> {
     values(klar, topic, "read_uncommitted")
 }
 
-/// Writes one record in a transaction; what `klar ctl` says.
+/// Writes one record in a transaction, and returns the output of `klar ctl`.
 fn write(klar: &Klar, value: &str, id: &str, end: &str) -> String {
     let record = ["produce", "orders", "--value", value];
     let transaction = ["--transactional-id", id, "--end", end];
@@ -43,7 +43,7 @@ fn error_of(klar: &Klar, arguments: &[&str]) -> String {
 }
 
 #[test]
-fn readers_of_committed_records_see_what_was_committed() {
+fn read_committed_consumers_see_only_committed_records() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     klar.ctl_ok(&["topics", "create", "orders"]);
@@ -201,7 +201,7 @@ fn a_producer_ends_its_transactions_and_a_consumer_is_given_the_committed_ones()
     let consumer = Command::StartIsolated {
         plan: Box::new(IsolatedPlan {
             consumer: ConsumerPlan {
-                reads: ConsumerReads::Standalone {
+                reads: ConsumerMode::Standalone {
                     topic: "orders".into(),
                     partition: None,
                     from: ReadFrom::Earliest,
@@ -255,7 +255,7 @@ fn a_producer_ends_its_transactions_and_a_consumer_is_given_the_committed_ones()
 fn a_killed_broker_loses_and_doubles_nothing_that_was_committed() {
     let dir = fresh_dir();
     let path = dir.path().to_str().unwrap();
-    // On a busy machine brokers and voters are late. Then they lose their places, which is not what is tried here.
+    // On a busy machine brokers and voters are late and would lose their roles, which is not what this test is about.
     let patient = [
         "broker.session.timeout.ms=3000",
         "controller.quorum.fetch.timeout.ms=2000",

@@ -1,4 +1,4 @@
-//! Records of files written to topics, and back.
+//! Tests importing files into topics, and exporting topics to files.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -40,8 +40,8 @@ fn begin(klar: &Klar, arguments: &[&str]) -> Child {
 
 fn until_running(klar: &Klar) -> u64 {
     eventually("a running transfer", || {
-        let picture = klar.snapshot();
-        let mut transfers = picture["transfers"].as_array().unwrap().iter();
+        let snapshot = klar.snapshot();
+        let mut transfers = snapshot["transfers"].as_array().unwrap().iter();
         let running = transfers.find(|transfer| transfer["state"] == "running")?;
         running["id"].as_u64()
     })
@@ -280,7 +280,7 @@ fn an_existing_file_stays_unless_it_is_to_be_replaced() {
 }
 
 #[test]
-fn a_cancelled_import_says_what_going_on_would_write_twice() {
+fn cancelled_import_reports_what_resuming_would_write_twice() {
     let klar = Klar::with(&["--port", "0", "--ephemeral", "--brokers", "3"]);
     klar.ctl_ok(&["topics", "create", "orders", "--partitions", "3"]);
     // One partition in three has its only replica there.
@@ -294,8 +294,8 @@ fn a_cancelled_import_says_what_going_on_would_write_twice() {
     );
     let begun = begin(&klar, &["produce", "orders", "--file", &path]);
     let id = eventually("four records written", || {
-        let picture = klar.snapshot();
-        let mut transfers = picture["transfers"].as_array().unwrap().iter();
+        let snapshot = klar.snapshot();
+        let mut transfers = snapshot["transfers"].as_array().unwrap().iter();
         transfers.find(|one| one["records"] == 4)?["id"].as_u64()
     });
     let cancel = format!("{{\"command\":\"cancel_transfer\",\"id\":{id}}}");
@@ -318,7 +318,7 @@ fn transfers_end_at_once_when_cancelled_or_klar_stops() {
     let export = export.to_str().unwrap();
     let into = ["produce", "orders", "--file", &import];
     let out = ["consume", "orders", "--file", export];
-    // A broker that stands still answers nobody.
+    // A paused broker does not respond.
     klar.ctl_ok(&["pause", "1"]);
     for arguments in [&into[..], &out] {
         let begun = begin(&klar, arguments);
@@ -331,8 +331,8 @@ fn transfers_end_at_once_when_cancelled_or_klar_stops() {
         let said = error_of(&begun.wait_with_output().unwrap());
         assert!(said.contains("CANCELLED"), "{said}");
     }
-    let picture = klar.snapshot();
-    let states = picture["transfers"].as_array().unwrap().iter();
+    let snapshot = klar.snapshot();
+    let states = snapshot["transfers"].as_array().unwrap().iter();
     assert_eq!(states.filter(|one| one["state"] == "cancelled").count(), 2);
     assert_eq!(
         std::fs::read_dir(written.path()).unwrap().count(),
@@ -351,7 +351,7 @@ fn transfers_end_at_once_when_cancelled_or_klar_stops() {
     );
 }
 
-/// (P1)
+/// Checks invariant P1.
 #[test]
 fn a_killed_broker_neither_loses_nor_doubles_nor_reorders_records() {
     const RECORDS: usize = 30_000;

@@ -4,10 +4,10 @@
 //! no honest producer would write; `[{records: …}, {records: …}]` is several batches.
 
 use klar::ids::{ProducerEpoch, ProducerId};
-use klar_wire::records::{BatchBuilder, BatchHeader, Codec};
+use klar_wire::records::{BatchBuilder, BatchHeader, CompressionCodec};
 use serde_json::{Value, json};
 
-/// Where a header's fields lie that a batch may lie about.
+/// The positions of the header fields that a test batch may falsify.
 const PATCHES: &[(&str, usize, usize)] = &[
     ("base_offset", 0, 8),
     ("length", 8, 4),
@@ -21,7 +21,7 @@ const PATCHES: &[(&str, usize, usize)] = &[
 ];
 
 /// The bytes of what a step describes.
-pub fn written(value: &Value) -> Vec<u8> {
+pub fn encode(value: &Value) -> Vec<u8> {
     match value {
         Value::String(raw) => raw.clone().into_bytes(),
         Value::Array(all) if all.iter().any(|one| one.get("records").is_some()) => {
@@ -37,7 +37,8 @@ fn batch(value: &Value) -> Vec<u8> {
         |name: &str, default: i64| value.get(name).and_then(Value::as_i64).unwrap_or(default);
     let mut builder = BatchBuilder::new();
     if let Some(codec) = value.get("codec").and_then(Value::as_str) {
-        builder = builder.codec(Codec::parse(codec).unwrap_or_else(|| panic!("no codec {codec}")));
+        builder = builder
+            .codec(CompressionCodec::parse(codec).unwrap_or_else(|| panic!("no codec {codec}")));
     }
     if value.get("producer_id").is_some() {
         let epoch = ProducerEpoch(number("producer_epoch", 0) as i16);
@@ -74,7 +75,12 @@ fn push(builder: &mut BatchBuilder, record: &Value) {
         other => Some(other.to_string().into_bytes()),
     };
     let Some(fields) = record.as_object() else {
-        return builder.push(crate::alike::now_ms(), None, text(record).as_deref(), &[]);
+        return builder.push(
+            crate::normalize::now_ms(),
+            None,
+            text(record).as_deref(),
+            &[],
+        );
     };
     let value = match record.get("bytes").and_then(Value::as_u64) {
         Some(length) => Some(vec![b'x'; length as usize]),
@@ -93,7 +99,7 @@ fn push(builder: &mut BatchBuilder, record: &Value) {
         .collect();
     let timestamp = record["timestamp"]
         .as_i64()
-        .unwrap_or(crate::alike::now_ms());
+        .unwrap_or(crate::normalize::now_ms());
     builder.push(
         timestamp,
         text(&record["key"]).as_deref(),

@@ -1,4 +1,4 @@
-//! Where two answers differ, and which of these differences `docs/differences.md` gives a reason for.
+//! Finds where two responses differ, and which of these differences `docs/differences.md` gives a reason for.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::notation;
 
-/// Fields that tell an array's elements apart, the first one there is.
+/// Fields that identify an array's elements; the first one that is present is used.
 const IDENTITIES: &[&str] = &[
     "name",
     "topic_name",
@@ -27,20 +27,20 @@ const IDENTITIES: &[&str] = &[
     "topic_id",
 ];
 
-/// Says whether the other fields beside it mean anything.
+/// The field that decides whether its sibling fields are meaningful.
 const ERROR: &str = "error_code";
 
 /// One field that is not the same.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Difference {
+pub struct FieldDifference {
     pub path: String,
     /// As the notation of sequences writes it; `nothing` if the field is not there.
     pub kafka: String,
     pub klar: String,
 }
 
-/// Field by field.
-pub fn between(kafka: &Value, klar: &Value) -> Vec<Difference> {
+/// Compares two responses field by field.
+pub fn between(kafka: &Value, klar: &Value) -> Vec<FieldDifference> {
     let mut found = Vec::new();
     let connection = |answer: &Value| {
         answer["connection"]
@@ -49,7 +49,7 @@ pub fn between(kafka: &Value, klar: &Value) -> Vec<Difference> {
             .to_owned()
     };
     if connection(kafka) != connection(klar) {
-        return vec![Difference {
+        return vec![FieldDifference {
             path: "connection".to_owned(),
             kafka: connection(kafka),
             klar: connection(klar),
@@ -59,7 +59,12 @@ pub fn between(kafka: &Value, klar: &Value) -> Vec<Difference> {
     found
 }
 
-fn compare(path: String, kafka: Option<&Value>, klar: Option<&Value>, found: &mut Vec<Difference>) {
+fn compare(
+    path: String,
+    kafka: Option<&Value>,
+    klar: Option<&Value>,
+    found: &mut Vec<FieldDifference>,
+) {
     match (kafka, klar) {
         (Some(Value::Object(ours)), Some(Value::Object(theirs))) => {
             let dot = if path.is_empty() { "" } else { "." };
@@ -82,7 +87,7 @@ fn compare(path: String, kafka: Option<&Value>, klar: Option<&Value>, found: &mu
         (Some(Value::Array(ours)), Some(Value::Array(theirs))) => {
             let (ours, theirs) = match (by_identity(ours), by_identity(theirs)) {
                 (Some(ours), Some(theirs)) => (ours, theirs),
-                _ => (by_place(ours), by_place(theirs)),
+                _ => (by_index(ours), by_index(theirs)),
             };
             let mut keys: Vec<&String> = ours.keys().chain(theirs.keys()).collect();
             keys.sort();
@@ -94,7 +99,7 @@ fn compare(path: String, kafka: Option<&Value>, klar: Option<&Value>, found: &mu
         }
         _ if kafka != klar => {
             let shown = |value: Option<&Value>| value.map_or("nothing".to_owned(), notation::print);
-            found.push(Difference {
+            found.push(FieldDifference {
                 path,
                 kafka: shown(kafka),
                 klar: shown(klar),
@@ -104,7 +109,7 @@ fn compare(path: String, kafka: Option<&Value>, klar: Option<&Value>, found: &mu
     }
 }
 
-/// The elements by what they are called, if that tells all of them apart.
+/// The elements by their identifying field, if that is unique.
 fn by_identity(items: &[Value]) -> Option<BTreeMap<String, &Value>> {
     let mut named = BTreeMap::new();
     for item in items {
@@ -129,7 +134,7 @@ fn by_identity(items: &[Value]) -> Option<BTreeMap<String, &Value>> {
     Some(named)
 }
 
-fn by_place(items: &[Value]) -> BTreeMap<String, &Value> {
+fn by_index(items: &[Value]) -> BTreeMap<String, &Value> {
     let numbered = items.iter().enumerate();
     numbered
         .map(|(at, item)| (format!("{at:02}"), item))
@@ -137,21 +142,21 @@ fn by_place(items: &[Value]) -> BTreeMap<String, &Value> {
 }
 
 /// One line of the page: an API, a path, and maybe both values, each with `*` for anything.
-struct Known {
+struct KnownDifference {
     line: usize,
     text: String,
     matcher: Regex,
     used: Cell<usize>,
 }
 
-/// The differences that stay.
-pub struct Page {
-    known: Vec<Known>,
+/// The accepted differences that `docs/differences.md` lists.
+pub struct KnownDifferences {
+    known: Vec<KnownDifference>,
 }
 
-impl Page {
+impl KnownDifferences {
     /// Reads the lines of the page that are indented as code: `Api path (Kafka's value → klar's)`.
-    pub fn parse(text: &str) -> Page {
+    pub fn parse(text: &str) -> KnownDifferences {
         let lines = text.lines().enumerate();
         let known = lines.filter_map(|(at, line)| {
             let text = line.strip_prefix("    ")?.trim();
@@ -161,21 +166,21 @@ impl Page {
                 format!("{text} (* → *)")
             };
             let pattern = regex::escape(&pattern).replace(r"\*", ".*");
-            Some(Known {
+            Some(KnownDifference {
                 line: at + 1,
                 text: text.to_owned(),
                 matcher: Regex::new(&format!("(?s)^{pattern}$")).expect("it is escaped"),
                 used: Cell::new(0),
             })
         });
-        Page {
+        KnownDifferences {
             known: known.collect(),
         }
     }
 
     /// Whether a reason is given for it.
-    pub fn explains(&self, api: &str, difference: &Difference) -> bool {
-        let Difference { path, kafka, klar } = difference;
+    pub fn explains(&self, api: &str, difference: &FieldDifference) -> bool {
+        let FieldDifference { path, kafka, klar } = difference;
         let text = format!("{api} {path} ({kafka} → {klar})");
         let known = self
             .known
@@ -187,7 +192,7 @@ impl Page {
         known.is_some()
     }
 
-    /// Lines that no answer needed.
+    /// The lines that matched no difference.
     pub fn unused(&self) -> Vec<String> {
         let unused = self.known.iter().filter(|known| known.used.get() == 0);
         unused

@@ -12,15 +12,15 @@
 
 #![allow(clippy::unwrap_used)]
 
-mod alike;
 #[path = "../apache/mod.rs"]
 mod apache;
 mod batches;
+mod comparator;
 mod differences;
-mod judge;
 #[allow(dead_code)]
 #[path = "../../src/wire/codegen/model.rs"]
 mod model;
+mod normalize;
 mod notation;
 #[path = "../../src/wire/codegen/parse.rs"]
 mod parse;
@@ -35,17 +35,17 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use differences::Page;
-use judge::{Finding, Judge};
-use sequence::Sequence;
-use servers::{Server, Setup};
+use comparator::{ClusterComparator, StepMismatch};
+use differences::KnownDifferences;
+use sequence::RequestSequence;
+use servers::{ClusterSetup, ComparedCluster};
 
 /// The clusters that random sequences ask, and all files but those in [`setup_of`].
-const USUAL: Setup = Setup {
+const DEFAULT_SETUP: ClusterSetup = ClusterSetup {
     brokers: 1,
     settings: &[],
 };
-const THREE_BROKERS: Setup = Setup {
+const THREE_BROKERS: ClusterSetup = ClusterSetup {
     brokers: 3,
     // A broker that a sequence pauses stays registered and in sync.
     settings: &[
@@ -54,23 +54,23 @@ const THREE_BROKERS: Setup = Setup {
     ],
 };
 /// Empty groups vanish at once here, which every other sequence would race with.
-const EXPIRY: Setup = Setup {
+const EXPIRY: ClusterSetup = ClusterSetup {
     brokers: 1,
     settings: &[
         "offsets.retention.minutes=1",
         "offsets.retention.check.interval.ms=500",
     ],
 };
-/// The variable that has the clusters started, and for how many minutes random sequences run.
+/// The variable that enables the comparison and gives the number of minutes for random sequences.
 const MINUTES: &str = "KLAR_COMPARE";
 /// Longest one difference may be shrunk.
-const SHRINKS_WITHIN: Duration = Duration::from_secs(60);
+const SHRINK_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn main() -> ExitCode {
-    let wanted = Wanted::read();
-    let sequences = written(&wanted);
+    let selection = CompareArguments::read();
+    let sequences = written_sequences(&selection);
     let page = fs::read_to_string(root().join("docs/differences.md")).unwrap_or_default();
-    let page = Page::parse(&page);
+    let page = KnownDifferences::parse(&page);
     let Some(minutes) = std::env::var_os(MINUTES) else {
         println!(
             "{} sequences can be read; `make compare` runs them",
@@ -82,105 +82,113 @@ fn main() -> ExitCode {
         .to_str()
         .and_then(|minutes| minutes.parse().ok())
         .unwrap_or(0.0);
-    let mut count = Count::default();
-    for setup in [USUAL, THREE_BROKERS, EXPIRY] {
-        let of_these = |(file, _): &&(String, Sequence)| setup_of(file) == setup;
+    let mut count = ComparisonCounts::default();
+    for setup in [DEFAULT_SETUP, THREE_BROKERS, EXPIRY] {
+        let of_these = |(file, _): &&(String, RequestSequence)| setup_of(file) == setup;
         let sequences: Vec<_> = sequences.iter().filter(of_these).collect();
-        let seeds = wanted.seeds(minutes).filter(|_| setup == USUAL);
+        let seeds = selection.seeds(minutes).filter(|_| setup == DEFAULT_SETUP);
         if sequences.is_empty() && seeds.is_none() {
             continue;
         }
-        on_clusters(&setup, &page, wanted.show, |judge| {
+        on_clusters(&setup, &page, selection.show, |comparator| {
             for (file, sequence) in sequences {
-                let findings = settled(judge, file, sequence, &mut count);
+                let findings = run_with_retry(comparator, file, sequence, &mut count);
                 report(file, sequence, &findings);
             }
             if let Some(seeds) = seeds {
-                random_ones(judge, seeds, &mut count);
+                run_random_sequences(comparator, seeds, &mut count);
             }
         });
     }
-    if wanted.fixed && wanted.all() {
+    if selection.fixed && selection.all() {
         for line in page.unused() {
             println!("docs/differences.md has a difference that no answer shows, {line}");
             count.differing += 1;
         }
     }
-    let Count {
-        alike,
-        once,
+    let ComparisonCounts {
+        matching,
+        flaky,
         differing,
     } = count;
     let verdict = if differing == 0 { "ok" } else { "FAILED" };
-    println!("{once} sequences differed once and not again");
-    println!("test result: {verdict}. {alike} passed; {differing} failed;");
+    println!("{flaky} sequences differed once and not again");
+    println!("test result: {verdict}. {matching} passed; {differing} failed;");
     ExitCode::from(u8::from(differing > 0))
 }
 
-/// The beginning of a file's name chooses the clusters that its sequences ask.
-fn setup_of(file: &str) -> Setup {
+/// The prefix of a file's name selects the cluster setup for its sequences.
+fn setup_of(file: &str) -> ClusterSetup {
     if file.starts_with("three-brokers") {
         THREE_BROKERS
     } else if file.starts_with("expiry") {
         EXPIRY
     } else {
-        USUAL
+        DEFAULT_SETUP
     }
 }
 
 /// Starts klar and Apache Kafka, and ends them after `work`.
-fn on_clusters(setup: &Setup, page: &Page, show: bool, work: impl FnOnce(&mut Judge<'_>)) {
+fn on_clusters(
+    setup: &ClusterSetup,
+    known_differences: &KnownDifferences,
+    show: bool,
+    work: impl FnOnce(&mut ClusterComparator<'_>),
+) {
     let (begun, brokers) = (Instant::now(), setup.brokers);
     let dir = format!("target/compare/{}-{brokers}", std::process::id());
     let dir = root().join(dir);
-    let mut judge = Judge {
-        kafka: Server::apache(&dir.join("apache"), setup).unwrap(),
-        klar: Server::klar(&dir.join("klar"), setup).unwrap(),
-        page,
+    let mut comparator = ClusterComparator {
+        kafka: ComparedCluster::apache(&dir.join("apache"), setup).unwrap(),
+        klar: ComparedCluster::klar(&dir.join("klar"), setup).unwrap(),
+        known_differences,
         show,
         compared: 0,
         runs: 0,
     };
-    judge.warm_up();
+    comparator.warm_up();
     let started = begun.elapsed().as_secs_f64();
     println!("{brokers} brokers each of Apache Kafka and klar serve after {started:.0} s");
-    work(&mut judge);
+    work(&mut comparator);
     let seconds = begun.elapsed().as_secs_f64() - started;
-    println!("{} requests compared in {seconds:.0} s", judge.compared);
-    drop(judge);
+    println!(
+        "{} requests compared in {seconds:.0} s",
+        comparator.compared
+    );
+    drop(comparator);
     let _ = fs::remove_dir_all(dir);
 }
 
-/// Sequences whose answers were alike, and others.
+/// Counts of sequences whose responses matched and differed.
 #[derive(Default)]
-struct Count {
-    alike: usize,
-    /// Of those, how many were so at the second try only.
-    once: usize,
+struct ComparisonCounts {
+    matching: usize,
+    /// How many of those matched only on the second try.
+    flaky: usize,
     differing: usize,
 }
 
 /// What differs in a sequence, also when it is asked a second time. On a busy machine a broker of Apache Kafka may learn
 /// of a new topic only after the next request has come.
-fn settled(
-    judge: &mut Judge<'_>,
+fn run_with_retry(
+    comparator: &mut ClusterComparator<'_>,
     file: &str,
-    sequence: &Sequence,
-    count: &mut Count,
-) -> Vec<Finding> {
-    let first = judge.run(sequence);
+    sequence: &RequestSequence,
+    count: &mut ComparisonCounts,
+) -> Vec<StepMismatch> {
+    let first = comparator.run(sequence);
     let again = if first.is_empty() {
         Vec::new()
     } else {
-        judge.run(sequence)
+        comparator.run(sequence)
     };
     if !again.is_empty() {
         count.differing += 1;
         return again;
     }
-    count.alike += 1;
+    count.matching += 1;
     if !first.is_empty() {
-        count.once += 1;
+        count.flaky += 1;
         report(&format!("once and not again, {file}"), sequence, &first);
     }
     again
@@ -188,7 +196,7 @@ fn settled(
 
 /// What the command line asks for.
 #[derive(Default)]
-struct Wanted {
+struct CompareArguments {
     fixed: bool,
     random: bool,
     show: bool,
@@ -198,20 +206,20 @@ struct Wanted {
     words: Vec<String>,
 }
 
-impl Wanted {
-    fn read() -> Wanted {
-        let mut wanted = Wanted::default();
+impl CompareArguments {
+    fn read() -> CompareArguments {
+        let mut selection = CompareArguments::default();
         for word in std::env::args().skip(1) {
             match word.as_str() {
-                "fixed" => wanted.fixed = true,
-                "random" => wanted.random = true,
-                "show" => wanted.show = true,
-                path if Path::new(path).is_file() => wanted.files.push(path.into()),
-                number if number.parse::<u64>().is_ok() => wanted.seed = number.parse().ok(),
-                _ => wanted.words.push(word),
+                "fixed" => selection.fixed = true,
+                "random" => selection.random = true,
+                "show" => selection.show = true,
+                path if Path::new(path).is_file() => selection.files.push(path.into()),
+                number if number.parse::<u64>().is_ok() => selection.seed = number.parse().ok(),
+                _ => selection.words.push(word),
             }
         }
-        wanted
+        selection
     }
 
     /// Whether every written sequence is wanted.
@@ -238,16 +246,20 @@ impl Wanted {
 }
 
 /// Runs one seed after another. What differs is shrunk, printed and kept below `target/compare`.
-fn random_ones(judge: &mut Judge<'_>, (first, deadline): (u64, Instant), count: &mut Count) {
+fn run_random_sequences(
+    comparator: &mut ClusterComparator<'_>,
+    (first, deadline): (u64, Instant),
+    count: &mut ComparisonCounts,
+) {
     let kept = root().join("target/compare");
     fs::create_dir_all(&kept).unwrap();
     println!("random sequences from seed {first}");
     for seed in first.. {
         let sequence = random::sequence(seed);
-        let findings = settled(judge, "random", &sequence, count);
+        let findings = run_with_retry(comparator, "random", &sequence, count);
         if !findings.is_empty() {
-            let deadline = Instant::now() + SHRINKS_WITHIN;
-            let (smallest, findings) = random::shrink(judge, &sequence, findings, deadline);
+            let deadline = Instant::now() + SHRINK_TIMEOUT;
+            let (smallest, findings) = random::shrink(comparator, &sequence, findings, deadline);
             report("random", &smallest, &findings);
             let file = kept.join(format!("{seed}.txt"));
             fs::write(&file, smallest.print()).unwrap();
@@ -268,7 +280,7 @@ fn root() -> PathBuf {
 }
 
 /// The sequences that are wanted, with the names of their files.
-fn written(wanted: &Wanted) -> Vec<(String, Sequence)> {
+fn written_sequences(selection: &CompareArguments) -> Vec<(String, RequestSequence)> {
     let folder = root().join("tests/compare/sequences");
     let own = fs::read_dir(folder)
         .unwrap()
@@ -276,18 +288,18 @@ fn written(wanted: &Wanted) -> Vec<(String, Sequence)> {
     let mut files: Vec<PathBuf> = own.collect();
     files.sort();
     let mut all = Vec::new();
-    for file in files.iter().chain(&wanted.files) {
+    for file in files.iter().chain(&selection.files) {
         let name = file.file_stem().unwrap().to_str().unwrap();
         let text = fs::read_to_string(file).unwrap();
         let sequences =
             sequence::parse(&text).unwrap_or_else(|why| panic!("{}: {why}", file.display()));
-        let called = |word: &String, sequence: &Sequence| {
+        let called = |word: &String, sequence: &RequestSequence| {
             name.contains(word.as_str()) || sequence.name.contains(word)
         };
-        let asked_for = |sequence: &Sequence| {
-            (wanted.all() && !wanted.random)
-                || wanted.files.contains(file)
-                || wanted.words.iter().any(|word| called(word, sequence))
+        let asked_for = |sequence: &RequestSequence| {
+            (selection.all() && !selection.random)
+                || selection.files.contains(file)
+                || selection.words.iter().any(|word| called(word, sequence))
         };
         let sequences = sequences.into_iter().filter(asked_for);
         all.extend(sequences.map(|sequence| (name.to_owned(), sequence)));
@@ -295,7 +307,7 @@ fn written(wanted: &Wanted) -> Vec<(String, Sequence)> {
     all
 }
 
-fn report(file: &str, sequence: &Sequence, findings: &[Finding]) {
+fn report(file: &str, sequence: &RequestSequence, findings: &[StepMismatch]) {
     if findings.is_empty() {
         return;
     }

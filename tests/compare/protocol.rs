@@ -1,25 +1,25 @@
-//! Requests and answers as trees of named values, by the definitions klar's own codec is generated from.
+//! Requests and responses as trees of named values, based on the definitions from which klar's own codec is generated.
 //!
-//! A request may hold anything its fields have room for, null where there is none included. What it leaves out
-//! has the protocol's default, and what its version lacks is left out.
+//! A request may hold anything that its fields can encode, including null where that is not allowed. Omitted fields get
+//! the protocol's default, and fields that its version lacks are left out.
 
 use std::fs;
 use std::sync::OnceLock;
 
 use bytes::Bytes;
 use klar::ids::TopicId;
-use klar_wire::fields::{self, Node, Side, Value as Found};
+use klar_wire::fields::{self, DecodedField, DecodedValue as Found, FrameDirection};
 use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, Writer};
+use klar_wire::{ApiKey, WireWriter};
 use serde_json::{Map, Value, json};
 
 use crate::batches;
-use crate::model::{Definition, Field, Kind, Role, Struct};
+use crate::model::{BodyRole, FieldDef, FieldDefType, MessageDef, StructDef};
 use crate::parse;
 
 /// Every API and every value in records, as `src/wire/protocol` defines them.
-pub fn definitions() -> &'static [Definition] {
-    static ALL: OnceLock<Vec<Definition>> = OnceLock::new();
+pub fn definitions() -> &'static [MessageDef] {
+    static ALL: OnceLock<Vec<MessageDef>> = OnceLock::new();
     ALL.get_or_init(|| {
         let folder = crate::root().join("src/wire/protocol");
         let files = fs::read_dir(folder).unwrap().map(|file| file.unwrap());
@@ -33,35 +33,39 @@ pub fn definitions() -> &'static [Definition] {
     })
 }
 
-pub fn definition(name: &str) -> Option<&'static Definition> {
+pub fn definition(name: &str) -> Option<&'static MessageDef> {
     definitions().iter().find(|known| known.name == name)
 }
 
 /// The struct a request of this API, or a value of this name, is.
-pub fn root(definition: &Definition) -> &Struct {
+pub fn root(definition: &MessageDef) -> &StructDef {
     let body = definition
         .bodies
         .iter()
-        .find(|body| body.role != Role::Response);
-    definition.structure(&body.expect("each has one").root)
+        .find(|body| body.role != BodyRole::Response);
+    definition.find_struct(&body.expect("each has one").root)
 }
 
-/// Names that no version of the API has, which are slips of whoever wrote the sequence.
-pub fn unknown_fields(definition: &Definition, structure: &Struct, value: &Value) -> Vec<String> {
+/// FieldDef names that no version of the API has, which are typos in the sequence.
+pub fn unknown_fields(
+    definition: &MessageDef,
+    structure: &StructDef,
+    value: &Value,
+) -> Vec<String> {
     let mut unknown = Vec::new();
     for (name, inner) in value.as_object().into_iter().flatten() {
         let Some(field) = structure.fields.iter().find(|field| field.name == *name) else {
             unknown.push(format!("{}.{name}", structure.name));
             continue;
         };
-        if let Kind::Struct(inside) = &field.kind {
+        if let FieldDefType::Struct(inside) = &field.kind {
             let items = inner
                 .as_array()
                 .map_or(std::slice::from_ref(inner), |all| all);
             for item in items {
                 unknown.extend(unknown_fields(
                     definition,
-                    definition.structure(inside),
+                    definition.find_struct(inside),
                     item,
                 ));
             }
@@ -72,7 +76,7 @@ pub fn unknown_fields(definition: &Definition, structure: &Struct, value: &Value
 
 /// A whole request, preceded by its length.
 pub fn request(
-    api: &Definition,
+    api: &MessageDef,
     version: i16,
     correlation: i32,
     client: &str,
@@ -85,7 +89,7 @@ pub fn request(
         correlation_id: correlation,
         client_id: Some(client.to_owned()),
     };
-    let mut writer = Writer::new();
+    let mut writer = WireWriter::new();
     header.encode(&mut writer).expect("a short client id");
     write_struct(&mut writer, api, root(api), version, body);
     writer.finish_frame().concat()
@@ -95,22 +99,22 @@ pub fn request(
 fn nested(name: &str, body: &Value) -> Bytes {
     let definition = definition(name).unwrap_or_else(|| panic!("no value called {name}"));
     let version = number(body.get("version").unwrap_or(&json!(0))) as i16;
-    let mut writer = Writer::new();
+    let mut writer = WireWriter::new();
     writer.i16(version);
     write_struct(&mut writer, definition, root(definition), version, body);
     writer.finish_value()
 }
 
 fn write_struct(
-    writer: &mut Writer,
-    of: &Definition,
-    structure: &Struct,
+    writer: &mut WireWriter,
+    of: &MessageDef,
+    structure: &StructDef,
     version: i16,
     value: &Value,
 ) {
     let flexible = of.is_flexible(version);
     writer.set_flexible(flexible);
-    let there = |field: &&Field| field.versions.from <= version && version <= field.versions.to;
+    let there = |field: &&FieldDef| field.versions.from <= version && version <= field.versions.to;
     for field in structure.fields.iter().filter(there) {
         if field.tag.is_none() {
             write_field(writer, of, field, version, value.get(&field.name));
@@ -127,9 +131,9 @@ fn write_struct(
 }
 
 fn write_field(
-    writer: &mut Writer,
-    of: &Definition,
-    field: &Field,
+    writer: &mut WireWriter,
+    of: &MessageDef,
+    field: &FieldDef,
     version: i16,
     value: Option<&Value>,
 ) {
@@ -154,43 +158,45 @@ fn write_field(
 }
 
 fn write_one(
-    writer: &mut Writer,
-    of: &Definition,
-    kind: &Kind,
+    writer: &mut WireWriter,
+    of: &MessageDef,
+    kind: &FieldDefType,
     nullable: bool,
     version: i16,
     value: &Value,
 ) {
     const FITS: &str = "what a sequence holds is short";
     match kind {
-        Kind::Bool => writer.bool(value.as_bool().unwrap_or(false)),
-        Kind::Int8 => writer.i8(number(value) as i8),
-        Kind::Int16 => writer.i16(number(value) as i16),
-        Kind::Uint16 => writer.u16(number(value) as u16),
-        Kind::Int32 => writer.i32(number(value) as i32),
-        Kind::Int64 => writer.i64(number(value)),
-        Kind::Float64 => writer.f64(value.as_f64().unwrap_or_default()),
-        Kind::Uuid => writer.uuid(value.as_str().and_then(TopicId::parse).unwrap_or_default()),
-        Kind::String => {
+        FieldDefType::Bool => writer.bool(value.as_bool().unwrap_or(false)),
+        FieldDefType::Int8 => writer.i8(number(value) as i8),
+        FieldDefType::Int16 => writer.i16(number(value) as i16),
+        FieldDefType::Uint16 => writer.u16(number(value) as u16),
+        FieldDefType::Int32 => writer.i32(number(value) as i32),
+        FieldDefType::Int64 => writer.i64(number(value)),
+        FieldDefType::Float64 => writer.f64(value.as_f64().unwrap_or_default()),
+        FieldDefType::Uuid => {
+            writer.uuid(value.as_str().and_then(TopicId::parse).unwrap_or_default())
+        }
+        FieldDefType::String => {
             let text = text(value);
             writer
                 .nullable_string(text.as_deref(), true, "")
                 .expect(FITS);
         }
-        Kind::Bytes => {
+        FieldDefType::Bytes => {
             let bytes = opaque(value);
             writer.nullable_bytes(bytes.as_ref(), true, "").expect(FITS);
         }
-        Kind::Records => {
-            let bytes = (!value.is_null()).then(|| Bytes::from(batches::written(value)));
+        FieldDefType::Records => {
+            let bytes = (!value.is_null()).then(|| Bytes::from(batches::encode(value)));
             writer.nullable_bytes(bytes.as_ref(), true, "").expect(FITS);
         }
-        Kind::Struct(name) => {
+        FieldDefType::Struct(name) => {
             if nullable {
                 writer.i8(if value.is_null() { -1 } else { 1 });
             }
             if !nullable || !value.is_null() {
-                write_struct(writer, of, of.structure(name), version, value);
+                write_struct(writer, of, of.find_struct(name), version, value);
             }
         }
     }
@@ -216,14 +222,14 @@ fn opaque(value: &Value) -> Option<Bytes> {
     }
 }
 
-/// A name such as `producer#2` that no answer has had becomes a number that no server gives out.
+/// A placeholder such as `producer#2` that no response has defined becomes a number that no server gives out.
 fn number(value: &Value) -> i64 {
     let unknown = if value.is_string() { 1_999_999_999 } else { 0 };
     value.as_i64().unwrap_or(unknown)
 }
 
-/// What the protocol has a field say that nobody set.
-pub fn default(field: &Field) -> Value {
+/// The protocol's default value of a field.
+pub fn default(field: &FieldDef) -> Value {
     match (field.default.as_deref(), &field.kind) {
         (Some("null"), _) => Value::Null,
         _ if field.array => json!([]),
@@ -234,22 +240,22 @@ pub fn default(field: &Field) -> Value {
             Some(number) => json!(number.unwrap_or_default()),
             None => crate::notation::parse(text).unwrap_or_default(),
         },
-        (None, Kind::String | Kind::Bytes) => json!(""),
-        (None, Kind::Struct(_)) => json!({}),
+        (None, FieldDefType::String | FieldDefType::Bytes) => json!(""),
+        (None, FieldDefType::Struct(_)) => json!({}),
         (None, _) => Value::Null,
     }
 }
 
-/// An answer's body; what could not be read is its last field.
-pub fn answer(api: &Definition, version: i16, frame: Vec<u8>) -> Value {
+/// Decodes a response's body. Whatever could not be read becomes its last field.
+pub fn decode_response(api: &MessageDef, version: i16, frame: Vec<u8>) -> Value {
     let key = api.api.as_ref().expect("an API").key;
     let key = ApiKey::from_code(key).expect("klar defines it");
     let frame = Bytes::from(frame);
-    let tree = fields::describe(key, version, Side::Response, &frame);
+    let tree = fields::describe(key, version, FrameDirection::Response, &frame);
     let flexible = api.is_flexible(version);
     let end = tree.nodes.last().map_or(0, |node| node.range.end);
     let mut body = match tree.nodes.get(1) {
-        Some(body) => shown(body, &frame, flexible),
+        Some(body) => to_value(body, &frame, flexible),
         None => json!({}),
     };
     if let Some(problem) = tree.problem {
@@ -260,7 +266,7 @@ pub fn answer(api: &Definition, version: i16, frame: Vec<u8>) -> Value {
     body
 }
 
-fn shown(node: &Node, frame: &Bytes, flexible: bool) -> Value {
+fn to_value(node: &DecodedField, frame: &Bytes, flexible: bool) -> Value {
     match &node.value {
         Found::Null => Value::Null,
         Found::Bool(value) => json!(value),
@@ -272,17 +278,18 @@ fn shown(node: &Node, frame: &Bytes, flexible: bool) -> Value {
         Found::Array(_) => node
             .children
             .iter()
-            .map(|child| shown(child, frame, flexible))
+            .map(|child| to_value(child, frame, flexible))
             .collect(),
         Found::Struct => {
             let fields = node.children.iter();
-            let fields = fields.map(|child| (child.name.to_owned(), shown(child, frame, flexible)));
+            let fields =
+                fields.map(|child| (child.name.to_owned(), to_value(child, frame, flexible)));
             Value::Object(fields.collect::<Map<_, _>>())
         }
     }
 }
 
-fn bytes(node: &Node, with_length: &[u8], flexible: bool) -> Value {
+fn bytes(node: &DecodedField, with_length: &[u8], flexible: bool) -> Value {
     let length = if flexible {
         1 + with_length.iter().take_while(|byte| **byte >= 0x80).count()
     } else {

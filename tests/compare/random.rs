@@ -1,7 +1,8 @@
-//! Sequences that nobody wrote: a seed decides every request, and what differs is shrunk to the steps it takes.
+//! Randomly generated sequences: a seed decides every request, and a sequence that finds a difference is shrunk to the
+//! steps needed.
 //!
-//! The world is small, so that requests meet: two topics, two groups, two clients. Most values are legal, some odd,
-//! a few wrong. What would change the cluster for every later sequence is only asked for, never done.
+//! There are only two topics, two groups and two clients, so that requests interact. Most values are legal, some odd, a
+//! few wrong. Changes that would affect every later sequence are only requested, never applied.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -11,60 +12,63 @@ use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
 
-use crate::judge::{Finding, Judge};
-use crate::model::{Definition, Field, Kind, Struct};
-use crate::sequence::{Act, Request, Sequence, Step};
-use crate::themes::{THEMES, Theme, VALUES, Values};
+use crate::comparator::{ClusterComparator, StepMismatch};
+use crate::model::{FieldDef, FieldDefType, MessageDef, StructDef};
+use crate::sequence::{RequestSequence, SequenceRequest, SequenceStep, StepAction};
+use crate::themes::{FieldValues, SequenceTheme, THEMES, VALUES};
 use crate::{notation, protocol};
 
 /// Steps of one sequence.
 const STEPS: usize = 30;
-/// The last version that clients ask. What only brokers ask names nothing twice, and is written by hand.
-const OF_CLIENTS: &[(&str, i16)] = &[("AddPartitionsToTxn", 3)];
+/// The highest version that clients use. Broker-only versions never name anything twice, and are tested by hand-written
+/// sequences.
+const MAX_CLIENT_VERSIONS: &[(&str, i16)] = &[("AddPartitionsToTxn", 3)];
 
 /// A sequence made from its seed. It begins with a topic, so that there is something to ask about.
-pub fn sequence(seed: u64) -> Sequence {
-    let mut dice = SmallRng::seed_from_u64(seed);
-    let theme = THEMES.choose(&mut dice).expect("there are some");
-    let begins = theme.begins.iter().map(|request| Step {
+pub fn sequence(seed: u64) -> RequestSequence {
+    let mut rng = SmallRng::seed_from_u64(seed);
+    let theme = THEMES.choose(&mut rng).expect("there are some");
+    let begins = theme.opening_steps.iter().map(|request| SequenceStep {
         client: "a".to_owned(),
-        act: Act::Ask(crate::sequence::request(request)),
+        action: StepAction::Call(crate::sequence::request(request)),
     });
-    let mut steps: Vec<Step> = begins.collect();
+    let mut steps: Vec<SequenceStep> = begins.collect();
     for _ in 0..STEPS {
         let (name, _) = theme
             .apis
-            .choose_weighted(&mut dice, |(_, weight)| *weight)
+            .choose_weighted(&mut rng, |(_, weight)| *weight)
             .expect("weights are positive");
         let api = protocol::definition(name).expect("klar defines it");
         let highest = api.api.as_ref().expect("an API").advertised_to;
-        let of_clients = OF_CLIENTS.iter().find(|(limited, _)| limited == name);
+        let of_clients = MAX_CLIENT_VERSIONS
+            .iter()
+            .find(|(limited, _)| limited == name);
         let highest = of_clients.map_or(highest, |(_, last)| *last);
-        let mut request = Request {
+        let mut request = SequenceRequest {
             api,
-            version: dice.random_range(api.versions.from..=highest),
-            body: of_struct(&mut dice, theme, api, protocol::root(api)),
+            version: rng.random_range(api.versions.from..=highest),
+            body: random_struct(&mut rng, theme, api, protocol::root(api)),
         };
         keep_one_batch_per_partition(&mut request.body);
         fence_no_coordinator(&mut request.body);
         leave_kafka_usable(&mut request.body);
         avoid_known_differences(&mut request, &steps);
-        steps.push(Step {
-            client: ["a", "b"].choose(&mut dice).expect("two").to_string(),
-            act: Act::Ask(request),
+        steps.push(SequenceStep {
+            client: ["a", "b"].choose(&mut rng).expect("two").to_string(),
+            action: StepAction::Call(request),
         });
     }
-    Sequence {
+    RequestSequence {
         name: format!("seed {seed}"),
         steps,
     }
 }
 
 /// Leaves out what `docs/differences.md` lists under "In behaviour". A line that excused it would excuse mistakes, too.
-fn avoid_known_differences(request: &mut Request, before: &[Step]) {
+fn avoid_known_differences(request: &mut SequenceRequest, before: &[SequenceStep]) {
     let asked = || {
-        before.iter().filter_map(|step| match &step.act {
-            Act::Ask(asked) => Some(asked),
+        before.iter().filter_map(|step| match &step.action {
+            StepAction::Call(asked) => Some(asked),
             _ => None,
         })
     };
@@ -88,7 +92,7 @@ fn avoid_known_differences(request: &mut Request, before: &[Step]) {
         // Apache Kafka picks one of the two as leader by chance.
         "JoinGroup" => {
             request.version = request.version.max(1);
-            let had_its_id = |other: &Request| {
+            let had_its_id = |other: &SequenceRequest| {
                 other.api.name == "ConsumerGroupHeartbeat"
                     && other.body["member_id"] == body["member_id"]
             };
@@ -182,16 +186,26 @@ fn keep_first_of_each_name(list: Option<&mut Value>) {
     }
 }
 
-fn of_struct(dice: &mut SmallRng, theme: &Theme, api: &Definition, structure: &Struct) -> Value {
+fn random_struct(
+    rng: &mut SmallRng,
+    theme: &SequenceTheme,
+    api: &MessageDef,
+    structure: &StructDef,
+) -> Value {
     let plain = structure.fields.iter().filter(|field| field.tag.is_none());
-    let fields = plain.map(|field| (field.name.clone(), of_field(dice, theme, api, field)));
+    let fields = plain.map(|field| (field.name.clone(), random_field(rng, theme, api, field)));
     Value::Object(fields.collect())
 }
 
-fn of_field(dice: &mut SmallRng, theme: &Theme, api: &Definition, field: &Field) -> Value {
-    let odd = dice.random_ratio(1, 12);
+fn random_field(
+    rng: &mut SmallRng,
+    theme: &SequenceTheme,
+    api: &MessageDef,
+    field: &FieldDef,
+) -> Value {
+    let odd = rng.random_ratio(1, 12);
     if let Some((_, usual, strange)) = values(theme, field) {
-        let text = if odd { strange } else { usual }.choose(dice);
+        let text = if odd { strange } else { usual }.choose(rng);
         let value = notation::parse(text.expect("there are some")).expect("it is written here");
         // Null is usual for one API's `rack_id`, and ends the connection for another's.
         if value.is_null() && field.nullable.is_none() && !odd {
@@ -205,28 +219,30 @@ fn of_field(dice: &mut SmallRng, theme: &Theme, api: &Definition, field: &Field)
         };
     }
     match &field.kind {
-        Kind::Struct(_) if field.nullable.is_some() && dice.random_ratio(1, 3) => Value::Null,
-        Kind::Struct(name) if field.array => {
+        FieldDefType::Struct(_) if field.nullable.is_some() && rng.random_ratio(1, 3) => {
+            Value::Null
+        }
+        FieldDefType::Struct(name) if field.array => {
             let count = if odd {
-                *[0, 2].choose(dice).expect("two")
+                *[0, 2].choose(rng).expect("two")
             } else {
                 1
             };
-            let structure = api.structure(name);
+            let structure = api.find_struct(name);
             (0..count)
-                .map(|_| of_struct(dice, theme, api, structure))
+                .map(|_| random_struct(rng, theme, api, structure))
                 .collect()
         }
-        Kind::Struct(name) => of_struct(dice, theme, api, api.structure(name)),
-        Kind::Bool => json!(dice.random_ratio(1, 4)),
+        FieldDefType::Struct(name) => random_struct(rng, theme, api, api.find_struct(name)),
+        FieldDefType::Bool => json!(rng.random_ratio(1, 4)),
         _ => protocol::default(field),
     }
 }
 
-/// Two APIs may call different things the same, and what is kept of a sequence must be read again.
-fn without_unknown(api: &Definition, field: &Field, mut value: Value) -> Value {
-    if let Kind::Struct(name) = &field.kind {
-        let known = &api.structure(name).fields;
+/// Two APIs may use the same name for different things, and a saved sequence must parse again.
+fn without_unknown(api: &MessageDef, field: &FieldDef, mut value: Value) -> Value {
+    if let FieldDefType::Struct(name) = &field.kind {
+        let known = &api.find_struct(name).fields;
         let items = value.as_array_mut().into_iter().flatten();
         for item in items.filter_map(Value::as_object_mut) {
             item.retain(|name, _| known.iter().any(|field| field.name == *name));
@@ -236,12 +252,12 @@ fn without_unknown(api: &Definition, field: &Field, mut value: Value) -> Value {
 }
 
 /// What this field may hold: by its name, or by what it names.
-fn values(theme: &Theme, field: &Field) -> Option<&'static Values> {
+fn values(theme: &SequenceTheme, field: &FieldDef) -> Option<&'static FieldValues> {
     let all = || theme.values.iter().chain(VALUES);
     let called = |name: &str| all().find(|(known, ..)| *known == name);
     let whole = ["configs", "assignments", "cursor"].contains(&field.name.as_str());
     match (&field.kind, field.name.as_str()) {
-        (Kind::Struct(_), _) if !whole => None,
+        (FieldDefType::Struct(_), _) if !whole => None,
         (_, "name") => called(&field.entity).or_else(|| called("name")),
         (_, name) => called(name).or_else(|| called(&field.entity)),
     }
@@ -249,11 +265,11 @@ fn values(theme: &Theme, field: &Field) -> Option<&'static Values> {
 
 /// The fewest steps that still end in a difference, found by leaving out ever smaller stretches.
 pub fn shrink(
-    judge: &mut Judge<'_>,
-    sequence: &Sequence,
-    mut findings: Vec<Finding>,
+    judge: &mut ClusterComparator<'_>,
+    sequence: &RequestSequence,
+    mut findings: Vec<StepMismatch>,
     deadline: Instant,
-) -> (Sequence, Vec<Finding>) {
+) -> (RequestSequence, Vec<StepMismatch>) {
     let mut smallest = sequence.clone();
     if let Some(first) = findings.first() {
         smallest.steps.truncate(first.step);

@@ -17,47 +17,47 @@
 
 use serde_json::{Value, json};
 
-use crate::model::Definition;
+use crate::model::MessageDef;
 use crate::{notation, protocol};
 
 /// Client of steps that name none.
 pub const FIRST_CLIENT: &str = "a";
 
 #[derive(Debug, Clone)]
-pub struct Sequence {
+pub struct RequestSequence {
     pub name: String,
-    pub steps: Vec<Step>,
+    pub steps: Vec<SequenceStep>,
 }
 
 #[derive(Debug, Clone)]
-pub struct Step {
+pub struct SequenceStep {
     pub client: String,
-    pub act: Act,
+    pub action: StepAction,
 }
 
 #[derive(Debug, Clone)]
-pub enum Act {
-    Ask(Request),
-    Send(Request),
-    Take,
+pub enum StepAction {
+    Call(SequenceRequest),
+    Send(SequenceRequest),
+    Receive,
     Pause(i64),
     Resume(i64),
 }
 
 #[derive(Debug, Clone)]
-pub struct Request {
-    pub api: &'static Definition,
+pub struct SequenceRequest {
+    pub api: &'static MessageDef,
     pub version: i16,
     pub body: Value,
 }
 
 /// All sequences of one file.
-pub fn parse(text: &str) -> Result<Vec<Sequence>, String> {
-    let mut all: Vec<Sequence> = Vec::new();
+pub fn parse(text: &str) -> Result<Vec<RequestSequence>, String> {
+    let mut all: Vec<RequestSequence> = Vec::new();
     for (number, line) in whole_lines(text) {
         let fail = |why: String| format!("line {number}: {why}");
         if let Some(name) = line.strip_prefix("= ") {
-            all.push(Sequence {
+            all.push(RequestSequence {
                 name: name.trim().to_owned(),
                 steps: Vec::new(),
             });
@@ -71,7 +71,7 @@ pub fn parse(text: &str) -> Result<Vec<Sequence>, String> {
     Ok(all)
 }
 
-/// Lines without comments, those that go on joined to the one above.
+/// The lines without comments, with continuation lines joined to the one above.
 fn whole_lines(text: &str) -> Vec<(usize, String)> {
     let mut whole: Vec<(usize, String)> = Vec::new();
     for (at, line) in text.lines().enumerate() {
@@ -89,43 +89,43 @@ fn whole_lines(text: &str) -> Vec<(usize, String)> {
     whole
 }
 
-fn steps(line: &str) -> Result<Vec<Step>, String> {
+fn steps(line: &str) -> Result<Vec<SequenceStep>, String> {
     let (first, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
     if let Some(client) = first.strip_suffix('?') {
-        return Ok(vec![Step {
+        return Ok(vec![SequenceStep {
             client: client.to_owned(),
-            act: Act::Take,
+            action: StepAction::Receive,
         }]);
     }
     if let "pause" | "resume" = first {
         // Broker 1 is Apache Kafka's only controller.
         let broker = rest.trim().parse().ok().filter(|broker| *broker > 1);
         let broker = broker.ok_or_else(|| format!("{first} needs a broker's id above 1"))?;
-        let act = if first == "pause" {
-            Act::Pause(broker)
+        let action = if first == "pause" {
+            StepAction::Pause(broker)
         } else {
-            Act::Resume(broker)
+            StepAction::Resume(broker)
         };
         let client = FIRST_CLIENT.to_owned();
-        return Ok(vec![Step { client, act }]);
+        return Ok(vec![SequenceStep { client, action }]);
     }
     let (client, waits, asked) = match (first.strip_suffix(':'), first.strip_suffix('!')) {
         (Some(client), _) => (client, true, rest),
         (_, Some(client)) => (client, false, rest),
         _ => (FIRST_CLIENT, true, line),
     };
-    let step = |request| Step {
+    let step = |request| SequenceStep {
         client: client.to_owned(),
-        act: if waits {
-            Act::Ask(request)
+        action: if waits {
+            StepAction::Call(request)
         } else {
-            Act::Send(request)
+            StepAction::Send(request)
         },
     };
     Ok(requests(asked)?.into_iter().map(step).collect())
 }
 
-fn requests(text: &str) -> Result<Vec<Request>, String> {
+fn requests(text: &str) -> Result<Vec<SequenceRequest>, String> {
     let (name, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
     let api = protocol::definition(name).ok_or_else(|| format!("no API is called {name}"))?;
     let known = api
@@ -155,7 +155,7 @@ fn requests(text: &str) -> Result<Vec<Request>, String> {
     if !unknown.is_empty() {
         return Err(format!("no version has {}", unknown.join(", ")));
     }
-    let request = |version| Request {
+    let request = |version| SequenceRequest {
         api,
         version,
         body: body.clone(),
@@ -163,25 +163,25 @@ fn requests(text: &str) -> Result<Vec<Request>, String> {
     Ok((from..=to).map(request).collect())
 }
 
-impl Sequence {
+impl RequestSequence {
     /// As [`parse`] reads it.
     pub fn print(&self) -> String {
         let mut text = format!("= {}\n", self.name);
         for step in &self.steps {
             let client = &step.client;
-            text.push_str(&match &step.act {
-                Act::Ask(request) => format!("{client}: {}\n", request.print()),
-                Act::Send(request) => format!("{client}! {}\n", request.print()),
-                Act::Take => format!("{client}?\n"),
-                Act::Pause(broker) => format!("pause {broker}\n"),
-                Act::Resume(broker) => format!("resume {broker}\n"),
+            text.push_str(&match &step.action {
+                StepAction::Call(request) => format!("{client}: {}\n", request.print()),
+                StepAction::Send(request) => format!("{client}! {}\n", request.print()),
+                StepAction::Receive => format!("{client}?\n"),
+                StepAction::Pause(broker) => format!("pause {broker}\n"),
+                StepAction::Resume(broker) => format!("resume {broker}\n"),
             });
         }
         text
     }
 }
 
-impl Request {
+impl SequenceRequest {
     /// As [`parse`] reads it.
     pub fn print(&self) -> String {
         format!(
@@ -194,7 +194,7 @@ impl Request {
 }
 
 /// One request in the notation of a step.
-pub fn request(text: &str) -> Request {
+pub fn request(text: &str) -> SequenceRequest {
     requests(text)
         .and_then(|mut all| all.pop().ok_or_else(|| "no version".to_owned()))
         .expect("it is written here")

@@ -1,4 +1,4 @@
-//! The clusters that are asked: klar's program and Apache Kafka's brokers, each in its own directory.
+//! The two compared clusters, klar and Apache Kafka, each in its own directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -10,19 +10,19 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::alike::Names;
-use crate::apache::{Apache, UNTIL_CLOSED};
+use crate::apache::{ApacheCluster, UNTIL_CLOSED};
+use crate::normalize::Placeholders;
 use crate::protocol;
-use crate::sequence::Request;
+use crate::sequence::SequenceRequest;
 
-/// Longest an answer may take; joins of several members wait for one another.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// How long a response may take; the joins of several members wait for one another.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest the brokers of a cluster may take to know of each other.
-const MEET_WITHIN: Duration = Duration::from_secs(60);
-/// How long an answer is waited for where none is due.
-const NONE_IS_DUE: Duration = Duration::from_millis(200);
+const CLUSTER_FORMATION_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long to wait for a response when none is expected.
+const NO_RESPONSE_WAIT: Duration = Duration::from_millis(200);
 
-/// Settings both get, so that they differ in nothing but themselves.
+/// The settings that both clusters get, so that only their implementations differ.
 const SETTINGS: &[&str] = &[
     "group.initial.rebalance.delay.ms=0",
     "group.consumer.assignment.interval.ms=0",
@@ -36,53 +36,57 @@ const SETTINGS: &[&str] = &[
     "transaction.abort.timed.out.transaction.cleanup.interval.ms=200",
     "log.cleaner.backoff.ms=200",
 ];
-/// Has Java start soon rather than run fast.
+/// JVM options that favour a quick start over speed.
 const JAVA: &[&str] = &["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 
 /// How both clusters are set up.
 #[derive(PartialEq)]
-pub struct Setup {
+pub struct ClusterSetup {
     pub brokers: usize,
     /// In addition to [`SETTINGS`].
     pub settings: &'static [&'static str],
 }
 
 /// One cluster and the connections to its brokers.
-pub struct Server {
+pub struct ComparedCluster {
     /// Where each broker listens, by its id.
     brokers: BTreeMap<i64, String>,
-    pub names: Names,
-    connections: BTreeMap<String, Connection>,
+    pub placeholders: Placeholders,
+    connections: BTreeMap<String, ClientConnection>,
     log_dir: String,
     /// The ids of its internal topics, and what they are called: Apache Kafka has more of them.
     internal: Vec<(String, String)>,
     paused: BTreeSet<i64>,
-    process: Process,
+    process: ClusterProcess,
 }
 
-enum Process {
-    Apache(Apache),
+enum ClusterProcess {
+    Apache(ApacheCluster),
     Klar { child: Child, dir: PathBuf },
 }
 
-struct Connection {
+struct ClientConnection {
     stream: TcpStream,
     correlation: i32,
-    /// What was asked and not answered yet.
-    asked: Option<Request>,
+    /// The request that is awaiting its response.
+    pending: Option<SequenceRequest>,
 }
 
-impl Server {
+impl ComparedCluster {
     /// Apache Kafka's brokers.
-    pub fn apache(dir: &Path, setup: &Setup) -> io::Result<Server> {
+    pub fn apache(dir: &Path, setup: &ClusterSetup) -> io::Result<ComparedCluster> {
         let (brokers, settings) = (setup.brokers, [SETTINGS, setup.settings].concat());
-        let apache = Apache::start(dir, brokers, JAVA, &settings)?;
+        let apache = ApacheCluster::start(dir, brokers, JAVA, &settings)?;
         let bootstrap = apache.bootstrap.clone();
-        Ok(Server::at(bootstrap, brokers, Process::Apache(apache)))
+        Ok(ComparedCluster::at(
+            bootstrap,
+            brokers,
+            ClusterProcess::Apache(apache),
+        ))
     }
 
     /// klar's brokers, all in one process.
-    pub fn klar(dir: &Path, setup: &Setup) -> io::Result<Server> {
+    pub fn klar(dir: &Path, setup: &ClusterSetup) -> io::Result<ComparedCluster> {
         let (brokers, settings) = (setup.brokers, [SETTINGS, setup.settings].concat());
         let mut child = Command::new("bash")
             .args(["-c", UNTIL_CLOSED])
@@ -109,20 +113,24 @@ impl Server {
         // The other brokers are found through the first one.
         let bootstrap = bootstrap.split(',').next().unwrap_or_default().to_owned();
         let dir = dir.to_owned();
-        Ok(Server::at(bootstrap, brokers, Process::Klar { child, dir }))
+        Ok(ComparedCluster::at(
+            bootstrap,
+            brokers,
+            ClusterProcess::Klar { child, dir },
+        ))
     }
 
-    fn at(bootstrap: String, brokers: usize, process: Process) -> Server {
-        let mut server = Server {
+    fn at(bootstrap: String, brokers: usize, process: ClusterProcess) -> ComparedCluster {
+        let mut server = ComparedCluster {
             brokers: BTreeMap::from([(1, bootstrap)]),
-            names: Names::new(""),
+            placeholders: Placeholders::new(""),
             connections: BTreeMap::new(),
             log_dir: String::new(),
             internal: Vec::new(),
             paused: BTreeSet::new(),
             process,
         };
-        let dirs = server.plain("DescribeLogDirs {topics: null}");
+        let dirs = server.raw_request("DescribeLogDirs {topics: null}");
         server.log_dir = dirs["results"][0]["log_dir"]
             .as_str()
             .unwrap_or_default()
@@ -130,31 +138,31 @@ impl Server {
         let begun = Instant::now();
         while server.brokers.len() < brokers {
             assert!(
-                begun.elapsed() < MEET_WITHIN,
+                begun.elapsed() < CLUSTER_FORMATION_TIMEOUT,
                 "only the brokers {:?} of {brokers} have met",
                 server.brokers
             );
-            let cluster = server.plain("DescribeCluster");
+            let cluster = server.raw_request("DescribeCluster");
             for broker in cluster["brokers"].as_array().into_iter().flatten() {
                 let id = broker["broker_id"].as_i64().unwrap_or_default();
                 let address = format!("127.0.0.1:{}", broker["port"]);
                 server.brokers.insert(id, address);
             }
         }
-        server.forget();
+        server.reset();
         server
     }
 
-    /// Begins a sequence: no connection and no name is left.
-    pub fn forget(&mut self) {
+    /// Starts a new sequence by dropping all connections and placeholders.
+    pub fn reset(&mut self) {
         self.connections.clear();
-        self.names = Names::new(&self.log_dir);
-        self.names.know(&self.internal);
+        self.placeholders = Placeholders::new(&self.log_dir);
+        self.placeholders.add_known(&self.internal);
     }
 
-    /// Has the ids of internal topics count for nothing where others are numbered.
+    /// Gives the ids of internal topics fixed placeholders, so that they do not affect the numbering of other ids.
     pub fn learn_internal_topics(&mut self) {
-        let told = self.plain("Metadata {topics: null}");
+        let told = self.raw_request("Metadata {topics: null}");
         let topics = told["topics"].as_array().into_iter().flatten();
         let internal = topics.filter(|topic| topic["is_internal"] == true);
         let text = |field: &Value| field.as_str().unwrap_or_default().to_owned();
@@ -168,16 +176,16 @@ impl Server {
             .collect();
     }
 
-    /// Asks something that is no part of a sequence; ids are the server's own.
-    pub fn plain(&mut self, request: &str) -> Value {
+    /// Sends a request outside any sequence, without placeholders.
+    pub fn raw_request(&mut self, request: &str) -> Value {
         let request = crate::sequence::request(request);
-        self.ask("judge", &request)
+        self.call("judge", &request)
     }
 
-    /// The same to one of its brokers.
-    pub fn plain_at(&mut self, broker: i64, request: &str) -> Value {
+    /// Like [`Self::raw_request`], to a given broker.
+    pub fn raw_request_to(&mut self, broker: i64, request: &str) -> Value {
         let request = crate::sequence::request(request);
-        self.ask(&format!("judge{broker}"), &request)
+        self.call(&format!("judge{broker}"), &request)
     }
 
     pub fn pause(&mut self, broker: i64) {
@@ -201,21 +209,21 @@ impl Server {
         self.brokers.keys().copied().collect()
     }
 
-    /// Sends a request and waits for the answer.
-    pub fn ask(&mut self, client: &str, request: &Request) -> Value {
+    /// Sends a request and waits for the response.
+    pub fn call(&mut self, client: &str, request: &SequenceRequest) -> Value {
         let sent = self.send(client, request);
-        self.answer(client, sent)
+        self.response_after(client, sent)
     }
 
-    /// Waits for the answer to a request that was `sent`.
-    pub fn answer(&mut self, client: &str, sent: io::Result<()>) -> Value {
+    /// Waits for the response to a request that was `sent`.
+    pub fn response_after(&mut self, client: &str, sent: io::Result<()>) -> Value {
         match sent {
-            Ok(()) => self.take(client),
+            Ok(()) => self.receive(client),
             Err(_) => json!({ "connection": "closed" }),
         }
     }
 
-    pub fn send(&mut self, client: &str, request: &Request) -> io::Result<()> {
+    pub fn send(&mut self, client: &str, request: &SequenceRequest) -> io::Result<()> {
         if !self.connections.contains_key(client) {
             // `b3` asks broker 3.
             let asked = client.trim_start_matches(|c: char| !c.is_ascii_digit());
@@ -223,14 +231,14 @@ impl Server {
             let address = self.brokers.get(&broker).ok_or(io::ErrorKind::NotFound)?;
             let stream = TcpStream::connect(address)?;
             stream.set_nodelay(true)?;
-            let connection = Connection {
+            let connection = ClientConnection {
                 stream,
                 correlation: 0,
-                asked: None,
+                pending: None,
             };
             self.connections.insert(client.to_owned(), connection);
         }
-        let body = self.names.fill_in(&request.body);
+        let body = self.placeholders.fill_in(&request.body);
         let connection = self.connections.get_mut(client).expect("it is there");
         connection.correlation += 1;
         let frame = protocol::request(
@@ -240,22 +248,26 @@ impl Server {
             client,
             &body,
         );
-        connection.asked = Some(request.clone());
+        connection.pending = Some(request.clone());
         connection.stream.write_all(&frame)
     }
 
-    /// Waits for the answer to what this client sent last.
-    pub fn take(&mut self, client: &str) -> Value {
+    /// Waits for the response to this client's last request.
+    pub fn receive(&mut self, client: &str) -> Value {
         let connection = self.connections.get_mut(client);
         let Some((connection, request)) =
-            connection.and_then(|c| c.asked.take().map(|asked| (c, asked)))
+            connection.and_then(|c| c.pending.take().map(|asked| (c, asked)))
         else {
             return json!({ "connection": "nothing was asked" });
         };
         let none_is_due = request.api.name == "Produce" && request.body["acks"] == 0;
-        let patience = if none_is_due { NONE_IS_DUE } else { PATIENCE };
-        match connection.read(patience) {
-            Ok(frame) => protocol::answer(request.api, request.version, frame),
+        let timeout = if none_is_due {
+            NO_RESPONSE_WAIT
+        } else {
+            RESPONSE_TIMEOUT
+        };
+        match connection.read(timeout) {
+            Ok(frame) => protocol::decode_response(request.api, request.version, frame),
             Err(error) => {
                 let quiet =
                     [io::ErrorKind::WouldBlock, io::ErrorKind::TimedOut].contains(&error.kind());
@@ -268,9 +280,9 @@ impl Server {
     }
 }
 
-impl Connection {
-    fn read(&mut self, patience: Duration) -> io::Result<Vec<u8>> {
-        self.stream.set_read_timeout(Some(patience))?;
+impl ClientConnection {
+    fn read(&mut self, timeout: Duration) -> io::Result<Vec<u8>> {
+        self.stream.set_read_timeout(Some(timeout))?;
         let mut length = [0; 4];
         self.stream.read_exact(&mut length)?;
         let length = u32::from_be_bytes(length) as usize;
@@ -286,17 +298,17 @@ impl Connection {
     }
 }
 
-impl Process {
+impl ClusterProcess {
     /// Runs a `ctl` command on klar's broker, or sends a signal to the process of Apache Kafka's.
     fn signal(&self, broker: i64, command: &str, signal: &str) {
         let done = match self {
-            Process::Apache(apache) => {
+            ClusterProcess::Apache(apache) => {
                 let mut pids = (1..).zip(apache.pids());
                 let (_, pid) = pids.find(|(id, _)| *id == broker).expect("a broker's id");
                 let kill = format!("kill -{signal} {pid}");
                 Command::new("bash").args(["-c", &kill]).output()
             }
-            Process::Klar { dir, .. } => Command::new(klar_program())
+            ClusterProcess::Klar { dir, .. } => Command::new(klar_program())
                 .args(["ctl", command, &broker.to_string(), "--data-dir"])
                 .arg(dir)
                 .output(),
@@ -310,9 +322,9 @@ fn klar_program() -> OsString {
     std::env::var_os("KLAR_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_klar").into())
 }
 
-impl Drop for Process {
+impl Drop for ClusterProcess {
     fn drop(&mut self) {
-        if let Process::Klar { child, .. } = self {
+        if let ClusterProcess::Klar { child, .. } = self {
             drop(child.stdin.take());
             let _ = child.wait();
         }

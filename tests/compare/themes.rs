@@ -1,38 +1,38 @@
 //! The themes of random sequences: which APIs they ask, and which values each field may hold.
 
 /// A field or the entity it names, its usual values, and values that are odd or wrong.
-pub type Values = (
+pub type FieldValues = (
     &'static str,
     &'static [&'static str],
     &'static [&'static str],
 );
 
 /// One kind of sequence.
-pub struct Theme {
-    pub begins: &'static [&'static str],
+pub struct SequenceTheme {
+    pub opening_steps: &'static [&'static str],
     /// APIs and how often each is asked.
     pub apis: &'static [(&'static str, usize)],
     /// Values that override those of `VALUES`.
-    pub values: &'static [Values],
+    pub values: &'static [FieldValues],
 }
 
 const T: &str = "CreateTopics {topics: [{name: t, num_partitions: 2, replication_factor: 1}]}";
-pub const THEMES: &[Theme] = &[
-    Theme {
-        begins: &[T],
+pub const THEMES: &[SequenceTheme] = &[
+    SequenceTheme {
+        opening_steps: &[T],
         apis: APIS,
         values: &[],
     },
-    Theme {
-        begins: &[
+    SequenceTheme {
+        opening_steps: &[
             T,
             "InitProducerId {transactional_id: txn#1, transaction_timeout_ms: 60000}",
         ],
         apis: APIS_OF_TRANSACTIONS,
         values: VALUES_OF_TRANSACTIONS,
     },
-    Theme {
-        begins: &[
+    SequenceTheme {
+        opening_steps: &[
             T,
             "JoinGroup v3 {group_id: g, session_timeout_ms: 30000, rebalance_timeout_ms: 400, protocol_type: consumer, \
              protocols: [{name: range, metadata: {ConsumerProtocolSubscription: {topics: [t]}}}]}",
@@ -41,8 +41,8 @@ pub const THEMES: &[Theme] = &[
         apis: APIS_OF_GROUPS,
         values: VALUES_OF_CLASSIC_GROUPS,
     },
-    Theme {
-        begins: &[
+    SequenceTheme {
+        opening_steps: &[
             T,
             // Apache Kafka's coordinator learns of a topic after Metadata shows it, but before Metadata shows the next one.
             "CreateTopics {topics: [{name: next, num_partitions: 1, replication_factor: 1}]}",
@@ -68,7 +68,7 @@ const APIS_OF_GROUPS: &[(&str, usize)] = &[
 ];
 
 /// One group, so that most requests find its member.
-const VALUES_OF_CLASSIC_GROUPS: &[Values] = &[
+const VALUES_OF_CLASSIC_GROUPS: &[FieldValues] = &[
     ("groupId", &["g"], &["h"]),
     ("topicName", &["t"], &["u"]),
     ("topic_id", &["id#1"], &["id#2"]),
@@ -93,7 +93,7 @@ const APIS_OF_CONSUMER_GROUPS: &[(&str, usize)] = &[
     ("DeleteGroups", 1),
 ];
 
-const VALUES_OF_CONSUMER_GROUPS: &[Values] = &[
+const VALUES_OF_CONSUMER_GROUPS: &[FieldValues] = &[
     ("groupId", &["g"], &["h"]),
     ("topicName", &["t"], &["u"]),
     ("topic_id", &["id#1"], &["id#3"]),
@@ -128,7 +128,7 @@ const APIS_OF_TRANSACTIONS: &[(&str, usize)] = &[
 ];
 
 /// One producer, so that most requests belong to its transactions.
-const VALUES_OF_TRANSACTIONS: &[Values] = &[
+const VALUES_OF_TRANSACTIONS: &[FieldValues] = &[
     ("transactionalId", &["txn#1"], &["txn#2", "null", "\"\""]),
     (
         "producer_id",
@@ -226,7 +226,7 @@ const APIS: &[(&str, usize)] = &[
 ];
 
 /// What a field may hold: usual values, and values that are odd or wrong.
-pub const VALUES: &[Values] = &[
+pub const VALUES: &[FieldValues] = &[
     ("name", &["range"], &["sticky"]),
     (
         "topicName",

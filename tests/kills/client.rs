@@ -1,4 +1,4 @@
-//! A blocking client that knows when an answer did not come: that is the point here.
+//! A blocking client that reports when a response did not arrive, which is what these tests need to know.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -16,7 +16,7 @@ use klar_wire::messages::produce::{
 };
 use klar_wire::records::{BatchBuilder, batches};
 use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, Reader, Writer, response};
+use klar_wire::{ApiKey, WireReader, WireWriter, response};
 
 const TOPIC: &str = "numbers";
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -49,13 +49,13 @@ impl Client {
     }
 
     /// Sends a request and reads the frame of its response.
-    fn ask(
+    fn request(
         &mut self,
         key: ApiKey,
         version: i16,
-        encode: impl FnOnce(&mut Writer),
-    ) -> io::Result<Reader> {
-        let mut writer = Writer::new();
+        encode: impl FnOnce(&mut WireWriter),
+    ) -> io::Result<WireReader> {
+        let mut writer = WireWriter::new();
         let header = RequestHeader {
             api_key: key,
             api_version: version,
@@ -71,7 +71,7 @@ impl Client {
         self.stream.read_exact(&mut size)?;
         let mut frame = vec![0; u32::from_be_bytes(size) as usize];
         self.stream.read_exact(&mut frame)?;
-        let mut reader = Reader::new(Bytes::from(frame));
+        let mut reader = WireReader::new(Bytes::from(frame));
         response::decode_header(&mut reader, key, version).unwrap();
         Ok(reader)
     }
@@ -88,9 +88,9 @@ impl Client {
             timeout_ms: 30_000,
             ..Default::default()
         };
-        let encode = |writer: &mut Writer| request.encode(writer, CREATE_TOPICS).unwrap();
+        let encode = |writer: &mut WireWriter| request.encode(writer, CREATE_TOPICS).unwrap();
         let mut reader = self
-            .ask(ApiKey::CreateTopics, CREATE_TOPICS, encode)
+            .request(ApiKey::CreateTopics, CREATE_TOPICS, encode)
             .unwrap();
         let answer = CreateTopicsResponse::decode(&mut reader, CREATE_TOPICS).unwrap();
         assert_eq!(answer.topics[0].error_code, 0, "CreateTopics");
@@ -102,17 +102,16 @@ impl Client {
             transaction_timeout_ms: 60_000,
             ..Default::default()
         };
-        let encode = |writer: &mut Writer| request.encode(writer, INIT_PRODUCER_ID).unwrap();
+        let encode = |writer: &mut WireWriter| request.encode(writer, INIT_PRODUCER_ID).unwrap();
         let mut reader = self
-            .ask(ApiKey::InitProducerId, INIT_PRODUCER_ID, encode)
+            .request(ApiKey::InitProducerId, INIT_PRODUCER_ID, encode)
             .unwrap();
         let answer = InitProducerIdResponse::decode(&mut reader, INIT_PRODUCER_ID).unwrap();
         assert_eq!(answer.error_code, 0, "InitProducerId");
         answer.producer_id
     }
 
-    /// Sends the numbers from `first` on as one batch; the offset the broker says they have. An error when no
-    /// answer came.
+    /// Sends the numbers from `first` on as one batch, and returns their offset. It fails if no response arrives.
     pub fn produce(
         &mut self,
         partition: i32,
@@ -141,8 +140,8 @@ impl Client {
             timeout_ms: 30_000,
             topic_data: vec![topic],
         };
-        let encode = |writer: &mut Writer| request.encode(writer, PRODUCE).unwrap();
-        let mut reader = self.ask(ApiKey::Produce, PRODUCE, encode)?;
+        let encode = |writer: &mut WireWriter| request.encode(writer, PRODUCE).unwrap();
+        let mut reader = self.request(ApiKey::Produce, PRODUCE, encode)?;
         let answer = ProduceResponse::decode(&mut reader, PRODUCE).unwrap();
         let answer = &answer.responses[0].partition_responses[0];
         if answer.error_code == DUPLICATE {
@@ -178,8 +177,8 @@ impl Client {
             topics: vec![topic],
             ..FetchRequest::default()
         };
-        let encode = |writer: &mut Writer| request.encode(writer, FETCH).unwrap();
-        let mut reader = self.ask(ApiKey::Fetch, FETCH, encode).unwrap();
+        let encode = |writer: &mut WireWriter| request.encode(writer, FETCH).unwrap();
+        let mut reader = self.request(ApiKey::Fetch, FETCH, encode).unwrap();
         let answer = FetchResponse::decode(&mut reader, FETCH).unwrap();
         let partition = &answer.responses[0].partitions[0];
         assert_eq!(partition.error_code, 0, "Fetch from {from}");

@@ -18,8 +18,8 @@ use server::Server;
 
 const KILLS: usize = 200;
 const PARTITIONS: i32 = 3;
-/// Longest a broker lives after it is ready, and one of so many is killed before it is.
-const LIFE: Duration = Duration::from_millis(60);
+/// The longest time that a broker lives after it is ready. One in `KILLED_WHILE_STARTING` is killed before it is ready.
+const MAX_LIFETIME: Duration = Duration::from_millis(60);
 const KILLED_WHILE_STARTING: u64 = 5;
 /// Numbers read again after each kill, below the last acknowledged one.
 const READ_AGAIN: u64 = 200;
@@ -38,19 +38,19 @@ impl Random {
     }
 }
 
-/// What one writing client knows.
-struct Writer {
+/// The state of one producer.
+struct NumberProducer {
     partition: i32,
     producer_id: i64,
     /// Numbers below this were acknowledged; the next batch begins here.
     acked: u64,
-    /// How many numbers the batch without an answer holds.
+    /// How many numbers the unacknowledged batch holds.
     pending: Option<u64>,
     random: Random,
 }
 
-impl Writer {
-    /// Writes until the broker is gone; answers how many batches were acknowledged.
+impl NumberProducer {
+    /// Produces until the broker is dead, and returns how many batches were acknowledged.
     fn run(&mut self, bootstrap: &str) -> u64 {
         let Ok(mut client) = Client::connect(bootstrap) else {
             return 0;
@@ -75,7 +75,7 @@ impl Writer {
         }
     }
 
-    /// Everything from `from` on is the number of its offset, and reaches what was acknowledged.
+    /// Checks that from `from` on each offset holds its own number, up to at least what was acknowledged.
     fn verify(&self, bootstrap: &str, from: u64) {
         let mut client = Client::connect(bootstrap).unwrap();
         let mut next = from;
@@ -118,28 +118,28 @@ fn kills_lose_nothing_acknowledged() {
     let mut random = Random(seed);
     let dir = tempfile::tempdir().unwrap();
     let mut server = Server::start(dir.path());
-    let mut writers = first_writers(&server.ready(), &mut random);
+    let mut producers = create_producers(&server.ready(), &mut random);
     let mut batches = 0;
     for kill in 0..KILLS {
         let while_starting = kill > 0 && random.next().is_multiple_of(KILLED_WHILE_STARTING);
-        let wait = Duration::from_micros(random.next() % LIFE.as_micros() as u64);
+        let wait = Duration::from_micros(random.next() % MAX_LIFETIME.as_micros() as u64);
         if while_starting {
             std::thread::sleep(wait);
             server.kill();
         } else {
             let bootstrap = server.ready();
-            for writer in &writers {
+            for writer in &producers {
                 writer.verify(&bootstrap, writer.acked.saturating_sub(READ_AGAIN));
             }
-            batches += write_until_killed(&mut writers, &bootstrap, server, wait);
+            batches += write_until_killed(&mut producers, &bootstrap, server, wait);
         }
         server = Server::start(dir.path());
     }
     let bootstrap = server.ready();
-    for writer in &writers {
+    for writer in &producers {
         writer.verify(&bootstrap, 0);
     }
-    let records: u64 = writers.iter().map(|writer| writer.acked).sum();
+    let records: u64 = producers.iter().map(|writer| writer.acked).sum();
     println!("{KILLS} kills, {batches} batches and {records} records acknowledged");
     assert!(
         batches > KILLS as u64,
@@ -148,10 +148,10 @@ fn kills_lose_nothing_acknowledged() {
     server.kill();
 }
 
-fn first_writers(bootstrap: &str, random: &mut Random) -> Vec<Writer> {
+fn create_producers(bootstrap: &str, random: &mut Random) -> Vec<NumberProducer> {
     let mut client = Client::connect(bootstrap).unwrap();
     client.create_topic(PARTITIONS);
-    let writer = |partition| Writer {
+    let writer = |partition| NumberProducer {
         partition,
         producer_id: client.init_producer_id(),
         acked: 0,
@@ -161,16 +161,16 @@ fn first_writers(bootstrap: &str, random: &mut Random) -> Vec<Writer> {
     (0..PARTITIONS).map(writer).collect()
 }
 
-/// All writers at once, and a kill in their midst.
+/// Runs all producers at once, and kills the broker in the middle.
 fn write_until_killed(
-    writers: &mut [Writer],
+    producers: &mut [NumberProducer],
     bootstrap: &str,
     server: Server,
     wait: Duration,
 ) -> u64 {
     let batches = Arc::new(AtomicU64::new(0));
     std::thread::scope(|scope| {
-        for writer in writers.iter_mut() {
+        for writer in producers.iter_mut() {
             let batches = batches.clone();
             scope.spawn(move || batches.fetch_add(writer.run(bootstrap), Ordering::Relaxed));
         }

@@ -7,13 +7,14 @@ use cbc::cipher::block_padding::Pkcs7;
 use cbc::cipher::{BlockCipherDecrypt, BlockModeDecrypt as _, InnerIvInit as _, KeyInit};
 use ring::{digest, pbkdf2};
 
-use super::{StoreError, utf16};
-use crate::der::{Der, Malformed, OCTETS};
+use super::{KeyStoreError, utf16};
+use crate::der::{DerReader, MalformedDer, OCTETS};
 
 /// Java has the same limit. A fuzzer would take that many iterations for a hang, so it gets no more than keytool writes.
 #[allow(unexpected_cfgs, reason = "tests/fuzz sets it")]
 const MAX_ITERATIONS: u32 = if cfg!(fuzzing) { 10_000 } else { 5_000_000 };
-const UNUSUAL: StoreError = StoreError::Unsupported("an unusual kind of encryption");
+const UNSUPPORTED_ENCRYPTION: KeyStoreError =
+    KeyStoreError::Unsupported("an unusual kind of encryption");
 
 const PBES2: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x05\x0d";
 const PBKDF2: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x05\x0c";
@@ -25,105 +26,109 @@ const HMAC_SHA256: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x02\x09";
 const HMAC_SHA384: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x02\x0a";
 const HMAC_SHA512: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x02\x0b";
 
-type Decrypt = fn(&Key, &[u8]) -> Option<Vec<u8>>;
+type DecryptFn = fn(&DerivedKey, &[u8]) -> Option<Vec<u8>>;
 
-/// OpenSSL's name, the object identifier, the bytes of the key, and the cipher.
+/// Each entry has OpenSSL's name, the object identifier, the key length in bytes, and the decryption function.
 #[rustfmt::skip]
-const CIPHERS: [(&str, &[u8], usize, Decrypt); 4] = [
-    ("AES-128-CBC", b"\x60\x86\x48\x01\x65\x03\x04\x01\x02", 16, with::<aes::Aes128>),
-    ("AES-192-CBC", b"\x60\x86\x48\x01\x65\x03\x04\x01\x16", 24, with::<aes::Aes192>),
-    ("AES-256-CBC", b"\x60\x86\x48\x01\x65\x03\x04\x01\x2a", 32, with::<aes::Aes256>),
-    ("DES-EDE3-CBC", b"\x2a\x86\x48\x86\xf7\x0d\x03\x07", 24, with::<des::TdesEde3>),
+const CIPHERS: [(&str, &[u8], usize, DecryptFn); 4] = [
+    ("AES-128-CBC", b"\x60\x86\x48\x01\x65\x03\x04\x01\x02", 16, decrypt_cbc::<aes::Aes128>),
+    ("AES-192-CBC", b"\x60\x86\x48\x01\x65\x03\x04\x01\x16", 24, decrypt_cbc::<aes::Aes192>),
+    ("AES-256-CBC", b"\x60\x86\x48\x01\x65\x03\x04\x01\x2a", 32, decrypt_cbc::<aes::Aes256>),
+    ("DES-EDE3-CBC", b"\x2a\x86\x48\x86\xf7\x0d\x03\x07", 24, decrypt_cbc::<des::TdesEde3>),
 ];
 
-/// Opens an EncryptedPrivateKeyInfo.
-pub fn pkcs8(mut encrypted: Der, password: &str) -> Result<Vec<u8>, StoreError> {
+/// Decrypts an EncryptedPrivateKeyInfo.
+pub fn pkcs8(mut encrypted: DerReader, password: &str) -> Result<Vec<u8>, KeyStoreError> {
     let mut fields = encrypted.sequence()?;
-    let key = Key::derive(&mut fields, password)?;
+    let key = DerivedKey::derive(&mut fields, password)?;
     key.open(fields.take(OCTETS)?)
-        .ok_or(StoreError::KeyPassword)
+        .ok_or(KeyStoreError::KeyPassword)
 }
 
-/// Opens a PEM key with a `DEK-Info` header.
+/// Decrypts a PEM key with a `DEK-Info` header.
 pub fn traditional(
     cipher: &str,
     iv: &[u8],
     encrypted: &[u8],
     password: &str,
-) -> Result<Vec<u8>, StoreError> {
+) -> Result<Vec<u8>, KeyStoreError> {
     let cipher = CIPHERS.into_iter().find(|row| row.0 == cipher);
-    let (_, _, length, decrypt) = cipher.ok_or(UNUSUAL)?;
-    let salted = [password.as_bytes(), iv.get(..8).ok_or(Malformed)?].concat();
+    let (_, _, length, decrypt) = cipher.ok_or(UNSUPPORTED_ENCRYPTION)?;
+    let salted = [password.as_bytes(), iv.get(..8).ok_or(MalformedDer)?].concat();
     let first = md5::compute(&salted).0;
     let second = md5::compute([&first[..], &salted].concat()).0;
-    let key = Key {
+    let key = DerivedKey {
         decrypt,
         bytes: [first, second].concat()[..length].to_vec(),
         iv: iv.to_vec(),
     };
-    key.open(encrypted).ok_or(StoreError::KeyPassword)
+    key.open(encrypted).ok_or(KeyStoreError::KeyPassword)
 }
 
-/// A cipher with the key that a password gave.
-pub struct Key {
-    decrypt: Decrypt,
+/// A cipher with a key derived from a password.
+pub struct DerivedKey {
+    decrypt: DecryptFn,
     bytes: Vec<u8>,
     iv: Vec<u8>,
 }
 
-impl Key {
+impl DerivedKey {
     /// Reads the next value, an AlgorithmIdentifier.
-    pub fn derive(fields: &mut Der, password: &str) -> Result<Key, StoreError> {
-        let (scheme, mut parameters) = fields.identified()?;
+    pub fn derive(fields: &mut DerReader, password: &str) -> Result<DerivedKey, KeyStoreError> {
+        let (scheme, mut parameters) = fields.sequence_with_oid()?;
         let mut parameters = parameters.sequence()?;
-        let (length, decrypt): (usize, Decrypt) = match scheme {
-            PBES2 => return Key::pbes2(parameters, password),
-            SHA1_3DES => (24, with::<des::TdesEde3>),
-            SHA1_RC2_128 => (16, with::<rc2::Rc2>),
-            SHA1_RC2_40 => (5, with::<rc2::Rc2>),
-            _ => return Err(UNUSUAL),
+        let (length, decrypt): (usize, DecryptFn) = match scheme {
+            PBES2 => return DerivedKey::pbes2(parameters, password),
+            SHA1_3DES => (24, decrypt_cbc::<des::TdesEde3>),
+            SHA1_RC2_128 => (16, decrypt_cbc::<rc2::Rc2>),
+            SHA1_RC2_40 => (5, decrypt_cbc::<rc2::Rc2>),
+            _ => return Err(UNSUPPORTED_ENCRYPTION),
         };
-        let derivation = Derivation::read(&mut parameters)?;
+        let derivation = KeyDerivation::read(&mut parameters)?;
         let sha1 = &digest::SHA1_FOR_LEGACY_USE_ONLY;
-        Ok(Key {
+        Ok(DerivedKey {
             decrypt,
-            bytes: derivation.pkcs12(sha1, password, Purpose::Key, length),
-            iv: derivation.pkcs12(sha1, password, Purpose::Iv, 8),
+            bytes: derivation.pkcs12(sha1, password, DerivationPurpose::Key, length),
+            iv: derivation.pkcs12(sha1, password, DerivationPurpose::Iv, 8),
         })
     }
 
-    fn pbes2(mut parameters: Der, password: &str) -> Result<Key, StoreError> {
-        let (PBKDF2, mut fields) = parameters.identified()? else {
-            return Err(UNUSUAL);
+    fn pbes2(mut parameters: DerReader, password: &str) -> Result<DerivedKey, KeyStoreError> {
+        let (PBKDF2, mut fields) = parameters.sequence_with_oid()? else {
+            return Err(UNSUPPORTED_ENCRYPTION);
         };
         let mut fields = fields.sequence()?;
-        let Derivation { salt, iterations } = Derivation::read(&mut fields)?;
+        let KeyDerivation { salt, iterations } = KeyDerivation::read(&mut fields)?;
         let _optional_key_length = fields.number();
-        let hash = match fields.identified().map_or(HMAC_SHA1, |(id, _)| id) {
+        let hash = match fields.sequence_with_oid().map_or(HMAC_SHA1, |(id, _)| id) {
             HMAC_SHA1 => pbkdf2::PBKDF2_HMAC_SHA1,
             HMAC_SHA256 => pbkdf2::PBKDF2_HMAC_SHA256,
             HMAC_SHA384 => pbkdf2::PBKDF2_HMAC_SHA384,
             HMAC_SHA512 => pbkdf2::PBKDF2_HMAC_SHA512,
-            _ => return Err(UNUSUAL),
+            _ => return Err(UNSUPPORTED_ENCRYPTION),
         };
-        let (cipher, mut iv) = parameters.identified()?;
+        let (cipher, mut iv) = parameters.sequence_with_oid()?;
         let cipher = CIPHERS.into_iter().find(|row| row.1 == cipher);
-        let (_, _, length, decrypt) = cipher.ok_or(UNUSUAL)?;
+        let (_, _, length, decrypt) = cipher.ok_or(UNSUPPORTED_ENCRYPTION)?;
         let mut bytes = vec![0; length];
         pbkdf2::derive(hash, iterations, salt, password.as_bytes(), &mut bytes);
         let iv = iv.take(OCTETS)?.to_vec();
-        Ok(Key { decrypt, bytes, iv })
+        Ok(DerivedKey { decrypt, bytes, iv })
     }
 
-    /// `None` if the password was wrong. The padding alone fits one time in 256, so the content must be one value, too.
+    /// Decrypts, or returns `None` if the password was wrong. The padding alone is valid by chance one time in 256, so
+    /// the content must also be a single DER value.
     pub fn open(&self, encrypted: &[u8]) -> Option<Vec<u8>> {
         let plain = (self.decrypt)(self, encrypted)?;
-        let mut values = Der(&plain);
+        let mut values = DerReader(&plain);
         (values.sequence().is_ok() && values.is_empty()).then_some(plain)
     }
 }
 
-fn with<Cipher: BlockCipherDecrypt + KeyInit>(key: &Key, encrypted: &[u8]) -> Option<Vec<u8>> {
+fn decrypt_cbc<Cipher: BlockCipherDecrypt + KeyInit>(
+    key: &DerivedKey,
+    encrypted: &[u8],
+) -> Option<Vec<u8>> {
     let cipher = Cipher::new_from_slice(&key.bytes).ok()?;
     let mode = cbc::Decryptor::inner_iv_slice_init(cipher, &key.iv).ok()?;
     mode.decrypt_padded_vec::<Pkcs7>(encrypted).ok()
@@ -131,20 +136,20 @@ fn with<Cipher: BlockCipherDecrypt + KeyInit>(key: &Key, encrypted: &[u8]) -> Op
 
 /// What PKCS12 derives bytes for.
 #[derive(Clone, Copy)]
-pub enum Purpose {
+pub enum DerivationPurpose {
     Key = 1,
     Iv = 2,
     Mac = 3,
 }
 
-/// How a password is stretched.
-pub struct Derivation<'a> {
+/// The parameters for stretching a password.
+pub struct KeyDerivation<'a> {
     salt: &'a [u8],
     iterations: NonZeroU32,
 }
 
-impl<'a> Derivation<'a> {
-    pub fn read(fields: &mut Der<'a>) -> Result<Derivation<'a>, StoreError> {
+impl<'a> KeyDerivation<'a> {
+    pub fn read(fields: &mut DerReader<'a>) -> Result<KeyDerivation<'a>, KeyStoreError> {
         let salt = fields.take(OCTETS)?;
         let iterations = if fields.is_empty() {
             1
@@ -152,10 +157,10 @@ impl<'a> Derivation<'a> {
             fields.number()?
         };
         if iterations > MAX_ITERATIONS {
-            return Err(StoreError::Unsupported("too many iterations"));
+            return Err(KeyStoreError::Unsupported("too many iterations"));
         }
-        let iterations = NonZeroU32::new(iterations).ok_or(Malformed)?;
-        Ok(Derivation { salt, iterations })
+        let iterations = NonZeroU32::new(iterations).ok_or(MalformedDer)?;
+        Ok(KeyDerivation { salt, iterations })
     }
 
     /// RFC 7292, appendix B.2.
@@ -163,7 +168,7 @@ impl<'a> Derivation<'a> {
         &self,
         hash: &'static digest::Algorithm,
         password: &str,
-        purpose: Purpose,
+        purpose: DerivationPurpose,
         length: usize,
     ) -> Vec<u8> {
         let block = hash.block_len();

@@ -9,66 +9,69 @@ mod pkcs12;
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::certificate::Certificate;
-use super::der::{Der, Malformed, SEQUENCE};
+use super::certificate::ParsedX509;
+use super::der::{DerReader, MalformedDer, SEQUENCE};
 use super::properties;
 
 #[derive(Default)]
-pub struct Store {
+pub struct KeyStoreContents {
     pub certificates: Vec<CertificateDer<'static>>,
     pub keys: Vec<PrivateKeyDer<'static>>,
 }
 
 /// The passwords to read a store with.
 #[derive(Clone, Copy, Default)]
-pub struct Unlock<'a> {
+pub struct StorePasswords<'a> {
     pub store: Option<&'a str>,
     /// `None` skips the private keys.
     pub keys: Option<&'a str>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StoreError {
-    /// It is missing or wrong.
+pub enum KeyStoreError {
+    /// The store's password is missing or wrong.
     StorePassword,
     KeyPassword,
     Unsupported(&'static str),
     Malformed,
 }
 
-impl From<Malformed> for StoreError {
-    fn from(_: Malformed) -> StoreError {
-        StoreError::Malformed
+impl From<MalformedDer> for KeyStoreError {
+    fn from(_: MalformedDer) -> KeyStoreError {
+        KeyStoreError::Malformed
     }
 }
 
-impl Store {
-    pub fn read(bytes: &[u8], unlock: Unlock) -> Result<Store, StoreError> {
-        let mut store = Store::default();
+impl KeyStoreContents {
+    pub fn read(
+        bytes: &[u8],
+        passwords: StorePasswords,
+    ) -> Result<KeyStoreContents, KeyStoreError> {
+        let mut store = KeyStoreContents::default();
         match bytes {
-            [0xfe, 0xed, 0xfe, 0xed, ..] => jks::read(bytes, unlock, &mut store)?,
-            [0xce, 0xce, 0xce, 0xce, ..] => return Err(StoreError::Unsupported("JCEKS")),
-            [SEQUENCE, 0x80, ..] => return Err(StoreError::Unsupported("BER encoding")),
-            [SEQUENCE, 0x81..=0x84, ..] if Der(bytes).sequence().is_err() => {
-                return Err(StoreError::Malformed);
+            [0xfe, 0xed, 0xfe, 0xed, ..] => jks::read(bytes, passwords, &mut store)?,
+            [0xce, 0xce, 0xce, 0xce, ..] => return Err(KeyStoreError::Unsupported("JCEKS")),
+            [SEQUENCE, 0x80, ..] => return Err(KeyStoreError::Unsupported("BER encoding")),
+            [SEQUENCE, 0x81..=0x84, ..] if DerReader(bytes).sequence().is_err() => {
+                return Err(KeyStoreError::Malformed);
             }
-            _ if Certificate::parse(bytes).is_ok() => store.add_certificate(bytes)?,
-            _ if pkcs12::is_one(bytes) => pkcs12::read(bytes, unlock, &mut store)?,
+            _ if ParsedX509::parse(bytes).is_ok() => store.add_certificate(bytes)?,
+            _ if pkcs12::is_pkcs12(bytes) => pkcs12::read(bytes, passwords, &mut store)?,
             _ if PrivateKeyDer::try_from(bytes).is_ok() => store.add_key(bytes.to_vec())?,
-            _ => pem::read(&properties::decode(bytes), unlock, &mut store)?,
+            _ => pem::read(&properties::decode(bytes), passwords, &mut store)?,
         }
         Ok(store)
     }
 
-    fn add_certificate(&mut self, der: &[u8]) -> Result<(), Malformed> {
-        // OpenSSL's trusted certificates have more behind the certificate.
-        let der = Der(der).whole(SEQUENCE)?;
+    fn add_certificate(&mut self, der: &[u8]) -> Result<(), MalformedDer> {
+        // OpenSSL's trusted certificates have extra data after the certificate.
+        let der = DerReader(der).take_encoded(SEQUENCE)?;
         self.certificates.push(der.to_vec().into());
         Ok(())
     }
 
-    fn add_key(&mut self, der: Vec<u8>) -> Result<(), Malformed> {
-        self.keys.push(der.try_into().map_err(|_| Malformed)?);
+    fn add_key(&mut self, der: Vec<u8>) -> Result<(), MalformedDer> {
+        self.keys.push(der.try_into().map_err(|_| MalformedDer)?);
         Ok(())
     }
 }

@@ -2,122 +2,122 @@
 
 use egui::Key;
 
-use super::{Action, Keys};
-use crate::input::focus::is_on_tiles;
+use super::{KeyShortcut, UiAction};
+use crate::input::focus::tiles_have_focus;
 use crate::query::fault_text;
-use crate::scene::Scene;
-use crate::state::{BrokerTab, ClusterTab, Selection};
+use crate::state::{BrokerTab, ClusterTab, SelectedItem};
+use crate::view_context::ViewContext;
 
 /// An action that shows a tab.
 macro_rules! tab {
     ($name:literal, $tab:expr) => {
-        Action {
+        UiAction {
             name: $name,
             group: "Cluster",
-            keys: None,
-            can: |scene| has_tab(scene, $tab),
-            run: |scene| scene.state.broker_tab = $tab,
+            shortcut: None,
+            is_enabled: |view| has_tab(view, $tab),
+            run: |view| view.state.broker_tab = $tab,
         }
     };
 }
 
-pub const ACTIONS: &[Action] = &[
-    Action {
+pub const ACTIONS: &[UiAction] = &[
+    UiAction {
         name: "Open this broker",
         group: "Cluster",
-        keys: Some(Keys::plain(Key::Enter)),
-        can: |scene| {
-            let selected = matches!(scene.state.selection, Selection::Broker(_));
-            // What has the keyboard takes Enter itself, a Kill button above all.
-            let free = scene.ctx.memory(|memory| memory.focused().is_none());
-            shows_all(scene) && selected && free
+        shortcut: Some(KeyShortcut::plain(Key::Enter)),
+        is_enabled: |view| {
+            let selected = matches!(view.state.selection, SelectedItem::Broker(_));
+            // A focused widget, above all a Kill button, handles Enter itself.
+            let free = view.ctx.memory(|memory| memory.focused().is_none());
+            shows_broker_diagram(view) && selected && free
         },
-        run: |scene| {
-            if let Selection::Broker(id) = scene.state.selection {
-                scene.state.open_broker(id);
+        run: |view| {
+            if let SelectedItem::Broker(id) = view.state.selection {
+                view.state.open_broker(id);
             }
         },
     },
-    Action {
+    UiAction {
         name: "Next broker",
         group: "Cluster",
-        keys: Some(Keys::plain(Key::ArrowDown)),
-        can: steps_brokers,
-        run: |scene| scene.state.row_step = 1,
+        shortcut: Some(KeyShortcut::plain(Key::ArrowDown)),
+        is_enabled: arrows_select_brokers,
+        run: |view| view.state.row_step = 1,
     },
-    Action {
+    UiAction {
         name: "Previous broker",
         group: "Cluster",
-        keys: Some(Keys::plain(Key::ArrowUp)),
-        can: steps_brokers,
-        run: |scene| scene.state.row_step = -1,
+        shortcut: Some(KeyShortcut::plain(Key::ArrowUp)),
+        is_enabled: arrows_select_brokers,
+        run: |view| view.state.row_step = -1,
     },
-    Action {
+    UiAction {
         name: "Copy what the fault did",
         group: "Cluster",
-        keys: Some(Keys::shift(Key::J)),
-        can: shows_fault,
+        shortcut: Some(KeyShortcut::shift(Key::J)),
+        is_enabled: shows_fault,
         run: copy_fault,
     },
-    Action {
+    UiAction {
         name: "Dismiss the fault's card",
         group: "Cluster",
-        keys: Some(Keys::plain(Key::D)),
-        can: shows_fault,
-        run: |scene| scene.state.fault_cards.dismiss(),
+        shortcut: Some(KeyShortcut::plain(Key::D)),
+        is_enabled: shows_fault,
+        run: |view| view.state.fault_cards.dismiss(),
     },
-    Action {
+    UiAction {
         name: "Next fault's card",
         group: "Cluster",
-        keys: Some(Keys::plain(Key::J)),
-        can: |scene| shows_fault(scene) && scene.state.fault_cards.count() > 1,
-        run: |scene| scene.state.fault_cards.show_next(),
+        shortcut: Some(KeyShortcut::plain(Key::J)),
+        is_enabled: |view| shows_fault(view) && view.state.fault_cards.count() > 1,
+        run: |view| view.state.fault_cards.show_next(),
     },
-    Action {
+    UiAction {
         name: "More or less of the fault's card",
         group: "Cluster",
-        keys: None,
-        can: shows_fault,
-        run: |scene| scene.state.fault_cards.open ^= true,
+        shortcut: None,
+        is_enabled: shows_fault,
+        run: |view| view.state.fault_cards.is_expanded ^= true,
     },
     tab!("Replicas tab", BrokerTab::Replicas),
     tab!("Settings tab", BrokerTab::Settings),
     tab!("Connections tab", BrokerTab::Connections),
     tab!("Files tab", BrokerTab::Files),
-    Action {
+    UiAction {
         name: "Log directories tab",
         group: "Cluster",
-        keys: None,
-        can: |scene| scene.is_remote() && scene.state.open_broker.is_some(),
-        run: |scene| scene.state.broker_tab = BrokerTab::Files,
+        shortcut: None,
+        is_enabled: |view| view.is_remote() && view.state.open_broker.is_some(),
+        run: |view| view.state.broker_tab = BrokerTab::Files,
     },
 ];
 
-/// The card of a fault is in sight.
-fn shows_fault(scene: &Scene<'_>) -> bool {
-    scene.state.open_broker.is_none() && scene.state.fault_cards.fault().is_some()
+/// Whether a fault card is visible.
+fn shows_fault(view: &ViewContext<'_>) -> bool {
+    view.state.open_broker.is_none() && view.state.fault_cards.fault().is_some()
 }
 
-/// Copies the story on the card in sight.
-pub fn copy_fault(scene: &mut Scene<'_>) {
-    if let Some(text) = scene.state.fault_cards.fault().map(fault_text::text) {
-        scene.copy(text, "What the fault did is copied");
+/// Copies the text of the visible fault card.
+pub fn copy_fault(view: &mut ViewContext<'_>) {
+    if let Some(text) = view.state.fault_cards.fault().map(fault_text::text) {
+        view.copy(text, "What the fault did is copied");
     }
 }
 
-/// The picture of all brokers is in sight, and there are some.
-fn shows_all(scene: &Scene<'_>) -> bool {
-    // A remote cluster's tables take the keys themselves.
-    let is_map = !scene.is_remote() || scene.state.cluster_tab == Some(ClusterTab::Map);
-    is_map && scene.state.open_broker.is_none() && !scene.picture.brokers.is_empty()
+/// Whether the diagram of all brokers is visible and has at least one broker.
+fn shows_broker_diagram(view: &ViewContext<'_>) -> bool {
+    // A remote cluster's tables handle the keys themselves.
+    let is_map = !view.is_remote() || view.state.cluster_tab == Some(ClusterTab::Map);
+    is_map && view.state.open_broker.is_none() && !view.snapshot.brokers.is_empty()
 }
 
-/// The arrow keys go from broker to broker, unless they go from tile to tile.
-fn steps_brokers(scene: &Scene<'_>) -> bool {
-    shows_all(scene) && !is_on_tiles(scene.ctx, scene.picture)
+/// Whether the arrow keys move between brokers rather than between replica tiles.
+fn arrows_select_brokers(view: &ViewContext<'_>) -> bool {
+    shows_broker_diagram(view) && !tiles_have_focus(view.ctx, view.snapshot)
 }
 
-fn has_tab(scene: &Scene<'_>, tab: BrokerTab) -> bool {
-    let is_there = !scene.is_remote() || matches!(tab, BrokerTab::Replicas | BrokerTab::Settings);
-    scene.state.open_broker.is_some() && is_there
+fn has_tab(view: &ViewContext<'_>, tab: BrokerTab) -> bool {
+    let is_there = !view.is_remote() || matches!(tab, BrokerTab::Replicas | BrokerTab::Settings);
+    view.state.open_broker.is_some() && is_there
 }

@@ -2,46 +2,50 @@
 
 use egui::Key;
 
-use super::{Action, Keys, keyed};
-use crate::scene::Scene;
-use crate::state::ClusterWish;
+use super::{KeyShortcut, UiAction, with_shortcut};
+use crate::state::ClusterListRequest;
+use crate::view_context::ViewContext;
 
 const GROUP: &str = "Clusters";
 
-pub const ACTIONS: &[Action] = &[
-    keyed(
+pub const ACTIONS: &[UiAction] = &[
+    with_shortcut(
         GROUP,
         "Open a cluster…",
-        Keys::command(Key::T),
-        |scene| !scene.state.clusters.is_empty(),
-        |scene| scene.state.cluster_wish = Some(ClusterWish::List),
+        KeyShortcut::command(Key::T),
+        |view| !view.state.clusters.is_empty(),
+        |view| view.state.cluster_request = Some(ClusterListRequest::List),
     ),
-    keyed(
+    with_shortcut(
         GROUP,
         "Next open cluster",
-        Keys::command(Key::J),
-        |scene| scene.state.clusters.len() > 1,
-        |scene| scene.state.cluster_wish = Some(ClusterWish::Next),
+        KeyShortcut::command(Key::J),
+        |view| view.state.clusters.len() > 1,
+        |view| view.state.cluster_request = Some(ClusterListRequest::Next),
     ),
-    Action {
+    UiAction {
         name: "Edit this cluster's connection…",
         group: GROUP,
-        keys: None,
-        can: |scene| other(scene).is_some(),
-        run: |scene| scene.state.cluster_wish = other(scene).map(ClusterWish::Edit),
+        shortcut: None,
+        is_enabled: |view| shown_remote_cluster(view).is_some(),
+        run: |view| {
+            view.state.cluster_request = shown_remote_cluster(view).map(ClusterListRequest::Edit)
+        },
     },
-    keyed(
+    with_shortcut(
         GROUP,
         "Close this cluster",
-        Keys::command(Key::W),
-        |scene| other(scene).is_some(),
-        |scene| scene.state.cluster_wish = other(scene).map(ClusterWish::Close),
+        KeyShortcut::command(Key::W),
+        |view| shown_remote_cluster(view).is_some(),
+        |view| {
+            view.state.cluster_request = shown_remote_cluster(view).map(ClusterListRequest::Close)
+        },
     ),
 ];
 
 /// The name of the shown cluster, unless it is klar's own.
-fn other(scene: &Scene<'_>) -> Option<String> {
-    let mut open = scene.state.clusters.iter();
-    let shown = open.find(|one| one.shown && !one.own)?;
+fn shown_remote_cluster(view: &ViewContext<'_>) -> Option<String> {
+    let mut open = view.state.clusters.iter();
+    let shown = open.find(|one| one.shown && !one.is_local)?;
     Some(shown.name.clone())
 }

@@ -1,69 +1,69 @@
-//! Actions on one of klar's own consumers.
+//! Actions on one of klar's built-in consumers.
 
 use klar_inspect::{Command, ConsumerSnapshot};
 
-use super::Action;
-use crate::query::consumers::{Act, acts, start};
-use crate::query::undo::{self, Undo};
-use crate::scene::Scene;
-use crate::state::Selection;
+use super::UiAction;
+use crate::query::consumers::{ConsumerAction, available_actions, start_command};
+use crate::query::undo::{self, UndoOffer};
+use crate::state::SelectedItem;
+use crate::view_context::ViewContext;
 
-/// Does it. Who crashes or leaves can be followed by another one with the same plan.
-pub fn perform(scene: &mut Scene<'_>, consumer: &ConsumerSnapshot, act: Act) {
+/// Executes the action. After a crash or a removal, undo starts another consumer with the same plan.
+pub fn perform(view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot, act: ConsumerAction) {
     let id = consumer.id;
-    let again = start(consumer.plan.clone(), consumer.isolation, 1);
+    let again = start_command(consumer.plan.clone(), consumer.isolation, 1);
     let (command, ends) = match act {
-        Act::Pause => (Command::PauseConsumer { id }, None),
-        Act::Resume => (Command::ResumeConsumer { id }, None),
-        Act::Crash => (Command::CrashConsumer { id }, Some("crashed")),
-        Act::Remove => (Command::StopConsumer { id }, Some("leaves")),
-        Act::Again => (again.clone(), None),
+        ConsumerAction::Pause => (Command::PauseConsumer { id }, None),
+        ConsumerAction::Resume => (Command::ResumeConsumer { id }, None),
+        ConsumerAction::Crash => (Command::CrashConsumer { id }, Some("crashed")),
+        ConsumerAction::Remove => (Command::StopConsumer { id }, Some("leaves")),
+        ConsumerAction::StartAgain => (again.clone(), None),
     };
-    if scene.send(command).is_some()
+    if view.send(command).is_some()
         && let Some(ends) = ends
     {
-        scene.state.undo = Some(Undo {
-            what: format!("Consumer {id} {ends}; undo starts another"),
+        view.state.undo = Some(UndoOffer {
+            description: format!("Consumer {id} {ends}; undo starts another"),
             command: again,
-            until: scene.wall.plus_ms(undo::CONSUMER_MS),
-            moved: Vec::new(),
+            expires_at: view.wall.plus_ms(undo::CONSUMER_MS),
+            reset_rows: Vec::new(),
         });
     }
 }
 
-/// The selected consumer: itself, or as a member of its group.
-pub fn selected(scene: &Scene<'_>) -> Option<ConsumerSnapshot> {
-    let picture = scene.picture;
-    let found = match &scene.state.selection {
-        Selection::Consumer(id) => picture.consumer(*id),
-        Selection::Member(group, member) => picture.own_member(group, member),
+/// The selected consumer, whether selected directly or as a member of its group.
+pub fn selected(view: &ViewContext<'_>) -> Option<ConsumerSnapshot> {
+    let snapshot = view.snapshot;
+    let found = match &view.state.selection {
+        SelectedItem::Consumer(id) => snapshot.consumer(*id),
+        SelectedItem::Member(group, member) => snapshot.own_member(group, member),
         _ => None,
     };
     found.cloned()
 }
 
-/// Something to do to the selected consumer.
-pub const fn act(
+/// Creates an action on the selected consumer.
+pub const fn consumer_action(
     name: &'static str,
-    can: fn(&Scene<'_>) -> bool,
-    run: fn(&mut Scene<'_>),
-) -> Action {
-    Action {
+    is_enabled: fn(&ViewContext<'_>) -> bool,
+    run: fn(&mut ViewContext<'_>),
+) -> UiAction {
+    UiAction {
         name,
         group: "Clients",
-        keys: None,
-        can,
+        shortcut: None,
+        is_enabled,
         run,
     }
 }
 
-pub fn has_act(scene: &Scene<'_>, act: Act) -> bool {
-    let one = selected(scene);
-    scene.abilities.produce && one.is_some_and(|one| acts(one.state).contains(&act))
+pub fn can_perform(view: &ViewContext<'_>, act: ConsumerAction) -> bool {
+    let one = selected(view);
+    view.abilities.produce && one.is_some_and(|one| available_actions(one.state).contains(&act))
 }
 
-pub fn do_act(scene: &mut Scene<'_>, act: Act) {
-    if let Some(consumer) = selected(scene) {
-        perform(scene, &consumer, act);
+pub fn perform_on_selected(view: &mut ViewContext<'_>, act: ConsumerAction) {
+    if let Some(consumer) = selected(view) {
+        perform(view, &consumer, act);
     }
 }

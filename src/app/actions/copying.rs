@@ -2,71 +2,75 @@
 
 use klar_inspect::CopyState;
 
-use super::Action;
-use super::transfers::topic;
-use crate::scene::Scene;
-use crate::state::{CopyLine, CopyStart, Dialog};
+use super::UiAction;
+use super::transfers::current_topic;
+use crate::state::{CopyDialogMode, CopyStatusLine, DialogKind};
+use crate::view_context::ViewContext;
 
 const GROUP: &str = "Copies between clusters";
 pub const MOVE: &str = "Move topics to another cluster";
 pub const SLICE: &str = "Bring a slice here";
 
-pub const ACTIONS: &[Action] = &[
-    Action {
+pub const ACTIONS: &[UiAction] = &[
+    UiAction {
         name: MOVE,
         group: GROUP,
-        keys: None,
-        can: can_copy,
-        run: |scene| open(scene, CopyStart::Move(own_topic(scene))),
+        shortcut: None,
+        is_enabled: can_copy,
+        run: |view| open(view, CopyDialogMode::Move(user_topic(view))),
     },
-    Action {
+    UiAction {
         name: SLICE,
         group: GROUP,
-        keys: None,
-        can: |scene| can_copy(scene) && own_topic(scene).is_some(),
-        run: |scene| scene.state.dialog = own_topic(scene).map(CopyStart::Slice).map(Dialog::Copy),
+        shortcut: None,
+        is_enabled: |view| can_copy(view) && user_topic(view).is_some(),
+        run: |view| {
+            view.state.dialog = user_topic(view)
+                .map(CopyDialogMode::Slice)
+                .map(DialogKind::Copy)
+        },
     },
-    Action {
+    UiAction {
         name: "Cancel the copy",
         group: GROUP,
-        keys: None,
-        can: |scene| newest(scene, CopyLine::is_running).is_some(),
-        run: |scene| {
-            if let Some(index) = newest(scene, CopyLine::is_running) {
-                scene.state.copies.lines[index].copying.cancel();
+        shortcut: None,
+        is_enabled: |view| newest_copy_where(view, CopyStatusLine::is_running).is_some(),
+        run: |view| {
+            if let Some(index) = newest_copy_where(view, CopyStatusLine::is_running) {
+                view.state.copies.lines[index].copying.cancel();
             }
         },
     },
-    Action {
+    UiAction {
         name: "Resume the copy",
         group: GROUP,
-        keys: None,
-        can: |scene| can_copy(scene) && newest(scene, is_unfinished).is_some(),
-        run: |scene| {
-            if let Some(index) = newest(scene, is_unfinished) {
-                open(scene, CopyStart::Resume(index));
+        shortcut: None,
+        is_enabled: |view| can_copy(view) && newest_copy_where(view, is_unfinished).is_some(),
+        run: |view| {
+            if let Some(index) = newest_copy_where(view, is_unfinished) {
+                open(view, CopyDialogMode::Resume(index));
             }
         },
     },
-    Action {
+    UiAction {
         name: "Close the outcomes of copies",
         group: GROUP,
-        keys: None,
-        can: |scene| newest(scene, |line| !line.is_running()).is_some(),
-        run: |scene| scene.state.copies.lines.retain(CopyLine::is_running),
+        shortcut: None,
+        is_enabled: |view| newest_copy_where(view, |line| !line.is_running()).is_some(),
+        run: |view| view.state.copies.lines.retain(CopyStatusLine::is_running),
     },
 ];
 
-pub fn can_copy(scene: &Scene<'_>) -> bool {
-    let state = &scene.state;
-    state.copies.data_dir.is_some() && scene.present.is_none() && !state.presenting.is_on
+pub fn can_copy(view: &ViewContext<'_>) -> bool {
+    let state = &view.state;
+    state.copies.data_dir.is_some() && view.present.is_none() && !state.presenter.is_on
 }
 
-pub fn open(scene: &mut Scene<'_>, start: CopyStart) {
-    scene.state.dialog = Some(Dialog::Copy(start));
+pub fn open(view: &mut ViewContext<'_>, start: CopyDialogMode) {
+    view.state.dialog = Some(DialogKind::Copy(start));
 }
 
-pub fn is_unfinished(line: &CopyLine) -> bool {
+pub fn is_unfinished(line: &CopyStatusLine) -> bool {
     matches!(
         *line.copying.state(),
         CopyState::Cancelled | CopyState::Failed(_)
@@ -74,10 +78,10 @@ pub fn is_unfinished(line: &CopyLine) -> bool {
 }
 
 /// The open or selected topic, unless it is internal.
-fn own_topic(scene: &Scene<'_>) -> Option<String> {
-    topic(scene).filter(|name| scene.topic(name).is_some_and(|topic| !topic.internal))
+fn user_topic(view: &ViewContext<'_>) -> Option<String> {
+    current_topic(view).filter(|name| view.topic(name).is_some_and(|topic| !topic.internal))
 }
 
-fn newest(scene: &Scene<'_>, is: fn(&CopyLine) -> bool) -> Option<usize> {
-    scene.state.copies.lines.iter().rposition(is)
+fn newest_copy_where(view: &ViewContext<'_>, is: fn(&CopyStatusLine) -> bool) -> Option<usize> {
+    view.state.copies.lines.iter().rposition(is)
 }

@@ -1,171 +1,177 @@
-//! Actions that break and repair the selection.
+//! Actions that inject faults into the selected broker, link or partition, and that heal them.
 
 use egui::Key;
 use klar_base::ids::BrokerId;
 use klar_inspect::Command;
 
-use super::{Action, KeyEffect, Keys};
-use crate::query::faults::{self, Offer, Verb};
-use crate::query::undo::Undo;
-use crate::scene::Scene;
-use crate::state::{Dialog, Selection};
+use super::{KeyEffect, KeyShortcut, UiAction};
+use crate::query::faults::{self, ClusterOperation, OperationKind};
+use crate::query::undo::UndoOffer;
+use crate::state::{DialogKind, SelectedItem};
+use crate::view_context::ViewContext;
 
-/// What the selection offers.
-pub fn on_selection(scene: &Scene<'_>) -> Vec<Offer> {
-    if !scene.abilities.break_things {
+/// The fault operations available for the selection.
+pub fn on_selection(view: &ViewContext<'_>) -> Vec<ClusterOperation> {
+    if !view.abilities.break_things {
         return Vec::new();
     }
-    let picture = scene.picture;
-    match &scene.state.selection {
-        Selection::Broker(id) => faults::on_broker(picture, *id),
-        Selection::Link(a, b) => faults::on_link(picture, *a, *b),
-        Selection::Partition(topic, index) => faults::on_partition(picture, topic, *index),
+    let snapshot = view.snapshot;
+    match &view.state.selection {
+        SelectedItem::Broker(id) => faults::on_broker(snapshot, *id),
+        SelectedItem::Link(a, b) => faults::on_link(snapshot, *a, *b),
+        SelectedItem::Partition(topic, index) => faults::on_partition(snapshot, topic, *index),
         _ => Vec::new(),
     }
 }
 
-/// What can be broken or mended of each broker and link, and of the selected partition: for the palette, which has
-/// [`ACTIONS`] already.
-pub fn everything(scene: &Scene<'_>) -> Vec<Offer> {
-    if !scene.abilities.break_things {
+/// The fault operations of every broker and link and of the selected partition. The palette lists them in addition to
+/// [`ACTIONS`].
+pub fn all_operations(view: &ViewContext<'_>) -> Vec<ClusterOperation> {
+    if !view.abilities.break_things {
         return Vec::new();
     }
-    let picture = scene.picture;
-    let ids: Vec<BrokerId> = picture.brokers.iter().map(|broker| broker.id).collect();
+    let snapshot = view.snapshot;
+    let ids: Vec<BrokerId> = snapshot.brokers.iter().map(|broker| broker.id).collect();
     let mut offers = Vec::new();
-    if let Selection::Partition(..) = scene.state.selection {
-        offers.extend(on_selection(scene));
+    if let SelectedItem::Partition(..) = view.state.selection {
+        offers.extend(on_selection(view));
     }
-    offers.extend(ids.iter().flat_map(|id| faults::on_broker(picture, *id)));
+    offers.extend(ids.iter().flat_map(|id| faults::on_broker(snapshot, *id)));
     for (nth, a) in ids.iter().enumerate() {
         for b in &ids[nth + 1..] {
-            let links = faults::on_link(picture, *a, *b).into_iter();
-            offers.extend(links.filter(|offer| offer.verb != Verb::Heal));
+            let links = faults::on_link(snapshot, *a, *b).into_iter();
+            offers.extend(links.filter(|offer| offer.kind != OperationKind::HealAllLinks));
         }
     }
     offers
 }
 
-/// Sends what an offer says. What leaves no fault behind is offered back for a while; what cannot be taken back is
-/// asked for first.
-pub fn perform(scene: &mut Scene<'_>, offer: &Offer) {
+/// Sends the operation's command. A leader election can be undone for a while; removing a broker, which cannot be
+/// undone, asks for confirmation first.
+pub fn perform(view: &mut ViewContext<'_>, offer: &ClusterOperation) {
     if let Command::RemoveBroker { broker } = offer.command {
-        scene.state.dialog = Some(Dialog::RemoveBroker(broker));
+        view.state.dialog = Some(DialogKind::RemoveBroker(broker));
         return;
     }
-    let undo = Undo::of_election(scene.picture, &offer.command, scene.wall);
-    if scene.send(offer.command.clone()).is_some() {
-        scene.state.undo = undo;
+    let undo = UndoOffer::for_election(view.snapshot, &offer.command, view.wall);
+    if view.send(offer.command.clone()).is_some() {
+        view.state.undo = undo;
     }
 }
 
-fn offers(scene: &Scene<'_>, verb: Verb) -> Option<Offer> {
-    let mut offers = on_selection(scene).into_iter();
-    offers.find(|offer| offer.verb == verb)
+fn find_operation(view: &ViewContext<'_>, verb: OperationKind) -> Option<ClusterOperation> {
+    let mut offers = on_selection(view).into_iter();
+    offers.find(|offer| offer.kind == verb)
 }
 
-fn run_first(scene: &mut Scene<'_>, verb: Verb) {
-    if let Some(offer) = offers(scene, verb) {
-        perform(scene, &offer);
+fn run_first(view: &mut ViewContext<'_>, verb: OperationKind) {
+    if let Some(offer) = find_operation(view, verb) {
+        perform(view, &offer);
     }
 }
 
-/// An action that takes the selection's first offer of a kind.
+/// An action that runs the selection's first fault operation of the given kind.
 macro_rules! on_selected {
     ($name:literal, $keys:expr, $verb:expr) => {
-        Action {
+        UiAction {
             name: $name,
             group: "Faults",
-            keys: Some($keys),
-            can: |scene| offers(scene, $verb).is_some(),
-            run: |scene| run_first(scene, $verb),
+            shortcut: Some($keys),
+            is_enabled: |view| find_operation(view, $verb).is_some(),
+            run: |view| run_first(view, $verb),
         }
     };
 }
 
-/// Keys for what is selected.
-pub const ACTIONS: &[Action] = &[
+/// Shortcuts for the selection.
+pub const ACTIONS: &[UiAction] = &[
     on_selected!(
         "Kill this broker",
-        Keys::plain(Key::K).on_view(),
-        Verb::Kill
+        KeyShortcut::plain(Key::K).destructive(),
+        OperationKind::Kill
     ),
     on_selected!(
         "Stop this broker cleanly",
-        Keys::shift(Key::K).on_view(),
-        Verb::Stop
+        KeyShortcut::shift(Key::K).destructive(),
+        OperationKind::Stop
     ),
     on_selected!(
         "Restart this broker",
-        Keys::plain(Key::R).on_view(),
-        Verb::Restart
+        KeyShortcut::plain(Key::R).destructive(),
+        OperationKind::Restart
     ),
     on_selected!(
         "Remove this broker",
-        Keys::shift(Key::R).on_view(),
-        Verb::Remove
+        KeyShortcut::shift(Key::R).destructive(),
+        OperationKind::Remove
     ),
     on_selected!(
         "Pause this broker",
-        Keys::plain(Key::Z).on_view(),
-        Verb::Pause
+        KeyShortcut::plain(Key::Z).destructive(),
+        OperationKind::Pause
     ),
     on_selected!(
         "Resume this broker",
-        Keys::plain(Key::Z).on_view(),
-        Verb::Resume
+        KeyShortcut::plain(Key::Z).destructive(),
+        OperationKind::Resume
     ),
-    on_selected!("Cut this link", Keys::plain(Key::X).on_view(), Verb::Cut),
+    on_selected!(
+        "Cut this link",
+        KeyShortcut::plain(Key::X).destructive(),
+        OperationKind::Cut
+    ),
     on_selected!(
         "Cut this link one way",
-        Keys::shift(Key::X).on_view(),
-        Verb::CutOneWay
+        KeyShortcut::shift(Key::X).destructive(),
+        OperationKind::CutOneWay
     ),
     on_selected!(
         "Slow this link down",
-        Keys::plain(Key::L).on_view(),
-        Verb::Slow
+        KeyShortcut::plain(Key::L).destructive(),
+        OperationKind::Slow
     ),
     on_selected!(
         "Take this link's delay away",
-        Keys::shift(Key::L).on_view(),
-        Verb::Quicken
+        KeyShortcut::shift(Key::L).destructive(),
+        OperationKind::RemoveDelay
     ),
     on_selected!(
         "Heal this link",
-        Keys::plain(Key::H).with_effect(KeyEffect::Changes),
-        Verb::HealLink
+        KeyShortcut::plain(Key::H).with_effect(KeyEffect::Reversible),
+        OperationKind::HealLink
     ),
     on_selected!(
         "Elect another leader",
-        Keys::plain(Key::E).on_view(),
-        Verb::Elect
+        KeyShortcut::plain(Key::E).destructive(),
+        OperationKind::Elect
     ),
-    Action {
+    UiAction {
         name: "Heal all links",
         group: "Faults",
-        keys: Some(Keys::shift(Key::H).with_effect(KeyEffect::Changes)),
-        can: |scene| scene.abilities.break_things && faults::heal(scene.picture).is_some(),
-        run: |scene| {
-            scene.send(Command::HealLinks);
+        shortcut: Some(KeyShortcut::shift(Key::H).with_effect(KeyEffect::Reversible)),
+        is_enabled: |view| {
+            view.abilities.break_things && faults::heal_all_links(view.snapshot).is_some()
+        },
+        run: |view| {
+            view.send(Command::HealLinks);
         },
     },
-    Action {
+    UiAction {
         name: "Pull the plug",
         group: "Faults",
-        keys: Some(Keys::shift(Key::U).on_view()),
-        can: |scene| {
-            scene.abilities.break_things && scene.picture.brokers.iter().any(faults::can_lose)
+        shortcut: Some(KeyShortcut::shift(Key::U).destructive()),
+        is_enabled: |view| {
+            view.abilities.break_things && view.snapshot.brokers.iter().any(faults::can_lose_power)
         },
-        run: |scene| scene.state.dialog = Some(Dialog::PullPlug),
+        run: |view| view.state.dialog = Some(DialogKind::PowerLoss),
     },
-    Action {
+    UiAction {
         name: "Add a broker",
         group: "Faults",
-        keys: Some(Keys::shift(Key::A).on_view()),
-        can: |scene| scene.abilities.break_things,
-        run: |scene| {
-            scene.send(Command::AddBroker);
+        shortcut: Some(KeyShortcut::shift(Key::A).destructive()),
+        is_enabled: |view| view.abilities.break_things,
+        run: |view| {
+            view.send(Command::AddBroker);
         },
     },
 ];

@@ -6,144 +6,146 @@ use egui::Key;
 use klar_base::ids::PartitionIndex;
 use klar_inspect::{Command, GroupSnapshot};
 
-use super::{Action, Keys, next_row, previous_row};
-use crate::query::consumers::stoppable;
+use super::{KeyShortcut, UiAction, next_row, previous_row};
+use crate::query::consumers::stoppable_members;
 use crate::query::groups::can_join;
-use crate::scene::Scene;
-use crate::state::{Dialog, GroupTab};
+use crate::state::{DialogKind, GroupTab};
+use crate::view_context::ViewContext;
 
 const GROUP: &str = "Groups";
 
-pub const ACTIONS: &[Action] = &[
+pub const ACTIONS: &[UiAction] = &[
     next_row(GROUP, shows_rows),
     previous_row(GROUP, shows_rows),
-    Action {
+    UiAction {
         name: "Open the selected group",
         group: GROUP,
-        keys: Some(Keys::plain(Key::Enter)),
-        can: |scene| scene.state.open_group.is_none() && scene.state.selection.group().is_some(),
-        run: |scene| {
-            if let Some(group) = scene.state.selection.group().map(str::to_owned) {
-                scene.state.open_group(&group);
+        shortcut: Some(KeyShortcut::plain(Key::Enter)),
+        is_enabled: |view| {
+            view.state.open_group.is_none() && view.state.selection.group().is_some()
+        },
+        run: |view| {
+            if let Some(group) = view.state.selection.group().map(str::to_owned) {
+                view.state.open_group(&group);
             }
         },
     },
-    Action {
+    UiAction {
         name: "Reset this group's offsets",
         group: GROUP,
-        keys: Some(Keys::plain(Key::R)),
-        can: can_change,
-        run: |scene| {
-            if let Some(group) = chosen(scene) {
-                scene.state.open_reset(&group);
+        shortcut: Some(KeyShortcut::plain(Key::R)),
+        is_enabled: can_change,
+        run: |view| {
+            if let Some(group) = current_group(view) {
+                view.state.open_reset(&group);
             }
         },
     },
-    Action {
+    UiAction {
         name: "Add a member to this group",
         group: GROUP,
-        keys: Some(Keys::shift(Key::C)),
-        can: |scene| can_change(scene) && joinable(scene).is_some(),
-        run: |scene| {
-            if let Some(group) = joinable(scene) {
-                scene.state.add_member(&group);
+        shortcut: Some(KeyShortcut::shift(Key::C)),
+        is_enabled: |view| can_change(view) && joinable_group(view).is_some(),
+        run: |view| {
+            if let Some(group) = joinable_group(view) {
+                view.state.add_member(&group);
             }
         },
     },
-    Action {
+    UiAction {
         name: "Stop klar's own members of this group",
         group: GROUP,
-        keys: None,
-        can: |scene| scene.abilities.produce && !own_members(scene).is_empty(),
-        run: |scene| {
-            for id in own_members(scene) {
-                scene.send(Command::StopConsumer { id });
+        shortcut: None,
+        is_enabled: |view| view.abilities.produce && !own_members(view).is_empty(),
+        run: |view| {
+            for id in own_members(view) {
+                view.send(Command::StopConsumer { id });
             }
         },
     },
-    Action {
+    UiAction {
         name: "Delete this group",
         group: GROUP,
-        keys: Some(Keys::shift(Key::Delete).on_view()),
-        can: can_change,
-        run: |scene| scene.state.dialog = chosen(scene).map(Dialog::DeleteGroup),
+        shortcut: Some(KeyShortcut::shift(Key::Delete).destructive()),
+        is_enabled: can_change,
+        run: |view| view.state.dialog = current_group(view).map(DialogKind::DeleteGroup),
     },
-    Action {
+    UiAction {
         name: "Delete this group's offset of the selected partition",
         group: GROUP,
-        keys: None,
-        can: |scene| can_change(scene) && offset(scene).is_some(),
-        run: |scene| scene.state.dialog = offset(scene),
+        shortcut: None,
+        is_enabled: |view| can_change(view) && delete_offset_dialog(view).is_some(),
+        run: |view| view.state.dialog = delete_offset_dialog(view),
     },
-    Action {
+    UiAction {
         name: "Assignment tab",
         group: GROUP,
-        keys: None,
-        can: shows_group,
-        run: |scene| scene.state.group_tab = GroupTab::Assignment,
+        shortcut: None,
+        is_enabled: shows_group,
+        run: |view| view.state.group_tab = GroupTab::Assignment,
     },
-    Action {
+    UiAction {
         name: "Offsets tab",
         group: GROUP,
-        keys: None,
-        can: shows_group,
-        run: |scene| scene.state.group_tab = GroupTab::Offsets,
+        shortcut: None,
+        is_enabled: shows_group,
+        run: |view| view.state.group_tab = GroupTab::Offsets,
     },
-    Action {
+    UiAction {
         name: "Rebalances tab",
         group: GROUP,
-        keys: None,
-        can: shows_group,
-        run: |scene| scene.state.group_tab = GroupTab::Rebalances,
+        shortcut: None,
+        is_enabled: shows_group,
+        run: |view| view.state.group_tab = GroupTab::Rebalances,
     },
 ];
 
-/// Rows that the arrows walk through are in sight.
-fn shows_rows(scene: &Scene<'_>) -> bool {
-    let tab = scene.state.group_tab;
-    scene.state.open_group.is_none() || tab != GroupTab::Rebalances
+/// Whether a list that the arrow keys can step through is visible.
+fn shows_rows(view: &ViewContext<'_>) -> bool {
+    let tab = view.state.group_tab;
+    view.state.open_group.is_none() || tab != GroupTab::Rebalances
 }
 
 /// The group that is open or selected.
-fn chosen(scene: &Scene<'_>) -> Option<String> {
-    let state = &scene.state;
+fn current_group(view: &ViewContext<'_>) -> Option<String> {
+    let state = &view.state;
     let name = state.open_group.as_deref().or(state.selection.group())?;
-    scene.picture.group(name).map(|group| group.group.clone())
+    view.snapshot.group(name).map(|group| group.group.clone())
 }
 
-fn joinable(scene: &Scene<'_>) -> Option<Arc<GroupSnapshot>> {
-    let group = scene.picture.group(&chosen(scene)?)?;
+fn joinable_group(view: &ViewContext<'_>) -> Option<Arc<GroupSnapshot>> {
+    let group = view.snapshot.group(&current_group(view)?)?;
     can_join(group).then(|| Arc::clone(group))
 }
 
-/// klar's own consumers in the chosen group, by their ids.
-fn own_members(scene: &Scene<'_>) -> Vec<u64> {
-    let group = chosen(scene).unwrap_or_default();
-    let own = stoppable(&group, scene.picture);
+/// The ids of klar's built-in consumers in the current group.
+fn own_members(view: &ViewContext<'_>) -> Vec<u64> {
+    let group = current_group(view).unwrap_or_default();
+    let own = stoppable_members(&group, view.snapshot);
     own.into_iter().map(|one| one.id).collect()
 }
 
-fn can_change(scene: &Scene<'_>) -> bool {
-    scene.abilities.change_topics && chosen(scene).is_some()
+fn can_change(view: &ViewContext<'_>) -> bool {
+    view.abilities.change_topics && current_group(view).is_some()
 }
 
-/// The dialog about what the open group committed for the selected partition.
-fn offset(scene: &Scene<'_>) -> Option<Dialog> {
-    let group = scene.picture.group(scene.state.open_group.as_deref()?)?;
-    let (topic, index) = selected_offset(scene, group)?;
-    Some(Dialog::DeleteOffset(group.group.clone(), topic, index))
+/// The dialog that deletes the open group's committed offset for the selected partition.
+fn delete_offset_dialog(view: &ViewContext<'_>) -> Option<DialogKind> {
+    let group = view.snapshot.group(view.state.open_group.as_deref()?)?;
+    let (topic, index) = selected_offset(view, group)?;
+    Some(DialogKind::DeleteOffset(group.group.clone(), topic, index))
 }
 
-fn shows_group(scene: &Scene<'_>) -> bool {
-    scene.state.open_group.is_some()
+fn shows_group(view: &ViewContext<'_>) -> bool {
+    view.state.open_group.is_some()
 }
 
 /// The selected partition, if this group has committed something for it.
 pub fn selected_offset(
-    scene: &Scene<'_>,
+    view: &ViewContext<'_>,
     group: &GroupSnapshot,
 ) -> Option<(String, PartitionIndex)> {
-    let selection = &scene.state.selection;
+    let selection = &view.state.selection;
     let (topic, index) = (selection.topic()?, selection.partition()?);
     group.offset(topic, index)?;
     Some((topic.to_owned(), index))

@@ -2,80 +2,87 @@
 
 use egui::Key;
 
-use super::{Action, Keys};
-use crate::scene::Scene;
-use crate::state::lessons::Ask;
+use super::{KeyShortcut, UiAction};
+use crate::state::lessons::LessonInput;
+use crate::view_context::ViewContext;
 
 const GROUP: &str = "Show me";
 
-/// The keys of the answers, in their order: plain letters have other meanings in most views.
-pub const GUESS_KEYS: [Keys; 4] = [
-    Keys::command(Key::Num1),
-    Keys::command(Key::Num2),
-    Keys::command(Key::Num3),
-    Keys::command(Key::Num4),
+/// The shortcuts for a lesson's answers, in order. Plain letters have other meanings in most views.
+pub const GUESS_KEYS: [KeyShortcut; 4] = [
+    KeyShortcut::command(Key::Num1),
+    KeyShortcut::command(Key::Num2),
+    KeyShortcut::command(Key::Num3),
+    KeyShortcut::command(Key::Num4),
 ];
 
-/// An action that chooses an answer, by its place.
+/// An action that chooses the answer with the given index.
 macro_rules! guess {
     ($nth:literal, $name:literal) => {
-        Action {
+        UiAction {
             name: $name,
             group: GROUP,
-            keys: Some(GUESS_KEYS[$nth]),
-            can: |scene| scene.state.shows_lesson() && can(scene, Ask::Guess($nth)),
-            run: |scene| scene.state.ask_lesson(Ask::Guess($nth)),
+            shortcut: Some(GUESS_KEYS[$nth]),
+            is_enabled: |view| {
+                view.state.shows_lesson() && lesson_accepts(view, LessonInput::Guess($nth))
+            },
+            run: |view| view.state.send_lesson_input(LessonInput::Guess($nth)),
         }
     };
 }
 
-/// An action that the palette alone has.
+/// An action that is only in the palette.
 macro_rules! ask {
     ($ask:expr, $name:literal) => {
-        Action {
+        UiAction {
             name: $name,
             group: GROUP,
-            keys: None,
-            can: |scene| can(scene, $ask),
-            run: |scene| scene.state.ask_lesson($ask),
+            shortcut: None,
+            is_enabled: |view| lesson_accepts(view, $ask),
+            run: |view| view.state.send_lesson_input($ask),
         }
     };
 }
 
-pub const ACTIONS: &[Action] = &[
+pub const ACTIONS: &[UiAction] = &[
     guess!(0, "First answer"),
     guess!(1, "Second answer"),
     guess!(2, "Third answer"),
     guess!(3, "Fourth answer"),
-    Action {
+    UiAction {
         name: "Go on with the experiment",
         group: GROUP,
-        keys: Some(Keys::plain(Key::Enter)),
-        can: |scene| {
-            // A button that has the keyboard takes Enter itself.
-            let is_free = scene.ctx.memory(|memory| memory.focused().is_none());
-            is_free && scene.state.shows_lesson() && can(scene, Ask::GoOn)
+        shortcut: Some(KeyShortcut::plain(Key::Enter)),
+        is_enabled: |view| {
+            // A focused button handles Enter itself.
+            let is_free = view.ctx.memory(|memory| memory.focused().is_none());
+            is_free && view.state.shows_lesson() && lesson_accepts(view, LessonInput::Continue)
         },
-        run: |scene| scene.state.ask_lesson(Ask::GoOn),
+        run: |view| view.state.send_lesson_input(LessonInput::Continue),
     },
-    ask!(Ask::TryAgain, "Try the experiment's last step again"),
-    ask!(Ask::StartOver, "Start the experiment over"),
-    ask!(Ask::Leave, "Leave the experiment"),
-    ask!(Ask::Anyway, "Begin the experiment anyway"),
     ask!(
-        Ask::Elsewhere,
+        LessonInput::TryAgain,
+        "Try the experiment's last step again"
+    ),
+    ask!(LessonInput::StartOver, "Start the experiment over"),
+    ask!(LessonInput::Leave, "Leave the experiment"),
+    ask!(LessonInput::StartAnyway, "Begin the experiment anyway"),
+    ask!(
+        LessonInput::StartElsewhere,
         "Open a cluster of its own for the experiment"
     ),
-    Action {
+    UiAction {
         name: "Go back to the experiment",
         group: GROUP,
-        keys: None,
-        can: |scene| scene.state.lessons.nth().is_some() && !scene.state.shows_lesson(),
-        run: |scene| scene.state.show_lesson(),
+        shortcut: None,
+        is_enabled: |view| {
+            view.state.lessons.visible_index().is_some() && !view.state.shows_lesson()
+        },
+        run: |view| view.state.show_lesson(),
     },
 ];
 
-/// Whether this can be asked now: in the past nothing can.
-pub fn can(scene: &Scene<'_>, ask: Ask) -> bool {
-    scene.present.is_none() && scene.state.lessons.can(ask)
+/// Whether the lesson accepts this input now. It accepts none while the past is shown.
+pub fn lesson_accepts(view: &ViewContext<'_>, ask: LessonInput) -> bool {
+    view.present.is_none() && view.state.lessons.accepts(ask)
 }

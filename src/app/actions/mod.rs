@@ -1,27 +1,27 @@
-//! Everything that can be done with the keyboard or the palette, in one table.
+//! One table of everything that can be done with the keyboard or the command palette.
 //!
-//! The palette, the shortcut sheet, the manual and the keyboard all read [`TABLE`], so they cannot disagree. No shortcut
-//! acts while a text field has focus or a dialog is open. Letters do nothing while a form was used last ([`Hands`]), and what
-//! is open limits what a key may do to the cluster ([`KeyEffect`]).
+//! The palette, the shortcut sheet, the manual and the keyboard handler all read [`ACTION_TABLE`], so they cannot
+//! disagree. No shortcut fires while a text field has focus or a dialog is open. Letter keys do nothing if the last
+//! interaction was with a form ([`ShortcutScope`]), and open panels limit what a key may do to the cluster ([`KeyEffect`]).
 
 pub mod cluster;
 pub mod clusters;
 pub mod consumers;
 pub mod copying;
-pub mod everywhere;
 pub mod faults;
-pub mod following;
+pub mod follow_key;
+pub mod global;
 pub mod groups;
-pub mod help;
-mod keys;
 pub mod lessons;
-pub mod moves;
-pub mod pace;
-pub mod past;
 pub mod presenter;
 pub mod producers;
+pub mod reassignment;
+pub mod remedies;
 pub mod remote;
+pub mod replay;
+mod shortcut;
 pub mod start;
+pub mod time_control;
 pub mod timeline;
 pub mod topics;
 pub mod transactions;
@@ -29,206 +29,212 @@ pub mod transfers;
 
 use egui::Key;
 
-pub use self::keys::{KeyEffect, Keys, VIEW_KEYS};
-use super::input::hands::Hands;
-use super::input::presses::KeyPress;
-use super::scene::Scene;
-use super::state::{Dialog, ViewKey};
+pub use self::shortcut::{KeyEffect, KeyShortcut, VIEW_KEYS};
+use super::input::key_press::KeyPress;
+use super::input::shortcut_scope::ShortcutScope;
+use super::state::{DialogKind, ViewKey};
+use super::view_context::ViewContext;
 
-/// One thing to do.
+/// An entry of the command palette, optionally with a keyboard shortcut.
 #[derive(Clone, Copy)]
-pub struct Action {
-    /// What it does, as the palette and the sheet print it.
+pub struct UiAction {
+    /// The label in the palette and the shortcut sheet.
     pub name: &'static str,
-    /// Heading in the sheet.
+    /// The heading in the shortcut sheet.
     pub group: &'static str,
-    pub keys: Option<Keys>,
-    /// Whether it makes sense now; otherwise neither key nor palette entry exists.
-    pub can: fn(&Scene<'_>) -> bool,
-    pub run: fn(&mut Scene<'_>),
+    pub shortcut: Option<KeyShortcut>,
+    /// Whether the action applies now. If not, it has neither a shortcut nor a palette entry.
+    pub is_enabled: fn(&ViewContext<'_>) -> bool,
+    pub run: fn(&mut ViewContext<'_>),
 }
 
 /// The actions of one view, or of every view.
-pub struct Section {
-    /// `None` is every view.
+pub struct ActionSection {
+    /// `None` means every view.
     pub view: Option<ViewKey>,
-    pub actions: &'static [Action],
+    pub actions: &'static [UiAction],
 }
 
-/// Everything that can be done. Where two actions that exist at the same time share a key, the first one takes it.
-pub const TABLE: &[Section] = &[
-    // Before an audience, arrows are for the experiment.
-    of_every_view(presenter::ACTIONS),
-    // An answer waits for Enter, whatever is selected beside it.
-    of_every_view(lessons::ACTIONS),
-    of_every_view(past::ACTIONS),
-    of_view(ViewKey::Cluster, cluster::ACTIONS),
-    of_view(ViewKey::Topics, topics::ACTIONS),
-    of_view(ViewKey::Groups, groups::ACTIONS),
-    of_view(ViewKey::Timeline, timeline::ACTIONS),
-    of_every_view(faults::ACTIONS),
-    of_every_view(pace::ACTIONS),
-    of_every_view(moves::ACTIONS),
-    of_every_view(remote::ACTIONS),
-    of_every_view(start::ACTIONS),
-    of_every_view(transfers::ACTIONS),
-    of_every_view(clusters::ACTIONS),
-    of_every_view(copying::ACTIONS),
-    of_every_view(following::ACTIONS),
-    of_every_view(producers::ACTIONS),
-    of_every_view(transactions::ACTIONS),
-    of_every_view(everywhere::ACTIONS),
+/// All actions. If two enabled actions share a shortcut, the first one gets it.
+pub const ACTION_TABLE: &[ActionSection] = &[
+    // In presenter mode, the arrow keys step through the lesson.
+    for_all_views(presenter::ACTIONS),
+    // A lesson that waits for Enter gets it, whatever is selected.
+    for_all_views(lessons::ACTIONS),
+    for_all_views(replay::ACTIONS),
+    for_view(ViewKey::Cluster, cluster::ACTIONS),
+    for_view(ViewKey::Topics, topics::ACTIONS),
+    for_view(ViewKey::Groups, groups::ACTIONS),
+    for_view(ViewKey::Timeline, timeline::ACTIONS),
+    for_all_views(faults::ACTIONS),
+    for_all_views(time_control::ACTIONS),
+    for_all_views(reassignment::ACTIONS),
+    for_all_views(remote::ACTIONS),
+    for_all_views(start::ACTIONS),
+    for_all_views(transfers::ACTIONS),
+    for_all_views(clusters::ACTIONS),
+    for_all_views(copying::ACTIONS),
+    for_all_views(follow_key::ACTIONS),
+    for_all_views(producers::ACTIONS),
+    for_all_views(transactions::ACTIONS),
+    for_all_views(global::ACTIONS),
 ];
 
-const fn of_view(view: ViewKey, actions: &'static [Action]) -> Section {
-    Section {
+const fn for_view(view: ViewKey, actions: &'static [UiAction]) -> ActionSection {
+    ActionSection {
         view: Some(view),
         actions,
     }
 }
 
-const fn of_every_view(actions: &'static [Action]) -> Section {
-    Section {
+const fn for_all_views(actions: &'static [UiAction]) -> ActionSection {
+    ActionSection {
         view: None,
         actions,
     }
 }
 
-/// An action with keys, under the heading of a file's group.
-const fn keyed(
+/// Creates an action that has a shortcut.
+const fn with_shortcut(
     group: &'static str,
     name: &'static str,
-    keys: Keys,
-    can: fn(&Scene<'_>) -> bool,
-    run: fn(&mut Scene<'_>),
-) -> Action {
-    Action {
+    keys: KeyShortcut,
+    is_enabled: fn(&ViewContext<'_>) -> bool,
+    run: fn(&mut ViewContext<'_>),
+) -> UiAction {
+    UiAction {
         name,
         group,
-        keys: Some(keys),
-        can,
+        shortcut: Some(keys),
+        is_enabled,
         run,
     }
 }
 
-/// Steps through the rows of a view, with [`previous_row`].
-const fn next_row(group: &'static str, can: fn(&Scene<'_>) -> bool) -> Action {
-    Action {
+/// The action that selects the next row of a view; see also [`previous_row`].
+const fn next_row(group: &'static str, is_enabled: fn(&ViewContext<'_>) -> bool) -> UiAction {
+    UiAction {
         name: "Next row",
         group,
-        keys: Some(Keys::plain(Key::ArrowDown)),
-        can,
-        run: |scene| scene.state.row_step = 1,
+        shortcut: Some(KeyShortcut::plain(Key::ArrowDown)),
+        is_enabled,
+        run: |view| view.state.row_step = 1,
     }
 }
 
-const fn previous_row(group: &'static str, can: fn(&Scene<'_>) -> bool) -> Action {
-    Action {
+const fn previous_row(group: &'static str, is_enabled: fn(&ViewContext<'_>) -> bool) -> UiAction {
+    UiAction {
         name: "Previous row",
         group,
-        keys: Some(Keys::plain(Key::ArrowUp)),
-        can,
-        run: |scene| scene.state.row_step = -1,
+        shortcut: Some(KeyShortcut::plain(Key::ArrowUp)),
+        is_enabled,
+        run: |view| view.state.row_step = -1,
     }
 }
 
-/// The actions that exist now, in the order of the table.
-pub fn available(scene: &Scene<'_>) -> Vec<Action> {
-    let shown = scene.state.view;
-    let sections = TABLE.iter();
+/// The currently enabled actions, in table order.
+pub fn available(context: &ViewContext<'_>) -> Vec<UiAction> {
+    let shown = context.state.view;
+    let sections = ACTION_TABLE.iter();
     let sections = sections.filter(|section| section.view.is_none_or(|view| view == shown));
     let actions = sections.flat_map(|section| section.actions);
     actions
-        .filter(|action| (action.can)(scene))
+        .filter(|action| (action.is_enabled)(context))
         .copied()
         .collect()
 }
 
-/// Carries out the shortcuts pressed in this frame; `views` are in the order of the navigation.
+/// Runs the shortcuts pressed in this frame. `views` are in navigation order.
 ///
-/// A slow frame may bring a whole word, so each key meets the state that the keys before it have left.
-pub fn run_pressed(
+/// A slow frame may deliver several keys, so each key sees the state left by the keys before it.
+pub fn run_pressed_shortcuts(
     ctx: &egui::Context,
     views: impl Iterator<Item = ViewKey>,
-    scene: &mut Scene<'_>,
+    view: &mut ViewContext<'_>,
 ) {
     let views: Vec<ViewKey> = views.collect();
     // A click in this frame has not taken effect yet; it may select something else or lead into a field.
     let is_clicking = ctx.input(|input| input.pointer.any_pressed());
-    if scene.state.dialog.is_some() || (is_clicking && scene.state.hands == Hands::OnView) {
-        scene.state.hands = Hands::Elsewhere;
+    if view.state.dialog.is_some()
+        || (is_clicking && view.state.shortcut_scope == ShortcutScope::View)
+    {
+        view.state.shortcut_scope = ShortcutScope::Elsewhere;
     }
     let mut next_event = 0;
     while let Some(press) = KeyPress::first_from(ctx, next_event) {
         next_event = press.events.end;
-        // A letter of a word may close the form, and the next letter must still break nothing.
-        if scene.state.hands == Hands::OnView && KeyEffect::allowed(scene.state) < KeyEffect::Breaks
+        // One letter of a typed word may close the form; the following letters must still not trigger a destructive
+        // shortcut.
+        if view.state.shortcut_scope == ShortcutScope::View
+            && KeyEffect::max_allowed(view.state) < KeyEffect::Destructive
         {
-            scene.state.hands = Hands::Elsewhere;
+            view.state.shortcut_scope = ShortcutScope::Elsewhere;
         }
-        if run_shortcut(&press, &views, scene) {
+        if run_shortcut(&press, &views, view) {
             next_event = press.events.start;
             press.consume(ctx);
         }
     }
-    // An arrow key that moves through the view is as good as a click in it.
-    if scene.state.row_step != 0 || scene.state.lane_move.is_some() {
-        scene.state.hands = Hands::OnView;
+    // Navigating the view with an arrow key counts like a click in it.
+    if view.state.row_step != 0 || view.state.lane_move.is_some() {
+        view.state.shortcut_scope = ShortcutScope::View;
     }
 }
 
-/// False if the press is no shortcut now, and is left to the widgets.
-fn run_shortcut(press: &KeyPress, views: &[ViewKey], scene: &mut Scene<'_>) -> bool {
-    let (ctx, palette) = (scene.ctx, Keys::command(Key::K));
-    // The palette opens even out of a text field; nothing else does.
+/// Returns false if the key press is not a shortcut right now and is left to the widgets.
+fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'_>) -> bool {
+    let (ctx, palette) = (context.ctx, KeyShortcut::command(Key::K));
+    // Only the palette's shortcut works inside a text field.
     if palette.matches(press) {
-        show(scene, palette, "search");
-        scene.state.dialog = match scene.state.dialog {
-            Some(Dialog::Palette) => None,
-            _ => Some(Dialog::Palette),
+        show_key_press(context, palette, "search");
+        context.state.dialog = match context.state.dialog {
+            Some(DialogKind::Palette) => None,
+            _ => Some(DialogKind::Palette),
         };
         return true;
     }
-    let state = &*scene.state;
+    let state = &*context.state;
     let is_typing = ctx.text_edit_focused() || state.focus_filter;
     if is_typing || state.dialog.is_some() || egui::Popup::is_any_open(ctx) {
         return false;
     }
-    // Space and Enter belong to a button that has the keyboard.
+    // Space and Enter belong to the focused button, if there is one.
     let on_a_button = ctx.memory(|memory| memory.focused().is_some());
     let is_free = !(on_a_button && matches!(press.key, Key::Space | Key::Enter));
-    let acts = |keys: Keys| is_free && keys.matches(press) && keys.may_act(state);
-    let mut views = views.iter().zip(VIEW_KEYS.map(Keys::plain));
+    let acts = |keys: KeyShortcut| is_free && keys.matches(press) && keys.may_fire(state);
+    let mut views = views.iter().zip(VIEW_KEYS.map(KeyShortcut::plain));
     if let Some((view, keys)) = views.find(|(_, keys)| acts(*keys)) {
-        show(scene, keys, &format!("show {view:?}"));
-        scene.state.go_to(*view);
-        scene.state.hands = Hands::Elsewhere;
+        show_key_press(context, keys, &format!("show {view:?}"));
+        context.state.go_to(*view);
+        context.state.shortcut_scope = ShortcutScope::Elsewhere;
         return true;
     }
-    let mut actions = available(scene).into_iter();
-    let action = actions.find(|action| action.keys.is_some_and(acts));
-    let keys = Keys {
+    let mut actions = available(context).into_iter();
+    let action = actions.find(|action| action.shortcut.is_some_and(acts));
+    let keys = KeyShortcut {
         modifiers: press.modifiers,
-        ..Keys::plain(press.key)
+        ..KeyShortcut::plain(press.key)
     };
     match action {
         Some(action) => {
-            show(scene, keys, action.name);
-            (action.run)(scene);
+            show_key_press(context, keys, action.name);
+            (action.run)(context);
         }
         None if press.is_repeat => {}
-        // It may mean something where the keyboard is.
-        None => show(scene, keys, ""),
+        // The key may still mean something to the focused widget.
+        None => show_key_press(context, keys, ""),
     }
     action.is_some()
 }
 
-/// Shows an audience which keys were pressed, and what they do to what is selected.
-fn show(scene: &mut Scene<'_>, keys: Keys, does: &str) {
-    let mac = scene.ctx.os().is_mac();
-    let now = scene.ctx.input(|input| input.time);
-    let does = scene.state.selection.in_place_of_this(does);
-    scene.state.presenting.press(keys.label(mac), does, now);
+/// Shows the pressed keys and their effect on the selection in presenter mode.
+fn show_key_press(view: &mut ViewContext<'_>, keys: KeyShortcut, description: &str) {
+    let mac = view.ctx.os().is_mac();
+    let now = view.ctx.input(|input| input.time);
+    let description = view.state.selection.substitute_into(description);
+    view.state
+        .presenter
+        .show_key_press(keys.label(mac), description, now);
 }
 
 #[cfg(test)]
@@ -236,12 +242,12 @@ mod tests {
     use super::*;
     use crate::state::UiState;
 
-    /// Keys that mean two things in the tables of every view, with the actions that share them.
-    fn shared() -> Vec<(String, Vec<&'static str>)> {
-        let sections = TABLE.iter().filter(|section| section.view.is_none());
+    /// Shortcuts that are bound to more than one action, with those actions.
+    fn shared_shortcuts() -> Vec<(String, Vec<&'static str>)> {
+        let sections = ACTION_TABLE.iter().filter(|section| section.view.is_none());
         let mut all: std::collections::BTreeMap<String, Vec<&str>> = Default::default();
         for action in sections.flat_map(|section| section.actions) {
-            if let Some(keys) = action.keys {
+            if let Some(keys) = action.shortcut {
                 all.entry(keys.label(false)).or_default().push(action.name);
             }
         }
@@ -250,7 +256,7 @@ mod tests {
             .collect()
     }
 
-    /// Those that share a key never exist at the same time: one is the other's way back, or wants another selection.
+    /// Actions that share a shortcut are never enabled together: one undoes the other, or needs a different selection.
     #[test]
     fn no_key_is_bound_twice() {
         let expected = [
@@ -276,31 +282,34 @@ mod tests {
             ("]", vec!["Play faster", "Faster"]),
         ];
         let expected = expected.map(|(keys, names)| (keys.to_owned(), names));
-        assert_eq!(shared(), expected);
+        assert_eq!(shared_shortcuts(), expected);
     }
 
     #[test]
-    fn what_breaks_or_deletes_something_wants_the_hands_on_the_view() {
+    fn destructive_shortcuts_require_the_view_to_be_active() {
         let harmless = ["Heal this link", "Heal all links"];
         for action in faults::ACTIONS {
-            let keys = action.keys.unwrap();
+            let keys = action.shortcut.unwrap();
             assert_eq!(
-                keys.effect == KeyEffect::Breaks,
+                keys.effect == KeyEffect::Destructive,
                 !harmless.contains(&action.name),
                 "{}",
                 action.name
             );
         }
-        let after = |hands| UiState {
-            hands,
+        let after = |shortcut_scope| UiState {
+            shortcut_scope,
             ..UiState::default()
         };
-        let kill = Keys::plain(Key::K).on_view();
-        assert!(kill.may_act(&after(Hands::OnView)));
-        assert!(!kill.may_act(&after(Hands::Elsewhere)) && !kill.may_act(&after(Hands::InForm)));
-        // "kiosk" typed beside a field: neither hides the inspector nor opens a dialog.
-        assert!(Keys::plain(Key::I).may_act(&after(Hands::Elsewhere)));
-        assert!(!Keys::plain(Key::I).may_act(&after(Hands::InForm)));
-        assert!(Keys::plain(Key::Escape).may_act(&after(Hands::InForm)));
+        let kill = KeyShortcut::plain(Key::K).destructive();
+        assert!(kill.may_fire(&after(ShortcutScope::View)));
+        assert!(
+            !kill.may_fire(&after(ShortcutScope::Elsewhere))
+                && !kill.may_fire(&after(ShortcutScope::Form))
+        );
+        // Typing "kiosk" next to a field neither hides the inspector nor opens a dialog.
+        assert!(KeyShortcut::plain(Key::I).may_fire(&after(ShortcutScope::Elsewhere)));
+        assert!(!KeyShortcut::plain(Key::I).may_fire(&after(ShortcutScope::Form)));
+        assert!(KeyShortcut::plain(Key::Escape).may_fire(&after(ShortcutScope::Form)));
     }
 }

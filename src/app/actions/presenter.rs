@@ -2,58 +2,62 @@
 
 use egui::Key;
 
-use super::lessons::can;
-use super::{Action, Keys};
-use crate::scene::Scene;
-use crate::state::lessons::Ask;
+use super::lessons::lesson_accepts;
+use super::{KeyShortcut, UiAction};
+use crate::state::lessons::LessonInput;
+use crate::view_context::ViewContext;
 
 const GROUP: &str = "Present";
 
-pub const ACTIONS: &[Action] = &[
-    Action {
+pub const ACTIONS: &[UiAction] = &[
+    UiAction {
         name: "Present: the picture alone, and large",
         group: GROUP,
-        keys: Some(Keys::plain(Key::F5)),
-        can: |_| true,
-        run: |scene| scene.state.turn_presenting(),
+        shortcut: Some(KeyShortcut::plain(Key::F5)),
+        is_enabled: |_| true,
+        run: |view| view.state.toggle_presenter_mode(),
     },
-    Action {
+    UiAction {
         name: "Take the marked answer, or go on",
         group: GROUP,
-        keys: Some(Keys::plain(Key::ArrowRight)),
-        can: |scene| presents(scene) && (can(scene, Ask::GoOn) || can(scene, Ask::Guess(0))),
-        run: |scene| {
-            let ask = if can(scene, Ask::GoOn) {
-                Ask::GoOn
+        shortcut: Some(KeyShortcut::plain(Key::ArrowRight)),
+        is_enabled: |view| {
+            is_presenting_lesson(view)
+                && (lesson_accepts(view, LessonInput::Continue)
+                    || lesson_accepts(view, LessonInput::Guess(0)))
+        },
+        run: |view| {
+            let ask = if lesson_accepts(view, LessonInput::Continue) {
+                LessonInput::Continue
             } else {
-                Ask::Guess(scene.state.presenting.answer)
+                LessonInput::Guess(view.state.presenter.marked_answer)
             };
-            scene.state.ask_lesson(ask);
+            view.state.send_lesson_input(ask);
         },
     },
-    Action {
+    UiAction {
         name: "Mark the next answer",
         group: GROUP,
-        keys: Some(Keys::plain(Key::ArrowDown)),
-        can: |scene| {
-            let next = scene.state.presenting.answer + 1;
-            presents(scene) && can(scene, Ask::Guess(next))
+        shortcut: Some(KeyShortcut::plain(Key::ArrowDown)),
+        is_enabled: |view| {
+            let next = view.state.presenter.marked_answer + 1;
+            is_presenting_lesson(view) && lesson_accepts(view, LessonInput::Guess(next))
         },
-        run: |scene| scene.state.presenting.answer += 1,
+        run: |view| view.state.presenter.marked_answer += 1,
     },
-    Action {
+    UiAction {
         name: "Mark the answer before",
         group: GROUP,
-        keys: Some(Keys::plain(Key::ArrowUp)),
-        can: |scene| {
-            let is_first = scene.state.presenting.answer == 0;
-            presents(scene) && !is_first && can(scene, Ask::Guess(0))
+        shortcut: Some(KeyShortcut::plain(Key::ArrowUp)),
+        is_enabled: |view| {
+            let is_first = view.state.presenter.marked_answer == 0;
+            is_presenting_lesson(view) && !is_first && lesson_accepts(view, LessonInput::Guess(0))
         },
-        run: |scene| scene.state.presenting.answer -= 1,
+        run: |view| view.state.presenter.marked_answer -= 1,
     },
 ];
 
-/// An experiment is led through before an audience.
-fn presents(scene: &Scene<'_>) -> bool {
-    scene.state.presenting.is_on && scene.state.shows_lesson()
+/// Whether a lesson is shown in presenter mode.
+fn is_presenting_lesson(view: &ViewContext<'_>) -> bool {
+    view.state.presenter.is_on && view.state.shows_lesson()
 }

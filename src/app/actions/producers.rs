@@ -1,25 +1,25 @@
-//! Actions on the transaction of one of klar's own producers.
+//! Actions on the transaction of one of klar's built-in producers.
 
 use klar_inspect::{Command, EndTransaction};
 
-use super::Action;
-use crate::scene::Scene;
-use crate::state::Selection;
+use super::UiAction;
+use crate::state::SelectedItem;
+use crate::view_context::ViewContext;
 
-pub const ACTIONS: &[Action] = &[
-    act("Commit this producer's transaction", |scene| {
-        end_selected(scene, EndTransaction::Commit);
+pub const ACTIONS: &[UiAction] = &[
+    producer_action("Commit this producer's transaction", |view| {
+        end_selected(view, EndTransaction::Commit);
     }),
-    act("Abort this producer's transaction", |scene| {
-        end_selected(scene, EndTransaction::Abort);
+    producer_action("Abort this producer's transaction", |view| {
+        end_selected(view, EndTransaction::Abort);
     }),
-    act("Crash this producer", |scene| {
-        end_selected(scene, EndTransaction::Crash);
+    producer_action("Crash this producer", |view| {
+        end_selected(view, EndTransaction::Crash);
     }),
 ];
 
-/// How a transaction can be ended, as buttons say it, and what that does.
-pub const ENDS: [(EndTransaction, &str, &str); 3] = [
+/// The ways to end a transaction, each with its button label and explanation.
+pub const TRANSACTION_ENDINGS: [(EndTransaction, &str, &str); 3] = [
     (
         EndTransaction::Commit,
         "Commit",
@@ -39,32 +39,32 @@ pub const ENDS: [(EndTransaction, &str, &str); 3] = [
 ];
 
 /// Ends the open transaction of a producer.
-pub fn end(scene: &mut Scene<'_>, producer: u64, how: EndTransaction) {
-    scene.send(Command::EndTransaction { producer, how });
+pub fn end_transaction(view: &mut ViewContext<'_>, producer: u64, how: EndTransaction) {
+    view.send(Command::EndTransaction { producer, how });
 }
 
-/// The selected producer, while it runs and writes in transactions.
-fn selected(scene: &Scene<'_>) -> Option<u64> {
-    let Selection::Producer(id) = scene.state.selection else {
+/// The selected producer, if it is running and transactional.
+fn selected(view: &ViewContext<'_>) -> Option<u64> {
+    let SelectedItem::Producer(id) = view.state.selection else {
         return None;
     };
-    let producer = scene.picture.producer(id)?;
-    let can = scene.abilities.produce && producer.running && producer.transactional.is_some();
+    let producer = view.snapshot.producer(id)?;
+    let can = view.abilities.produce && producer.running && producer.transactional.is_some();
     can.then_some(id)
 }
 
-const fn act(name: &'static str, run: fn(&mut Scene<'_>)) -> Action {
-    Action {
+const fn producer_action(name: &'static str, run: fn(&mut ViewContext<'_>)) -> UiAction {
+    UiAction {
         name,
         group: "Clients",
-        keys: None,
-        can: |scene| selected(scene).is_some(),
+        shortcut: None,
+        is_enabled: |view| selected(view).is_some(),
         run,
     }
 }
 
-fn end_selected(scene: &mut Scene<'_>, how: EndTransaction) {
-    if let Some(id) = selected(scene) {
-        end(scene, id, how);
+fn end_selected(view: &mut ViewContext<'_>, how: EndTransaction) {
+    if let Some(id) = selected(view) {
+        end_transaction(view, id, how);
     }
 }

@@ -3,72 +3,74 @@
 use egui::Key;
 use klar_inspect::Command;
 
-use super::{Action, Keys, keyed};
+use super::{KeyShortcut, UiAction, with_shortcut};
 use crate::query::reported::is_current;
-use crate::scene::Scene;
-use crate::state::{ClusterTab, Dialog, ViewKey};
+use crate::state::{ClusterTab, DialogKind, ViewKey};
+use crate::view_context::ViewContext;
 
 const GROUP: &str = "Remote clusters";
 
-pub const ACTIONS: &[Action] = &[
-    keyed(
+pub const ACTIONS: &[UiAction] = &[
+    with_shortcut(
         GROUP,
         "Unlock this cluster",
-        Keys::command(Key::L),
+        KeyShortcut::command(Key::L),
         can_unlock,
-        |scene| scene.state.dialog = Some(Dialog::Unlock),
+        |view| view.state.dialog = Some(DialogKind::Unlock),
     ),
-    keyed(
+    with_shortcut(
         GROUP,
         "Lock this cluster",
-        Keys::command(Key::L),
+        KeyShortcut::command(Key::L),
         can_lock,
         lock,
     ),
-    tab("Show the map of replicas", |scene| {
-        show(scene, ClusterTab::Map)
+    tab_action("Show the map of replicas", |view| {
+        show_tab(view, ClusterTab::Map)
     }),
-    tab("Show the list of brokers", |scene| {
-        show(scene, ClusterTab::Brokers)
+    tab_action("Show the list of brokers", |view| {
+        show_tab(view, ClusterTab::Brokers)
     }),
-    tab("Show unhealthy partitions", |scene| {
-        show(scene, ClusterTab::Unhealthy)
+    tab_action("Show unhealthy partitions", |view| {
+        show_tab(view, ClusterTab::Unhealthy)
     }),
-    tab("Show the metadata quorum", |scene| {
-        show(scene, ClusterTab::Quorum)
+    tab_action("Show the metadata quorum", |view| {
+        show_tab(view, ClusterTab::Quorum)
     }),
-    tab("Show reassignments", |scene| show(scene, ClusterTab::Moves)),
+    tab_action("Show reassignments", |view| {
+        show_tab(view, ClusterTab::Moves)
+    }),
 ];
 
-pub fn can_unlock(scene: &Scene<'_>) -> bool {
-    scene.locked().is_some() && is_current(scene.picture)
+pub fn can_unlock(view: &ViewContext<'_>) -> bool {
+    view.read_only_reason().is_some() && is_current(view.snapshot)
 }
 
-fn can_lock(scene: &Scene<'_>) -> bool {
-    scene.present.is_none()
-        && scene
+fn can_lock(view: &ViewContext<'_>) -> bool {
+    view.present.is_none()
+        && view
             .remote()
             .is_some_and(|remote| remote.unlocked_until.is_some())
 }
 
 /// Makes the cluster read-only at once.
-pub fn lock(scene: &mut Scene<'_>) {
-    scene.send(Command::Unlock { minutes: 0 });
+pub fn lock(view: &mut ViewContext<'_>) {
+    view.send(Command::Unlock { minutes: 0 });
 }
 
-const fn tab(name: &'static str, run: fn(&mut Scene<'_>)) -> Action {
-    Action {
+const fn tab_action(name: &'static str, run: fn(&mut ViewContext<'_>)) -> UiAction {
+    UiAction {
         name,
         group: GROUP,
-        keys: None,
-        can: |scene| scene.is_remote(),
+        shortcut: None,
+        is_enabled: |view| view.is_remote(),
         run,
     }
 }
 
 /// Opens a tab of the Cluster view.
-pub fn show(scene: &mut Scene<'_>, tab: ClusterTab) {
-    scene.state.open_broker = None;
-    scene.state.cluster_tab = Some(tab);
-    scene.state.go_to(ViewKey::Cluster);
+pub fn show_tab(view: &mut ViewContext<'_>, tab: ClusterTab) {
+    view.state.open_broker = None;
+    view.state.cluster_tab = Some(tab);
+    view.state.go_to(ViewKey::Cluster);
 }

@@ -1,51 +1,52 @@
-//! Actions that fill a cluster: start files, and scenes, which can be removed with everything they created.
+//! Actions that populate a cluster from a start file or a demo scene, and that remove a scene with everything it
+//! created.
 
 use egui::Key;
 use klar_inspect::Command;
 
-use super::{Action, Keys};
-use crate::query::scenes::{SCENES, StartScene};
-use crate::scene::Scene;
-use crate::state::Dialog;
+use super::{KeyShortcut, UiAction};
+use crate::query::scenes::{DemoScene, SCENES};
+use crate::state::DialogKind;
+use crate::view_context::ViewContext;
 
-/// Makes what a scene describes.
-pub fn fill(scene: &mut Scene<'_>, start: &'static StartScene) {
-    ask(scene, start, start.fill());
+/// Creates what a demo scene describes.
+pub fn fill(view: &mut ViewContext<'_>, start: &'static DemoScene) {
+    send_scene_command(view, start, start.apply_command());
 }
 
-/// Removes what a scene made.
-pub fn remove(scene: &mut Scene<'_>, start: &'static StartScene) {
-    ask(scene, start, start.remove());
+/// Removes what a demo scene created.
+pub fn remove(view: &mut ViewContext<'_>, start: &'static DemoScene) {
+    send_scene_command(view, start, start.remove_command());
 }
 
-fn ask(scene: &mut Scene<'_>, start: &'static StartScene, command: Command) {
-    if let Some(id) = scene.send(command) {
-        scene.state.await_scene(start, id);
+fn send_scene_command(view: &mut ViewContext<'_>, start: &'static DemoScene, command: Command) {
+    if let Some(id) = view.send(command) {
+        view.state.await_scene(start, id);
     }
 }
 
-/// What is watched can be filled with scenes.
-pub fn takes_scenes(scene: &Scene<'_>) -> bool {
-    scene.abilities.change_topics && scene.abilities.produce && !scene.is_remote()
+/// Whether demo scenes can be loaded into the shown cluster.
+pub fn supports_scenes(view: &ViewContext<'_>) -> bool {
+    view.abilities.change_topics && view.abilities.produce && !view.is_remote()
 }
 
-/// No scene is being filled in or removed.
-pub fn is_free(scene: &Scene<'_>) -> bool {
-    scene.state.scene_sent.is_none()
+/// Whether no demo scene is being loaded or removed.
+pub fn is_idle(view: &ViewContext<'_>) -> bool {
+    view.state.scene_sent.is_none()
 }
 
-/// An action that fills in a scene, by its number.
+/// An action that loads the demo scene with the given index.
 macro_rules! fill {
     ($number:literal, $name:literal) => {
-        Action {
+        UiAction {
             name: concat!("Fill the cluster with ", $name),
             group: "Cluster",
-            keys: None,
-            can: |scene| {
-                let is_there = SCENES[$number].is_there(scene.picture);
-                takes_scenes(scene) && is_free(scene) && !is_there
+            shortcut: None,
+            is_enabled: |view| {
+                let is_there = SCENES[$number].is_there(view.snapshot);
+                supports_scenes(view) && is_idle(view) && !is_there
             },
-            run: |scene| fill(scene, &SCENES[$number]),
+            run: |view| fill(view, &SCENES[$number]),
         }
     };
 }
@@ -53,39 +54,39 @@ macro_rules! fill {
 /// An action that removes what a scene made.
 macro_rules! remove {
     ($number:literal, $name:literal) => {
-        Action {
+        UiAction {
             name: concat!("Remove ", $name),
             group: "Cluster",
-            keys: None,
-            can: |scene| {
-                let is_there = SCENES[$number].is_there(scene.picture);
-                takes_scenes(scene) && is_free(scene) && is_there
+            shortcut: None,
+            is_enabled: |view| {
+                let is_there = SCENES[$number].is_there(view.snapshot);
+                supports_scenes(view) && is_idle(view) && is_there
             },
-            run: |scene| remove(scene, &SCENES[$number]),
+            run: |view| remove(view, &SCENES[$number]),
         }
     };
 }
 
-pub const ACTIONS: &[Action] = &[
+pub const ACTIONS: &[UiAction] = &[
     fill!(0, "connected cars"),
     fill!(1, "clicks in a shop"),
     fill!(2, "readings of servers"),
     remove!(0, "connected cars"),
     remove!(1, "clicks in a shop"),
     remove!(2, "readings of servers"),
-    Action {
+    UiAction {
         name: "Open a start file",
         group: "Cluster",
-        keys: Some(Keys::command(Key::O)),
-        can: takes_scenes,
-        run: |scene| scene.state.dialog = Some(Dialog::OpenStartFile),
+        shortcut: Some(KeyShortcut::command(Key::O)),
+        is_enabled: supports_scenes,
+        run: |view| view.state.dialog = Some(DialogKind::OpenStartFile),
     },
-    Action {
+    UiAction {
         name: "Save as start file",
         group: "Cluster",
-        keys: None,
-        can: takes_scenes,
-        run: |scene| scene.state.dialog = Some(Dialog::SaveStartFile),
+        shortcut: None,
+        is_enabled: supports_scenes,
+        run: |view| view.state.dialog = Some(DialogKind::SaveStartFile),
     },
 ];
 

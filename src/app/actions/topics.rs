@@ -2,156 +2,158 @@
 
 use egui::Key;
 
-use super::{Action, Keys, next_row, previous_row};
-use crate::query::transactions::has_some;
-use crate::scene::Scene;
+use super::{KeyShortcut, UiAction, next_row, previous_row};
+use crate::query::transactions::has_transactions;
 use crate::state::{LaneMove, TopicTab};
+use crate::view_context::ViewContext;
 
 const GROUP: &str = "Topics";
 
-pub const ACTIONS: &[Action] = &[
-    Action {
+pub const ACTIONS: &[UiAction] = &[
+    UiAction {
         name: "Follow the log end",
         group: GROUP,
-        keys: Some(Keys::plain(Key::F)),
-        can: shows_log,
-        run: |scene| scene.state.lane_move = Some(LaneMove::Follow),
+        shortcut: Some(KeyShortcut::plain(Key::F)),
+        is_enabled: shows_log,
+        run: |view| view.state.lane_move = Some(LaneMove::Follow),
     },
-    Action {
+    UiAction {
         name: "Show whole logs",
         group: GROUP,
-        keys: Some(Keys::plain(Key::A)),
-        can: shows_log,
-        run: |scene| scene.state.lane_move = Some(LaneMove::Fit),
+        shortcut: Some(KeyShortcut::plain(Key::A)),
+        is_enabled: shows_log,
+        run: |view| view.state.lane_move = Some(LaneMove::Fit),
     },
-    Action {
+    UiAction {
         name: "Zoom in",
         group: GROUP,
-        keys: Some(Keys::plain(Key::Plus)),
-        can: shows_log,
-        run: |scene| scene.state.lane_move = Some(LaneMove::ZoomIn),
+        shortcut: Some(KeyShortcut::plain(Key::Plus)),
+        is_enabled: shows_log,
+        run: |view| view.state.lane_move = Some(LaneMove::ZoomIn),
     },
-    Action {
+    UiAction {
         name: "Zoom out",
         group: GROUP,
-        keys: Some(Keys::plain(Key::Minus)),
-        can: shows_log,
-        run: |scene| scene.state.lane_move = Some(LaneMove::ZoomOut),
+        shortcut: Some(KeyShortcut::plain(Key::Minus)),
+        is_enabled: shows_log,
+        run: |view| view.state.lane_move = Some(LaneMove::ZoomOut),
     },
-    Action {
+    UiAction {
         name: "Earlier offsets",
         group: GROUP,
-        keys: Some(Keys::plain(Key::ArrowLeft)),
-        can: shows_log,
-        run: |scene| scene.state.lane_move = Some(LaneMove::Earlier),
+        shortcut: Some(KeyShortcut::plain(Key::ArrowLeft)),
+        is_enabled: shows_log,
+        run: |view| view.state.lane_move = Some(LaneMove::Earlier),
     },
-    Action {
+    UiAction {
         name: "Later offsets",
         group: GROUP,
-        keys: Some(Keys::plain(Key::ArrowRight)),
-        can: shows_log,
-        run: |scene| scene.state.lane_move = Some(LaneMove::Later),
+        shortcut: Some(KeyShortcut::plain(Key::ArrowRight)),
+        is_enabled: shows_log,
+        run: |view| view.state.lane_move = Some(LaneMove::Later),
     },
-    Action {
+    UiAction {
         name: "See the log as the next reader does",
         group: GROUP,
-        keys: Some(Keys::plain(Key::U)),
-        can: |scene| shows_log(scene) && writes_transactions(scene),
-        run: |scene| {
-            if let Some(topic) = scene.state.open_topic.clone() {
-                let mut choices = scene.state.choices(&topic);
+        shortcut: Some(KeyShortcut::plain(Key::U)),
+        is_enabled: |view| shows_log(view) && topic_has_transactions(view),
+        run: |view| {
+            if let Some(topic) = view.state.open_topic.clone() {
+                let mut choices = view.state.topic_options(&topic);
                 choices.seen_by = choices.seen_by.next();
-                scene.state.set_choices(&topic, choices);
+                view.state.set_topic_options(&topic, choices);
             }
         },
     },
     next_row(GROUP, shows_rows),
     previous_row(GROUP, shows_rows),
-    Action {
+    UiAction {
         name: "Open the selected topic",
         group: GROUP,
-        keys: Some(Keys::plain(Key::Enter)),
-        can: |scene| scene.state.open_topic.is_none() && scene.state.selection.topic().is_some(),
-        run: |scene| {
-            if let Some(topic) = scene.state.selection.topic().map(str::to_owned) {
-                scene.state.open_topic(&topic);
+        shortcut: Some(KeyShortcut::plain(Key::Enter)),
+        is_enabled: |view| {
+            view.state.open_topic.is_none() && view.state.selection.topic().is_some()
+        },
+        run: |view| {
+            if let Some(topic) = view.state.selection.topic().map(str::to_owned) {
+                view.state.open_topic(&topic);
             }
         },
     },
-    Action {
+    UiAction {
         name: "Log tab",
         group: GROUP,
-        keys: None,
-        can: shows_topic,
-        run: |scene| show_tab(scene, TopicTab::Log),
+        shortcut: None,
+        is_enabled: shows_topic,
+        run: |view| show_tab(view, TopicTab::Log),
     },
-    Action {
+    UiAction {
         name: "Records tab",
         group: GROUP,
-        keys: None,
-        can: shows_topic,
-        run: |scene| show_tab(scene, TopicTab::Records),
+        shortcut: None,
+        is_enabled: shows_topic,
+        run: |view| show_tab(view, TopicTab::Records),
     },
-    Action {
+    UiAction {
         name: "Transactions tab",
         group: GROUP,
-        keys: None,
-        can: shows_topic,
-        run: |scene| show_tab(scene, TopicTab::Transactions),
+        shortcut: None,
+        is_enabled: shows_topic,
+        run: |view| show_tab(view, TopicTab::Transactions),
     },
-    Action {
+    UiAction {
         name: "Partitions tab",
         group: GROUP,
-        keys: None,
-        can: |scene| shows_topic(scene) && scene.is_remote(),
-        run: |scene| show_tab(scene, TopicTab::Segments),
+        shortcut: None,
+        is_enabled: |view| shows_topic(view) && view.is_remote(),
+        run: |view| show_tab(view, TopicTab::Segments),
     },
-    Action {
+    UiAction {
         name: "Segments tab",
         group: GROUP,
-        keys: None,
-        can: |scene| shows_topic(scene) && !scene.is_remote(),
-        run: |scene| show_tab(scene, TopicTab::Segments),
+        shortcut: None,
+        is_enabled: |view| shows_topic(view) && !view.is_remote(),
+        run: |view| show_tab(view, TopicTab::Segments),
     },
-    Action {
+    UiAction {
         name: "Config tab",
         group: GROUP,
-        keys: None,
-        can: shows_topic,
-        run: |scene| show_tab(scene, TopicTab::Config),
+        shortcut: None,
+        is_enabled: shows_topic,
+        run: |view| show_tab(view, TopicTab::Config),
     },
 ];
 
-/// The list of topics, of records or of segments is in sight.
-fn shows_rows(scene: &Scene<'_>) -> bool {
-    match scene.state.tab() {
+/// Whether the list of topics, records or segments is visible.
+fn shows_rows(view: &ViewContext<'_>) -> bool {
+    match view.state.tab() {
         None | Some(TopicTab::Records) => true,
-        // The table of partitions takes the keys itself.
-        Some(TopicTab::Segments) => !scene.is_remote(),
+        // The partition table handles the keys itself.
+        Some(TopicTab::Segments) => !view.is_remote(),
         _ => false,
     }
 }
 
-fn shows_topic(scene: &Scene<'_>) -> bool {
-    scene.state.open_topic.is_some()
+fn shows_topic(view: &ViewContext<'_>) -> bool {
+    view.state.open_topic.is_some()
 }
 
-fn shows_log(scene: &Scene<'_>) -> bool {
-    scene.state.tab() == Some(TopicTab::Log)
+fn shows_log(view: &ViewContext<'_>) -> bool {
+    view.state.tab() == Some(TopicTab::Log)
 }
 
-/// Whether readers of the open topic are given different things.
-fn writes_transactions(scene: &Scene<'_>) -> bool {
-    let open = scene.state.open_topic.as_deref();
-    let topic = open.and_then(|name| scene.picture.topic(name));
-    topic.is_some_and(|topic| has_some(scene.picture, topic))
+/// Whether the open topic has transactions, so that the isolation level matters to its consumers.
+fn topic_has_transactions(view: &ViewContext<'_>) -> bool {
+    let open = view.state.open_topic.as_deref();
+    let topic = open.and_then(|name| view.snapshot.topic(name));
+    topic.is_some_and(|topic| has_transactions(view.snapshot, topic))
 }
 
 /// Opens another tab of the open topic.
-fn show_tab(scene: &mut Scene<'_>, tab: TopicTab) {
-    if let Some(topic) = scene.state.open_topic.clone() {
-        let mut choices = scene.state.choices(&topic);
+fn show_tab(view: &mut ViewContext<'_>, tab: TopicTab) {
+    if let Some(topic) = view.state.open_topic.clone() {
+        let mut choices = view.state.topic_options(&topic);
         choices.tab = tab;
-        scene.state.set_choices(&topic, choices);
+        view.state.set_topic_options(&topic, choices);
     }
 }

@@ -3,75 +3,80 @@
 use egui::Key;
 use klar_base::ids::{Offset, PartitionIndex};
 
-use super::{Action, Keys, keyed};
-use crate::query::transactions::Open;
-use crate::scene::Scene;
-use crate::state::{BrowseStart, Dialog, Selection, TopicTab};
+use super::{KeyShortcut, UiAction, with_shortcut};
+use crate::query::transactions::OpenTransactionInfo;
+use crate::state::{BrowseStart, DialogKind, SelectedItem, TopicTab};
+use crate::view_context::ViewContext;
 
 const GROUP: &str = "Clients";
 
-pub const ACTIONS: &[Action] = &[
-    keyed(
+pub const ACTIONS: &[UiAction] = &[
+    with_shortcut(
         GROUP,
         "Show all transactions",
-        Keys::plain(Key::G),
+        KeyShortcut::plain(Key::G),
         |_| true,
-        |scene| scene.state.open_transactions(),
+        |view| view.state.open_transactions(),
     ),
-    keyed(
+    with_shortcut(
         GROUP,
         "Show this transaction's records",
-        Keys::plain(Key::O),
-        |scene| place(scene).is_some(),
+        KeyShortcut::plain(Key::O),
+        |view| first_record_position(view).is_some(),
         open_records,
     ),
-    keyed(
+    with_shortcut(
         GROUP,
         "Abort this transaction",
-        Keys::shift(Key::G).on_view(),
+        KeyShortcut::shift(Key::G).destructive(),
         can_abort,
-        ask_to_abort,
+        confirm_abort,
     ),
 ];
 
-/// Gives `take` the selected transaction, if it is open.
-fn selected<T>(scene: &Scene<'_>, take: impl FnOnce(&Open<'_>) -> T) -> Option<T> {
-    if !scene.state.selection.is_transaction() {
+/// Applies `take` to the selected transaction, if it is open.
+fn with_selected<T>(
+    view: &ViewContext<'_>,
+    take: impl FnOnce(&OpenTransactionInfo<'_>) -> T,
+) -> Option<T> {
+    if !view.state.selection.is_transaction() {
         return None;
     }
-    let all = scene.open_transactions();
-    let is_it = |one: &&Open<'_>| match &scene.state.selection {
-        Selection::Stray(producer) => one.is_stray() && one.producer_id == *producer,
-        Selection::Transaction(id) => !one.is_stray() && one.name() == *id,
+    let all = view.open_transactions();
+    let is_it = |one: &&OpenTransactionInfo<'_>| match &view.state.selection {
+        SelectedItem::OrphanedTransaction(producer) => {
+            one.is_orphaned() && one.producer_id == *producer
+        }
+        SelectedItem::Transaction(id) => !one.is_orphaned() && one.name() == *id,
         _ => false,
     };
     all.iter().find(is_it).map(take)
 }
 
 /// Whether the selected transaction is open and can be aborted.
-pub fn can_abort(scene: &Scene<'_>) -> bool {
-    scene.abilities.produce && is_abortable(scene)
+pub fn can_abort(view: &ViewContext<'_>) -> bool {
+    view.abilities.produce && is_abortable(view)
 }
 
 /// Whether the selected transaction's state allows an abort.
-pub fn is_abortable(scene: &Scene<'_>) -> bool {
-    selected(scene, |one| one.can_abort()) == Some(true)
+pub fn is_abortable(view: &ViewContext<'_>) -> bool {
+    with_selected(view, |one| one.can_abort()) == Some(true)
 }
 
 /// Opens the dialog that asks before the selected transaction is aborted.
-pub fn ask_to_abort(scene: &mut Scene<'_>) {
-    scene.state.dialog = match &scene.state.selection {
-        Selection::Stray(producer) => Some(Dialog::AbortStray(*producer)),
-        Selection::Transaction(id) => Some(Dialog::AbortTransaction(id.clone())),
+pub fn confirm_abort(view: &mut ViewContext<'_>) {
+    view.state.dialog = match &view.state.selection {
+        SelectedItem::OrphanedTransaction(producer) => Some(DialogKind::AbortHanging(*producer)),
+        SelectedItem::Transaction(id) => Some(DialogKind::AbortTransaction(id.clone())),
         _ => None,
     };
 }
 
-/// Where the selected transaction began to write: in the open topic, if it wrote there.
-pub fn place(scene: &Scene<'_>) -> Option<(String, PartitionIndex, Offset)> {
-    let open = scene.state.open_topic.as_deref();
-    selected(scene, |one| {
-        let written = one.places.iter();
+/// The position of the selected transaction's first record, preferring the open topic if it wrote there.
+pub fn first_record_position(view: &ViewContext<'_>) -> Option<(String, PartitionIndex, Offset)> {
+    let open = view.state.open_topic.as_deref();
+    with_selected(view, |one| {
+        let written = one.partitions.iter();
         let written = written.filter_map(|place| Some((place.topic, place.partition, place.open?)));
         let mut written = written.filter(|(topic, ..)| !topic.starts_with("__"));
         let first = written.clone().next();
@@ -81,15 +86,15 @@ pub fn place(scene: &Scene<'_>) -> Option<(String, PartitionIndex, Offset)> {
     })?
 }
 
-/// Reads the records of the selected transaction from its first one on.
-pub fn open_records(scene: &mut Scene<'_>) {
-    let Some((topic, partition, first)) = place(scene) else {
+/// Opens the Records tab at the selected transaction's first record.
+pub fn open_records(view: &mut ViewContext<'_>) {
+    let Some((topic, partition, first)) = first_record_position(view) else {
         return;
     };
-    let mut choices = scene.state.choices(&topic);
+    let mut choices = view.state.topic_options(&topic);
     choices.records.start = BrowseStart::Offset;
     choices.records.offset = first.to_string();
     choices.records.partition = Some(partition.0);
-    scene.state.set_choices(&topic, choices);
-    scene.state.open_tab(&topic, TopicTab::Records);
+    view.state.set_topic_options(&topic, choices);
+    view.state.open_tab(&topic, TopicTab::Records);
 }

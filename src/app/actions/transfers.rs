@@ -1,101 +1,104 @@
 //! Actions that start, end and show imports and exports of records.
 
 use egui::Key;
-use klar_inspect::{Command, TransferSnapshot, TransferState, TransferWay};
+use klar_inspect::{Command, TransferDirection, TransferSnapshot, TransferState};
 
-use super::{Action, Keys, keyed};
-use crate::query::transfers::shown;
-use crate::scene::Scene;
-use crate::state::{BrowseStart, Dialog, TopicTab};
+use super::{KeyShortcut, UiAction, with_shortcut};
+use crate::query::transfers::visible_transfers;
+use crate::state::{BrowseStart, DialogKind, TopicTab};
+use crate::view_context::ViewContext;
 
 const GROUP: &str = "Files of records";
 
-pub const ACTIONS: &[Action] = &[
-    keyed(
+pub const ACTIONS: &[UiAction] = &[
+    with_shortcut(
         GROUP,
         "Import records from a file",
-        Keys::command(Key::I),
+        KeyShortcut::command(Key::I),
         can_import,
-        |scene| {
-            let topic = topic(scene).filter(|name| may_be_written(scene, name));
-            scene.state.dialog = Some(Dialog::ImportRecords(None, topic));
+        |view| {
+            let topic = current_topic(view).filter(|name| may_be_written(view, name));
+            view.state.dialog = Some(DialogKind::ImportRecords(None, topic));
         },
     ),
-    keyed(
+    with_shortcut(
         GROUP,
         "Export records to a file",
-        Keys::command(Key::E),
-        |scene| can_export(scene) && topic(scene).is_some(),
-        |scene| scene.state.dialog = topic(scene).map(|name| Dialog::ExportRecords(name, None)),
+        KeyShortcut::command(Key::E),
+        |view| can_export(view) && current_topic(view).is_some(),
+        |view| {
+            view.state.dialog =
+                current_topic(view).map(|name| DialogKind::ExportRecords(name, None))
+        },
     ),
-    Action {
+    UiAction {
         name: "Cancel the import or export",
         group: GROUP,
-        keys: None,
-        can: |scene| newest(scene, is_running).is_some(),
-        run: |scene| {
-            if let Some(transfer) = newest(scene, is_running) {
-                cancel(scene, &transfer);
+        shortcut: None,
+        is_enabled: |view| newest_transfer_where(view, is_running).is_some(),
+        run: |view| {
+            if let Some(transfer) = newest_transfer_where(view, is_running) {
+                cancel(view, &transfer);
             }
         },
     },
-    Action {
+    UiAction {
         name: "Look at the imported records",
         group: GROUP,
-        keys: None,
-        can: |scene| newest(scene, is_imported).is_some(),
-        run: |scene| {
-            if let Some(transfer) = newest(scene, is_imported) {
-                look_at(scene, &transfer);
+        shortcut: None,
+        is_enabled: |view| newest_transfer_where(view, is_imported).is_some(),
+        run: |view| {
+            if let Some(transfer) = newest_transfer_where(view, is_imported) {
+                show_imported_records(view, &transfer);
             }
         },
     },
-    Action {
+    UiAction {
         name: "Close the outcomes of imports and exports",
         group: GROUP,
-        keys: None,
-        can: |scene| newest(scene, |one| !is_running(one)).is_some(),
-        run: |scene| {
-            let ended = scene.picture.transfers.iter();
+        shortcut: None,
+        is_enabled: |view| newest_transfer_where(view, |one| !is_running(one)).is_some(),
+        run: |view| {
+            let ended = view.snapshot.transfers.iter();
             let ended = ended.filter(|one| !is_running(one)).map(|one| one.id);
-            scene.state.closed_transfers.extend(ended);
+            view.state.dismissed_transfers.extend(ended);
         },
     },
 ];
 
 /// Why no file can be imported now.
-pub fn cannot_import(scene: &Scene<'_>) -> Option<&'static str> {
-    match scene.present {
-        Some(present) if present.runs => {
+pub fn import_blocker(view: &ViewContext<'_>) -> Option<&'static str> {
+    match view.present {
+        Some(present) if present.is_live => {
             Some("Nothing can be written to the past. Go back to now: Esc.")
         }
         Some(_) => Some("Nothing can be written to a recording."),
-        None if scene.state.presenting.is_on => Some("End the presentation first: F5."),
-        None if scene.locked().is_some() => scene.locked(),
-        None if !scene.abilities.produce => Some("Nothing can be written to this cluster."),
+        None if view.state.presenter.is_on => Some("End the presentation first: F5."),
+        None if view.read_only_reason().is_some() => view.read_only_reason(),
+        None if !view.abilities.produce => Some("Nothing can be written to this cluster."),
         None => None,
     }
 }
 
-pub fn can_import(scene: &Scene<'_>) -> bool {
-    cannot_import(scene).is_none()
+pub fn can_import(view: &ViewContext<'_>) -> bool {
+    import_blocker(view).is_none()
 }
 
-/// An export reads the logs of running brokers, and its dialog is nothing for an audience.
-pub fn can_export(scene: &Scene<'_>) -> bool {
+/// An export needs running brokers, and its dialog is not shown in presenter mode.
+pub fn can_export(view: &ViewContext<'_>) -> bool {
     // An export only reads.
-    scene.locked().is_some() && !scene.state.presenting.is_on || can_import(scene)
+    view.read_only_reason().is_some() && !view.state.presenter.is_on || can_import(view)
 }
 
 /// The topic that is open or selected.
-pub fn topic(scene: &Scene<'_>) -> Option<String> {
-    let state = &scene.state;
+pub fn current_topic(view: &ViewContext<'_>) -> Option<String> {
+    let state = &view.state;
     let name = state.open_topic.as_deref().or(state.selection.topic())?;
-    scene.topic(name).map(|topic| topic.name.clone())
+    view.topic(name).map(|topic| topic.name.clone())
 }
 
-fn may_be_written(scene: &Scene<'_>, name: &str) -> bool {
-    scene.topic(name).is_some_and(|topic| !topic.internal)
+fn may_be_written(view: &ViewContext<'_>, name: &str) -> bool {
+    view.topic(name).is_some_and(|topic| !topic.internal)
 }
 
 fn is_running(transfer: &TransferSnapshot) -> bool {
@@ -103,35 +106,39 @@ fn is_running(transfer: &TransferSnapshot) -> bool {
 }
 
 fn is_imported(transfer: &TransferSnapshot) -> bool {
-    transfer.way == TransferWay::Import && transfer.state == TransferState::Complete
+    transfer.way == TransferDirection::Import && transfer.state == TransferState::Complete
 }
 
-/// The newest of those with a line that are so. Nothing in the past, where nothing can be done about it.
-fn newest(scene: &Scene<'_>, is: fn(&TransferSnapshot) -> bool) -> Option<TransferSnapshot> {
-    let shown = shown(&scene.picture.transfers, &scene.state.closed_transfers);
+/// The newest listed transfer that satisfies the predicate. `None` while the past is shown, where it cannot be acted
+/// on.
+fn newest_transfer_where(
+    view: &ViewContext<'_>,
+    is: fn(&TransferSnapshot) -> bool,
+) -> Option<TransferSnapshot> {
+    let shown = visible_transfers(&view.snapshot.transfers, &view.state.dismissed_transfers);
     let mut lines = shown.lines.into_iter().rev();
     let found = lines.find(|one| is(one));
-    found.filter(|_| scene.present.is_none()).cloned()
+    found.filter(|_| view.present.is_none()).cloned()
 }
 
-pub fn cancel(scene: &mut Scene<'_>, transfer: &TransferSnapshot) {
-    scene.send(Command::CancelTransfer { id: transfer.id });
+pub fn cancel(view: &mut ViewContext<'_>, transfer: &TransferSnapshot) {
+    view.send(Command::CancelTransfer { id: transfer.id });
 }
 
-/// Opens the topic on its newest records, and closes the line that led there.
-pub fn look_at(scene: &mut Scene<'_>, transfer: &TransferSnapshot) {
+/// Opens the topic at its newest records and dismisses the transfer's status line.
+pub fn show_imported_records(view: &mut ViewContext<'_>, transfer: &TransferSnapshot) {
     let topic = &transfer.topic;
-    let mut choices = scene.state.choices(topic);
+    let mut choices = view.state.topic_options(topic);
     choices.tab = TopicTab::Records;
     choices.records.start = BrowseStart::Newest;
     choices.records.partition = None;
-    scene.state.set_choices(topic, choices);
-    scene.state.open_topic(topic);
-    scene.state.search_anew = true;
-    scene.state.closed_transfers.insert(transfer.id);
+    view.state.set_topic_options(topic, choices);
+    view.state.open_topic(topic);
+    view.state.restart_search = true;
+    view.state.dismissed_transfers.insert(transfer.id);
 }
 
-/// Copies where the records were written to.
-pub fn copy_path(scene: &mut Scene<'_>, transfer: &TransferSnapshot) {
-    scene.copy(transfer.file.clone(), "Path copied");
+/// Copies the path of the exported file.
+pub fn copy_path(view: &mut ViewContext<'_>, transfer: &TransferSnapshot) {
+    view.copy(transfer.file.clone(), "Path copied");
 }

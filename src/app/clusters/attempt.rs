@@ -1,36 +1,36 @@
 //! One attempt to connect to a cluster. It waits for the keyring, the disk and the network, so it runs on its own thread.
 //! It changes nothing, so cancelling it only discards its result.
 
-use klar_access::{Access, Password, Passwords, Profile};
+use klar_access::{ClusterAccess, ConnectionProfile, PasswordKind, Passwords};
 use klar_inspect::Failure;
-use klar_system::Keyring;
+use klar_system::DesktopKeyring;
 
 use super::passwords;
 
-pub struct Attempt {
-    pub profile: Profile,
+pub struct ConnectAttempt {
+    pub profile: ConnectionProfile,
     pub passwords: Passwords,
-    /// Where the passwords that were not typed are.
-    pub stored: Option<(Keyring, String)>,
-    /// Logs in once, so that a mistake shows while its field is still there.
-    pub checks: bool,
+    /// The keyring and account that hold the passwords that were not typed.
+    pub stored: Option<(DesktopKeyring, String)>,
+    /// Whether to log in once, so that a mistake shows up while the form is still open.
+    pub verifies_login: bool,
 }
 
-pub struct Attempted {
-    /// The typed ones and the keyring's.
+pub struct ConnectAttemptResult {
+    /// The typed passwords together with those from the keyring.
     pub passwords: Passwords,
-    pub access: Result<Access, Failure>,
+    pub access: Result<ClusterAccess, Failure>,
     /// The password that is missing or wrong.
-    pub wants: Option<Password>,
-    /// The keyring did not answer, so it may still have passwords.
-    pub has_unread: bool,
+    pub needed_password: Option<PasswordKind>,
+    /// Whether the keyring did not respond, so that it may still hold passwords.
+    pub has_unread_passwords: bool,
 }
 
-impl Attempt {
-    pub fn run(self) -> Attempted {
+impl ConnectAttempt {
+    pub fn run(self) -> ConnectAttemptResult {
         let stored = self.stored.as_ref();
         let stored = stored.map(|(keyring, account)| passwords::load(*keyring, account));
-        let has_unread = matches!(stored, Some(Err(_)));
+        let has_unread_passwords = matches!(stored, Some(Err(_)));
         let (mut passwords, keyring_note) = match stored.transpose() {
             Ok(found) => (found.unwrap_or_default(), String::new()),
             Err(error) => (
@@ -40,37 +40,37 @@ impl Attempt {
         };
         passwords.extend(self.passwords);
         let read = self.profile.access(&passwords);
-        let wants = read.as_ref().err().and_then(|error| error.wants);
+        let needed_password = read.as_ref().err().and_then(|error| error.missing_password);
         let access = match read {
-            Ok(access) if self.checks => check(access),
+            Ok(access) if self.verifies_login => verify_access(access),
             Ok(access) => Ok(access),
-            Err(error) if wants.is_some() => Err(Failure {
+            Err(error) if needed_password.is_some() => Err(Failure {
                 name: "Password needed".into(),
                 what: error.sentence,
                 what_to_do: keyring_note,
             }),
-            Err(error) => Err(not_opened(error)),
+            Err(error) => Err(open_failure(error)),
         };
-        Attempted {
+        ConnectAttemptResult {
             passwords,
             access,
-            wants,
-            has_unread,
+            needed_password,
+            has_unread_passwords,
         }
     }
 }
 
-fn check(access: Access) -> Result<Access, Failure> {
+fn verify_access(access: ClusterAccess) -> Result<ClusterAccess, Failure> {
     match access.check() {
         Ok(()) => Ok(access),
-        Err(error) => Err(match klar_access::failure(&error) {
+        Err(error) => Err(match klar_access::dial_error(&error) {
             Some(trouble) => trouble.failure.clone(),
-            None => not_opened(error),
+            None => open_failure(error),
         }),
     }
 }
 
-pub fn not_opened(why: impl std::fmt::Display) -> Failure {
+pub fn open_failure(why: impl std::fmt::Display) -> Failure {
     Failure {
         name: "Cannot open the cluster".into(),
         what: why.to_string(),

@@ -4,26 +4,26 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use egui::{Key, Response, Ui};
-use klar_access::{MECHANISMS, PROTOCOLS, Password, Passwords, Profile, TOKEN_URL};
+use klar_access::{ConnectionProfile, MECHANISMS, PROTOCOLS, PasswordKind, Passwords, TOKEN_URL};
 
-use crate::dialogs::file_field::{FileField, Purpose};
-use crate::widgets::{self, Facts};
+use crate::dialogs::file_field::{FileField, FilePurpose};
+use crate::widgets::{self, PropertyList};
 
-const PROTOCOL: &str = "security.protocol";
-const MECHANISM: &str = "sasl.mechanism";
-const USER: &str = "sasl.username";
-const CA: &str = "ssl.truststore.location";
-const CERTIFICATE: &str = "ssl.keystore.location";
-const KEY: &str = "ssl.key.location";
+const PROTOCOL_SETTING: &str = "security.protocol";
+const MECHANISM_SETTING: &str = "sasl.mechanism";
+const USER_SETTING: &str = "sasl.username";
+const TRUSTSTORE_SETTING: &str = "ssl.truststore.location";
+const KEYSTORE_SETTING: &str = "ssl.keystore.location";
+const KEY_SETTING: &str = "ssl.key.location";
 
-/// The field that takes the keyboard next.
+/// The field that gets keyboard focus next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Focus {
+pub enum ConnectionFieldFocus {
     Address,
-    Password(Password),
+    Password(PasswordKind),
 }
 
-pub struct Fields {
+pub struct ConnectionFields {
     connect: String,
     uses_file: bool,
     file: FileField,
@@ -35,41 +35,41 @@ pub struct Fields {
     has_certificate: bool,
     certificate: FileField,
     key: FileField,
-    /// Each has a field. The user's password has one anyway.
+    /// Each of these passwords gets a field. The SASL password always has one.
     pub passwords: Passwords,
-    /// The keyring has passwords that were not read yet.
-    pub has_unread: bool,
-    pub focus: Option<Focus>,
+    /// Whether the keyring has passwords that have not been read yet.
+    pub has_unread_passwords: bool,
+    pub focus: Option<ConnectionFieldFocus>,
 }
 
-impl Fields {
-    pub fn of(profile: &Profile) -> Fields {
+impl ConnectionFields {
+    pub fn from_profile(profile: &ConnectionProfile) -> ConnectionFields {
         let value = |key: &str| profile.settings.get(key).map_or("", String::as_str);
         let file = |key| FileField::new(Path::new(value(key).trim_start_matches("file:")));
         let among = |all: [&'static str; 4], key| {
             let chosen = all.into_iter().find(|one| *one == value(key));
             chosen.unwrap_or(all[0])
         };
-        Fields {
+        ConnectionFields {
             connect: profile.connect.clone(),
             uses_file: profile.file.is_some(),
             file: FileField::new(&profile.file.clone().unwrap_or_default()),
-            protocol: among(PROTOCOLS, PROTOCOL),
-            mechanism: among(MECHANISMS, MECHANISM),
-            user: value(USER).to_owned(),
+            protocol: among(PROTOCOLS, PROTOCOL_SETTING),
+            mechanism: among(MECHANISMS, MECHANISM_SETTING),
+            user: value(USER_SETTING).to_owned(),
             token: file(TOKEN_URL),
-            ca: file(CA),
-            has_certificate: !value(CERTIFICATE).is_empty(),
-            certificate: file(CERTIFICATE),
-            key: file(KEY),
+            ca: file(TRUSTSTORE_SETTING),
+            has_certificate: !value(KEYSTORE_SETTING).is_empty(),
+            certificate: file(KEYSTORE_SETTING),
+            key: file(KEY_SETTING),
             passwords: Passwords::new(),
-            has_unread: false,
-            focus: Some(Focus::Address),
+            has_unread_passwords: false,
+            focus: Some(ConnectionFieldFocus::Address),
         }
     }
 
-    /// Only the fields in sight count.
-    pub fn profile(&self) -> Profile {
+    /// Builds the profile from the visible fields only.
+    pub fn profile(&self) -> ConnectionProfile {
         let path = |field: &FileField| {
             if field.is_empty() {
                 String::new()
@@ -77,31 +77,31 @@ impl Fields {
                 field.absolute().display().to_string()
             }
         };
-        let identifies = self.has_tls() && self.has_certificate;
+        let uses_client_cert = self.has_tls() && self.has_certificate;
         let rows = [
             (
                 self.has_tls() || self.has_sasl(),
-                PROTOCOL,
+                PROTOCOL_SETTING,
                 self.protocol.into(),
             ),
-            (self.has_sasl(), MECHANISM, self.mechanism.into()),
-            (self.has_user(), USER, self.user.trim().into()),
+            (self.has_sasl(), MECHANISM_SETTING, self.mechanism.into()),
+            (self.has_user(), USER_SETTING, self.user.trim().into()),
             (
                 self.has_token(),
                 TOKEN_URL,
                 format!("file:{}", path(&self.token)),
             ),
-            (self.has_tls(), CA, path(&self.ca)),
-            (identifies, CERTIFICATE, path(&self.certificate)),
-            (identifies, KEY, path(&self.key)),
+            (self.has_tls(), TRUSTSTORE_SETTING, path(&self.ca)),
+            (uses_client_cert, KEYSTORE_SETTING, path(&self.certificate)),
+            (uses_client_cert, KEY_SETTING, path(&self.key)),
         ];
         let mut settings = BTreeMap::new();
-        for (counts, key, value) in rows {
-            if counts && !value.is_empty() {
+        for (applies, key, value) in rows {
+            if applies && !value.is_empty() {
                 settings.insert(key.to_owned(), value);
             }
         }
-        Profile {
+        ConnectionProfile {
             connect: self.connect.trim().to_owned(),
             file: self.uses_file.then(|| self.file.absolute()),
             settings,
@@ -109,27 +109,31 @@ impl Fields {
     }
 
     /// The fields that decide who receives a password, and how it travels.
-    pub fn recipient(&self) -> Profile {
+    pub fn recipient(&self) -> ConnectionProfile {
         let mut profile = self.profile();
-        profile
-            .settings
-            .retain(|key, _| [PROTOCOL, MECHANISM, USER].contains(&key.as_str()));
+        profile.settings.retain(|key, _| {
+            [PROTOCOL_SETTING, MECHANISM_SETTING, USER_SETTING].contains(&key.as_str())
+        });
         profile
     }
 
-    /// The passwords that were typed into the fields in sight.
-    pub fn typed(&self) -> Passwords {
+    /// The passwords that were typed into the visible fields.
+    pub fn typed_passwords(&self) -> Passwords {
         let mut typed = self.passwords.clone();
-        typed.retain(|which, secret| self.shows(*which) && !secret.expose().is_empty());
+        typed.retain(|which, secret| self.needs_password(*which) && !secret.expose().is_empty());
         typed
     }
 
     pub fn has_passwords(&self) -> bool {
-        self.has_unread || self.passwords.keys().any(|which| self.shows(*which))
+        self.has_unread_passwords
+            || self
+                .passwords
+                .keys()
+                .any(|which| self.needs_password(*which))
     }
 
     /// What must still be filled in.
-    pub fn missing(&self) -> Option<&'static str> {
+    pub fn missing_input(&self) -> Option<&'static str> {
         let lacks_certificate = self.has_certificate && self.certificate.is_empty();
         match self.uses_file {
             true => self.file.is_empty().then_some("Choose a file"),
@@ -141,7 +145,7 @@ impl Fields {
         }
     }
 
-    /// Takes a file that was dropped on the dialog.
+    /// Uses a configuration file that was dropped on the dialog.
     pub fn use_file(&mut self, path: &Path) {
         self.uses_file = true;
         self.file = FileField::new(path);
@@ -163,17 +167,17 @@ impl Fields {
         self.has_sasl() && !self.has_token()
     }
 
-    fn shows(&self, password: Password) -> bool {
+    fn needs_password(&self, password: PasswordKind) -> bool {
         match password {
             _ if self.uses_file => true,
-            Password::Sasl => self.has_user(),
-            Password::Truststore => self.has_tls(),
-            Password::Keystore | Password::Key => self.has_tls() && self.has_certificate,
+            PasswordKind::Sasl => self.has_user(),
+            PasswordKind::Truststore => self.has_tls(),
+            PasswordKind::Keystore | PasswordKind::Key => self.has_tls() && self.has_certificate,
         }
     }
 
-    /// True if Enter was pressed in a field.
-    pub fn draw(&mut self, facts: &mut Facts) -> bool {
+    /// Draws the fields. Returns true if Enter was pressed in one.
+    pub fn draw(&mut self, facts: &mut PropertyList) -> bool {
         let mut enter = false;
         facts.field("Address", |ui| {
             let hint = if self.uses_file {
@@ -182,18 +186,18 @@ impl Fields {
                 "host:9092"
             };
             let field = widgets::hinted_field(ui, &mut self.connect, "Broker address", hint);
-            enter |= self.follow(ui, &field, Focus::Address);
+            enter |= self.handle_focus(ui, &field, ConnectionFieldFocus::Address);
         });
         facts.field("Settings", |ui| {
-            let ways = [(false, "Enter them here"), (true, "Read a file")];
-            if widgets::choices(ui, &mut self.uses_file, &ways) {
+            let sources = [(false, "Enter them here"), (true, "Read a file")];
+            if widgets::choices(ui, &mut self.uses_file, &sources) {
                 self.passwords.retain(|_, one| !one.expose().is_empty());
             }
         });
         if self.uses_file {
             let note = "The client.properties of Java clients and Kafka's tools, or kcat's file.";
             enter |= file_row(facts, &mut self.file, "File", "Configuration file", note);
-            enter |= self.password_row(facts, Password::Sasl);
+            enter |= self.password_row(facts, PasswordKind::Sasl);
         } else {
             facts.field("Security", |ui| {
                 widgets::choices(ui, &mut self.protocol, &PROTOCOLS.map(|one| (one, one)));
@@ -201,13 +205,17 @@ impl Fields {
         }
         enter |= self.has_sasl() && self.draw_login(facts);
         enter |= self.has_tls() && self.draw_tls(facts);
-        for which in [Password::Truststore, Password::Keystore, Password::Key] {
-            enter |= self.shows(which) && self.password_row(facts, which);
+        for which in [
+            PasswordKind::Truststore,
+            PasswordKind::Keystore,
+            PasswordKind::Key,
+        ] {
+            enter |= self.needs_password(which) && self.password_row(facts, which);
         }
         enter
     }
 
-    fn draw_login(&mut self, facts: &mut Facts) -> bool {
+    fn draw_login(&mut self, facts: &mut PropertyList) -> bool {
         facts.field("Mechanism", |ui| {
             widgets::choices(ui, &mut self.mechanism, &MECHANISMS.map(|one| (one, one)));
             if !self.has_tls() && !self.mechanism.starts_with("SCRAM") {
@@ -224,13 +232,13 @@ impl Fields {
         let mut enter = false;
         facts.field("User", |ui| {
             let field = widgets::hinted_field(ui, &mut self.user, "User name", "");
-            enter = is_entered(ui, &field);
+            enter = enter_pressed(ui, &field);
         });
-        self.passwords.entry(Password::Sasl).or_default();
-        enter | self.password_row(facts, Password::Sasl)
+        self.passwords.entry(PasswordKind::Sasl).or_default();
+        enter | self.password_row(facts, PasswordKind::Sasl)
     }
 
-    fn draw_tls(&mut self, facts: &mut Facts) -> bool {
+    fn draw_tls(&mut self, facts: &mut PropertyList) -> bool {
         let note = "PEM, PKCS12 or JKS. Leave it empty to trust this system's authorities.";
         let mut enter = file_row(facts, &mut self.ca, "CA certificate", "CA file", note);
         facts.field("Mutual TLS", |ui| {
@@ -245,51 +253,51 @@ impl Fields {
         enter
     }
 
-    fn password_row(&mut self, facts: &mut Facts, which: Password) -> bool {
+    fn password_row(&mut self, facts: &mut PropertyList, which: PasswordKind) -> bool {
         let mut enter = false;
         if self.passwords.contains_key(&which) {
             let (label, hint) = match which {
-                Password::Sasl if self.has_unread => ("Password", "in the keyring"),
-                Password::Sasl => ("Password", ""),
-                Password::Truststore => ("Truststore", "password"),
-                Password::Keystore => ("Keystore", "password"),
-                Password::Key => ("Key password", ""),
+                PasswordKind::Sasl if self.has_unread_passwords => ("Password", "in the keyring"),
+                PasswordKind::Sasl => ("Password", ""),
+                PasswordKind::Truststore => ("Truststore", "password"),
+                PasswordKind::Keystore => ("Keystore", "password"),
+                PasswordKind::Key => ("Key password", ""),
             };
             facts.field(label, |ui| {
                 let text = self.passwords.entry(which).or_default().expose_mut();
                 let field = widgets::password_field(ui, text, which.label(), hint);
-                enter = self.follow(ui, &field, Focus::Password(which));
+                enter = self.handle_focus(ui, &field, ConnectionFieldFocus::Password(which));
             });
         }
         enter
     }
 
-    /// Gives the field the keyboard if it is its turn. True if Enter was pressed in it.
-    fn follow(&mut self, ui: &Ui, field: &Response, is: Focus) -> bool {
-        if ui.is_enabled() && self.focus.take_if(|focus| *focus == is).is_some() {
+    /// Gives the field keyboard focus if that was requested. Returns true if Enter was pressed in it.
+    fn handle_focus(&mut self, ui: &Ui, field: &Response, target: ConnectionFieldFocus) -> bool {
+        if ui.is_enabled() && self.focus.take_if(|focus| *focus == target).is_some() {
             field.request_focus();
             field.scroll_to_me(None);
         }
-        is_entered(ui, field)
+        enter_pressed(ui, field)
     }
 }
 
-pub fn is_entered(ui: &Ui, field: &Response) -> bool {
+pub fn enter_pressed(ui: &Ui, field: &Response) -> bool {
     field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter))
 }
 
 fn file_row(
-    facts: &mut Facts,
+    facts: &mut PropertyList,
     field: &mut FileField,
     label: &str,
     name: &'static str,
     note: &str,
 ) -> bool {
     let mut enter = false;
-    field.see();
+    field.poll();
     facts.field(label, |ui| {
-        enter = field.draw(ui, name, Purpose::Read(name)).enter;
-        field.note(ui);
+        enter = field.draw(ui, name, FilePurpose::Read(name)).enter_pressed;
+        field.draw_hint(ui);
         if !note.is_empty() {
             widgets::small_wrapped(ui, note);
         }

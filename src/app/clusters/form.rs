@@ -1,109 +1,113 @@
 //! The dialog *Open a cluster*, which also edits a known one.
 
 use egui::{Context, ScrollArea, Ui};
-use klar_access::{Access, Password, Passwords, Profile, addresses};
+use klar_access::{ClusterAccess, ConnectionProfile, PasswordKind, Passwords, parse_addresses};
 use klar_inspect::{Failure, one_line};
-use klar_system::Keyring;
+use klar_system::DesktopKeyring;
 
-use super::attempt::{Attempt, Attempted, not_opened};
-use super::fields::{Fields, Focus, is_entered};
-use super::saved::Described;
-use crate::desktop::ask::Ask;
+use super::attempt::{ConnectAttempt, ConnectAttemptResult, open_failure};
+use super::fields::{ConnectionFieldFocus, ConnectionFields, enter_pressed};
+use super::saved::ClusterConnectionConfig;
+use crate::desktop::background_task::BackgroundTask;
 use crate::dialogs::show_failure;
 use crate::theme::space;
-use crate::widgets::{self, Facts};
+use crate::widgets::{self, PropertyList};
 
 const MAX_NAME_CHARS: usize = 80;
-/// Points below the fields that stay free for the buttons, and for a failure.
-const BUTTONS_ROOM: f32 = 76.0;
-const FAILURE_ROOM: f32 = 96.0;
+/// The heights, in points, reserved below the fields for the buttons and for a failure.
+const BUTTONS_HEIGHT: f32 = 76.0;
+const FAILURE_HEIGHT: f32 = 96.0;
 
-pub struct Form {
+pub struct ConnectionForm {
     /// The cluster before it was edited; it has no name if it is new.
-    pub before: Described,
-    pub standing: Standing,
-    pub fields: Fields,
+    pub original: ClusterConnectionConfig,
+    pub status: ConnectionFormStatus,
+    pub fields: ConnectionFields,
     name: String,
-    marked: bool,
-    pub saves: bool,
-    pub remembers: bool,
-    keyring: Keyring,
-    /// Whom the passwords that the dialog began with are meant for.
-    recipient: Option<Profile>,
-    attempt: Option<Ask<Attempted>>,
-    /// The fields stay out of sight unless the attempt fails.
-    pub is_brief: bool,
+    is_production: bool,
+    pub save_to_list: bool,
+    pub remember_passwords: bool,
+    keyring: DesktopKeyring,
+    /// The recipient that the dialog's initial passwords were saved for.
+    recipient: Option<ConnectionProfile>,
+    attempt: Option<BackgroundTask<ConnectAttemptResult>>,
+    /// Whether the fields stay hidden unless the attempt fails.
+    pub hide_fields: bool,
     pub failure: Option<Failure>,
 }
 
-/// What the window has of the cluster.
+/// The window's current state regarding the edited cluster.
 #[derive(Default)]
-pub struct Standing {
+pub struct ConnectionFormStatus {
     pub is_saved: bool,
-    /// The passwords that it is open with.
+    /// The passwords that the cluster was opened with, if it is open.
     pub open_with: Option<Passwords>,
-    /// Reconnecting would stop a producer, a consumer or a transfer.
+    /// Whether reconnecting would stop a producer, a consumer or a transfer.
     pub is_busy: bool,
     /// The names of all other clusters.
-    pub taken: Vec<String>,
+    pub taken_names: Vec<String>,
 }
 
 /// How the dialog ends.
-pub enum Ending {
-    Open(Access),
+pub enum ConnectionFormOutcome {
+    Open(ClusterAccess),
     Save,
     Cancel,
 }
 
-impl Form {
-    pub fn new(before: Described, standing: Standing, keyring: Keyring) -> Form {
-        let mut fields = Fields::of(&before.profile);
-        fields.passwords = standing.open_with.clone().unwrap_or_default();
-        fields.has_unread = before.account.is_some() && standing.open_with.is_none();
-        let is_new = before == Described::default();
-        Form {
+impl ConnectionForm {
+    pub fn new(
+        original: ClusterConnectionConfig,
+        status: ConnectionFormStatus,
+        keyring: DesktopKeyring,
+    ) -> ConnectionForm {
+        let mut fields = ConnectionFields::from_profile(&original.profile);
+        fields.passwords = status.open_with.clone().unwrap_or_default();
+        fields.has_unread_passwords = original.account.is_some() && status.open_with.is_none();
+        let is_new = original == ClusterConnectionConfig::default();
+        ConnectionForm {
             recipient: fields.has_passwords().then(|| fields.recipient()),
             fields,
-            name: before.name.clone(),
-            marked: before.marked,
-            saves: is_new || standing.is_saved,
-            remembers: is_new || before.account.is_some(),
-            before,
-            standing,
+            name: original.name.clone(),
+            is_production: original.marked,
+            save_to_list: is_new || status.is_saved,
+            remember_passwords: is_new || original.account.is_some(),
+            original,
+            status,
             keyring,
             attempt: None,
-            is_brief: false,
+            hide_fields: false,
             failure: None,
         }
     }
 
-    /// The cluster as it stands in the dialog. Its name may be empty.
-    pub fn described(&self) -> Described {
-        Described {
+    /// The cluster as currently entered in the dialog. Its name may be empty.
+    pub fn cluster_config(&self) -> ClusterConnectionConfig {
+        ClusterConnectionConfig {
             name: one_line(self.name.trim()).into_owned(),
-            marked: self.marked,
+            marked: self.is_production,
             profile: self.fields.profile(),
-            account: self.before.account.clone(),
+            account: self.original.account.clone(),
         }
     }
 
     pub fn begin_attempt(&mut self, ctx: &Context) {
-        let (profile, passwords) = (self.fields.profile(), self.fields.typed());
-        let account = self.before.account.clone();
-        let account = account.filter(|_| self.fields.has_unread);
-        // An open cluster can be renamed and marked while it does not answer.
+        let (profile, passwords) = (self.fields.profile(), self.fields.typed_passwords());
+        let account = self.original.account.clone();
+        let account = account.filter(|_| self.fields.has_unread_passwords);
+        // An open cluster can be renamed or marked as production even while it is not responding.
         let is_same =
-            profile == self.before.profile && self.standing.open_with.as_ref() == Some(&passwords);
-        let attempt = Attempt {
+            profile == self.original.profile && self.status.open_with.as_ref() == Some(&passwords);
+        let attempt = ConnectAttempt {
             profile,
             passwords,
             stored: account.map(|account| (self.keyring, account)),
-            checks: !is_same,
+            verifies_login: !is_same,
         };
         self.failure = None;
-        match Ask::begin(ctx, || attempt.run()) {
-            Ok(ask) => self.attempt = Some(ask),
-            Err(error) => self.fail(not_opened(error)),
+        match BackgroundTask::spawn(ctx, || attempt.run()) {
+            Ok(task) => self.attempt = Some(task),
+            Err(error) => self.fail(open_failure(error)),
         }
     }
 
@@ -112,7 +116,7 @@ impl Form {
     }
 
     pub fn fail(&mut self, failure: Failure) {
-        self.is_brief = false;
+        self.hide_fields = false;
         self.failure = Some(failure);
     }
 
@@ -124,32 +128,37 @@ impl Form {
             .is_some()
         {
             self.fields.passwords.clear();
-            self.fields.has_unread = false;
+            self.fields.has_unread_passwords = false;
         }
     }
 
-    fn take_attempt(&mut self) -> Option<Access> {
-        let attempted = self.attempt.as_ref()?.answer()?;
+    fn poll_attempt(&mut self) -> Option<ClusterAccess> {
+        let result = self.attempt.as_ref()?.try_result()?;
         self.attempt = None;
         let fields = &mut self.fields;
-        fields.passwords = attempted.passwords;
-        fields.has_unread = attempted.has_unread;
-        let failure = attempted.access.as_ref().err();
+        fields.passwords = result.passwords;
+        fields.has_unread_passwords = result.has_unread_passwords;
+        let failure = result.access.as_ref().err();
         let is_denied = failure.is_some_and(|one| one.name.starts_with("SASL_AUTHENTICATION"));
-        let retypes = is_denied && fields.passwords.contains_key(&Password::Sasl);
-        let wants = attempted.wants.or(retypes.then_some(Password::Sasl));
+        let retypes = is_denied && fields.passwords.contains_key(&PasswordKind::Sasl);
+        let wants = result
+            .needed_password
+            .or(retypes.then_some(PasswordKind::Sasl));
         if let Some(which) = wants {
             fields.passwords.entry(which).or_default();
         }
-        fields.focus = Some(wants.map_or(Focus::Address, Focus::Password));
-        attempted.access.map_err(|failure| self.fail(failure)).ok()
+        fields.focus = Some(wants.map_or(
+            ConnectionFieldFocus::Address,
+            ConnectionFieldFocus::Password,
+        ));
+        result.access.map_err(|failure| self.fail(failure)).ok()
     }
 
-    pub fn draw(&mut self, ui: &mut Ui) -> Option<Ending> {
-        if let Some(access) = self.take_attempt() {
-            return Some(Ending::Open(access));
+    pub fn draw(&mut self, ui: &mut Ui) -> Option<ConnectionFormOutcome> {
+        if let Some(access) = self.poll_attempt() {
+            return Some(ConnectionFormOutcome::Open(access));
         }
-        let is_open = self.standing.open_with.is_some();
+        let is_open = self.status.open_with.is_some();
         widgets::title(
             ui,
             if is_open {
@@ -158,25 +167,26 @@ impl Form {
                 "Open a cluster"
             },
         );
-        if self.is_brief {
+        if self.hide_fields {
             let name = if self.name.is_empty() {
                 "the cluster"
             } else {
                 &self.name
             };
             widgets::paragraph(ui, &format!("Connecting to {}…", one_line(name)));
-            return (widgets::button(ui, "Cancel").clicked()).then_some(Ending::Cancel);
+            return (widgets::button(ui, "Cancel").clicked())
+                .then_some(ConnectionFormOutcome::Cancel);
         }
         widgets::paragraph(
             ui,
-            if self.standing.is_busy {
+            if self.status.is_busy {
                 "Reconnecting stops klar's producers, consumers and transfers on this cluster."
             } else {
                 "Apache Kafka, or a service that speaks its protocol. It opens read-only."
             },
         );
         ui.add_space(space::XS);
-        let below = BUTTONS_ROOM + self.failure.as_ref().map_or(0.0, |_| FAILURE_ROOM);
+        let below = BUTTONS_HEIGHT + self.failure.as_ref().map_or(0.0, |_| FAILURE_HEIGHT);
         let room = ui.ctx().content_rect().bottom() - ui.cursor().top() - below;
         let mut enter = false;
         let area = ScrollArea::vertical().max_height(room);
@@ -184,33 +194,33 @@ impl Form {
             if self.is_attempting() {
                 ui.disable();
             }
-            widgets::facts(ui, |facts| enter = self.fields.draw(facts));
+            widgets::property_list(ui, |facts| enter = self.fields.draw(facts));
             self.forget_foreign_passwords();
             widgets::divider(ui);
-            widgets::facts(ui, |facts| enter |= self.draw_listing(facts));
+            widgets::property_list(ui, |facts| enter |= self.draw_name_and_options(facts));
         });
         ui.add_space(space::S);
-        let ending = ui.horizontal(|ui| self.draw_buttons(ui, enter)).inner;
+        let outcome = ui.horizontal(|ui| self.draw_buttons(ui, enter)).inner;
         if let Some(failure) = &self.failure {
             show_failure(ui, failure);
         }
-        ending
+        outcome
     }
 
-    fn draw_listing(&mut self, facts: &mut Facts) -> bool {
+    fn draw_name_and_options(&mut self, facts: &mut PropertyList) -> bool {
         let mut enter = false;
         facts.field("Name", |ui| {
             let field = widgets::hinted_field(ui, &mut self.name, "Cluster name", "its address");
-            enter = is_entered(ui, &field);
-            ui.checkbox(&mut self.marked, "Production: mark the window red");
+            enter = enter_pressed(ui, &field);
+            ui.checkbox(&mut self.is_production, "Production: mark the window red");
             ui.horizontal(|ui| {
-                // A saved cluster is forgotten in the list, which asks first.
-                if !self.standing.is_saved {
-                    ui.checkbox(&mut self.saves, "Save in the list");
+                // A saved cluster is removed in the list dialog, which asks first.
+                if !self.status.is_saved {
+                    ui.checkbox(&mut self.save_to_list, "Save in the list");
                 }
-                if self.saves && self.fields.has_passwords() {
+                if self.save_to_list && self.fields.has_passwords() {
                     ui.checkbox(
-                        &mut self.remembers,
+                        &mut self.remember_passwords,
                         "Keep passwords in the desktop's keyring",
                     );
                 }
@@ -219,44 +229,47 @@ impl Form {
         enter
     }
 
-    fn draw_buttons(&mut self, ui: &mut Ui, enter: bool) -> Option<Ending> {
-        let refusal = self.refusal();
-        let can = refusal.is_none() && !self.is_attempting();
-        let is_open = self.standing.open_with.is_some();
+    fn draw_buttons(&mut self, ui: &mut Ui, enter: bool) -> Option<ConnectionFormOutcome> {
+        let blocker = self.blocking_reason();
+        let can = blocker.is_none() && !self.is_attempting();
+        let is_open = self.status.open_with.is_some();
         let text = if is_open { "Reconnect" } else { "Open" };
         if widgets::primary_button_if(ui, can, text).clicked() || can && enter {
             self.begin_attempt(ui.ctx());
         }
-        let mut ending = None;
-        let status = refusal.unwrap_or("Connecting…");
-        if self.saves && !is_open && widgets::button_if(ui, can, "Save only", status).clicked() {
-            ending = self.save();
+        let mut outcome = None;
+        let status = blocker.unwrap_or("Connecting…");
+        if self.save_to_list
+            && !is_open
+            && widgets::button_if(ui, can, "Save only", status).clicked()
+        {
+            outcome = self.save();
         }
-        // The first click gives up the attempt and keeps what was typed.
+        // The first click abandons the attempt and keeps what was typed.
         if widgets::button(ui, "Cancel").clicked() && self.attempt.take().is_none() {
-            ending = Some(Ending::Cancel);
+            outcome = Some(ConnectionFormOutcome::Cancel);
         }
         if !can {
             widgets::muted(ui, status);
         }
-        ending
+        outcome
     }
 
     /// Saves only addresses, because a pasted URL may hold a password.
-    fn save(&mut self) -> Option<Ending> {
+    fn save(&mut self) -> Option<ConnectionFormOutcome> {
         let connect = self.fields.profile().connect;
-        match addresses(&connect) {
-            Err(why) if !connect.is_empty() => self.fail(not_opened(why)),
-            _ => return Some(Ending::Save),
+        match parse_addresses(&connect) {
+            Err(why) if !connect.is_empty() => self.fail(open_failure(why)),
+            _ => return Some(ConnectionFormOutcome::Save),
         }
         None
     }
 
-    fn refusal(&self) -> Option<&'static str> {
+    fn blocking_reason(&self) -> Option<&'static str> {
         let name = self.name.trim();
-        let is_taken = self.standing.taken.iter().any(|other| other == name);
-        let is_long = name != self.before.name && name.chars().count() > MAX_NAME_CHARS;
-        (self.fields.missing())
+        let is_taken = self.status.taken_names.iter().any(|other| other == name);
+        let is_long = name != self.original.name && name.chars().count() > MAX_NAME_CHARS;
+        (self.fields.missing_input())
             .or(is_taken.then_some("Another cluster has this name"))
             .or(is_long.then_some("The name is too long"))
     }

@@ -1,39 +1,42 @@
-//! The list of all clusters, open and saved, and the questions before one is closed or forgotten.
+//! The list of all clusters, open and saved, and the confirmations before one is closed or forgotten.
 
 use egui::{Align, Layout, ScrollArea, Ui};
 use klar_inspect::{Failure, one_line};
 
 use crate::dialogs::show_failure;
-use crate::state::ClusterWish;
-use crate::theme::{self, Theme, size, space};
+use crate::state::ClusterListRequest;
+use crate::theme::{self, ColorTheme, size, space};
 use crate::widgets;
 
-/// Points of the window's height that the list leaves to the rest of its dialog.
-const AROUND: f32 = 240.0;
-/// Points that the badges may take beside a name.
-const BADGES: f32 = 150.0;
+/// The height, in points, that the list leaves for the rest of its dialog.
+const CHROME_HEIGHT: f32 = 240.0;
+const BADGES_WIDTH: f32 = 150.0;
 
-pub struct Row {
+pub struct ClusterListRow {
     pub name: String,
     /// Its address and security, or its file.
     pub detail: String,
-    pub marked: bool,
+    pub is_production: bool,
     pub is_own: bool,
     pub is_open: bool,
     pub is_saved: bool,
 }
 
 /// What was clicked.
-pub enum Choice {
-    Wish(ClusterWish),
+pub enum ClusterListAction {
+    Request(ClusterListRequest),
     Forget(String),
     Done,
 }
 
-pub fn draw(ui: &mut Ui, rows: &[Row], unreadable: Option<&Failure>) -> Option<Choice> {
+pub fn draw(
+    ui: &mut Ui,
+    rows: &[ClusterListRow],
+    unreadable: Option<&Failure>,
+) -> Option<ClusterListAction> {
     widgets::title(ui, "Clusters");
-    let mut choice = None;
-    let room = (ui.ctx().content_rect().height() - AROUND).min(size::DIALOG_LIST);
+    let mut action = None;
+    let room = (ui.ctx().content_rect().height() - CHROME_HEIGHT).min(size::DIALOG_LIST);
     let area = ScrollArea::vertical().max_height(room);
     area.min_scrolled_height(room).show(ui, |ui| {
         ui.spacing_mut().item_spacing.y = space::XS;
@@ -41,54 +44,72 @@ pub fn draw(ui: &mut Ui, rows: &[Row], unreadable: Option<&Failure>) -> Option<C
             widgets::divider(ui);
             let cell = egui::vec2(ui.available_width(), size::TOP_BAR);
             ui.allocate_ui_with_layout(cell, Layout::right_to_left(Align::Center), |ui| {
-                choice = buttons(ui, row).or(choice.take());
-                ui.with_layout(Layout::top_down(Align::Min), |ui| words(ui, row));
+                action = draw_buttons(ui, row).or(action.take());
+                ui.with_layout(Layout::top_down(Align::Min), |ui| draw_row_text(ui, row));
             });
         }
     });
     widgets::divider(ui);
     ui.horizontal(|ui| {
         if widgets::primary_button(ui, "Add a cluster…").clicked() {
-            choice = Some(Choice::Wish(ClusterWish::New));
+            action = Some(ClusterListAction::Request(ClusterListRequest::New));
         }
         if widgets::button(ui, "Done").clicked() {
-            choice = Some(Choice::Done);
+            action = Some(ClusterListAction::Done);
         }
     });
     if let Some(failure) = unreadable {
         show_failure(ui, failure);
     }
-    choice
+    action
 }
 
-/// From right to left.
-fn buttons(ui: &mut Ui, row: &Row) -> Option<Choice> {
+/// Draws a row's buttons, from right to left.
+fn draw_buttons(ui: &mut Ui, row: &ClusterListRow) -> Option<ClusterListAction> {
     let name = || row.name.clone();
     let show = if row.is_open { "Show" } else { "Open" };
     let can_close = row.is_open && !row.is_own;
     let all = [
-        (true, show, Choice::Wish(ClusterWish::Show(name()))),
-        (!row.is_own, "Edit", Choice::Wish(ClusterWish::Edit(name()))),
-        (row.is_saved, "Forget", Choice::Forget(name())),
-        (can_close, "Close", Choice::Wish(ClusterWish::Close(name()))),
+        (
+            true,
+            show,
+            ClusterListAction::Request(ClusterListRequest::Show(name())),
+        ),
+        (
+            !row.is_own,
+            "Edit",
+            ClusterListAction::Request(ClusterListRequest::Edit(name())),
+        ),
+        (row.is_saved, "Forget", ClusterListAction::Forget(name())),
+        (
+            can_close,
+            "Close",
+            ClusterListAction::Request(ClusterListRequest::Close(name())),
+        ),
     ];
     let mut clicked = None;
-    for (_, text, choice) in all.into_iter().filter(|(is_there, ..)| *is_there) {
+    for (_, text, action) in all.into_iter().filter(|(is_there, ..)| *is_there) {
         let button = widgets::button(ui, text).accessible_name(format!("{text}: {}", row.name));
         if button.clicked() {
-            clicked = Some(choice);
+            clicked = Some(action);
         }
     }
     clicked
 }
 
-fn words(ui: &mut Ui, row: &Row) {
-    let (theme, room) = (Theme::of(ui), ui.available_width());
+fn draw_row_text(ui: &mut Ui, row: &ClusterListRow) {
+    let (theme, room) = (ColorTheme::of(ui), ui.available_width());
     ui.spacing_mut().interact_size.y = size::LINK_ROW;
     ui.horizontal(|ui| {
-        let name = widgets::elided(ui, &row.name, theme::heading(), theme.text, room - BADGES);
+        let name = widgets::elided(
+            ui,
+            &row.name,
+            theme::heading(),
+            theme.text,
+            room - BADGES_WIDTH,
+        );
         ui.label(name);
-        if row.marked {
+        if row.is_production {
             widgets::badge(ui, "production", theme.bad);
         }
         if row.is_open {
@@ -99,8 +120,8 @@ fn words(ui: &mut Ui, row: &Row) {
     ui.label(detail);
 }
 
-/// Asks whether to do this to a cluster. `None` until it is answered.
-pub fn ask(ui: &mut Ui, verb: &str, name: &str, consequence: &str) -> Option<bool> {
+/// Asks for confirmation of an action on a cluster. Returns `None` until the user answers.
+pub fn confirm(ui: &mut Ui, verb: &str, name: &str, consequence: &str) -> Option<bool> {
     widgets::title(ui, &format!("{verb} {}?", one_line(name)));
     widgets::paragraph(ui, consequence);
     ui.add_space(space::S);

@@ -1,119 +1,131 @@
 //! Several clusters in one window: klar's own and those that the user opened, each with its own [`App`].
 //!
-//! Only the shown one is drawn and reads pictures, so klar polls no hidden cluster. Selections, forms and commands stay with
-//! their cluster; the theme and the layout follow the user.
+//! Only the shown one is drawn and reads snapshots, so klar polls no hidden cluster. Selections, forms and commands
+//! stay with their cluster; the theme and the layout follow the user.
 
 mod attempt;
+mod cluster_dialogs;
 mod fields;
 mod form;
 mod list;
 mod passwords;
 mod saved;
-mod sheets;
 mod tabs;
 
 use std::time::Duration;
 
 use egui::{Context, Ui, ViewportCommand};
-use klar_access::{Access, Passwords, addresses};
+use klar_access::{ClusterAccess, Passwords, parse_addresses};
 use klar_base::ids::Time;
-use klar_inspect::{Failure, Severity, TransferState};
-use klar_source::remote::{Remote, RemoteBackend};
-use klar_system::Keyring;
+use klar_inspect::{EventSeverity, Failure, TransferState};
+use klar_source::remote::{RemoteBackend, RemoteClusterConfig};
+use klar_system::DesktopKeyring;
 
-use self::attempt::not_opened;
-pub use self::saved::{Described, Saved};
-use self::sheets::Sheet;
+use self::attempt::open_failure;
+use self::cluster_dialogs::ClusterDialog;
+pub use self::saved::{ClusterConnectionConfig, SavedClusters};
 use super::App;
-use super::input::hands::Hands;
-use super::state::notices::Notice;
-use super::state::{ClusterWish, OpenCluster};
-use super::theme::Theme;
+use super::input::shortcut_scope::ShortcutScope;
+use super::state::notices::CornerNotice;
+use super::state::{ClusterListRequest, OpenCluster};
+use super::theme::ColorTheme;
 
-/// The place of klar's own cluster among the tabs.
-const OWN: usize = 0;
-/// Each has a thread, connections and a recording.
+/// The index of the tab of klar's own cluster.
+const OWN_TAB: usize = 0;
+/// Each open cluster costs a thread, connections and a recording.
 const MAX_OPEN_CLUSTERS: usize = 8;
 
-/// The whole window.
-pub struct Clusters {
-    tabs: Vec<Tab>,
+/// The whole window, with one tab per open cluster.
+pub struct MainWindow {
+    tabs: Vec<ClusterTabState>,
     shown: usize,
-    saved: Saved,
-    sheet: Option<Sheet>,
+    saved: SavedClusters,
+    dialog: Option<ClusterDialog>,
     backend: RemoteBackend,
-    keyring: Keyring,
-    keyring_changes: passwords::Changes,
-    /// How long news wait for their frame.
-    pace: Duration,
+    keyring: DesktopKeyring,
+    keyring_changes: passwords::KeyringChangeQueue,
+    /// The longest time between an update and the frame that shows it.
+    repaint_delay: Duration,
     title: String,
 }
 
-struct Tab {
+struct ClusterTabState {
     app: App,
-    cluster: Described,
-    access: Access,
+    cluster: ClusterConnectionConfig,
+    access: ClusterAccess,
     /// Kept in memory for reconnecting.
     passwords: Passwords,
 }
 
-impl Tab {
+impl ClusterTabState {
     fn is_busy(&self) -> bool {
-        let picture = self.app.source.latest();
-        let mut transfers = picture.transfers.iter();
+        let snapshot = self.app.source.latest();
+        let mut transfers = snapshot.transfers.iter();
         transfers.any(|one| one.state == TransferState::Running)
-            || !picture.producers.is_empty()
-            || !picture.consumers.is_empty()
+            || !snapshot.producers.is_empty()
+            || !snapshot.consumers.is_empty()
     }
 }
 
-impl Clusters {
+impl MainWindow {
     /// A window that shows klar's own cluster, or a recording.
-    pub fn new(mut own: App, saved: Saved, keyring: Keyring, backend: RemoteBackend) -> Clusters {
+    pub fn new(
+        mut own: App,
+        saved: SavedClusters,
+        keyring: DesktopKeyring,
+        backend: RemoteBackend,
+    ) -> MainWindow {
         own.state.copies.backend = Some(backend);
         let name = match own.source.latest().data_dir {
             Some(_) => "klar's own",
             None => "klar's own (temporary)",
         };
-        let own = Tab {
+        let own = ClusterTabState {
             access: own_access(&own),
             app: own,
-            cluster: Described {
+            cluster: ClusterConnectionConfig {
                 name: name.into(),
-                ..Described::default()
+                ..ClusterConnectionConfig::default()
             },
             passwords: Passwords::new(),
         };
-        Clusters {
+        MainWindow {
             tabs: vec![own],
-            shown: OWN,
+            shown: OWN_TAB,
             saved,
-            sheet: None,
+            dialog: None,
             backend,
             keyring,
-            keyring_changes: passwords::Changes::default(),
-            pace: Duration::ZERO,
+            keyring_changes: passwords::KeyringChangeQueue::default(),
+            repaint_delay: Duration::ZERO,
             title: "klar".into(),
         }
     }
 
-    /// Wakes `ctx` at most `pace` after a cluster has news. Call once.
-    pub fn wake(&mut self, ctx: &Context, pace: Duration) {
-        self.pace = pace;
-        self.tabs[OWN].app.wake(ctx, pace);
+    /// Repaints `ctx` at most `repaint_delay` after a cluster has an update. Call once.
+    pub fn wake(&mut self, ctx: &Context, repaint_delay: Duration) {
+        self.repaint_delay = repaint_delay;
+        self.tabs[OWN_TAB]
+            .app
+            .repaint_on_updates(ctx, repaint_delay);
     }
 
-    /// Opens the cluster of the command line. Without an access, it looks for the missing passwords first.
-    pub fn begin_with(&mut self, ctx: &Context, mut cluster: Described, access: Option<Access>) {
+    /// Opens the cluster named on the command line. If `access` is `None`, it looks for the missing passwords first.
+    pub fn open_initial(
+        &mut self,
+        ctx: &Context,
+        mut cluster: ClusterConnectionConfig,
+        access: Option<ClusterAccess>,
+    ) {
         let Some(access) = access else {
             return self.open_form(ctx, cluster, true);
         };
         if cluster.name.is_empty() {
             let taken: Vec<String> = self.names().cloned().collect();
-            cluster.name = name_for(&cluster, Some(&access), &taken);
+            cluster.name = default_name(&cluster, Some(&access), &taken);
         }
         if let Err(failure) = self.open_tab(ctx, cluster, access, Passwords::new(), None) {
-            self.complain(&failure);
+            self.show_error(&failure);
         }
     }
 
@@ -127,15 +139,15 @@ impl Clusters {
 
     /// Draws one frame into `ui`, which is the whole window.
     pub fn draw(&mut self, ui: &mut Ui) {
-        if !self.tabs[OWN].app.runs {
+        if !self.tabs[OWN_TAB].app.is_live {
             return self.shown_mut().draw(ui);
         }
         let ctx = ui.ctx().clone();
         self.take_dropped_file(&ctx);
         let open = self.open_clusters();
         let clicked = (open.len() > 1).then(|| tabs::draw(ui, &open)).flatten();
-        tabs::edge(&ctx, Theme::of(ui), &open[self.shown]);
-        let title = tabs::title(&open[self.shown]);
+        tabs::draw_window_border(&ctx, ColorTheme::of(ui), &open[self.shown]);
+        let title = tabs::window_title(&open[self.shown]);
         if title != self.title {
             ctx.send_viewport_cmd(ViewportCommand::Title(title.clone()));
             self.title = title;
@@ -144,63 +156,65 @@ impl Clusters {
         tab.app.state.clusters = open;
         // Each cluster keeps its own scroll positions and text cursors.
         ui.push_id(&tab.cluster.name, |ui| tab.app.draw(ui));
-        self.draw_sheet(&ctx);
-        if let Some(wish) = self.shown_mut().state.cluster_wish.take().or(clicked) {
-            self.fulfil(&ctx, wish);
+        self.draw_dialog(&ctx);
+        if let Some(request) = self.shown_mut().state.cluster_request.take().or(clicked) {
+            self.handle_request(&ctx, request);
             ctx.request_repaint();
         }
         if let Err(failure) = self.keyring_changes.advance(&ctx, self.keyring) {
-            self.complain(&failure);
+            self.show_error(&failure);
             ctx.request_repaint();
         }
     }
 
     /// Call when the window closes.
     pub fn close(&mut self) {
-        self.switch_to(OWN);
-        self.tabs.truncate(OWN + 1);
+        self.switch_to(OWN_TAB);
+        self.tabs.truncate(OWN_TAB + 1);
         self.shown_mut().close();
     }
 
     fn open_clusters(&self) -> Vec<OpenCluster> {
-        let open = |(at, tab): (usize, &Tab)| OpenCluster {
+        let open = |(at, tab): (usize, &ClusterTabState)| OpenCluster {
             name: tab.cluster.name.clone(),
             access: tab.access.clone(),
-            marked: tab.cluster.marked,
+            is_production: tab.cluster.marked,
             locked: !tab.app.source.abilities().produce,
-            own: at == OWN,
+            is_local: at == OWN_TAB,
             shown: at == self.shown,
         };
         self.tabs.iter().enumerate().map(open).collect()
     }
 
-    fn fulfil(&mut self, ctx: &Context, wish: ClusterWish) {
-        match wish {
-            ClusterWish::List => {
+    fn handle_request(&mut self, ctx: &Context, request: ClusterListRequest) {
+        match request {
+            ClusterListRequest::List => {
                 self.saved.reload();
-                if self.names().count() > 1 || self.saved.unreadable.is_some() {
-                    self.set_sheet(Some(Sheet::List))
+                if self.names().count() > 1 || self.saved.load_error.is_some() {
+                    self.set_dialog(Some(ClusterDialog::List))
                 } else {
-                    self.fulfil(ctx, ClusterWish::New)
+                    self.handle_request(ctx, ClusterListRequest::New)
                 }
             }
-            ClusterWish::New => self.open_form(ctx, Described::default(), false),
-            ClusterWish::Next => self.switch_to((self.shown + 1) % self.tabs.len()),
-            ClusterWish::Show(name) => match self.place_of(&name) {
+            ClusterListRequest::New => {
+                self.open_form(ctx, ClusterConnectionConfig::default(), false)
+            }
+            ClusterListRequest::Next => self.switch_to((self.shown + 1) % self.tabs.len()),
+            ClusterListRequest::Show(name) => match self.tab_index(&name) {
                 Some(at) => self.switch_to(at),
                 None => self.edit(ctx, &name, true),
             },
-            ClusterWish::Edit(name) => self.edit(ctx, &name, false),
-            ClusterWish::Reconnect => {
+            ClusterListRequest::Edit(name) => self.edit(ctx, &name, false),
+            ClusterListRequest::Reconnect => {
                 let name = self.tabs[self.shown].cluster.name.clone();
                 self.edit(ctx, &name, true);
             }
-            ClusterWish::Close(name) => match self.place_of(&name) {
+            ClusterListRequest::Close(name) => match self.tab_index(&name) {
                 Some(at)
                     if self.tabs[at].is_busy()
                         || self.tabs[self.shown].app.state.copies.uses(&name) =>
                 {
-                    self.set_sheet(Some(Sheet::Close(name)))
+                    self.set_dialog(Some(ClusterDialog::Close(name)))
                 }
                 _ => self.close_tab(&name),
             },
@@ -208,21 +222,21 @@ impl Clusters {
     }
 
     fn edit(&mut self, ctx: &Context, name: &str, opens_at_once: bool) {
-        let cluster = match self.place_of(name) {
-            Some(OWN) => None,
+        let cluster = match self.tab_index(name) {
+            Some(OWN_TAB) => None,
             Some(at) => Some(&self.tabs[at].cluster),
-            None => self.saved.named(name),
+            None => self.saved.find_by_name(name),
         };
         if let Some(cluster) = cluster.cloned() {
             self.open_form(ctx, cluster, opens_at_once);
         }
     }
 
-    fn place_of(&self, name: &str) -> Option<usize> {
+    fn tab_index(&self, name: &str) -> Option<usize> {
         self.tabs.iter().position(|tab| tab.cluster.name == name)
     }
 
-    /// Of the open and the saved clusters; some come twice.
+    /// The names of the open and the saved clusters, possibly with duplicates.
     fn names(&self) -> impl Iterator<Item = &String> {
         let open = self.tabs.iter().map(|tab| &tab.cluster);
         open.chain(&self.saved.clusters).map(|one| &one.name)
@@ -231,38 +245,38 @@ impl Clusters {
     fn open_tab(
         &mut self,
         ctx: &Context,
-        cluster: Described,
-        access: Access,
+        cluster: ClusterConnectionConfig,
+        access: ClusterAccess,
         passwords: Passwords,
         replaced: Option<usize>,
     ) -> Result<(), Failure> {
         if replaced.is_none() && self.tabs.len() >= MAX_OPEN_CLUSTERS {
             let why = format!("A window holds {MAX_OPEN_CLUSTERS} clusters. Close one first");
-            return Err(not_opened(why));
+            return Err(open_failure(why));
         }
-        let source = (self.backend.open)(Remote {
+        let source = (self.backend.open)(RemoteClusterConfig {
             name: cluster.name.clone(),
             marked: cluster.marked,
             access: access.clone(),
         });
-        let mut app = App::new(source.map_err(not_opened)?, None);
-        app.wake(ctx, self.pace);
+        let mut app = App::new(source.map_err(open_failure)?, None);
+        app.repaint_on_updates(ctx, self.repaint_delay);
         if !access.ignored().is_empty() {
-            app.notices.show(Notice {
-                severity: Severity::Warning,
+            app.notices.show(CornerNotice {
+                severity: EventSeverity::Warning,
                 title: "klar ignores some settings".into(),
                 text: access.ignored().join("\n"),
                 since: Time(0),
             });
         }
-        self.tabs.push(Tab {
+        self.tabs.push(ClusterTabState {
             app,
             cluster,
             access,
             passwords,
         });
         self.switch_to(self.tabs.len() - 1);
-        if let Some(at) = replaced.filter(|at| *at != OWN) {
+        if let Some(at) = replaced.filter(|at| *at != OWN_TAB) {
             self.tabs.swap_remove(at);
             self.shown = at;
         }
@@ -270,60 +284,64 @@ impl Clusters {
     }
 
     fn close_tab(&mut self, name: &str) {
-        let Some(at) = self.place_of(name).filter(|at| *at != OWN) else {
+        let Some(at) = self.tab_index(name).filter(|at| *at != OWN_TAB) else {
             return;
         };
         if at == self.shown {
-            // Never to a neighbour, which might be production.
-            let sheet = self.sheet.take();
-            self.switch_to(OWN);
-            self.set_sheet(sheet);
+            // Switch to klar's own cluster, never to a neighbouring tab, which might be production.
+            let dialog = self.dialog.take();
+            self.switch_to(OWN_TAB);
+            self.set_dialog(dialog);
         }
         self.tabs.remove(at);
         self.shown -= usize::from(self.shown > at);
     }
 
     fn switch_to(&mut self, next: usize) {
-        self.set_sheet(None);
-        // Its brokers may have changed while it was shown.
-        self.tabs[OWN].access = own_access(&self.tabs[OWN].app);
+        self.set_dialog(None);
+        // The brokers of klar's own cluster may have changed while it was shown.
+        self.tabs[OWN_TAB].access = own_access(&self.tabs[OWN_TAB].app);
         if let Ok([from, to]) = self.tabs.get_disjoint_mut([self.shown, next]) {
-            hand_over(&mut from.app, &mut to.app);
+            move_window_state(&mut from.app, &mut to.app);
         }
         self.shown = next;
     }
 
-    fn complain(&mut self, failure: &Failure) {
+    fn show_error(&mut self, failure: &Failure) {
         let app = self.shown_mut();
-        let now = app.wall(app.source.latest().time);
-        app.notices.fail(now, failure);
+        let now = app.wall_time(app.source.latest().time);
+        app.notices.show_failure(now, failure);
     }
 }
 
-/// Moves what the window has only once to the cluster that it shows next.
-fn hand_over(from: &mut App, to: &mut App) {
+/// Moves the state that exists once per window to the cluster that is shown next.
+fn move_window_state(from: &mut App, to: &mut App) {
     use std::mem::swap;
     swap(&mut from.settings, &mut to.settings);
-    swap(&mut from.state.remembered, &mut to.state.remembered);
+    swap(&mut from.state.preferences, &mut to.state.preferences);
     swap(&mut from.state.copies, &mut to.state.copies);
-    swap(&mut from.state.presenting, &mut to.state.presenting);
-    // A key that destroys needs a click in this cluster's view first.
-    to.state.hands = Hands::Elsewhere;
+    swap(&mut from.state.presenter, &mut to.state.presenter);
+    // Destructive shortcuts need a click in this cluster's view first.
+    to.state.shortcut_scope = ShortcutScope::Elsewhere;
 }
 
-fn own_access(own: &App) -> Access {
-    Access::plain(addresses(&own.source.latest().bootstrap).unwrap_or_default())
+fn own_access(own: &App) -> ClusterAccess {
+    ClusterAccess::plain(parse_addresses(&own.source.latest().bootstrap).unwrap_or_default())
 }
 
-/// The first address and the security.
-fn detail(access: &Access) -> String {
+/// The first address and the security settings, as one line.
+fn access_summary(access: &ClusterAccess) -> String {
     let first = access.servers.first().map(ToString::to_string);
     format!("{} · {}", first.unwrap_or_default(), access.security())
 }
 
 /// For a cluster without a name: its first address, or else its file's name, with a number if that is taken.
-fn name_for(cluster: &Described, access: Option<&Access>, taken: &[String]) -> String {
-    let typed = addresses(&cluster.profile.connect).unwrap_or_default();
+fn default_name(
+    cluster: &ClusterConnectionConfig,
+    access: Option<&ClusterAccess>,
+    taken: &[String],
+) -> String {
+    let typed = parse_addresses(&cluster.profile.connect).unwrap_or_default();
     let first = access.map_or(&typed, |access| &access.servers).first();
     let file = || {
         Some(

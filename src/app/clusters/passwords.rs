@@ -4,39 +4,40 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use klar_access::{Password, Passwords, Secret};
+use klar_access::{PasswordKind, Passwords, SecretString};
 use klar_inspect::Failure;
-use klar_system::Keyring;
+use klar_system::DesktopKeyring;
 
-use crate::desktop::ask::Ask;
+use crate::desktop::background_task::BackgroundTask;
 
 const MAX_WAITING_CHANGES: usize = 32;
 
-/// What happens to an account.
-pub enum Change {
+/// A change to a keyring account.
+pub enum KeyringChange {
     Store(String, Passwords),
     Remove(String),
 }
 
-/// Changes run off the window's thread, one after the other: a slow one must not bring back a forgotten password.
+/// Runs keyring changes off the UI thread, one at a time, so that a slow write cannot bring back a password that was
+/// removed later.
 #[derive(Default)]
-pub struct Changes {
-    waiting: VecDeque<Change>,
-    running: Option<Ask<Result<(), Failure>>>,
+pub struct KeyringChangeQueue {
+    waiting: VecDeque<KeyringChange>,
+    running: Option<BackgroundTask<Result<(), Failure>>>,
 }
 
-impl Changes {
-    pub fn add(&mut self, change: Option<Change>) -> Result<(), Failure> {
+impl KeyringChangeQueue {
+    pub fn add(&mut self, change: Option<KeyringChange>) -> Result<(), Failure> {
         if change.is_some() && self.waiting.len() >= MAX_WAITING_CHANGES {
-            return Err(unchanged("It has not answered the earlier requests"));
+            return Err(keyring_failure("It has not answered the earlier requests"));
         }
         self.waiting.extend(change);
         Ok(())
     }
 
-    /// Call once a frame. An error is that of a change that has ended.
-    pub fn advance(&mut self, ctx: &egui::Context, keyring: Keyring) -> Result<(), Failure> {
-        if let Some(outcome) = self.running.as_ref().and_then(Ask::answer) {
+    /// Call once per frame. An error comes from a change that has just finished.
+    pub fn advance(&mut self, ctx: &egui::Context, keyring: DesktopKeyring) -> Result<(), Failure> {
+        if let Some(outcome) = self.running.as_ref().and_then(BackgroundTask::try_result) {
             self.running = None;
             outcome?;
         }
@@ -44,16 +45,16 @@ impl Changes {
             && let Some(change) = self.waiting.pop_front()
         {
             let run = move || match change {
-                Change::Store(account, passwords) => store(keyring, &account, passwords),
-                Change::Remove(account) => remove(keyring, &account),
+                KeyringChange::Store(account, passwords) => store(keyring, &account, passwords),
+                KeyringChange::Remove(account) => remove(keyring, &account),
             };
-            self.running = Some(Ask::begin(ctx, run).map_err(unchanged)?);
+            self.running = Some(BackgroundTask::spawn(ctx, run).map_err(keyring_failure)?);
         }
         Ok(())
     }
 }
 
-fn unchanged(why: impl ToString) -> Failure {
+fn keyring_failure(why: impl ToString) -> Failure {
     Failure {
         name: "The keyring was not changed".into(),
         what: why.to_string(),
@@ -61,22 +62,22 @@ fn unchanged(why: impl ToString) -> Failure {
     }
 }
 
-/// A name that no earlier cluster had, so that none inherits another's passwords.
+/// An account name that no earlier cluster had, so that no cluster inherits another's passwords.
 pub fn new_account(cluster: &str) -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     format!("{cluster} ({:x})", now.unwrap_or_default().as_micros())
 }
 
-pub fn load(keyring: Keyring, account: &str) -> io::Result<Passwords> {
+pub fn load(keyring: DesktopKeyring, account: &str) -> io::Result<Passwords> {
     let bytes = (keyring.get)(account)?.unwrap_or_default();
-    // A damaged entry counts as none: the parser's error would quote it.
-    let found: BTreeMap<Password, String> = serde_json::from_slice(&bytes).unwrap_or_default();
-    let secret = |(which, text)| (which, Secret::new(text));
+    // A damaged entry is treated as empty, because the parser's error would quote the secret.
+    let found: BTreeMap<PasswordKind, String> = serde_json::from_slice(&bytes).unwrap_or_default();
+    let secret = |(which, text)| (which, SecretString::new(text));
     Ok(found.into_iter().map(secret).collect())
 }
 
 /// Adds these to the passwords that the account has.
-fn store(keyring: Keyring, account: &str, passwords: Passwords) -> Result<(), Failure> {
+fn store(keyring: DesktopKeyring, account: &str, passwords: Passwords) -> Result<(), Failure> {
     let stored = load(keyring, account).and_then(|before| {
         let all = before.iter().chain(&passwords);
         let all: BTreeMap<_, _> = all.map(|(which, one)| (which, one.expose())).collect();
@@ -89,7 +90,7 @@ fn store(keyring: Keyring, account: &str, passwords: Passwords) -> Result<(), Fa
     })
 }
 
-fn remove(keyring: Keyring, account: &str) -> Result<(), Failure> {
+fn remove(keyring: DesktopKeyring, account: &str) -> Result<(), Failure> {
     (keyring.delete)(account).map_err(|error| Failure {
         name: "The password may still be in the keyring".into(),
         what: format!("klar could not remove it: {error}"),

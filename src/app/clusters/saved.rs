@@ -6,9 +6,9 @@
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-use klar_access::{Profile, addresses};
+use klar_access::{ConnectionProfile, parse_addresses};
 use klar_inspect::Failure;
-use klar_system::{NewFile, open_regular};
+use klar_system::{AtomicFile, open_regular};
 use serde::{Deserialize, Serialize};
 
 const VERSION: u32 = 1;
@@ -17,37 +17,37 @@ const MAX_BYTES: u64 = 4 * 1024 * 1024;
 
 /// A cluster as the user described it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Described {
+pub struct ClusterConnectionConfig {
     pub name: String,
     #[serde(default, rename = "production")]
     pub marked: bool,
     #[serde(flatten)]
-    pub profile: Profile,
+    pub profile: ConnectionProfile,
     /// The account under which the keyring has its passwords.
     #[serde(default, rename = "keyring")]
     pub account: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Contents {
+struct SavedClustersFile {
     version: u32,
-    clusters: Vec<Described>,
+    clusters: Vec<ClusterConnectionConfig>,
 }
 
 #[derive(Debug, Clone, Default)]
-pub struct Saved {
+pub struct SavedClusters {
     /// `None` keeps the list in memory.
     path: Option<PathBuf>,
-    pub clusters: Vec<Described>,
+    pub clusters: Vec<ClusterConnectionConfig>,
     /// Why the file could not be read.
-    pub unreadable: Option<Failure>,
+    pub load_error: Option<Failure>,
 }
 
-impl Saved {
-    pub fn beside(settings: Option<&Path>) -> Saved {
-        let mut saved = Saved {
+impl SavedClusters {
+    pub fn load_beside(settings: Option<&Path>) -> SavedClusters {
+        let mut saved = SavedClusters {
             path: settings.map(|path| path.with_file_name("clusters.json")),
-            ..Saved::default()
+            ..SavedClusters::default()
         };
         saved.reload();
         saved
@@ -56,44 +56,49 @@ impl Saved {
     pub fn reload(&mut self) {
         let Some(path) = &self.path else { return };
         let loaded = read(path).map(|clusters| self.clusters = clusters);
-        self.unreadable = loaded.err().map(|error| Failure {
+        self.load_error = loaded.err().map(|error| Failure {
             name: "The saved clusters cannot be read".into(),
             what: format!("{}: {error}", path.display()),
             what_to_do: "Correct or remove that file. Until then, klar saves no cluster".into(),
         });
     }
 
-    pub fn named(&self, name: &str) -> Option<&Described> {
+    pub fn find_by_name(&self, name: &str) -> Option<&ClusterConnectionConfig> {
         self.clusters.iter().find(|one| one.name == name)
     }
 
-    /// The cluster that a command line means: a saved one by its name or profile, or else a new one without a name. A new
-    /// one is production if it shares an address or its file with a saved one that is.
-    pub fn meant_by(&self, profile: Profile) -> Described {
-        let by_name = self.named(&profile.connect);
+    /// Resolves a command line's profile to a cluster: a saved one with that name or profile, or else a new, unnamed
+    /// one. A new one is marked as production if it shares an address or its file with a saved production cluster.
+    pub fn resolve(&self, profile: ConnectionProfile) -> ClusterConnectionConfig {
+        let by_name = self.find_by_name(&profile.connect);
         let by_name = by_name.filter(|_| profile.file.is_none());
         let same = self.clusters.iter().find(|one| one.profile == profile);
         if let Some(saved) = by_name.or(same) {
             return saved.clone();
         }
-        let servers = |profile: &Profile| addresses(&profile.connect).unwrap_or_default();
+        let servers =
+            |profile: &ConnectionProfile| parse_addresses(&profile.connect).unwrap_or_default();
         let wanted = servers(&profile);
-        let overlaps = |other: &Profile| {
+        let overlaps = |other: &ConnectionProfile| {
             profile.file.is_some() && other.file == profile.file
                 || servers(other).iter().any(|one| wanted.contains(one))
         };
         let mut all = self.clusters.iter();
-        Described {
+        ClusterConnectionConfig {
             marked: all.any(|one| one.marked && overlaps(&one.profile)),
             profile,
-            ..Described::default()
+            ..ClusterConnectionConfig::default()
         }
     }
 
     /// Removes the cluster of this name, and adds another one.
-    pub fn replace(&mut self, name: Option<&str>, by: Option<&Described>) -> Result<(), Failure> {
+    pub fn replace(
+        &mut self,
+        name: Option<&str>,
+        by: Option<&ClusterConnectionConfig>,
+    ) -> Result<(), Failure> {
         self.reload();
-        self.unreadable.clone().map_or(Ok(()), Err)?;
+        self.load_error.clone().map_or(Ok(()), Err)?;
         let failure = |what: String, what_to_do: &str| Failure {
             name: "The list of clusters was not saved".into(),
             what,
@@ -122,7 +127,7 @@ impl Saved {
     }
 }
 
-fn read(path: &Path) -> io::Result<Vec<Described>> {
+fn read(path: &Path) -> io::Result<Vec<ClusterConnectionConfig>> {
     let file = match open_regular(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         opened => opened?,
@@ -133,16 +138,19 @@ fn read(path: &Path) -> io::Result<Vec<Described>> {
         Some(version) if version != u64::from(VERSION) => Err(io::Error::other(format!(
             "it has version {version}, and this klar reads version {VERSION}"
         ))),
-        _ => Ok(Contents::deserialize(value)?.clusters),
+        _ => Ok(SavedClustersFile::deserialize(value)?.clusters),
     }
 }
 
-fn write(path: &Path, clusters: Vec<Described>) -> io::Result<()> {
+fn write(path: &Path, clusters: Vec<ClusterConnectionConfig>) -> io::Result<()> {
     if let Some(dir) = path.parent() {
         std::fs::create_dir_all(dir)?;
     }
     let version = VERSION;
-    let mut file = NewFile::create(path, true)?;
-    file.write_all(&serde_json::to_vec_pretty(&Contents { version, clusters })?)?;
+    let mut file = AtomicFile::create(path, true)?;
+    file.write_all(&serde_json::to_vec_pretty(&SavedClustersFile {
+        version,
+        clusters,
+    })?)?;
     file.finish()
 }

@@ -5,74 +5,83 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-use klar_inspect::{Event, EventForm, Failure};
-use klar_system::NewFile;
+use klar_inspect::{ClusterEvent, EventFormat, Failure};
+use klar_system::AtomicFile;
 
 use crate::format;
 
 /// Where a file goes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Target {
+pub struct FileExportTarget {
     pub path: PathBuf,
-    /// Whoever chose the file knows that it is there.
+    /// Whether to overwrite an existing file, because the user chose it knowingly.
     pub replace: bool,
 }
 
-/// Writes the contents, and says what they are: `2 events`.
-pub type Contents = Box<dyn FnOnce(&mut dyn Write) -> io::Result<String> + Send>;
+/// Writes the contents, and returns a description of them, such as `2 events`.
+pub type ContentWriter = Box<dyn FnOnce(&mut dyn Write) -> io::Result<String> + Send>;
 
 /// How an export ended: what was written where, or why it was not.
-pub type Ended = Result<String, Failure>;
+pub type FileExportResult = Result<String, Failure>;
 
-/// An export under way.
-pub struct Export {
-    ended: Receiver<Ended>,
+/// An export in progress.
+pub struct FileExportTask {
+    receiver: Receiver<FileExportResult>,
 }
 
-impl Export {
-    /// Begins to write; `ctx` is drawn again when that has ended.
-    pub fn begin(ctx: &egui::Context, target: Target, contents: Contents) -> Export {
-        let (tell, ended) = channel();
-        let (told, ctx) = (tell.clone(), ctx.clone());
+impl FileExportTask {
+    /// Starts writing. `ctx` is repainted when that has finished.
+    pub fn spawn(
+        ctx: &egui::Context,
+        target: FileExportTarget,
+        contents: ContentWriter,
+    ) -> FileExportTask {
+        let (sender, receiver) = channel();
+        let (error_sender, ctx) = (sender.clone(), ctx.clone());
         let path = target.path.clone();
-        let write = move || conclude(&tell, &ctx, &target, contents);
+        let write = move || write_and_report(&sender, &ctx, &target, contents);
         let thread = std::thread::Builder::new().name("export".to_owned());
         if let Err(error) = thread.spawn(write) {
-            // The window may have gone meanwhile.
-            let _ = told.send(Err(failure(&path, &error)));
+            // The window may have closed in the meantime.
+            let _ = error_sender.send(Err(failure(&path, &error)));
         }
-        Export { ended }
+        FileExportTask { receiver }
     }
 
-    /// How it ended, once it has.
-    pub fn ended(&self) -> Option<Ended> {
-        self.ended.try_recv().ok()
+    /// The export's result, once it has finished.
+    pub fn try_result(&self) -> Option<FileExportResult> {
+        self.receiver.try_recv().ok()
     }
 }
 
-/// Events, one a line.
-pub fn lines(events: Vec<Arc<Event>>, form: EventForm) -> Contents {
+/// Writes events, one per line.
+pub fn event_lines(events: Vec<Arc<ClusterEvent>>, form: EventFormat) -> ContentWriter {
     Box::new(move |file| {
         for event in &events {
             writeln!(file, "{}", event.line(form))?;
         }
-        Ok(format::counted(events.len() as u64, "event"))
+        Ok(format::pluralize(events.len() as u64, "event"))
     })
 }
 
-fn conclude(tell: &Sender<Ended>, ctx: &egui::Context, target: &Target, contents: Contents) {
+fn write_and_report(
+    sender: &Sender<FileExportResult>,
+    ctx: &egui::Context,
+    target: &FileExportTarget,
+    contents: ContentWriter,
+) {
     let shown = std::path::absolute(&target.path).unwrap_or_else(|_| target.path.clone());
     let ended = match write(target, contents) {
         Ok(what) => Ok(format!("{what} written to {}.", shown.display())),
         Err(error) => Err(failure(&shown, &error)),
     };
-    // The window may have gone meanwhile.
-    let _ = tell.send(ended);
+    // The window may have closed in the meantime.
+    let _ = sender.send(ended);
     ctx.request_repaint();
 }
 
-fn write(target: &Target, contents: Contents) -> io::Result<String> {
-    let mut file = BufWriter::new(NewFile::create(&target.path, target.replace)?);
+fn write(target: &FileExportTarget, contents: ContentWriter) -> io::Result<String> {
+    let mut file = BufWriter::new(AtomicFile::create(&target.path, target.replace)?);
     let what = contents(&mut file)?;
     file.into_inner()?.finish()?;
     Ok(what)
@@ -98,8 +107,8 @@ mod tests {
 
     use super::*;
 
-    fn events() -> Vec<Arc<Event>> {
-        let killed = |number| Event {
+    fn events() -> Vec<Arc<ClusterEvent>> {
+        let killed = |number| ClusterEvent {
             number,
             time: Time::from_ms(1_709_210_096_789),
             broker: Some(BrokerId(2)),
@@ -110,42 +119,45 @@ mod tests {
         (1..=2).map(|number| Arc::new(killed(number))).collect()
     }
 
-    fn export(path: &Path, form: EventForm, replace: bool) -> Ended {
-        let target = Target {
+    fn export(path: &Path, form: EventFormat, replace: bool) -> FileExportResult {
+        let target = FileExportTarget {
             path: path.to_owned(),
             replace,
         };
-        let contents = lines(events(), form);
-        let export = Export::begin(&egui::Context::default(), target, contents);
-        export.ended.recv().unwrap()
+        let contents = event_lines(events(), form);
+        let export = FileExportTask::spawn(&egui::Context::default(), target, contents);
+        export.receiver.recv().unwrap()
     }
 
     #[test]
     fn what_is_written_is_read_back() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("events.jsonl");
-        let said = export(&path, EventForm::JsonLines, false).unwrap();
+        let said = export(&path, EventFormat::JsonLines, false).unwrap();
         assert_eq!(said, format!("2 events written to {}.", path.display()));
         let text = std::fs::read_to_string(&path).unwrap();
-        let read: Vec<Event> = text
+        let read: Vec<ClusterEvent> = text
             .lines()
             .map(|line| serde_json::from_str(line).unwrap())
             .collect();
-        let written: Vec<Event> = events().iter().map(|event| Event::clone(event)).collect();
+        let written: Vec<ClusterEvent> = events()
+            .iter()
+            .map(|event| ClusterEvent::clone(event))
+            .collect();
         assert_eq!(read, written);
     }
 
     #[test]
-    fn a_file_that_is_there_is_replaced_only_if_it_was_chosen() {
+    fn an_existing_file_is_replaced_only_if_it_was_chosen() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("notes.txt");
         std::fs::write(&path, "mine").unwrap();
-        let failure = export(&path, EventForm::Text, false).unwrap_err();
+        let failure = export(&path, EventFormat::Text, false).unwrap_err();
         let path_and_cause = failure.sentence();
         assert!(path_and_cause.contains(&path.display().to_string()));
         assert!(path_and_cause.contains("there already"), "{path_and_cause}");
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "mine");
-        export(&path, EventForm::Text, true).unwrap();
+        export(&path, EventFormat::Text, true).unwrap();
         assert!(std::fs::read_to_string(&path).unwrap().contains("Killed"));
     }
 }

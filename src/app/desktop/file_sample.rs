@@ -4,27 +4,27 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
-use klar_formats::{SAMPLE_BYTES, Sample, Wrong, sample};
-use klar_inspect::FileReading;
+use klar_formats::{FormatSample, RecordFormatError, SAMPLE_BYTES, sample};
+use klar_inspect::FileReadSettings;
 
-/// What a file shows of itself.
+/// A file's size and a sample of its records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileSample {
-    /// Of the whole file.
+    /// The size of the whole file.
     pub bytes: u64,
-    /// `Err`: nothing in it can be read, or something must be chosen first.
-    pub sample: Result<Sample, Wrong>,
+    /// An error if nothing in the file can be read, or if the user must choose an option first.
+    pub sample: Result<FormatSample, RecordFormatError>,
 }
 
-/// Reads the beginning of a file as it is wished. Takes as long as the disk does.
+/// Reads the beginning of a file with the given options. Blocks on the disk.
 ///
 /// # Errors
-/// The file cannot be opened or read, or is none: a directory, a pipe.
-pub fn read(path: &Path, wished: &FileReading) -> io::Result<FileSample> {
-    // Opening a pipe would wait for whoever writes to it.
-    let found = std::fs::metadata(path)?;
-    if !found.is_file() {
-        let what = if found.is_dir() {
+/// The file cannot be opened or read, or is not a regular file, such as a directory or a pipe.
+pub fn read(path: &Path, options: &FileReadSettings) -> io::Result<FileSample> {
+    // Opening a pipe would block until something writes to it.
+    let metadata = std::fs::metadata(path)?;
+    if !metadata.is_file() {
+        let what = if metadata.is_dir() {
             "it is a directory"
         } else {
             "it is no regular file"
@@ -41,7 +41,7 @@ pub fn read(path: &Path, wished: &FileReading) -> io::Result<FileSample> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     Ok(FileSample {
         bytes,
-        sample: sample(&name, &beginning, is_whole, wished),
+        sample: sample(&name, &beginning, is_whole, options),
     })
 }
 
@@ -55,17 +55,17 @@ mod tests {
         let path = dir.path().join("orders.csv");
         let rows = "bike-17,2\n".repeat(SAMPLE_BYTES / 5);
         std::fs::write(&path, format!("sku,qty\n{rows}")).unwrap();
-        let found = read(&path, &FileReading::default()).unwrap();
-        assert_eq!(found.bytes, rows.len() as u64 + 8);
-        let sample = found.sample.unwrap();
-        assert_eq!(sample.wrong, None);
+        let metadata = read(&path, &FileReadSettings::default()).unwrap();
+        assert_eq!(metadata.bytes, rows.len() as u64 + 8);
+        let sample = metadata.sample.unwrap();
+        assert_eq!(sample.error, None);
         assert_eq!(sample.records[0].line, 2);
     }
 
     #[test]
-    fn a_directory_is_no_file() {
+    fn a_directory_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
-        let error = read(dir.path(), &FileReading::default()).unwrap_err();
+        let error = read(dir.path(), &FileReadSettings::default()).unwrap_err();
         assert_eq!(error.to_string(), "it is a directory");
     }
 }

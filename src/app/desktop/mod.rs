@@ -1,11 +1,11 @@
-//! What the window needs from the desktop and its disk: a native window, the settings file, the file dialog, the beginning
-//! of a file, exports, another klar beside it, a message where no window opens.
+//! What the window needs from the desktop and its disk: a native window, the settings file, the file dialog, file
+//! samples, exports, starting a second klar, and a message box for when no window opens.
 
-pub mod ask;
+pub mod background_task;
+pub mod child_instance;
 pub mod export;
+pub mod file_picker;
 pub mod file_sample;
 pub mod message;
-pub mod other_klar;
-pub mod pick_file;
 pub mod run;
 pub mod settings;

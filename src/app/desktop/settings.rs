@@ -1,29 +1,29 @@
-//! The file that remembers the window's choices.
+//! The file that stores the window's settings.
 //!
-//! One JSON object, written whole to a temporary file and renamed, at most four times a second and when the window
-//! closes. A missing, damaged or foreign file means defaults: settings never stop the window.
+//! It holds one JSON object, written whole to a temporary file and renamed, at most four times a second and when the
+//! window closes. A missing, damaged or foreign file means defaults: settings never stop the window from opening.
 
 use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use crate::state::Remembered;
+use crate::state::UiPreferences;
 
-/// Time between a change and its being written.
-const WRITE_AFTER: Duration = Duration::from_millis(250);
-/// Bytes of a settings file that are read; a longer one is not ours.
+/// The time between a change and its write.
+const WRITE_DELAY: Duration = Duration::from_millis(250);
+/// A settings file larger than this is not klar's, and is ignored.
 const MAX_BYTES: u64 = 4 * 1024 * 1024;
 
-/// Remembered choices and where they are written.
+/// The stored settings and the path of their file.
 #[derive(Debug)]
 pub struct SettingsFile {
     path: Option<PathBuf>,
-    written: Remembered,
-    changed: Option<(Instant, Remembered)>,
+    written: UiPreferences,
+    changed: Option<(Instant, UiPreferences)>,
 }
 
 impl SettingsFile {
-    /// Reads the file; `None` remembers nothing.
+    /// Reads the file. With `None`, nothing is stored.
     pub fn open(path: Option<PathBuf>) -> SettingsFile {
         let written = path.as_ref().and_then(read).unwrap_or_default();
         SettingsFile {
@@ -33,13 +33,13 @@ impl SettingsFile {
         }
     }
 
-    /// What was remembered.
-    pub fn remembered(&self) -> Remembered {
+    /// The settings as last read or written.
+    pub fn remembered(&self) -> UiPreferences {
         self.written.clone()
     }
 
-    /// Takes note of the present choices and writes them once they have rested. Once a frame.
-    pub fn keep(&mut self, now: &Remembered) {
+    /// Records the current settings, and writes them after [`WRITE_DELAY`] if they changed. Call once per frame.
+    pub fn update(&mut self, now: &UiPreferences) {
         if self.path.is_none() {
             return;
         }
@@ -50,20 +50,20 @@ impl SettingsFile {
                 if kept != now {
                     *kept = now.clone();
                 }
-                if since.elapsed() >= WRITE_AFTER {
-                    self.write();
+                if since.elapsed() >= WRITE_DELAY {
+                    self.flush();
                 }
             }
         }
     }
 
     /// True while a change waits to be written.
-    pub fn is_waiting(&self) -> bool {
+    pub fn has_pending_write(&self) -> bool {
         self.changed.is_some()
     }
 
     /// Writes a waiting change now.
-    pub fn write(&mut self) {
+    pub fn flush(&mut self) {
         let (Some(path), Some((_, choices))) = (&self.path, self.changed.take()) else {
             return;
         };
@@ -74,14 +74,14 @@ impl SettingsFile {
     }
 }
 
-fn read(path: &PathBuf) -> Option<Remembered> {
+fn read(path: &PathBuf) -> Option<UiPreferences> {
     if fs::metadata(path).ok()?.len() > MAX_BYTES {
         return None;
     }
     serde_json::from_slice(&fs::read(path).ok()?).ok()
 }
 
-fn write(path: &PathBuf, choices: &Remembered) -> std::io::Result<()> {
+fn write(path: &PathBuf, choices: &UiPreferences) -> std::io::Result<()> {
     if let Some(dir) = path.parent() {
         fs::create_dir_all(dir)?;
     }
@@ -93,31 +93,31 @@ fn write(path: &PathBuf, choices: &Remembered) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::{ThemeChoice, TopicChoices, TopicTab};
+    use crate::state::{ThemeChoice, TopicTab, TopicViewOptions};
 
     #[test]
-    fn choices_come_back_and_a_damaged_file_means_defaults() {
+    fn settings_round_trip_and_a_damaged_file_means_defaults() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("klar").join("window.json");
         let mut file = SettingsFile::open(Some(path.clone()));
         let mut choices = file.remembered();
-        assert_eq!(choices, Remembered::default());
+        assert_eq!(choices, UiPreferences::default());
         choices.theme = ThemeChoice::Light;
         choices.topics.insert(
             "orders".into(),
-            TopicChoices {
+            TopicViewOptions {
                 tab: TopicTab::Segments,
-                ..TopicChoices::default()
+                ..TopicViewOptions::default()
             },
         );
-        file.keep(&choices);
-        assert!(file.is_waiting());
-        file.write();
+        file.update(&choices);
+        assert!(file.has_pending_write());
+        file.flush();
         assert_eq!(SettingsFile::open(Some(path.clone())).remembered(), choices);
         fs::write(&path, b"{\"theme\":\"purple\"").unwrap();
         assert_eq!(
             SettingsFile::open(Some(path)).remembered(),
-            Remembered::default()
+            UiPreferences::default()
         );
     }
 

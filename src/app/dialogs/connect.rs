@@ -1,74 +1,74 @@
-//! The Connect card: the bootstrap strings of each listener, and a program per client language that writes and reads.
+//! The Connect dialog: each listener's bootstrap strings, and a sample program per client language that produces and
+//! consumes.
 
 use std::sync::Arc;
 
 use egui::{CornerRadius, Frame, Label, Margin, RichText, Role, ScrollArea, Ui, WidgetInfo};
-use klar_inspect::{ClientPlace, Way, open_to_others};
+use klar_inspect::{ClientLocation, Route, open_to_others};
 
 use crate::format;
-use crate::scene::Scene;
-use crate::theme::{self, Theme, radius, space};
+use crate::theme::{self, ColorTheme, radius, space};
+use crate::view_context::ViewContext;
 use crate::widgets;
 
 /// One language's snippet.
-struct Snippet {
+struct ClientSnippet {
     name: &'static str,
     /// How to get the client.
     install: &'static str,
-    /// `BOOTSTRAP` and `TOPIC` are replaced.
+    /// The program's text, in which `BOOTSTRAP` and `TOPIC` are replaced.
     program: &'static str,
 }
 
-const SNIPPETS: &[Snippet] = &[
-    Snippet {
+const SNIPPETS: &[ClientSnippet] = &[
+    ClientSnippet {
         name: "kcat",
         install: "apt-get install kcat   or   brew install kcat",
         program: include_str!("snippets/kcat.txt"),
     },
-    Snippet {
+    ClientSnippet {
         name: "Python",
         install: "pip install confluent-kafka",
         program: include_str!("snippets/python.txt"),
     },
-    Snippet {
+    ClientSnippet {
         name: "Java",
         install: "org.apache.kafka:kafka-clients:4.1.0 in pom.xml or build.gradle",
         program: include_str!("snippets/java.txt"),
     },
-    Snippet {
+    ClientSnippet {
         name: "Go",
         install: "go mod init hello && go get github.com/twmb/franz-go/pkg/kgo",
         program: include_str!("snippets/go.txt"),
     },
-    Snippet {
+    ClientSnippet {
         name: "Node",
         install: "npm install kafkajs",
         program: include_str!("snippets/node.txt"),
     },
 ];
 
-/// The list of listeners scrolls beyond this height, points: that of two.
+/// The height of two listeners, in points. A longer list scrolls.
 const LISTENERS_HEIGHT: f32 = 208.0;
-/// What stands around a program in a window, points.
-const AROUND_HEIGHT: f32 = 494.0;
-/// The least and the most height of a program, points.
-const CODE_LEAST: f32 = 120.0;
-const CODE_MOST: f32 = 320.0;
+/// The height of everything in the window other than the program, in points.
+const CHROME_HEIGHT: f32 = 494.0;
+const CODE_MIN_HEIGHT: f32 = 120.0;
+const CODE_MAX_HEIGHT: f32 = 320.0;
 /// Topic the snippets use when none is selected.
-const TOPIC: &str = "orders";
+const DEFAULT_TOPIC: &str = "orders";
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     widgets::title(ui, "Connect a client");
-    listeners(ui, scene);
+    draw_listeners(ui, view);
     ui.add_space(space::XS);
-    let mut chosen = chosen(&scene.state.remembered.snippet);
+    let mut chosen = snippet_index(&view.state.preferences.snippet);
     let all: Vec<(usize, String)> = SNIPPETS
         .iter()
         .enumerate()
         .map(|(index, snippet)| (index, snippet.name.to_owned()))
         .collect();
     if widgets::tabs(ui, &mut chosen, &all) {
-        scene.state.remembered.snippet = SNIPPETS[chosen].name.to_owned();
+        view.state.preferences.snippet = SNIPPETS[chosen].name.to_owned();
     }
     let snippet = &SNIPPETS[chosen];
     ui.add_space(space::XS);
@@ -76,42 +76,42 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
         widgets::muted(ui, "Install");
         ui.add(Label::new(RichText::new(snippet.install).font(theme::mono())).selectable(true));
     });
-    let topic = scene.state.selection.topic().unwrap_or(TOPIC);
-    let program = fill_in(snippet.program, &scene.picture.bootstrap, topic);
-    code(ui, &program);
+    let topic = view.state.selection.topic().unwrap_or(DEFAULT_TOPIC);
+    let program = fill_template(snippet.program, &view.snapshot.bootstrap, topic);
+    draw_code(ui, &program);
     ui.horizontal(|ui| {
         if widgets::primary_button(ui, "Copy program").clicked() {
-            scene.copy(program, "Program copied");
+            view.copy(program, "Program copied");
         }
         if widgets::button(ui, "Close").clicked() {
-            scene.state.dialog = None;
+            view.state.dialog = None;
         }
     });
 }
 
-/// Each listener with the string to connect by, from wherever a client runs.
-fn listeners(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let picture = Arc::clone(scene.picture);
+/// Draws each listener with its bootstrap string for every place where a client may run.
+fn draw_listeners(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let snapshot = Arc::clone(view.snapshot);
     let all = ScrollArea::vertical().id_salt("listeners");
     let all = all.max_height(LISTENERS_HEIGHT).auto_shrink([false, true]);
     all.show(ui, |ui| {
-        for listener in &picture.listeners {
+        for listener in &snapshot.listeners {
             ui.horizontal(|ui| {
                 widgets::heading(ui, &listener.name);
-                let (host, ports) = (&listener.host, listener.port_words());
+                let (host, ports) = (&listener.host, listener.describe_ports());
                 widgets::muted(ui, &format!("on {host}, {ports}"));
             });
-            widgets::facts(ui, |facts| {
-                for place in ClientPlace::ALL {
-                    let way = listener.way_from(place);
-                    facts.custom(place.words(), |ui| show_way(ui, scene, way, place));
+            widgets::property_list(ui, |facts| {
+                for place in ClientLocation::ALL {
+                    let route = listener.route_from(place);
+                    facts.custom(place.label(), |ui| draw_route(ui, view, route, place));
                 }
             });
         }
     });
-    match open_to_others(&picture.listeners) {
+    match open_to_others(&snapshot.listeners) {
         Some(open) => {
-            let color = Theme::of(ui).bad;
+            let color = ColorTheme::of(ui).bad;
             let text = format!(
                 "Open to other machines: {open}. There is no encryption and no password: use it only in a network you trust."
             );
@@ -126,37 +126,37 @@ fn listeners(ui: &mut Ui, scene: &mut Scene<'_>) {
     }
 }
 
-fn show_way(ui: &mut Ui, scene: &mut Scene<'_>, way: Way, place: ClientPlace) {
+fn draw_route(ui: &mut Ui, view: &mut ViewContext<'_>, route: Route, place: ClientLocation) {
     ui.spacing_mut().interact_size.y = 0.0;
     ui.spacing_mut().button_padding.y = 0.0;
-    match way {
-        Way::Bootstrap(string) => {
+    match route {
+        Route::Bootstrap(string) => {
             ui.horizontal(|ui| {
                 let shown = RichText::new(format::bootstrap(&string)).font(theme::mono());
                 ui.add(Label::new(shown).selectable(true));
                 let copy = widgets::link(ui, "copy");
                 copy.widget_info(|| {
-                    let from = place.words().to_lowercase();
+                    let from = place.label().to_lowercase();
                     let name = format!("Copy the bootstrap string for {from}: {string}");
                     WidgetInfo::labeled(Role::Button, true, name)
                 });
                 if copy.clicked() {
-                    scene.copy(string, "Bootstrap string copied");
+                    view.copy(string, "Bootstrap string copied");
                 }
             });
         }
-        Way::OwnAddress(port) => {
+        Route::OwnAddress(port) => {
             widgets::muted(ui, &format!("this machine's own address, port {port}"));
         }
-        Way::None(why) => {
+        Route::None(why) => {
             widgets::muted(ui, why);
         }
     }
 }
 
-fn code(ui: &mut Ui, program: &str) {
-    let theme = Theme::of(ui);
-    let room = ui.ctx().content_rect().height() - AROUND_HEIGHT;
+fn draw_code(ui: &mut Ui, program: &str) {
+    let theme = ColorTheme::of(ui);
+    let room = ui.ctx().content_rect().height() - CHROME_HEIGHT;
     Frame::new()
         .fill(theme.window)
         .stroke(theme.hairline())
@@ -164,7 +164,7 @@ fn code(ui: &mut Ui, program: &str) {
         .inner_margin(Margin::same(space::M as i8))
         .show(ui, |ui| {
             ScrollArea::both()
-                .max_height(room.clamp(CODE_LEAST, CODE_MOST))
+                .max_height(room.clamp(CODE_MIN_HEIGHT, CODE_MAX_HEIGHT))
                 .auto_shrink([false, true])
                 .show(ui, |ui| {
                     ui.add(
@@ -176,21 +176,25 @@ fn code(ui: &mut Ui, program: &str) {
         });
 }
 
-fn chosen(name: &str) -> usize {
+fn snippet_index(name: &str) -> usize {
     SNIPPETS
         .iter()
         .position(|snippet| snippet.name == name)
         .unwrap_or(0)
 }
 
-/// Kafka allows only characters in a topic's name that mean themselves in a string of every language and in a shell.
-fn is_topic(name: &str) -> bool {
+/// Kafka allows only characters in topic names that need no escaping in any language's strings or in a shell.
+fn is_valid_topic_name(name: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     !name.is_empty() && name.chars().all(is_plain)
 }
 
-fn fill_in(program: &str, bootstrap: &str, topic: &str) -> String {
-    let topic = if is_topic(topic) { topic } else { TOPIC };
+fn fill_template(program: &str, bootstrap: &str, topic: &str) -> String {
+    let topic = if is_valid_topic_name(topic) {
+        topic
+    } else {
+        DEFAULT_TOPIC
+    };
     program
         .replace("BOOTSTRAP", bootstrap)
         .replace("TOPIC", topic)
@@ -204,22 +208,22 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn nothing_but_a_topics_name_gets_into_a_program(name in ".*|[a-zA-Z0-9._-]{1,249}") {
+        fn only_valid_topic_names_get_into_a_program(name in ".*|[a-zA-Z0-9._-]{1,249}") {
             for snippet in SNIPPETS {
-                let program = fill_in(snippet.program, "127.0.0.1:9092", &name);
-                let named = if is_topic(&name) { name.as_str() } else { "orders" };
-                assert_eq!(program, fill_in(snippet.program, "127.0.0.1:9092", named));
+                let program = fill_template(snippet.program, "127.0.0.1:9092", &name);
+                let named = if is_valid_topic_name(&name) { name.as_str() } else { "orders" };
+                assert_eq!(program, fill_template(snippet.program, "127.0.0.1:9092", named));
             }
             let strange = |c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c);
-            assert!(!is_topic(&name) || !name.contains(strange));
+            assert!(!is_valid_topic_name(&name) || !name.contains(strange));
         }
     }
 
-    // That each runs, writes and reads is tried by the tests of the foreign clients.
+    // The tests with real clients check that each program runs, produces and consumes.
     #[test]
     fn every_program_names_the_bootstrap_and_the_topic() {
         for snippet in SNIPPETS {
-            let program = fill_in(snippet.program, "127.0.0.1:9092", "clicks");
+            let program = fill_template(snippet.program, "127.0.0.1:9092", "clicks");
             assert!(program.contains("127.0.0.1:9092"), "{}", snippet.name);
             assert!(program.contains("clicks"), "{}", snippet.name);
             assert!(!program.contains("BOOTSTRAP") && !program.contains("TOPIC"));

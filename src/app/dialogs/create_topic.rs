@@ -2,48 +2,47 @@
 
 use egui::{ComboBox, DragValue, Label, RichText, Ui};
 
-use super::{MAX_PARTITIONS, failure, is_waiting};
-use crate::forms::create_topic::{CreateTopicForm, broker_count, survives};
-use crate::scene::Scene;
-use crate::theme::{self, Theme, size, space};
+use super::{MAX_PARTITIONS, draw_command_failure, is_command_pending};
+use crate::forms::create_topic::{CreateTopicForm, broker_count, fault_tolerance_text};
+use crate::theme::{self, ColorTheme, size, space};
+use crate::view_context::ViewContext;
 use crate::widgets;
 
-/// The form, and whether its first field takes the keyboard.
-pub struct CreateTopic {
+/// The form, and whether its first field gets keyboard focus.
+pub struct CreateTopicDialog {
     form: CreateTopicForm,
     focus: bool,
 }
 
-impl Default for CreateTopic {
+impl Default for CreateTopicDialog {
     fn default() -> Self {
-        CreateTopic {
+        CreateTopicDialog {
             form: CreateTopicForm::default(),
             focus: true,
         }
     }
 }
 
-impl CreateTopic {
-    /// The name field takes the keyboard. Call when the dialog opens.
-    pub fn take_keyboard(&mut self) {
+impl CreateTopicDialog {
+    /// Gives the name field keyboard focus. Call when the dialog opens.
+    pub fn request_focus(&mut self) {
         self.focus = true;
     }
 
-    /// Something was typed.
-    pub fn holds_input(&self) -> bool {
-        self.form.holds_input()
+    pub fn has_unsaved_input(&self) -> bool {
+        self.form.has_input()
     }
 
-    /// The name of the topic that was created; the next one is typed from the beginning.
+    /// Returns the name of the topic that was created, and resets the form.
     pub fn take_created(&mut self) -> String {
         std::mem::take(self).form.name
     }
 
-    pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         widgets::title(ui, "Create a topic");
         ui.add_space(space::XS);
         let mut enter = false;
-        widgets::facts(ui, |facts| {
+        widgets::property_list(ui, |facts| {
             facts.field("Name", |ui| {
                 let width = ui.available_width();
                 let field = widgets::text_field(ui, &mut self.form.name, "Topic name", width);
@@ -56,12 +55,12 @@ impl CreateTopic {
                 ui.add(DragValue::new(&mut self.form.partitions).range(1..=MAX_PARTITIONS))
                     .accessible_name("Number of partitions");
             });
-            let brokers = broker_count(scene.picture);
+            let brokers = broker_count(view.snapshot);
             if brokers == 1 {
                 facts.text("Replication", "1: this cluster has one broker");
                 return;
             }
-            let mut replication = self.form.replicas(brokers);
+            let mut replication = self.form.replication_factor(brokers);
             facts.field("Replication", |ui| {
                 ui.horizontal(|ui| {
                     let field = DragValue::new(&mut replication).range(1..=brokers);
@@ -72,29 +71,29 @@ impl CreateTopic {
                     {
                         self.form.replication = Some(replication);
                     }
-                    widgets::small(ui, &survives(replication, brokers));
+                    widgets::small(ui, &fault_tolerance_text(replication, brokers));
                 });
             });
         });
         self.draw_configs(ui);
-        let refusal = self.form.refusal(scene.picture);
-        if let Some(text) = refusal.as_ref().filter(|_| !self.form.name.is_empty()) {
-            let color = Theme::of(ui).warning;
+        let error = self.form.validation_error(view.snapshot);
+        if let Some(text) = error.as_ref().filter(|_| !self.form.name.is_empty()) {
+            let color = ColorTheme::of(ui).warning;
             ui.add(Label::new(RichText::new(text).color(color)).wrap());
         }
         ui.add_space(space::S);
         ui.horizontal(|ui| {
-            let can = refusal.is_none() && !is_waiting(scene);
+            let can = error.is_none() && !is_command_pending(view);
             let create = widgets::primary_button_if(ui, can, "Create topic").clicked();
             if can && (create || enter) {
-                let command = self.form.command(scene.picture);
-                scene.send_from_dialog(command);
+                let command = self.form.command(view.snapshot);
+                view.send_from_dialog(command);
             }
             if widgets::button(ui, "Cancel").clicked() {
-                scene.state.dialog = None;
+                view.state.dialog = None;
             }
         });
-        failure(ui, scene);
+        draw_command_failure(ui, view);
     }
 
     fn draw_configs(&mut self, ui: &mut Ui) {
@@ -102,7 +101,7 @@ impl CreateTopic {
         for (index, (name, value)) in self.form.configs.iter_mut().enumerate() {
             ui.horizontal(|ui| {
                 let cell = egui::vec2(size::CONFIG_NAME, size::CONTROL);
-                widgets::name_cell(ui, name, theme::mono(), Theme::of(ui).text, cell);
+                widgets::name_cell(ui, name, theme::mono(), ColorTheme::of(ui).text, cell);
                 let width = ui.available_width() - size::CONTROL - space::S;
                 widgets::text_field(ui, value, name, width);
                 let remove = widgets::link(ui, "×");
@@ -116,7 +115,7 @@ impl CreateTopic {
         if let Some(index) = removed {
             self.form.configs.remove(index);
         }
-        let free = self.form.free_configs();
+        let free = self.form.unset_configs();
         if free.is_empty() {
             return;
         }

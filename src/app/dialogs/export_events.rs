@@ -5,74 +5,74 @@ use std::sync::Arc;
 
 use egui::Ui;
 use klar_base::ids::Time;
-use klar_inspect::{Event, EventForm};
+use klar_inspect::{ClusterEvent, EventFormat};
 
-use super::file_field::{FileField, Purpose, named_by};
-use super::writing::Writing;
-use crate::desktop::export::{Export, Target, lines};
-use crate::scene::Scene;
-use crate::state::Dialog;
+use super::file_field::{FileField, FilePurpose, timestamped_path};
+use super::file_write::DialogFileWrite;
+use crate::desktop::export::{FileExportTarget, FileExportTask, event_lines};
+use crate::state::DialogKind;
 use crate::theme::space;
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Where to, in which form, and what came of it.
+/// The target file, its format, and the state of the write.
 #[derive(Default)]
-pub struct ExportEvents {
+pub struct ExportEventsDialog {
     file: FileField,
-    form: EventForm,
-    writing: Writing,
+    format: EventFormat,
+    write: DialogFileWrite,
 }
 
-impl ExportEvents {
+impl ExportEventsDialog {
     /// Proposes a file. Call when the dialog opens.
-    pub fn begin(&mut self, now: Time) {
-        if !self.writing.is_under_way() {
-            *self = ExportEvents {
-                file: FileField::new(&named_by(now, "events", self.form.extension())),
-                form: self.form,
-                ..ExportEvents::default()
+    pub fn on_open(&mut self, now: Time) {
+        if !self.write.is_in_progress() {
+            *self = ExportEventsDialog {
+                file: FileField::new(&timestamped_path(now, "events", self.format.extension())),
+                format: self.format,
+                ..ExportEventsDialog::default()
             };
         }
     }
 
-    /// Takes what others were asked for. Once a frame, also while the dialog is closed.
-    pub fn see(&mut self, scene: &mut Scene<'_>) {
-        self.file.see();
-        self.writing.see(scene, &Dialog::ExportEvents);
+    /// Collects the results of background work. Call once per frame, even while the dialog is closed.
+    pub fn poll(&mut self, view: &mut ViewContext<'_>) {
+        self.file.poll();
+        self.write.poll(view, &DialogKind::ExportEvents);
     }
 
-    pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        let events = wanted(scene);
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let events = events_to_export(view);
         widgets::title(ui, "Export events");
-        widgets::paragraph(ui, &what(scene, events.len()));
+        widgets::paragraph(ui, &describe_selection(view, events.len()));
         ui.add_space(space::XS);
         let mut enter = false;
-        widgets::facts(ui, |facts| {
-            facts.field("As", |ui| self.forms(ui));
-            facts.field("To", |ui| enter = self.place(ui));
+        widgets::property_list(ui, |facts| {
+            facts.field("As", |ui| self.draw_format_choice(ui));
+            facts.field("To", |ui| enter = self.draw_path_field(ui));
         });
-        self.file.note(ui);
-        self.writing.failure(ui);
+        self.file.draw_hint(ui);
+        self.write.draw_failure(ui);
         ui.add_space(space::S);
         ui.horizontal(|ui| {
-            let can = !self.writing.is_under_way() && !events.is_empty() && !self.file.is_empty();
+            let can = !self.write.is_in_progress() && !events.is_empty() && !self.file.is_empty();
             let clicked = widgets::primary_button_if(ui, can, "Export").clicked();
             if can && (clicked || enter) {
-                self.export(scene, events);
+                self.export(view, events);
             }
             if widgets::button(ui, "Cancel").clicked() {
-                scene.state.dialog = None;
+                view.state.dialog = None;
             }
         });
     }
 
-    fn forms(&mut self, ui: &mut Ui) {
+    fn draw_format_choice(&mut self, ui: &mut Ui) {
         let forms = [
-            (EventForm::Text, "Text"),
-            (EventForm::JsonLines, "JSON lines"),
+            (EventFormat::Text, "Text"),
+            (EventFormat::JsonLines, "JSON lines"),
         ];
-        let before = self.form;
-        if !widgets::choices(ui, &mut self.form, &forms) {
+        let before = self.format;
+        if !widgets::choices(ui, &mut self.format, &forms) {
             return;
         }
         let path = Path::new(&self.file.path);
@@ -80,46 +80,46 @@ impl ExportEvents {
             .extension()
             .is_some_and(|end| end == before.extension())
         {
-            let path = path.with_extension(self.form.extension());
+            let path = path.with_extension(self.format.extension());
             self.file.path = path.display().to_string();
         }
     }
 
-    /// The path; true when `Enter` ended the typing.
-    fn place(&mut self, ui: &mut Ui) -> bool {
-        let purpose = Purpose::Write("Export events");
+    /// Draws the path field. Returns true if Enter was pressed in it.
+    fn draw_path_field(&mut self, ui: &mut Ui) -> bool {
+        let purpose = FilePurpose::Write("Export events");
         let typed = self.file.draw(ui, "File to write", purpose);
         if typed.changed {
-            self.writing.forget_failure();
+            self.write.clear_failure();
         }
-        typed.enter
+        typed.enter_pressed
     }
 
-    fn export(&mut self, scene: &Scene<'_>, events: Vec<Arc<Event>>) {
-        let target = Target {
+    fn export(&mut self, view: &ViewContext<'_>, events: Vec<Arc<ClusterEvent>>) {
+        let target = FileExportTarget {
             path: self.file.file(),
             replace: self.file.is_chosen(),
         };
-        let contents = lines(events, self.form);
-        self.writing
-            .begin(Export::begin(scene.ctx, target, contents));
+        let contents = event_lines(events, self.format);
+        self.write
+            .start(FileExportTask::spawn(view.ctx, target, contents));
     }
 }
 
 /// The events the timeline shows, oldest first.
-fn wanted(scene: &Scene<'_>) -> Vec<Arc<Event>> {
-    let events = scene.picture.events.iter();
-    let filter = &scene.state.timeline;
+fn events_to_export(view: &ViewContext<'_>) -> Vec<Arc<ClusterEvent>> {
+    let events = view.snapshot.events.iter();
+    let filter = &view.state.timeline;
     events
-        .filter(|event| filter.takes(event))
+        .filter(|event| filter.matches(event))
         .cloned()
         .collect()
 }
 
-/// Which events are meant.
-fn what(scene: &Scene<'_>, count: usize) -> String {
-    let filter = &scene.state.timeline;
-    let events = format::counted(count as u64, "event");
+/// Describes which events will be exported.
+fn describe_selection(view: &ViewContext<'_>, count: usize) -> String {
+    let filter = &view.state.timeline;
+    let events = format::pluralize(count as u64, "event");
     if filter.is_open() {
         return format!("All there are: {events}, oldest first.");
     }

@@ -4,118 +4,124 @@ use egui::{ComboBox, Label, RichText, Role, Ui, WidgetInfo};
 use klar_base::ids::Time;
 use klar_inspect::{BrowseQuery, Command, ExportPlan, TopicSnapshot};
 
-use super::file_field::{FileField, Purpose, named_by};
-use crate::desktop::ask::Ask;
-use crate::forms::export::{End, EndKind, ExportForm, FileKind, KINDS, most};
+use super::file_field::{FileField, FilePurpose, timestamped_path};
+use crate::desktop::background_task::BackgroundTask;
+use crate::forms::export::{
+    ExportFileType, ExportForm, FILE_TYPES, RangeBoundInput, RangeBoundKind, max_record_count,
+};
 use crate::query::reported;
-use crate::scene::Scene;
-use crate::state::Dialog;
-use crate::theme::{Theme, size, space};
+use crate::state::DialogKind;
+use crate::theme::{ColorTheme, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Width of the text to look for, points.
-const FILTER: f32 = 160.0;
+const FILTER_WIDTH: f32 = 160.0;
 
-/// What is chosen, and whether a file is in the way.
+/// The export form, and the state of the check for an existing file.
 #[derive(Default)]
-pub struct ExportRecords {
+pub struct ExportRecordsDialog {
     form: ExportForm,
     file: FileField,
-    /// Whether the file is there is being found out.
-    asked: Option<(ExportPlan, Ask<bool>)>,
-    /// It is there: this would replace it.
-    replacing: Option<ExportPlan>,
+    /// The plan that waits for the check whether its file exists.
+    pending_exists_check: Option<(ExportPlan, BackgroundTask<bool>)>,
+    /// The plan whose file exists, until the user confirms replacing it.
+    awaiting_overwrite: Option<ExportPlan>,
 }
 
-impl ExportRecords {
+impl ExportRecordsDialog {
     /// Proposes the whole topic, or what a search finds. Call when the dialog opens.
-    pub fn begin(&mut self, now: Time, topic: &str, search: Option<&BrowseQuery>) {
+    pub fn on_open(&mut self, now: Time, topic: &str, search: Option<&BrowseQuery>) {
         let form = match search {
-            Some(search) => ExportForm::of_search(search),
-            None => ExportForm::of_topic(topic),
+            Some(search) => ExportForm::for_search(search),
+            None => ExportForm::for_topic(topic),
         };
-        *self = ExportRecords {
-            file: FileField::new(&named_by(now, topic, KINDS[0].ending)),
+        *self = ExportRecordsDialog {
+            file: FileField::new(&timestamped_path(now, topic, FILE_TYPES[0].extension)),
             form,
-            ..ExportRecords::default()
+            ..ExportRecordsDialog::default()
         };
     }
 
-    /// Takes what others were asked for. Once a frame, also while the dialog is closed.
-    pub fn see(&mut self, scene: &mut Scene<'_>) {
-        self.file.see();
-        if !matches!(scene.state.dialog, Some(Dialog::ExportRecords(..))) {
-            // Cancelled before the disk answered.
-            self.asked = None;
+    /// Collects the results of background work. Call once per frame, even while the dialog is closed.
+    pub fn poll(&mut self, view: &mut ViewContext<'_>) {
+        self.file.poll();
+        if !matches!(view.state.dialog, Some(DialogKind::ExportRecords(..))) {
+            // The dialog was cancelled before the check finished.
+            self.pending_exists_check = None;
         }
-        let is_there = self.asked.as_ref().and_then(|(_, ask)| ask.answer());
-        let Some(is_there) = is_there else {
+        let exists = self
+            .pending_exists_check
+            .as_ref()
+            .and_then(|(_, ask)| ask.try_result());
+        let Some(exists) = exists else {
             return;
         };
-        let Some((plan, _)) = self.asked.take() else {
+        let Some((plan, _)) = self.pending_exists_check.take() else {
             return;
         };
-        if is_there {
-            self.replacing = Some(plan)
+        if exists {
+            self.awaiting_overwrite = Some(plan)
         } else {
-            send(scene, plan)
+            start_export(view, plan)
         }
     }
 
-    pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         widgets::title(ui, &format!("Export records of {}", self.form.topic));
         ui.add_space(space::XS);
         let before = (self.form.clone(), self.file.path.clone());
-        widgets::facts(ui, |facts| {
-            if let Some(topic) = scene.picture.topic(&self.form.topic) {
-                facts.field("Partition", |ui| partition(ui, topic, &mut self.form));
+        widgets::property_list(ui, |facts| {
+            if let Some(topic) = view.snapshot.topic(&self.form.topic) {
+                facts.field("Partition", |ui| {
+                    draw_partition_choice(ui, topic, &mut self.form)
+                });
             }
             facts.field("From", |ui| {
-                end(ui, &mut self.form.from, ["Log start", "From"])
+                draw_bound(ui, &mut self.form.from, ["Log start", "From"])
             });
             facts.field("Until", |ui| {
-                end(ui, &mut self.form.until, ["Log end", "Until"])
+                draw_bound(ui, &mut self.form.until, ["Log end", "Until"])
             });
-            facts.field("With", |ui| filter(ui, &mut self.form));
-            facts.field("As", |ui| self.kinds(ui, scene.now));
+            facts.field("With", |ui| draw_filter(ui, &mut self.form));
+            facts.field("As", |ui| self.draw_format_choice(ui, view.now));
             facts.field("To", |ui| {
-                let purpose = Purpose::Write("Export records");
+                let purpose = FilePurpose::Write("Export records");
                 self.file.draw(ui, "File to write", purpose);
             });
         });
-        self.file.note(ui);
+        self.file.draw_hint(ui);
         if before != (self.form.clone(), self.file.path.clone()) {
-            self.replacing = None;
+            self.awaiting_overwrite = None;
         }
         let (file, replace) = (self.file.absolute(), self.file.is_chosen());
-        let plan = self.form.plan(file, replace, scene.now.as_ms());
-        says(ui, scene, &plan);
+        let plan = self.form.plan(file, replace, view.now.as_ms());
+        draw_estimate(ui, view, &plan);
         ui.add_space(space::S);
         ui.horizontal(|ui| {
-            let can = plan.is_ok() && self.asked.is_none() && !self.file.is_empty();
+            let can = plan.is_ok() && self.pending_exists_check.is_none() && !self.file.is_empty();
             if widgets::primary_button_if(ui, can, "Export").clicked()
                 && let Ok(plan) = plan
             {
-                self.export(scene, plan);
+                self.export(view, plan);
             }
             if widgets::button(ui, "Cancel").clicked() {
-                scene.state.dialog = None;
+                view.state.dialog = None;
             }
         });
-        self.replace(ui, scene);
+        self.draw_overwrite_prompt(ui, view);
     }
 
-    /// What the file becomes: its name says it.
-    fn kinds(&mut self, ui: &mut Ui, now: Time) {
-        let current = FileKind::of(&self.file.file());
+    /// Draws the choice of file format, which is determined by the file's extension.
+    fn draw_format_choice(&mut self, ui: &mut Ui, now: Time) {
+        let current = ExportFileType::from_path(&self.file.file());
         ui.horizontal(|ui| {
-            for kind in KINDS {
+            for kind in FILE_TYPES {
                 let response = widgets::choice(ui, current == Some(kind), kind.name);
                 if response.clicked() && current != Some(kind) {
                     let file = if self.file.is_empty() {
-                        named_by(now, &self.form.topic, kind.ending)
+                        timestamped_path(now, &self.form.topic, kind.extension)
                     } else {
-                        self.file.file().with_extension(kind.ending)
+                        self.file.file().with_extension(kind.extension)
                     };
                     self.file.path = file.display().to_string();
                 }
@@ -123,74 +129,74 @@ impl ExportRecords {
         });
     }
 
-    /// Exports, unless a file is there that nobody chose to replace.
-    fn export(&mut self, scene: &mut Scene<'_>, plan: ExportPlan) {
+    /// Starts the export, unless the file exists and the user has not chosen to replace it.
+    fn export(&mut self, view: &mut ViewContext<'_>, plan: ExportPlan) {
         if plan.replace {
-            return send(scene, plan);
+            return start_export(view, plan);
         }
         let file = plan.file.clone();
-        match Ask::begin(scene.ctx, move || file.exists()) {
-            Ok(ask) => self.asked = Some((plan, ask)),
-            // The cluster refuses to replace what is there.
-            Err(_) => send(scene, plan),
+        match BackgroundTask::spawn(view.ctx, move || file.exists()) {
+            Ok(ask) => self.pending_exists_check = Some((plan, ask)),
+            // This is safe: the cluster refuses to overwrite an existing file.
+            Err(_) => start_export(view, plan),
         }
     }
 
-    /// Asks before a file is replaced: below the buttons, which this must not move.
-    fn replace(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        let Some(plan) = &self.replacing else {
+    /// Asks before a file is replaced. This goes below the buttons, so that they do not move.
+    fn draw_overwrite_prompt(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let Some(plan) = &self.awaiting_overwrite else {
             return;
         };
         let name = plan.file.file_name().unwrap_or_default().to_string_lossy();
         let mut replaces = false;
         ui.horizontal(|ui| {
-            let color = Theme::of(ui).warning;
+            let color = ColorTheme::of(ui).warning;
             ui.add(Label::new(
                 RichText::new(format!("{name} is there already.")).color(color),
             ));
             replaces = widgets::danger_button(ui, "Replace it").clicked();
         });
-        if replaces && let Some(plan) = self.replacing.take() {
+        if replaces && let Some(plan) = self.awaiting_overwrite.take() {
             let replace = true;
-            send(scene, ExportPlan { replace, ..plan });
+            start_export(view, ExportPlan { replace, ..plan });
         }
     }
 }
 
-/// Begins to export. The line above the view says how it goes.
-fn send(scene: &mut Scene<'_>, plan: ExportPlan) {
-    if scene.send(Command::ExportRecords(plan)).is_some() {
-        scene.state.dialog = None;
+/// Starts the export. The line above the view shows its progress.
+fn start_export(view: &mut ViewContext<'_>, plan: ExportPlan) {
+    if view.send(Command::ExportRecords(plan)).is_some() {
+        view.state.dialog = None;
     }
 }
 
-/// How many records that is at most, or what cannot be read in the form.
-fn says(ui: &mut Ui, scene: &Scene<'_>, plan: &Result<ExportPlan, String>) {
+/// Shows the most records that the export can cover, or what is invalid in the form.
+fn draw_estimate(ui: &mut Ui, view: &ViewContext<'_>, plan: &Result<ExportPlan, String>) {
     let plan = match plan {
         Ok(plan) => plan,
-        Err(refusal) => {
-            let color = Theme::of(ui).warning;
-            ui.add(Label::new(RichText::new(refusal).color(color)).wrap());
+        Err(error) => {
+            let color = ColorTheme::of(ui).warning;
+            ui.add(Label::new(RichText::new(error).color(color)).wrap());
             return;
         }
     };
-    let topic = scene.picture.topic(&plan.topic);
-    let text = match topic.and_then(|topic| most(topic, plan)) {
+    let topic = view.snapshot.topic(&plan.topic);
+    let text = match topic.and_then(|topic| max_record_count(topic, plan)) {
         _ if topic.is_some_and(|topic| !topic.partitions.iter().all(reported::has_offsets)) => {
             "The number of records is not known".to_owned()
         }
         Some(records) if plan.filter.is_empty() => format!(
             "{}{}",
-            reported::about(scene.picture),
-            format::counted(records, "record")
+            reported::approx_prefix(view.snapshot),
+            format::pluralize(records, "record")
         ),
-        Some(records) => format!("Looks at {}", format::counted(records, "record")),
+        Some(records) => format!("Looks at {}", format::pluralize(records, "record")),
         None => "Looks at the records of that time".to_owned(),
     };
     widgets::small(ui, &text);
 }
 
-fn partition(ui: &mut Ui, topic: &TopicSnapshot, form: &mut ExportForm) {
+fn draw_partition_choice(ui: &mut Ui, topic: &TopicSnapshot, form: &mut ExportForm) {
     let name = |partition: Option<i32>| match partition {
         None => "All partitions".to_owned(),
         Some(index) => format!("Partition {index}"),
@@ -209,13 +215,13 @@ fn partition(ui: &mut Ui, topic: &TopicSnapshot, form: &mut ExportForm) {
         .widget_info(|| WidgetInfo::labeled(Role::ComboBox, true, "Partition to export"));
 }
 
-/// One end of the records: the log's own, an offset or a time.
-fn end(ui: &mut Ui, end: &mut End, [of_log, name]: [&str; 2]) {
+/// Draws one bound of the range: the log's start or end, an offset or a time.
+fn draw_bound(ui: &mut Ui, end: &mut RangeBoundInput, [of_log, name]: [&str; 2]) {
     ui.horizontal(|ui| {
         let kinds = [
-            (EndKind::Log, of_log),
-            (EndKind::Offset, "Offset"),
-            (EndKind::Time, "Time"),
+            (RangeBoundKind::Log, of_log),
+            (RangeBoundKind::Offset, "Offset"),
+            (RangeBoundKind::Time, "Time"),
         ];
         for (kind, text) in kinds {
             let response = widgets::choice(ui, end.kind == kind, text);
@@ -225,12 +231,12 @@ fn end(ui: &mut Ui, end: &mut End, [of_log, name]: [&str; 2]) {
             }
         }
         match end.kind {
-            EndKind::Log => {}
-            EndKind::Offset => {
+            RangeBoundKind::Log => {}
+            RangeBoundKind::Offset => {
                 let name = format!("{name} offset");
                 widgets::text_field(ui, &mut end.offset, &name, size::FIELD_NUMBER);
             }
-            EndKind::Time => {
+            RangeBoundKind::Time => {
                 let name = format!("{name} time");
                 widgets::text_field(ui, &mut end.time, &name, size::FIELD_TIME);
             }
@@ -238,10 +244,10 @@ fn end(ui: &mut Ui, end: &mut End, [of_log, name]: [&str; 2]) {
     });
 }
 
-/// The text that records must have, and where.
-fn filter(ui: &mut Ui, form: &mut ExportForm) {
+/// Draws the text that records must contain, and where to look for it.
+fn draw_filter(ui: &mut Ui, form: &mut ExportForm) {
     ui.horizontal(|ui| {
-        widgets::search_field(ui, &mut form.filter, "any text", FILTER);
+        widgets::search_field(ui, &mut form.filter, "any text", FILTER_WIDTH);
         widgets::muted(ui, "in");
         ui.checkbox(&mut form.in_key, "key");
         ui.checkbox(&mut form.in_value, "value");

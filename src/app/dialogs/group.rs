@@ -4,14 +4,14 @@ use egui::Ui;
 use klar_base::ids::PartitionIndex;
 use klar_inspect::Command;
 
-use super::confirm;
+use super::draw_confirm_buttons;
 use crate::query::groups::member_names;
-use crate::scene::Scene;
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
 /// Asks before a group is deleted with its offsets.
-pub fn delete(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
-    let Some(group) = scene.picture.group(name).cloned() else {
+pub fn draw_delete_group(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+    let Some(group) = view.snapshot.group(name).cloned() else {
         widgets::paragraph(ui, &format!("Group {name} is gone."));
         return;
     };
@@ -21,7 +21,7 @@ pub fn delete(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
         ui,
         &format!(
             "Forgets {}. Who joins under this name later begins where auto.offset.reset says. This cannot be undone.",
-            format::counted(offsets, "committed offset")
+            format::pluralize(offsets, "committed offset")
         ),
     );
     if !group.members.is_empty() {
@@ -31,22 +31,22 @@ pub fn delete(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
             &format!("It has members, so its coordinator will refuse. Stop them first: {names}."),
         );
     }
-    confirm(ui, scene, "Delete group", true, |scene| {
-        scene.send_from_dialog(Command::DeleteGroup {
+    draw_confirm_buttons(ui, view, "Delete group", true, |view| {
+        view.send_from_dialog(Command::DeleteGroup {
             group: name.to_owned(),
         });
     });
 }
 
-/// Asks before what a group committed for one partition is forgotten.
-pub fn delete_offset(
+/// Asks before a group's committed offset for one partition is deleted.
+pub fn draw_delete_offset(
     ui: &mut Ui,
-    scene: &mut Scene<'_>,
+    view: &mut ViewContext<'_>,
     name: &str,
     topic: &str,
     index: PartitionIndex,
 ) {
-    let found = scene.picture.group(name);
+    let found = view.snapshot.group(name);
     let committed = found.and_then(|group| group.offset(topic, index));
     let Some(committed) = committed.map(|offset| offset.committed) else {
         widgets::paragraph(ui, &format!("Group {name} has committed nothing there."));
@@ -60,8 +60,8 @@ pub fn delete_offset(
             format::signed(committed.0)
         ),
     );
-    confirm(ui, scene, "Delete offset", true, |scene| {
-        scene.send_from_dialog(Command::DeleteOffsets {
+    draw_confirm_buttons(ui, view, "Delete offset", true, |view| {
+        view.send_from_dialog(Command::DeleteOffsets {
             group: name.to_owned(),
             partitions: vec![(topic.to_owned(), index)],
         });

@@ -1,17 +1,19 @@
-//! Overlays on the views: the palette, the shortcut sheet, the Connect card.
+//! The modal dialogs: which one is open, their state, and the frame and buttons that they share.
 
+mod confirm_destructive;
 mod connect;
 mod copying;
 mod create_topic;
-mod destroy;
 mod export_events;
 mod export_records;
 pub(super) mod file_field;
+mod file_write;
+mod glossary_term;
 mod group;
 mod import_records;
 mod moves;
 mod palette;
-mod plug;
+mod power_loss;
 mod remove_broker;
 mod save_recording;
 mod shortcuts;
@@ -19,317 +21,317 @@ mod start_file;
 mod topic;
 mod transaction;
 mod unlock;
-mod word;
-mod writing;
 
 use egui::{Align2, Context, CornerRadius, Frame, Id, Label, Margin, Modal, RichText, Ui, vec2};
 use klar_inspect::Failure;
 
-use super::forms::sent::Sent;
-use super::scene::Scene;
-use super::state::Dialog;
-use super::state::notices::Say;
-use super::theme::{self, Theme, radius, size, space};
-use super::views::View;
+use super::forms::sent_command::SentCommand;
+use super::state::DialogKind;
+use super::state::notices::NoticePolicy;
+use super::theme::{self, ColorTheme, radius, size, space};
+use super::view_context::ViewContext;
+use super::views::MainView;
 use super::widgets;
 
-/// Partitions one topic can be given from the window.
+/// The most partitions that a topic can be given from the window.
 const MAX_PARTITIONS: i32 = 10_000;
 
 /// What the dialogs remember while they are open.
 #[derive(Default)]
-pub struct Dialogs {
+pub struct DialogHost {
     /// The dialog of the last frame.
-    drawn: Option<Dialog>,
-    top: Top,
-    palette: palette::Palette,
-    create: create_topic::CreateTopic,
+    last_dialog: Option<DialogKind>,
+    anchor: DialogAnchor,
+    palette: palette::CommandPalette,
+    create: create_topic::CreateTopicDialog,
     topic: topic::TopicDialogs,
-    destroy: destroy::Destroy,
-    moves: moves::MoveDialogs,
-    import_records: import_records::ImportRecords,
-    export_records: export_records::ExportRecords,
+    confirm_destructive: confirm_destructive::ConfirmDestructiveDialog,
+    moves: moves::ReassignDialogs,
+    import_records: import_records::ImportRecordsDialog,
+    export_records: export_records::ExportRecordsDialog,
     copying: copying::CopyDialogs,
-    export: export_events::ExportEvents,
-    recording: save_recording::SaveRecording,
+    export_events: export_events::ExportEventsDialog,
+    recording: save_recording::SaveRecordingDialog,
     start_file: start_file::StartFileDialogs,
 }
 
-impl Dialogs {
+impl DialogHost {
     /// Draws the open dialog, if any.
-    pub fn draw(&mut self, ctx: &Context, views: &[Box<dyn View>], scene: &mut Scene<'_>) {
-        self.conclude(scene);
-        destroy::take_over(scene);
-        self.export_records.see(scene);
-        self.export.see(scene);
-        self.recording.see(scene);
-        self.start_file.see();
-        if scene.state.dialog != self.drawn {
-            let before = std::mem::replace(&mut self.drawn, scene.state.dialog.clone());
-            self.begin(scene, before.as_ref());
+    pub fn draw(&mut self, ctx: &Context, views: &[Box<dyn MainView>], view: &mut ViewContext<'_>) {
+        self.close_on_success(view);
+        confirm_destructive::replace_simple_confirmation(view);
+        self.export_records.poll(view);
+        self.export_events.poll(view);
+        self.recording.poll(view);
+        self.start_file.poll();
+        if view.state.dialog != self.last_dialog {
+            let before = std::mem::replace(&mut self.last_dialog, view.state.dialog.clone());
+            self.on_dialog_changed(view, before.as_ref());
         }
-        self.import_records.see(scene);
-        let Some(dialog) = scene.state.dialog.clone() else {
+        self.import_records.poll(view);
+        let Some(dialog) = view.state.dialog.clone() else {
             return;
         };
         let width = match dialog {
-            Dialog::Clusters => return,
-            Dialog::Shortcuts | Dialog::Connect | Dialog::TopicSettings(_) => size::DIALOG_WIDE,
-            Dialog::ImportRecords(..) => size::DIALOG_TABLE,
-            Dialog::Destroy(_) | Dialog::Copy(_) => size::DIALOG_WIDE,
-            Dialog::Word(_) => size::WORD,
+            DialogKind::Clusters => return,
+            DialogKind::Shortcuts | DialogKind::Connect | DialogKind::TopicSettings(_) => {
+                size::DIALOG_WIDE
+            }
+            DialogKind::ImportRecords(..) => size::DIALOG_TABLE,
+            DialogKind::ConfirmDestructive(_) | DialogKind::Copy(_) => size::DIALOG_WIDE,
+            DialogKind::Glossary(_) => size::GLOSSARY_CARD,
             _ => size::DIALOG,
         };
-        let mut top = self.top;
-        let how = modal(ctx, scene.dark, &dialog, width, &mut top, |ui| {
-            self.content(ui, views, scene, &dialog)
+        let mut anchor = self.anchor;
+        let close_request = show_modal(ctx, view.is_dark, &dialog, width, &mut anchor, |ui| {
+            self.draw_content(ui, views, view, &dialog)
         });
-        self.top = top;
-        let closed = match how {
-            Closing::Not => false,
+        self.anchor = anchor;
+        let closed = match close_request {
+            DialogCloseRequest::KeepOpen => false,
             // A click that missed a button must not cost what was typed.
-            Closing::Beside => !self.holds_input(&dialog),
-            Closing::Escape => true,
+            DialogCloseRequest::BackdropClick => !self.has_unsaved_input(&dialog),
+            DialogCloseRequest::Escape => true,
         };
-        // A dialog may have opened another one in place of itself.
-        if closed && scene.state.dialog.as_ref() == Some(&dialog) {
-            scene.state.dialog = None;
+        // A dialog may have replaced itself with another one.
+        if closed && view.state.dialog.as_ref() == Some(&dialog) {
+            view.state.dialog = None;
         }
     }
 
-    fn content(
+    fn draw_content(
         &mut self,
         ui: &mut Ui,
-        views: &[Box<dyn View>],
-        scene: &mut Scene<'_>,
-        dialog: &Dialog,
+        views: &[Box<dyn MainView>],
+        view: &mut ViewContext<'_>,
+        dialog: &DialogKind,
     ) {
         match dialog {
-            Dialog::Palette => self.palette.draw(ui, views, scene),
-            Dialog::Clusters => {}
-            Dialog::Shortcuts => shortcuts::draw(ui, views, scene),
-            Dialog::Connect => connect::draw(ui, scene),
-            Dialog::Word(term) => word::draw(ui, scene, term),
-            Dialog::CreateTopic => self.create.draw(ui, scene),
-            Dialog::AddPartitions(name) => self.topic.add_partitions(ui, scene, name),
-            Dialog::EmptyTopic(name) => topic::empty(ui, scene, name),
-            Dialog::ApplyRetention(name) => topic::apply_retention(ui, scene, name),
-            Dialog::CompactNow(name) => topic::compact_now(ui, scene, name),
-            Dialog::TopicSettings(name) => self.topic.settings(ui, scene, name),
-            Dialog::Reassign(name, index, then) => {
-                self.moves.reassign(ui, scene, (name, *index), then);
+            DialogKind::Palette => self.palette.draw(ui, views, view),
+            DialogKind::Clusters => {}
+            DialogKind::Shortcuts => shortcuts::draw(ui, views, view),
+            DialogKind::Connect => connect::draw(ui, view),
+            DialogKind::Glossary(term) => glossary_term::draw(ui, view, term),
+            DialogKind::CreateTopic => self.create.draw(ui, view),
+            DialogKind::AddPartitions(name) => self.topic.draw_add_partitions(ui, view, name),
+            DialogKind::EmptyTopic(name) => topic::draw_empty_topic(ui, view, name),
+            DialogKind::ApplyRetention(name) => topic::draw_apply_retention(ui, view, name),
+            DialogKind::CompactNow(name) => topic::draw_compact_now(ui, view, name),
+            DialogKind::TopicSettings(name) => self.topic.draw_settings(ui, view, name),
+            DialogKind::Reassign(name, index, then) => {
+                self.moves.draw_reassign(ui, view, (name, *index), then);
             }
-            Dialog::MoveLeader(name, index) => moves::leader(ui, scene, name, *index),
-            Dialog::ImportRecords(..) => self.import_records.draw(ui, scene),
-            Dialog::ExportRecords(..) => self.export_records.draw(ui, scene),
-            Dialog::Copy(start) => self.copying.draw(ui, scene, start),
-            Dialog::ExportEvents => self.export.draw(ui, scene),
-            Dialog::SaveRecording => self.recording.draw(ui, scene),
-            Dialog::OpenStartFile => self.start_file.open(ui, scene),
-            Dialog::SaveStartFile => self.start_file.save(ui, scene),
-            Dialog::PullPlug => plug::draw(ui, scene),
-            Dialog::Destroy(_) => self.destroy.draw(ui, scene),
-            Dialog::Unlock => unlock::draw(ui, scene),
-            Dialog::RemoveBroker(broker) => remove_broker::draw(ui, scene, *broker),
-            Dialog::DeleteGroup(name) => group::delete(ui, scene, name),
-            Dialog::AbortTransaction(id) => transaction::abort(ui, scene, id),
-            Dialog::AbortStray(producer) => transaction::abort_stray(ui, scene, *producer),
-            Dialog::DeleteOffset(name, topic, index) => {
-                group::delete_offset(ui, scene, name, topic, *index);
+            DialogKind::MoveLeader(name, index) => moves::draw_move_leader(ui, view, name, *index),
+            DialogKind::ImportRecords(..) => self.import_records.draw(ui, view),
+            DialogKind::ExportRecords(..) => self.export_records.draw(ui, view),
+            DialogKind::Copy(start) => self.copying.draw(ui, view, start),
+            DialogKind::ExportEvents => self.export_events.draw(ui, view),
+            DialogKind::SaveRecording => self.recording.draw(ui, view),
+            DialogKind::OpenStartFile => self.start_file.draw_open(ui, view),
+            DialogKind::SaveStartFile => self.start_file.draw_save(ui, view),
+            DialogKind::PowerLoss => power_loss::draw(ui, view),
+            DialogKind::ConfirmDestructive(_) => self.confirm_destructive.draw(ui, view),
+            DialogKind::Unlock => unlock::draw(ui, view),
+            DialogKind::RemoveBroker(broker) => remove_broker::draw(ui, view, *broker),
+            DialogKind::DeleteGroup(name) => group::draw_delete_group(ui, view, name),
+            DialogKind::AbortTransaction(id) => transaction::draw_abort(ui, view, id),
+            DialogKind::AbortHanging(producer) => {
+                transaction::draw_abort_stray(ui, view, *producer)
+            }
+            DialogKind::DeleteOffset(name, topic, index) => {
+                group::draw_delete_offset(ui, view, name, topic, *index);
             }
         }
     }
 
-    /// Closes a dialog whose command succeeded, and says so.
-    fn conclude(&mut self, scene: &mut Scene<'_>) {
-        let sent = scene.state.dialog_sent.as_ref();
+    /// Closes a dialog whose command succeeded, and shows a confirmation.
+    fn close_on_success(&mut self, view: &mut ViewContext<'_>) {
+        let sent = view.state.dialog_sent.as_ref();
         let Some(Ok(done)) = sent.and_then(|sent| sent.result.clone()) else {
             return;
         };
-        scene.notices.confirm(scene.wall, done.sentence);
-        scene.state.dialog_sent = None;
-        if self.drawn == Some(Dialog::CreateTopic) {
-            scene.state.opening = Some(self.create.take_created());
+        view.notices.confirm(view.wall, done.sentence);
+        view.state.dialog_sent = None;
+        if self.last_dialog == Some(DialogKind::CreateTopic) {
+            view.state.topic_to_open = Some(self.create.take_created());
         }
-        if self.drawn == Some(Dialog::OpenStartFile) {
-            scene.state.leave_start();
+        if self.last_dialog == Some(DialogKind::OpenStartFile) {
+            view.state.leave_start();
         }
-        scene.ctx.request_repaint();
-        if scene.state.dialog != self.drawn {
+        view.ctx.request_repaint();
+        if view.state.dialog != self.last_dialog {
             return;
         }
-        match self.drawn {
+        match self.last_dialog {
             // The topic is ready. The dialog closes once the import has begun.
-            Some(Dialog::ImportRecords(..)) => self.import_records.import(scene),
-            _ => scene.state.dialog = None,
+            Some(DialogKind::ImportRecords(..)) => self.import_records.start_import(view),
+            _ => view.state.dialog = None,
         }
     }
 
-    /// Another dialog is open than before, or none: what is typed in the others is forgotten, but not
-    /// the outcome of what they sent.
-    fn begin(&mut self, scene: &mut Scene<'_>, before: Option<&Dialog>) {
-        if let Some(sent) = scene.state.dialog_sent.take()
-            && sent.is_waiting()
+    /// Runs when a dialog opens, closes or is replaced. It discards what was typed, but the result of a pending command
+    /// is still reported.
+    fn on_dialog_changed(&mut self, view: &mut ViewContext<'_>, before: Option<&DialogKind>) {
+        if let Some(sent) = view.state.dialog_sent.take()
+            && sent.is_pending()
         {
-            scene.notices.expect(sent.id, Say::Everything);
+            view.notices.await_outcome(sent.id, NoticePolicy::Always);
         }
-        self.top = Top::default();
+        self.anchor = DialogAnchor::default();
         self.palette.reset();
-        self.destroy = destroy::Destroy::default();
+        self.confirm_destructive = confirm_destructive::ConfirmDestructiveDialog::default();
         self.topic = topic::TopicDialogs::default();
-        self.moves = moves::MoveDialogs::default();
-        self.create.take_keyboard();
-        self.start_file.begin();
-        self.copying.end();
-        match &scene.state.dialog.clone() {
-            Some(Dialog::ExportEvents) => self.export.begin(scene.now),
-            Some(Dialog::Copy(start)) => self.copying.begin(scene, start),
-            Some(Dialog::SaveRecording) => self.recording.begin(scene.now),
-            Some(Dialog::ImportRecords(file, topic)) => {
-                let was_open = matches!(before, Some(Dialog::ImportRecords(..)));
+        self.moves = moves::ReassignDialogs::default();
+        self.create.request_focus();
+        self.start_file.on_open();
+        self.copying.on_close();
+        match &view.state.dialog.clone() {
+            Some(DialogKind::ExportEvents) => self.export_events.on_open(view.now),
+            Some(DialogKind::Copy(start)) => self.copying.on_open(view, start),
+            Some(DialogKind::SaveRecording) => self.recording.on_open(view.now),
+            Some(DialogKind::ImportRecords(file, topic)) => {
+                let was_open = matches!(before, Some(DialogKind::ImportRecords(..)));
                 let import = &mut self.import_records;
-                import.begin(file.as_deref(), topic.as_deref(), was_open);
+                import.on_open(file.as_deref(), topic.as_deref(), was_open);
             }
-            Some(Dialog::ExportRecords(topic, search)) => {
+            Some(DialogKind::ExportRecords(topic, search)) => {
                 let search = search.as_deref();
-                self.export_records.begin(scene.now, topic, search);
+                self.export_records.on_open(view.now, topic, search);
             }
             _ => {}
         }
     }
 
-    /// Something was typed that closing the dialog would lose.
-    fn holds_input(&self, dialog: &Dialog) -> bool {
+    /// Whether closing the dialog would lose something that was typed.
+    fn has_unsaved_input(&self, dialog: &DialogKind) -> bool {
         match dialog {
-            Dialog::Destroy(_) | Dialog::Copy(_) => true,
-            Dialog::CreateTopic => self.create.holds_input(),
-            Dialog::TopicSettings(_) => self.topic.holds_input(),
-            Dialog::Reassign(..) => self.moves.holds_input(),
-            Dialog::ImportRecords(..) => self.import_records.holds_input(),
+            DialogKind::ConfirmDestructive(_) | DialogKind::Copy(_) => true,
+            DialogKind::CreateTopic => self.create.has_unsaved_input(),
+            DialogKind::TopicSettings(_) => self.topic.has_unsaved_input(),
+            DialogKind::Reassign(..) => self.moves.has_unsaved_input(),
+            DialogKind::ImportRecords(..) => self.import_records.has_unsaved_input(),
             _ => false,
         }
     }
 }
 
-/// The dialog's command is under way.
-fn is_waiting(scene: &Scene<'_>) -> bool {
-    scene
-        .state
+/// Whether the dialog's command is still running.
+fn is_command_pending(view: &ViewContext<'_>) -> bool {
+    view.state
         .dialog_sent
         .as_ref()
-        .is_some_and(Sent::is_waiting)
+        .is_some_and(SentCommand::is_pending)
 }
 
-/// Why the dialog's command failed, if it did: below its buttons, which it must not move.
-fn failure(ui: &mut Ui, scene: &Scene<'_>) {
-    let sent = scene.state.dialog_sent.as_ref();
-    if let Some(failure) = sent.and_then(Sent::failure) {
+/// Shows why the dialog's command failed, if it did. This goes below the buttons, so that they do not move.
+fn draw_command_failure(ui: &mut Ui, view: &ViewContext<'_>) {
+    let sent = view.state.dialog_sent.as_ref();
+    if let Some(failure) = sent.and_then(SentCommand::failure) {
         let mut failure = failure.clone();
-        failure.what_to_do = scene.with_data_dir(&failure.what_to_do);
+        failure.what_to_do = view.with_data_dir(&failure.what_to_do);
         show_failure(ui, &failure);
     }
 }
 
-/// A failure's name, what happened and what to do.
+/// Shows a failure's name, what happened and what to do.
 pub(super) fn show_failure(ui: &mut Ui, failure: &Failure) {
     ui.add_space(space::S);
     let name = RichText::new(&failure.name).font(theme::heading());
-    ui.add(Label::new(name.color(Theme::of(ui).bad)).wrap());
+    ui.add(Label::new(name.color(ColorTheme::of(ui).bad)).wrap());
     widgets::paragraph(ui, &failure.sentence());
 }
 
-/// The buttons that run the dialog's command or close it, and what went wrong.
-fn confirm(
+/// Draws the buttons that run the dialog's command or cancel it, and any failure.
+fn draw_confirm_buttons(
     ui: &mut Ui,
-    scene: &mut Scene<'_>,
+    view: &mut ViewContext<'_>,
     text: &str,
-    destroys: bool,
-    run: impl FnOnce(&mut Scene<'_>),
+    is_destructive: bool,
+    run: impl FnOnce(&mut ViewContext<'_>),
 ) {
     ui.add_space(space::S);
     ui.horizontal(|ui| {
-        let can = !is_waiting(scene);
-        let clicked = if destroys {
+        let can = !is_command_pending(view);
+        let clicked = if is_destructive {
             widgets::danger_button(ui, text).clicked()
         } else {
             widgets::primary_button_if(ui, can, text).clicked()
         };
         if clicked && can {
-            run(scene);
+            run(view);
         }
         if widgets::button(ui, "Cancel").clicked() {
-            scene.state.dialog = None;
+            view.state.dialog = None;
         }
     });
-    failure(ui, scene);
+    draw_command_failure(ui, view);
 }
 
 /// Whether and how a dialog is being closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Closing {
-    Not,
+pub(super) enum DialogCloseRequest {
+    KeepOpen,
     Escape,
-    /// A click on the veil.
-    Beside,
+    BackdropClick,
 }
 
-/// Where the upper edge of a dialog stands. It is in the middle of the window when it opens; what appears in it later
-/// moves nothing that stood there.
+/// The position of a dialog's top edge. A dialog opens centred; after that its top is fixed, so that content added
+/// later moves nothing.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Top {
+pub(super) struct DialogAnchor {
     y: f32,
     frames: u32,
 }
 
-impl Top {
-    /// For a dialog that does not begin in the middle.
-    pub(super) fn at(y: f32) -> Top {
-        Top {
+impl DialogAnchor {
+    /// An anchor for a dialog that does not open centred.
+    pub(super) fn at(y: f32) -> DialogAnchor {
+        DialogAnchor {
             y,
             frames: SIZING_FRAMES,
         }
     }
 }
 
-/// Frames in which a dialog finds its size.
+/// The number of frames that a dialog needs to settle on its size.
 const SIZING_FRAMES: u32 = 3;
 
-/// Draws a dialog over a veil.
-pub(super) fn modal(
+/// Draws a dialog over a dimmed backdrop.
+pub(super) fn show_modal(
     ctx: &Context,
     dark: bool,
-    dialog: &Dialog,
+    dialog: &DialogKind,
     width: f32,
-    top: &mut Top,
+    anchor: &mut DialogAnchor,
     content: impl FnOnce(&mut Ui),
-) -> Closing {
-    let theme = Theme::for_mode(dark);
+) -> DialogCloseRequest {
+    let theme = ColorTheme::for_mode(dark);
     let frame = Frame::new()
         .fill(theme.panel)
         .stroke(theme.hairline())
         .corner_radius(CornerRadius::same(radius::CARD))
         .inner_margin(Margin::same(space::L as i8));
     let id = Id::unique(("dialog", format!("{dialog:?}")));
-    let area = if top.frames < SIZING_FRAMES {
+    let area = if anchor.frames < SIZING_FRAMES {
         Modal::default_area(id)
     } else {
-        Modal::default_area(id).anchor(Align2::CENTER_TOP, vec2(0.0, top.y))
+        Modal::default_area(id).anchor(Align2::CENTER_TOP, vec2(0.0, anchor.y))
     };
     let shown = Modal::new(id)
         .area(area)
-        .backdrop_color(theme.veil)
+        .backdrop_color(theme.backdrop)
         .frame(frame)
         .show(ctx, |ui| {
             ui.set_width(width);
             content(ui);
         });
-    if top.frames < SIZING_FRAMES {
-        top.y = shown.response.rect.top();
-        top.frames += 1;
+    if anchor.frames < SIZING_FRAMES {
+        anchor.y = shown.response.rect.top();
+        anchor.frames += 1;
     }
     match (shown.backdrop_response.clicked(), shown.should_close()) {
-        (true, _) => Closing::Beside,
-        (false, true) => Closing::Escape,
-        (false, false) => Closing::Not,
+        (true, _) => DialogCloseRequest::BackdropClick,
+        (false, true) => DialogCloseRequest::Escape,
+        (false, false) => DialogCloseRequest::KeepOpen,
     }
 }

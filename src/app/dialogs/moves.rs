@@ -4,63 +4,65 @@ use egui::{Label, RichText, Role, Ui, WidgetInfo};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_inspect::{BrokerSnapshot, ClusterSnapshot, PartitionSnapshot};
 
-use super::{failure, is_waiting};
+use super::{draw_command_failure, is_command_pending};
 use crate::actions::faults::perform;
-use crate::actions::moves::begin;
+use crate::actions::reassignment::start_reassignment;
 use crate::query::faults;
-use crate::query::moves::{self, Preview, Progress};
-use crate::query::replicas::ReplicaRole;
+use crate::query::reassignment::{self, ReassignmentPreview, ReplicaCatchUp};
+use crate::query::replicas::ReplicaDisplayRole;
 use crate::query::reported;
-use crate::scene::Scene;
-use crate::theme::{self, Theme, size, space};
+use crate::theme::{self, ColorTheme, size, space};
+use crate::view_context::ViewContext;
 use crate::widgets;
 
-/// More brokers scroll.
-const BROKERS_SHOWN: usize = 10;
+/// A longer list of brokers scrolls.
+const MAX_VISIBLE_BROKERS: usize = 10;
 
-/// What is chosen in these dialogs.
 #[derive(Default)]
-pub struct MoveDialogs {
-    /// Where the replicas shall be; `None` until something was changed.
-    chosen: Option<Vec<BrokerId>>,
+pub struct ReassignDialogs {
+    /// The target replicas; `None` until the user changes something.
+    target_replicas: Option<Vec<BrokerId>>,
 }
 
-impl MoveDialogs {
-    /// Something was chosen that closing the dialog would lose.
-    pub fn holds_input(&self) -> bool {
-        self.chosen.is_some()
+impl ReassignDialogs {
+    /// Whether closing the dialog would lose something that was chosen.
+    pub fn has_unsaved_input(&self) -> bool {
+        self.target_replicas.is_some()
     }
 
-    /// Which brokers hold the partition, and what getting there takes.
-    pub fn reassign(
+    /// Draws the choice of brokers for the partition's replicas, and what the reassignment would involve.
+    pub fn draw_reassign(
         &mut self,
         ui: &mut Ui,
-        scene: &mut Scene<'_>,
+        view: &mut ViewContext<'_>,
         (name, index): (&str, PartitionIndex),
         proposed: &[BrokerId],
     ) {
-        let picture = scene.picture.clone();
-        let topic = picture.topic(name);
+        let snapshot = view.snapshot.clone();
+        let topic = snapshot.topic(name);
         let found = topic.and_then(|topic| Some((topic, topic.partition(index)?)));
         let Some((topic, partition)) = found else {
-            return gone(ui, scene, name, index);
+            return draw_partition_missing(ui, view, name, index);
         };
         widgets::title(ui, &format!("Move the replicas of {name}-{index}"));
-        if moves::is_moving(partition) {
-            let under_way = moves::sentence(partition);
-            let text = format!("A move is under way, {under_way}. This one would replace it.");
+        if reassignment::is_reassigning(partition) {
+            let ongoing = reassignment::description(partition);
+            let text = format!("A move is under way, {ongoing}. This one would replace it.");
             widgets::paragraph(ui, &text);
         }
-        let mut then = self.chosen.clone().unwrap_or_else(|| proposed.to_vec());
+        let mut target = self
+            .target_replicas
+            .clone()
+            .unwrap_or_else(|| proposed.to_vec());
         ui.add_space(space::XS);
         let mut holders = |ui: &mut Ui| {
-            for broker in &picture.brokers {
-                if holder(ui, &picture, partition, broker, &mut then) {
-                    self.chosen = Some(then.clone());
+            for broker in &snapshot.brokers {
+                if draw_broker_row(ui, &snapshot, partition, broker, &mut target) {
+                    self.target_replicas = Some(target.clone());
                 }
             }
         };
-        if picture.brokers.len() > BROKERS_SHOWN {
+        if snapshot.brokers.len() > MAX_VISIBLE_BROKERS {
             egui::ScrollArea::vertical()
                 .max_height(size::MENU)
                 .min_scrolled_height(size::MENU)
@@ -69,42 +71,43 @@ impl MoveDialogs {
             holders(ui);
         }
         widgets::divider(ui);
-        let preview = Preview::of(topic, partition, &then);
-        lines(ui, &preview);
+        let preview = ReassignmentPreview::new(topic, partition, &target);
+        draw_preview(ui, &preview);
         ui.add_space(space::S);
-        let refusal = preview.refusal(&picture, partition);
+        let blocker = preview.validation_error(&snapshot, partition);
         ui.horizontal(|ui| {
-            let can = refusal.is_none() && !is_waiting(scene);
+            let can = blocker.is_none() && !is_command_pending(view);
             if widgets::primary_button_if(ui, can, "Move").clicked() {
-                begin(scene, name, partition, &then);
+                start_reassignment(view, name, partition, &target);
             }
             if widgets::button(ui, "Cancel").clicked() {
-                scene.state.dialog = None;
+                view.state.dialog = None;
             }
-            if let Some(why) = refusal {
+            if let Some(why) = blocker {
                 widgets::muted(ui, &why);
             }
         });
-        failure(ui, scene);
+        draw_command_failure(ui, view);
     }
 }
 
-/// One broker: whether it shall hold a replica, what it holds now, and whether it is preferred. True when changed.
-fn holder(
+/// Draws one broker: whether it should hold a replica, what it holds now, and whether it is the preferred leader.
+/// Returns true if the user changed something.
+fn draw_broker_row(
     ui: &mut Ui,
-    picture: &ClusterSnapshot,
+    snapshot: &ClusterSnapshot,
     partition: &PartitionSnapshot,
     broker: &BrokerSnapshot,
-    then: &mut Vec<BrokerId>,
+    target: &mut Vec<BrokerId>,
 ) -> bool {
     let id = broker.id;
-    let mut holds = then.contains(&id);
+    let mut holds = target.contains(&id);
     let mut changed = false;
-    let takes = moves::takes(picture, id);
+    let accepts = reassignment::check_can_host(snapshot, id);
     let has = partition.replica(id).is_some();
     ui.horizontal(|ui| {
         ui.set_min_height(size::ROW);
-        let can = holds || has || takes.is_ok();
+        let can = holds || has || accepts.is_ok();
         let check = ui.add_enabled(can, egui::Checkbox::new(&mut holds, format!("Broker {id}")));
         check.widget_info(|| {
             let name = format!("Replica on broker {id}");
@@ -112,21 +115,21 @@ fn holder(
         });
         if check.changed() {
             if holds {
-                then.push(id)
+                target.push(id)
             } else {
-                then.retain(|other| *other != id)
+                target.retain(|other| *other != id)
             }
             changed = true;
         }
-        let words = match (has, takes) {
-            (true, _) => held(partition, id),
+        let status = match (has, accepts) {
+            (true, _) => describe_replica(partition, id),
             (false, Err(why)) => why,
             (false, Ok(())) => "no replica here".to_owned(),
         };
-        widgets::muted(ui, &words);
+        widgets::muted(ui, &status);
         let right_to_left = egui::Layout::right_to_left(egui::Align::Center);
         ui.with_layout(right_to_left, |ui| {
-            match then.iter().position(|one| *one == id) {
+            match target.iter().position(|one| *one == id) {
                 Some(0) => {
                     widgets::small(ui, "preferred leader");
                 }
@@ -135,7 +138,7 @@ fn holder(
                     let name = format!("Make broker {id} the preferred leader");
                     prefer.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
                     if prefer.clicked() {
-                        then[..=place].rotate_right(1);
+                        target[..=place].rotate_right(1);
                         changed = true;
                     }
                 }
@@ -146,29 +149,29 @@ fn holder(
     changed
 }
 
-/// What a broker's replica is, and how far it goes.
-fn held(partition: &PartitionSnapshot, id: BrokerId) -> String {
+/// Describes the role and log end offset of a broker's replica.
+fn describe_replica(partition: &PartitionSnapshot, id: BrokerId) -> String {
     let mut replicas = partition.replicas.iter();
     let Some(replica) = replicas.find(|one| one.broker == id) else {
         return String::new();
     };
-    let role = ReplicaRole::of(partition, replica);
-    match Progress::of(partition, id) {
-        Some(progress) if !progress.in_sync => format!("{}, {}", role.word(), progress.words()),
-        _ if replica.log_end.0 < 0 => role.word().to_owned(),
+    let role = ReplicaDisplayRole::of(partition, replica);
+    match ReplicaCatchUp::for_replica(partition, id) {
+        Some(progress) if !progress.in_sync => format!("{}, {}", role.label(), progress.label()),
+        _ if replica.log_end.0 < 0 => role.label().to_owned(),
         _ => format!(
             "{}, log end {}",
-            role.word(),
+            role.label(),
             reported::or_dash(reported::log_end(partition, replica.log_end))
         ),
     }
 }
 
-fn lines(ui: &mut Ui, preview: &Preview) {
-    let bad = Theme::of(ui).bad;
-    widgets::facts(ui, |facts| {
+fn draw_preview(ui: &mut Ui, preview: &ReassignmentPreview) {
+    let bad = ColorTheme::of(ui).bad;
+    widgets::property_list(ui, |facts| {
         for line in preview.lines() {
-            if line.bad {
+            if line.is_at_risk {
                 facts.coloured(line.label, &line.text, bad)
             } else {
                 facts.text(line.label, &line.text)
@@ -177,11 +180,16 @@ fn lines(ui: &mut Ui, preview: &Preview) {
     });
 }
 
-/// Who may lead the partition instead, and why the others may not.
-pub fn leader(ui: &mut Ui, scene: &mut Scene<'_>, name: &str, index: PartitionIndex) {
-    let picture = scene.picture.clone();
-    let Some(partition) = picture.partition(name, index) else {
-        return gone(ui, scene, name, index);
+/// Draws the replicas that may become the partition's leader, and why the others may not.
+pub fn draw_move_leader(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    name: &str,
+    index: PartitionIndex,
+) {
+    let snapshot = view.snapshot.clone();
+    let Some(partition) = snapshot.partition(name, index) else {
+        return draw_partition_missing(ui, view, name, index);
     };
     widgets::title(ui, &format!("Move the leader of {name}-{index}"));
     let text = match partition.leader {
@@ -197,26 +205,26 @@ pub fn leader(ui: &mut Ui, scene: &mut Scene<'_>, name: &str, index: PartitionIn
     widgets::paragraph(ui, &text);
     ui.add_space(space::XS);
     for replica in &partition.replicas {
-        candidate(ui, scene, name, partition, replica.broker);
+        draw_candidate(ui, view, name, partition, replica.broker);
     }
     ui.add_space(space::S);
     if widgets::button(ui, "Cancel").clicked() {
-        scene.state.dialog = None;
+        view.state.dialog = None;
     }
 }
 
-fn candidate(
+fn draw_candidate(
     ui: &mut Ui,
-    scene: &mut Scene<'_>,
+    view: &mut ViewContext<'_>,
     topic: &str,
     partition: &PartitionSnapshot,
     id: BrokerId,
 ) {
-    let may = faults::may_lead(scene.picture, partition, id);
+    let may = faults::check_election(view.snapshot, partition, id);
     ui.horizontal(|ui| {
         ui.set_min_height(size::CONTROL);
         widgets::heading(ui, &format!("Broker {id}"));
-        widgets::muted(ui, &held(partition, id));
+        widgets::muted(ui, &describe_replica(partition, id));
         let right_to_left = egui::Layout::right_to_left(egui::Align::Center);
         ui.with_layout(right_to_left, |ui| {
             let unclean = match may {
@@ -234,20 +242,25 @@ fn candidate(
             } else {
                 widgets::button(ui, "Elect")
             };
-            button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &offer.name));
+            button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &offer.label));
             if button.clicked() {
-                scene.state.dialog = None;
-                perform(scene, &offer);
+                view.state.dialog = None;
+                perform(view, &offer);
             }
         });
     });
 }
 
-fn gone(ui: &mut Ui, scene: &mut Scene<'_>, topic: &str, index: PartitionIndex) {
+fn draw_partition_missing(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    topic: &str,
+    index: PartitionIndex,
+) {
     let text = format!("{topic}-{index} no longer exists.");
     let text = RichText::new(text).font(theme::body());
-    ui.add(Label::new(text.color(Theme::of(ui).muted)));
+    ui.add(Label::new(text.color(ColorTheme::of(ui).muted)));
     if widgets::button(ui, "Close").clicked() {
-        scene.state.dialog = None;
+        view.state.dialog = None;
     }
 }

@@ -1,78 +1,76 @@
-//! The command palette: views, topics, groups, transactions, brokers, every action that exists now and Kafka's terms, found by typing.
+//! The command palette. Typing finds views, topics, groups, transactions, brokers, the currently available actions and
+//! Kafka's terms.
 
 use egui::{Key, Modifiers, ScrollArea, TextEdit, Ui, vec2};
 use klar_base::ids::BrokerId;
 
-use crate::actions::start::takes_scenes;
-use crate::actions::{self, Action, VIEW_KEYS};
-use crate::query::faults::Offer;
-use crate::query::keys::RecordKey;
-use crate::query::words::{self, Word};
-use crate::scene::Scene;
-use crate::state::lessons::ALL;
-use crate::state::{Dialog, Selection, ViewKey};
+use crate::actions::start::supports_scenes;
+use crate::actions::{self, UiAction, VIEW_KEYS};
+use crate::query::faults::ClusterOperation;
+use crate::query::glossary::{self, GlossaryEntry};
+use crate::query::key_colours::RecordKey;
+use crate::state::lessons::ALL_LESSONS;
+use crate::state::{DialogKind, SelectedItem, ViewKey};
 use crate::theme::{size, space};
-use crate::views::View;
+use crate::view_context::ViewContext;
+use crate::views::MainView;
 use crate::widgets;
 
-/// Entries listed at most.
-const LISTED: usize = 50;
-/// Characters searched for at most.
-const TYPED_CHARS: usize = 256;
-/// Height of the list, points.
-const HEIGHT: f32 = 360.0;
+const MAX_LISTED_ENTRIES: usize = 50;
+const MAX_QUERY_CHARS: usize = 256;
+const LIST_HEIGHT: f32 = 360.0;
 
-/// What is typed and which entry is chosen.
+/// The typed query and the selected entry.
 #[derive(Default)]
-pub struct Palette {
-    typed: String,
-    chosen: usize,
+pub struct CommandPalette {
+    query: String,
+    selected: usize,
 }
 
-enum Entry {
-    Do(Action),
+enum PaletteEntry {
+    RunAction(UiAction),
     View(ViewKey, &'static str, Key),
     Topic(String),
     Broker(BrokerId),
     BrokerPage(BrokerId),
     Group(String),
-    /// By its transactional id.
+    /// A transaction, by its transactional id.
     Transaction(String),
-    /// By its place.
+    /// A lesson, by its index.
     Lesson(usize),
-    /// A key of records in view.
-    Follow(RecordKey),
-    /// Breaks or mends something.
-    Offer(Box<Offer>),
-    /// Explains a term.
-    Word(&'static Word),
+    /// Follows a key of the visible records.
+    FollowKey(RecordKey),
+    /// Injects or repairs a fault.
+    Fault(Box<ClusterOperation>),
+    GlossaryTerm(&'static GlossaryEntry),
 }
 
-/// What matches, before it is known to be listed: of ten thousand topics only those are copied.
-enum Found {
-    Entry(Entry),
+/// A match that may not end up in the list. It holds only an index, so that of ten thousand topics only the listed
+/// names are copied.
+enum PaletteMatch {
+    Entry(PaletteEntry),
     Topic(usize),
     Group(usize),
     Transaction(usize),
 }
 
-impl Entry {
+impl PaletteEntry {
     fn name(&self) -> String {
         match self {
-            Entry::Do(action) => action.name.to_owned(),
-            Entry::View(_, name, _) => format!("Go to {name}"),
-            Entry::Topic(name) => name.clone(),
-            Entry::Broker(id) => format!("Broker {id}"),
-            Entry::BrokerPage(id) => format!("Open broker {id}"),
-            Entry::Group(name) | Entry::Transaction(name) => name.clone(),
-            Entry::Lesson(nth) => {
-                let name = ALL[*nth].name.as_str();
+            PaletteEntry::RunAction(action) => action.name.to_owned(),
+            PaletteEntry::View(_, name, _) => format!("Go to {name}"),
+            PaletteEntry::Topic(name) => name.clone(),
+            PaletteEntry::Broker(id) => format!("Broker {id}"),
+            PaletteEntry::BrokerPage(id) => format!("Open broker {id}"),
+            PaletteEntry::Group(name) | PaletteEntry::Transaction(name) => name.clone(),
+            PaletteEntry::Lesson(nth) => {
+                let name = ALL_LESSONS[*nth].name.as_str();
                 let (first, rest) = name.split_at(name.chars().next().map_or(0, char::len_utf8));
                 format!("Show me: {}{rest}", first.to_lowercase())
             }
-            Entry::Follow(key) => format!("Follow key {}", key.name),
-            Entry::Offer(offer) => offer.name.clone(),
-            Entry::Word(word) => match word.names.first() {
+            PaletteEntry::FollowKey(key) => format!("Follow key {}", key.name),
+            PaletteEntry::Fault(offer) => offer.label.clone(),
+            PaletteEntry::GlossaryTerm(word) => match word.aliases.first() {
                 Some(name) => format!("{} ({name})", word.term),
                 None => word.term.to_owned(),
             },
@@ -81,52 +79,58 @@ impl Entry {
 
     fn note(&self, mac: bool) -> String {
         match self {
-            Entry::Do(action) => action.keys.map_or(String::new(), |keys| keys.label(mac)),
-            Entry::View(_, _, key) => key.symbol_or_name().to_owned(),
-            Entry::Topic(_) => "topic".to_owned(),
-            Entry::Broker(_) => "broker".to_owned(),
-            Entry::BrokerPage(_) => "page".to_owned(),
-            Entry::Group(_) => "group".to_owned(),
-            Entry::Transaction(_) => "transaction".to_owned(),
-            Entry::Lesson(nth) => format!("{} min", ALL[*nth].minutes),
-            Entry::Follow(_) => "records".to_owned(),
-            Entry::Offer(offer) if offer.breaks() => "breaks".to_owned(),
-            Entry::Offer(_) => String::new(),
-            Entry::Word(_) => "what it means".to_owned(),
+            PaletteEntry::RunAction(action) => action
+                .shortcut
+                .map_or(String::new(), |keys| keys.label(mac)),
+            PaletteEntry::View(_, _, key) => key.symbol_or_name().to_owned(),
+            PaletteEntry::Topic(_) => "topic".to_owned(),
+            PaletteEntry::Broker(_) => "broker".to_owned(),
+            PaletteEntry::BrokerPage(_) => "page".to_owned(),
+            PaletteEntry::Group(_) => "group".to_owned(),
+            PaletteEntry::Transaction(_) => "transaction".to_owned(),
+            PaletteEntry::Lesson(nth) => format!("{} min", ALL_LESSONS[*nth].minutes),
+            PaletteEntry::FollowKey(_) => "records".to_owned(),
+            PaletteEntry::Fault(offer) if offer.is_destructive() => "breaks".to_owned(),
+            PaletteEntry::Fault(_) => String::new(),
+            PaletteEntry::GlossaryTerm(_) => "what it means".to_owned(),
         }
     }
 
-    fn run(&self, scene: &mut Scene<'_>) {
+    fn run(&self, view: &mut ViewContext<'_>) {
         match self {
-            Entry::Do(action) => (action.run)(scene),
-            Entry::View(key, _, _) => scene.state.go_to(*key),
-            Entry::Topic(name) => scene.state.open_topic(name),
-            Entry::Broker(id) => scene.state.select(Selection::Broker(*id)),
-            Entry::BrokerPage(id) => scene.state.open_broker(*id),
-            Entry::Group(name) => scene.state.open_group(name),
-            Entry::Transaction(id) => scene.state.select(Selection::Transaction(id.clone())),
-            Entry::Lesson(nth) => scene.state.begin_lesson(*nth),
-            Entry::Follow(key) => scene.state.record_keys.follow(key.clone()),
-            Entry::Offer(offer) => actions::faults::perform(scene, offer),
-            Entry::Word(word) => scene.state.dialog = Some(Dialog::Word(word.term)),
+            PaletteEntry::RunAction(action) => (action.run)(view),
+            PaletteEntry::View(key, _, _) => view.state.go_to(*key),
+            PaletteEntry::Topic(name) => view.state.open_topic(name),
+            PaletteEntry::Broker(id) => view.state.select(SelectedItem::Broker(*id)),
+            PaletteEntry::BrokerPage(id) => view.state.open_broker(*id),
+            PaletteEntry::Group(name) => view.state.open_group(name),
+            PaletteEntry::Transaction(id) => {
+                view.state.select(SelectedItem::Transaction(id.clone()))
+            }
+            PaletteEntry::Lesson(nth) => view.state.begin_lesson(*nth),
+            PaletteEntry::FollowKey(key) => view.state.key_palette.follow(key.clone()),
+            PaletteEntry::Fault(offer) => actions::faults::perform(view, offer),
+            PaletteEntry::GlossaryTerm(word) => {
+                view.state.dialog = Some(DialogKind::Glossary(word.term))
+            }
         }
     }
 }
 
-impl Palette {
-    /// Forgets what was typed.
+impl CommandPalette {
+    /// Clears the query.
     pub fn reset(&mut self) {
-        self.typed.clear();
-        self.chosen = 0;
+        self.query.clear();
+        self.selected = 0;
     }
 
     /// Draws the field and the entries that match.
-    pub fn draw(&mut self, ui: &mut Ui, views: &[Box<dyn View>], scene: &mut Scene<'_>) {
-        let moved = self.take_arrows(ui);
+    pub fn draw(&mut self, ui: &mut Ui, views: &[Box<dyn MainView>], view: &mut ViewContext<'_>) {
+        let moved = self.handle_arrow_keys(ui);
         let field = ui
             .add(
-                TextEdit::singleline(&mut self.typed)
-                    .char_limit(TYPED_CHARS)
+                TextEdit::singleline(&mut self.query)
+                    .char_limit(MAX_QUERY_CHARS)
                     .hint_text("Search topics, groups, brokers and actions")
                     .desired_width(f32::INFINITY)
                     .min_size(vec2(0.0, size::CONTROL + space::S))
@@ -135,12 +139,12 @@ impl Palette {
             .accessible_name("Search topics, groups, brokers and actions");
         field.request_focus();
         if field.changed() {
-            self.chosen = 0;
+            self.selected = 0;
         }
-        let (entries, more) = self.matching(views, scene);
-        self.chosen = self.chosen.min(entries.len().saturating_sub(1));
+        let (entries, more) = self.matching_entries(views, view);
+        self.selected = self.selected.min(entries.len().saturating_sub(1));
         ui.add_space(space::XS);
-        let clicked = self.list(ui, &entries, moved);
+        let clicked = self.draw_list(ui, &entries, moved);
         if entries.is_empty() {
             widgets::muted(ui, "Nothing matches.");
         } else if more > 0 {
@@ -153,15 +157,15 @@ impl Palette {
             );
         }
         let entered = ui.input_mut(|input| input.consume_key(Modifiers::NONE, Key::Enter));
-        let run = clicked.or(entered.then_some(self.chosen));
+        let run = clicked.or(entered.then_some(self.selected));
         if let Some(entry) = run.and_then(|index| entries.get(index)) {
-            scene.state.dialog = None;
-            entry.run(scene);
+            view.state.dialog = None;
+            entry.run(view);
             self.reset();
         }
     }
 
-    fn take_arrows(&mut self, ui: &mut Ui) -> bool {
+    fn handle_arrow_keys(&mut self, ui: &mut Ui) -> bool {
         let (up, down) = ui.input_mut(|input| {
             (
                 input.consume_key(Modifiers::NONE, Key::ArrowUp),
@@ -169,99 +173,111 @@ impl Palette {
             )
         });
         if up {
-            self.chosen = self.chosen.saturating_sub(1);
+            self.selected = self.selected.saturating_sub(1);
         }
         if down {
-            self.chosen += 1;
+            self.selected += 1;
         }
         up || down
     }
 
     /// The entries that match, best first, and how many more there are.
-    fn matching(&self, views: &[Box<dyn View>], scene: &Scene<'_>) -> (Vec<Entry>, usize) {
-        let actions = actions::available(scene)
+    fn matching_entries(
+        &self,
+        views: &[Box<dyn MainView>],
+        context: &ViewContext<'_>,
+    ) -> (Vec<PaletteEntry>, usize) {
+        let actions = actions::available(context)
             .into_iter()
             .filter(|action| action.name != "Search everything")
-            .map(Entry::Do);
+            .map(PaletteEntry::RunAction);
         let shown_views = views
             .iter()
             .zip(VIEW_KEYS)
-            .map(|(view, key)| Entry::View(view.key(), view.name_in(scene), key));
-        let brokers = scene.picture.brokers.iter();
-        let brokers = brokers.flat_map(|b| [Entry::Broker(b.id), Entry::BrokerPage(b.id)]);
-        let lessons = (0..ALL.len()).filter(|_| takes_scenes(scene));
-        let keys = scene.state.record_keys.in_view();
-        let mut scored: Vec<(i32, Found)> = shown_views
+            .map(|(view, key)| PaletteEntry::View(view.key(), view.name_for_cluster(context), key));
+        let brokers = context.snapshot.brokers.iter();
+        let brokers =
+            brokers.flat_map(|b| [PaletteEntry::Broker(b.id), PaletteEntry::BrokerPage(b.id)]);
+        let lessons = (0..ALL_LESSONS.len()).filter(|_| supports_scenes(context));
+        let keys = context.state.key_palette.in_view();
+        let mut scored: Vec<(i32, PaletteMatch)> = shown_views
             .chain(actions)
             .chain(brokers)
-            .chain(lessons.map(Entry::Lesson))
-            .chain(keys.map(|key| Entry::Follow(key.clone())))
-            .filter_map(|entry| Some((score(&entry.name(), &self.typed)?, Found::Entry(entry))))
+            .chain(lessons.map(PaletteEntry::Lesson))
+            .chain(keys.map(|key| PaletteEntry::FollowKey(key.clone())))
+            .filter_map(|entry| {
+                Some((
+                    score(&entry.name(), &self.query)?,
+                    PaletteMatch::Entry(entry),
+                ))
+            })
             .collect();
-        let topics = &scene.picture.topics;
-        for (place, topic) in topics.iter().enumerate() {
-            if let Some(score) = score(&topic.name, &self.typed) {
-                scored.push((score, Found::Topic(place)));
+        let topics = &context.snapshot.topics;
+        for (position, topic) in topics.iter().enumerate() {
+            if let Some(score) = score(&topic.name, &self.query) {
+                scored.push((score, PaletteMatch::Topic(position)));
             }
         }
-        let groups = &scene.picture.groups;
-        for (place, group) in groups.iter().enumerate() {
-            if let Some(score) = score(&group.group, &self.typed) {
-                scored.push((score, Found::Group(place)));
+        let groups = &context.snapshot.groups;
+        for (position, group) in groups.iter().enumerate() {
+            if let Some(score) = score(&group.group, &self.query) {
+                scored.push((score, PaletteMatch::Group(position)));
             }
         }
-        let transactions = &scene.picture.transactions;
-        for (place, one) in transactions.iter().enumerate() {
-            if let Some(score) = score(&one.id, &self.typed) {
-                scored.push((score, Found::Transaction(place)));
+        let transactions = &context.snapshot.transactions;
+        for (position, one) in transactions.iter().enumerate() {
+            if let Some(score) = score(&one.id, &self.query) {
+                scored.push((score, PaletteMatch::Transaction(position)));
             }
         }
-        for offer in actions::faults::everything(scene) {
-            if let Some(score) = score(&offer.name, &self.typed) {
-                let entry = Entry::Offer(Box::new(offer));
-                scored.push((score, Found::Entry(entry)));
+        for offer in actions::faults::all_operations(context) {
+            if let Some(score) = score(&offer.label, &self.query) {
+                let entry = PaletteEntry::Fault(Box::new(offer));
+                scored.push((score, PaletteMatch::Entry(entry)));
             }
         }
-        // The last among equals: what can be done or opened is wanted more often.
-        for word in words::all() {
-            let names = word.names.iter().chain([&word.term]);
-            if let Some(score) = names.filter_map(|name| score(name, &self.typed)).max() {
-                scored.push((score, Found::Entry(Entry::Word(word))));
+        // Glossary terms come last among equal scores, because actions and pages are wanted more often.
+        for word in glossary::all() {
+            let names = word.aliases.iter().chain([&word.term]);
+            if let Some(score) = names.filter_map(|name| score(name, &self.query)).max() {
+                scored.push((score, PaletteMatch::Entry(PaletteEntry::GlossaryTerm(word))));
             }
         }
         scored.sort_by_key(|(score, _)| -score);
-        let more = scored.len().saturating_sub(LISTED);
-        scored.truncate(LISTED);
+        let more = scored.len().saturating_sub(MAX_LISTED_ENTRIES);
+        scored.truncate(MAX_LISTED_ENTRIES);
         let entry = |found| match found {
-            Found::Entry(entry) => entry,
-            Found::Topic(place) => Entry::Topic(topics[place].name.clone()),
-            Found::Group(place) => Entry::Group(groups[place].group.clone()),
-            Found::Transaction(place) => Entry::Transaction(transactions[place].id.clone()),
+            PaletteMatch::Entry(entry) => entry,
+            PaletteMatch::Topic(position) => PaletteEntry::Topic(topics[position].name.clone()),
+            PaletteMatch::Group(position) => PaletteEntry::Group(groups[position].group.clone()),
+            PaletteMatch::Transaction(position) => {
+                PaletteEntry::Transaction(transactions[position].id.clone())
+            }
         };
         let entries = scored.into_iter().map(|(_, found)| entry(found));
         (entries.collect(), more)
     }
 
-    /// Draws the entries; the clicked one.
-    fn list(&mut self, ui: &mut Ui, entries: &[Entry], moved: bool) -> Option<usize> {
+    /// Draws the entries, and returns the index of the clicked one.
+    fn draw_list(&mut self, ui: &mut Ui, entries: &[PaletteEntry], moved: bool) -> Option<usize> {
         let mac = ui.ctx().os().is_mac();
         let mut clicked = None;
         ScrollArea::vertical()
-            .max_height(HEIGHT)
-            .min_scrolled_height(HEIGHT)
+            .max_height(LIST_HEIGHT)
+            .min_scrolled_height(LIST_HEIGHT)
             .auto_shrink([false, true])
             .show(ui, |ui| {
                 ui.spacing_mut().item_spacing.y = 0.0;
                 for (index, entry) in entries.iter().enumerate() {
-                    let row = widgets::Row {
+                    let row = widgets::ListRow {
                         name: &entry.name(),
                         number: &entry.note(mac),
-                        selected: index == self.chosen,
+                        selected: index == self.selected,
                         height: size::NAV_ROW,
                         dimmed: false,
                     };
                     let response = widgets::row(ui, &row);
-                    if moved && index == self.chosen {
+                    if moved && index == self.selected {
                         response.scroll_to_me(None);
                     }
                     if response.clicked() {
@@ -273,13 +289,13 @@ impl Palette {
     }
 }
 
-/// How well `typed` fits `name`: each of its words in order, better when together and at the start of
-/// one. `None` when they are not all there.
-fn score(name: &str, typed: &str) -> Option<i32> {
+/// Scores how well `query` matches `name`. Its words must all occur in order; they score higher if they are contiguous
+/// and start a word. `None` if some word is missing.
+fn score(name: &str, query: &str) -> Option<i32> {
     let name: Vec<char> = name.chars().flat_map(char::to_lowercase).collect();
     let mut score = 0;
     let mut at = 0;
-    for word in typed.split_whitespace() {
+    for word in query.split_whitespace() {
         let word: Vec<char> = word.chars().flat_map(char::to_lowercase).collect();
         let starts = (at..name.len()).filter(|start| name[*start] == word[0]);
         let (best, end) = starts
@@ -291,22 +307,22 @@ fn score(name: &str, typed: &str) -> Option<i32> {
     Some(score)
 }
 
-/// How well a typed word fits from `start` on, and where it ends. Its letters lie in one word, or begin
-/// the next ones: letters out of the middle of several words mean nothing to who typed them.
+/// Scores how well a typed word matches from `start` on, and returns where it ends. Its letters must lie in one word or
+/// begin the following words, because letters from the middle of several words would not look like a match.
 fn word_score(name: &[char], start: usize, word: &[char]) -> Option<(i32, usize)> {
     let begins = |at: usize| at == 0 || !name[at - 1].is_alphanumeric();
     let mut score = 0;
-    let mut together = 0;
+    let mut run_length = 0;
     let mut at = start;
     for wanted in word {
         let mut same_word = true;
-        let found = (at..name.len()).find(|place| {
-            same_word &= *place == start || name[*place].is_alphanumeric();
-            // An apostrophe is typed where it stands.
-            name[*place] == *wanted && (same_word || begins(*place) || *place == at)
+        let found = (at..name.len()).find(|position| {
+            same_word &= *position == start || name[*position].is_alphanumeric();
+            // Punctuation such as an apostrophe matches at the current position.
+            name[*position] == *wanted && (same_word || begins(*position) || *position == at)
         })?;
-        together = if found == at { together + 1 } else { 0 };
-        score += 1 + 2 * together + if begins(found) { 4 } else { 0 };
+        run_length = if found == at { run_length + 1 } else { 0 };
+        score += 1 + 2 * run_length + if begins(found) { 4 } else { 0 };
         at = found + 1;
     }
     Some((score, at))
@@ -335,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_beginning_beats_a_middle() {
+    fn a_match_at_the_start_scores_higher_than_one_in_the_middle() {
         assert!(score("orders", "ord") > score("reorder-queue", "ord"));
         assert!(score("page-views", "pv") > score("sapovnik", "pv"));
     }

@@ -4,100 +4,103 @@ use egui::Ui;
 use klar_base::ids::BrokerId;
 use klar_inspect::{BrokerState, ClusterSnapshot, Command, PartitionSnapshot};
 
-use super::confirm;
+use super::draw_confirm_buttons;
 use crate::query::replicas::is_up;
-use crate::scene::Scene;
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Partitions named one by one.
-const NAMED: usize = 4;
+const MAX_NAMED_PARTITIONS: usize = 4;
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, broker: BrokerId) {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, broker: BrokerId) {
     widgets::title(ui, &format!("Remove broker {broker}"));
-    let before = Before::of(scene.picture, broker);
-    widgets::paragraph(ui, &before.sentence(broker));
-    match before {
-        Before::Nothing => confirm(ui, scene, "Remove broker", true, |scene| {
-            scene.send_from_dialog(Command::RemoveBroker { broker });
+    let blocker = RemovalBlocker::find(view.snapshot, broker);
+    widgets::paragraph(ui, &blocker.sentence(broker));
+    match blocker {
+        RemovalBlocker::Removable => {
+            draw_confirm_buttons(ui, view, "Remove broker", true, |view| {
+                view.send_from_dialog(Command::RemoveBroker { broker });
+            })
+        }
+        // The dialog stays open, and then asks about the removal itself.
+        RemovalBlocker::IsRunning => draw_confirm_buttons(ui, view, "Stop broker", true, |view| {
+            view.send(Command::StopBroker { broker });
         }),
-        // The dialog stays: what comes next is asked then.
-        Before::Stop => confirm(ui, scene, "Stop broker", true, |scene| {
-            scene.send(Command::StopBroker { broker });
-        }),
-        Before::Gone | Before::Votes | Before::Move { .. } => {
+        RemovalBlocker::AlreadyRemoved
+        | RemovalBlocker::IsVoter
+        | RemovalBlocker::HasReplicas { .. } => {
             ui.add_space(crate::theme::space::S);
             if widgets::button(ui, "Close").clicked() {
-                scene.state.dialog = None;
+                view.state.dialog = None;
             }
         }
     }
 }
 
-/// What has to be done before a broker can be removed, the first of it.
+/// The first thing that prevents a broker's removal.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Before {
-    Gone,
-    /// It is one of those who elect the controller, and they stay the same.
-    Votes,
+enum RemovalBlocker {
+    AlreadyRemoved,
+    /// The broker is a voter of the metadata quorum, and the set of voters is static.
+    IsVoter,
     /// Its replicas have to be moved.
-    Move {
+    HasReplicas {
         replicas: usize,
-        /// Partitions nobody else has a replica of.
+        /// The partitions that have no replica on another broker.
         only_here: Vec<String>,
     },
-    Stop,
-    Nothing,
+    IsRunning,
+    Removable,
 }
 
-impl Before {
-    fn of(picture: &ClusterSnapshot, id: BrokerId) -> Before {
-        let Some(broker) = picture.broker(id) else {
-            return Before::Gone;
+impl RemovalBlocker {
+    fn find(snapshot: &ClusterSnapshot, id: BrokerId) -> RemovalBlocker {
+        let Some(broker) = snapshot.broker(id) else {
+            return RemovalBlocker::AlreadyRemoved;
         };
-        let mut quorum = picture.quorum.iter().flat_map(|quorum| &quorum.replicas);
+        let mut quorum = snapshot.quorum.iter().flat_map(|quorum| &quorum.replicas);
         if quorum.any(|one| one.broker == id && one.voter) {
-            return Before::Votes;
+            return RemovalBlocker::IsVoter;
         }
-        let topics = picture.topics.iter();
+        let topics = snapshot.topics.iter();
         let held = topics.flat_map(|topic| topic.partitions.iter().map(|p| (&topic.name, p)));
         let holds = |p: &PartitionSnapshot| p.replica(id).is_some();
         let held: Vec<_> = held.filter(|(_, partition)| holds(partition)).collect();
         if !held.is_empty() {
             let alone = held.iter().filter(|(_, p)| p.replicas.len() == 1);
-            return Before::Move {
+            return RemovalBlocker::HasReplicas {
                 replicas: held.len(),
                 only_here: alone.map(|(t, p)| format!("{t}-{}", p.index)).collect(),
             };
         }
         let runs = is_up(&broker.state) || broker.state == BrokerState::Paused;
         if runs || matches!(broker.state, BrokerState::Starting | BrokerState::Stopping) {
-            Before::Stop
+            RemovalBlocker::IsRunning
         } else {
-            Before::Nothing
+            RemovalBlocker::Removable
         }
     }
 
     fn sentence(&self, id: BrokerId) -> String {
         match self {
-            Before::Gone => format!("Broker {id} is gone."),
-            Before::Votes => format!(
+            RemovalBlocker::AlreadyRemoved => format!("Broker {id} is gone."),
+            RemovalBlocker::IsVoter => format!(
                 "Broker {id} is one of those who elect the controller, and they stay the same. Only a broker that was \
                  added later can be removed; this one can be stopped."
             ),
-            Before::Move {
+            RemovalBlocker::HasReplicas {
                 replicas,
                 only_here,
             } => {
-                let replicas = format::counted(*replicas as u64, "replica");
-                let lost = lost(only_here);
+                let replicas = format::pluralize(*replicas as u64, "replica");
+                let lost = describe_lost_partitions(only_here);
                 format!(
                     "Broker {id} holds {replicas}{lost}. Move them to other brokers first: select a partition and press M."
                 )
             }
-            Before::Stop => format!(
+            RemovalBlocker::IsRunning => format!(
                 "Broker {id} holds no replica, so no record is lost. It has to be stopped first."
             ),
-            Before::Nothing => format!(
+            RemovalBlocker::Removable => format!(
                 "Broker {id} holds no replica, so no record is lost. The cluster forgets it (UnregisterBroker), and its \
                  directory is set aside. This cannot be undone; a broker that is added gets another number."
             ),
@@ -105,17 +108,20 @@ impl Before {
     }
 }
 
-/// Partitions whose records would be gone with the broker.
-fn lost(only_here: &[String]) -> String {
-    let named = only_here.iter().take(NAMED).map(String::as_str);
+/// Names the partitions whose records would be lost with the broker.
+fn describe_lost_partitions(only_here: &[String]) -> String {
+    let named = only_here
+        .iter()
+        .take(MAX_NAMED_PARTITIONS)
+        .map(String::as_str);
     let named = named.collect::<Vec<_>>().join(", ");
-    let more = only_here.len().saturating_sub(NAMED);
+    let more = only_here.len().saturating_sub(MAX_NAMED_PARTITIONS);
     match (only_here.len(), more) {
         (0, _) => String::new(),
         (_, 0) => format!("; the records of {named} are nowhere else and would be lost"),
         _ => format!(
             "; the records of {named} and {} are nowhere else and would be lost",
-            format::counted(more as u64, "more partition")
+            format::pluralize(more as u64, "more partition")
         ),
     }
 }
@@ -128,8 +134,8 @@ mod tests {
 
     use super::*;
 
-    /// Broker 4 of four, with replicas of `t-0` on these brokers.
-    fn picture(state: BrokerState, replicas: &[i32]) -> ClusterSnapshot {
+    /// A cluster of four brokers in which broker 4 has this state, and `t-0` has replicas on these brokers.
+    fn snapshot_with(state: BrokerState, replicas: &[i32]) -> ClusterSnapshot {
         let mut brokers: Vec<_> = (1..=4).map(BrokerId).map(BrokerSnapshot::running).collect();
         brokers[3].state = state;
         let replicas = replicas.iter().copied().map(BrokerId);
@@ -151,23 +157,29 @@ mod tests {
 
     #[test]
     fn a_broker_is_emptied_then_stopped_then_removed() {
-        let before = |state, replicas: &[i32]| {
-            let picture = picture(state, replicas);
-            Before::of(&picture, BrokerId(4))
+        let blocker = |state, replicas: &[i32]| {
+            let snapshot = snapshot_with(state, replicas);
+            RemovalBlocker::find(&snapshot, BrokerId(4))
         };
-        let alone = before(BrokerState::Running, &[4]);
+        let alone = blocker(BrokerState::Running, &[4]);
         let said = alone.sentence(BrokerId(4));
         assert!(
             said.contains("the records of t-0 are nowhere else"),
             "{said}"
         );
-        let said = before(BrokerState::Running, &[1, 4]).sentence(BrokerId(4));
+        let said = blocker(BrokerState::Running, &[1, 4]).sentence(BrokerId(4));
         assert!(said.contains("holds 1 replica. Move"), "{said}");
-        assert_eq!(before(BrokerState::Running, &[1]), Before::Stop);
-        assert_eq!(before(BrokerState::Stopped, &[1]), Before::Nothing);
         assert_eq!(
-            Before::of(&ClusterSnapshot::default(), BrokerId(4)),
-            Before::Gone
+            blocker(BrokerState::Running, &[1]),
+            RemovalBlocker::IsRunning
+        );
+        assert_eq!(
+            blocker(BrokerState::Stopped, &[1]),
+            RemovalBlocker::Removable
+        );
+        assert_eq!(
+            RemovalBlocker::find(&ClusterSnapshot::default(), BrokerId(4)),
+            RemovalBlocker::AlreadyRemoved
         );
     }
 }

@@ -3,94 +3,94 @@
 use egui::Ui;
 use klar_base::ids::Time;
 
-use super::file_field::{FileField, Purpose, named_by};
-use super::writing::Writing;
-use crate::desktop::export::{Export, Target};
-use crate::scene::Scene;
-use crate::state::Dialog;
+use super::file_field::{FileField, FilePurpose, timestamped_path};
+use super::file_write::DialogFileWrite;
+use crate::desktop::export::{FileExportTarget, FileExportTask};
+use crate::state::DialogKind;
 use crate::theme::space;
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Where to, and what came of it.
+/// The target file and the state of the write.
 #[derive(Default)]
-pub struct SaveRecording {
+pub struct SaveRecordingDialog {
     file: FileField,
-    writing: Writing,
+    write: DialogFileWrite,
 }
 
-impl SaveRecording {
+impl SaveRecordingDialog {
     /// Proposes a file. Call when the dialog opens.
-    pub fn begin(&mut self, now: Time) {
-        if !self.writing.is_under_way() {
-            *self = SaveRecording {
-                file: FileField::new(&named_by(now, "recording", "klar")),
-                writing: Writing::default(),
+    pub fn on_open(&mut self, now: Time) {
+        if !self.write.is_in_progress() {
+            *self = SaveRecordingDialog {
+                file: FileField::new(&timestamped_path(now, "recording", "klar")),
+                write: DialogFileWrite::default(),
             };
         }
     }
 
-    /// Takes what others were asked for. Once a frame, also while the dialog is closed.
-    pub fn see(&mut self, scene: &mut Scene<'_>) {
-        self.file.see();
-        self.writing.see(scene, &Dialog::SaveRecording);
+    /// Collects the results of background work. Call once per frame, even while the dialog is closed.
+    pub fn poll(&mut self, view: &mut ViewContext<'_>) {
+        self.file.poll();
+        self.write.poll(view, &DialogKind::SaveRecording);
     }
 
-    pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         widgets::title(ui, "Save the last minutes");
-        widgets::paragraph(ui, &what(scene));
+        widgets::paragraph(ui, &describe_recording(view));
         widgets::paragraph(
             ui,
             "The file has what the window showed: names and settings, and the keys and values of records, too. \
              Whoever gets it can read them.",
         );
         ui.add_space(space::XS);
-        let purpose = Purpose::Write("Save the last minutes");
+        let purpose = FilePurpose::Write("Save the last minutes");
         let typed = self.file.draw(ui, "File to write", purpose);
         if typed.changed {
-            self.writing.forget_failure();
+            self.write.clear_failure();
         }
-        self.file.note(ui);
+        self.file.draw_hint(ui);
         widgets::small(ui, "klar --replay FILE shows it, without a cluster.");
-        self.writing.failure(ui);
+        self.write.draw_failure(ui);
         ui.add_space(space::S);
         ui.horizontal(|ui| {
-            let idle = !self.writing.is_under_way();
-            let can = idle && !scene.kept.is_empty() && !self.file.is_empty();
+            let idle = !self.write.is_in_progress();
+            let can = idle && !view.recording.is_empty() && !self.file.is_empty();
             let clicked = widgets::primary_button_if(ui, can, "Save").clicked();
-            if can && (clicked || typed.enter) {
-                self.save(scene);
+            if can && (clicked || typed.enter_pressed) {
+                self.save(view);
             }
             if widgets::button(ui, "Cancel").clicked() {
-                scene.state.dialog = None;
+                view.state.dialog = None;
             }
         });
     }
 
-    fn save(&mut self, scene: &Scene<'_>) {
-        let target = Target {
+    fn save(&mut self, view: &ViewContext<'_>) {
+        let target = FileExportTarget {
             path: self.file.file(),
             replace: self.file.is_chosen(),
         };
-        let kept = scene.kept.clone();
-        let pictures = format::counted(kept.len() as u64, "picture");
+        let kept = view.recording.clone();
+        let snapshots = format::pluralize(kept.len() as u64, "picture");
         let write = move |file: &mut dyn std::io::Write| {
             kept.write(file)?;
-            Ok(pictures)
+            Ok(snapshots)
         };
-        self.writing
-            .begin(Export::begin(scene.ctx, target, Box::new(write)));
+        self.write
+            .start(FileExportTask::spawn(view.ctx, target, Box::new(write)));
     }
 }
 
-/// What is kept, from when to when.
-fn what(scene: &Scene<'_>) -> String {
-    let Some((first, last)) = scene.kept.span() else {
+/// Describes how many snapshots are kept, and their time range.
+fn describe_recording(view: &ViewContext<'_>) -> String {
+    let Some((first, last)) = view.recording.span() else {
         return "Nothing is kept yet.".to_owned();
     };
     let time = |time: Time| format::time_of_day(time.as_ms());
     format!(
         "{} from {} to {}.",
-        format::counted(scene.kept.len() as u64, "picture"),
+        format::pluralize(view.recording.len() as u64, "picture"),
         time(first),
         time(last)
     )

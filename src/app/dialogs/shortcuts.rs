@@ -1,21 +1,21 @@
-//! The `?` sheet: every shortcut that exists now, from the same tables that run them.
+//! The `?` sheet: all currently available shortcuts, listed from the same tables that execute them.
 
 use egui::{ScrollArea, Ui};
 
 use crate::actions::{self, VIEW_KEYS};
-use crate::scene::Scene;
 use crate::theme::{self, space};
-use crate::views::View;
+use crate::view_context::ViewContext;
+use crate::views::MainView;
 use crate::widgets;
 
-pub fn draw(ui: &mut Ui, views: &[Box<dyn View>], scene: &mut Scene<'_>) {
+pub fn draw(ui: &mut Ui, views: &[Box<dyn MainView>], view: &mut ViewContext<'_>) {
     widgets::title(ui, "Shortcuts");
     widgets::muted(
         ui,
         "None acts while you type. What breaks or deletes something needs a click or an arrow key in the view, and no open panel.",
     );
     ui.add_space(space::S);
-    let groups = groups(ui.ctx(), views, scene);
+    let groups = shortcut_groups(ui.ctx(), views, view);
     let room = ui.ctx().content_rect().height() - 160.0;
     ScrollArea::vertical()
         .max_height(room)
@@ -27,7 +27,7 @@ pub fn draw(ui: &mut Ui, views: &[Box<dyn View>], scene: &mut Scene<'_>) {
                 let mut drawn = 0;
                 for (name, rows) in &groups {
                     let column = usize::from(drawn >= half);
-                    group(&mut columns[column], name, rows);
+                    draw_group(&mut columns[column], name, rows);
                     drawn += rows.len() + 2;
                 }
             });
@@ -35,15 +35,15 @@ pub fn draw(ui: &mut Ui, views: &[Box<dyn View>], scene: &mut Scene<'_>) {
 }
 
 /// Keys as printed, and what they do.
-type Rows = Vec<(String, String)>;
+type ShortcutRows = Vec<(String, String)>;
 
-fn groups(
+fn shortcut_groups(
     ctx: &egui::Context,
-    views: &[Box<dyn View>],
-    scene: &Scene<'_>,
-) -> Vec<(&'static str, Rows)> {
+    views: &[Box<dyn MainView>],
+    context: &ViewContext<'_>,
+) -> Vec<(&'static str, ShortcutRows)> {
     let mac = ctx.os().is_mac();
-    let mut groups: Vec<(&'static str, Rows)> = Vec::new();
+    let mut groups: Vec<(&'static str, ShortcutRows)> = Vec::new();
     let mut add = |group: &'static str, keys: String, name: String| match groups
         .iter_mut()
         .find(|(name, _)| *name == group)
@@ -51,9 +51,9 @@ fn groups(
         Some((_, rows)) => rows.push((keys, name)),
         None => groups.push((group, vec![(keys, name)])),
     };
-    let available = actions::available(scene);
+    let available = actions::available(context);
     for action in &available {
-        if let Some(keys) = action.keys {
+        if let Some(keys) = action.shortcut {
             add(action.group, keys.label(mac), action.name.to_owned());
         }
     }
@@ -61,12 +61,12 @@ fn groups(
         add(
             "Views",
             key.symbol_or_name().to_owned(),
-            view.name_in(scene).to_owned(),
+            view.name_for_cluster(context).to_owned(),
         );
     }
-    // Where the view's own actions move through its list, they are named above.
+    // If the view has its own actions for these keys, they are already listed above.
     let own = |key: egui::Key| {
-        let with = |action: &actions::Action| action.keys.is_some_and(|keys| keys.key == key);
+        let with = |action: &actions::UiAction| action.shortcut.is_some_and(|keys| keys.key == key);
         available.iter().any(with)
     };
     if !own(egui::Key::ArrowDown) {
@@ -79,7 +79,7 @@ fn groups(
     groups
 }
 
-fn group(ui: &mut Ui, name: &str, rows: &Rows) {
+fn draw_group(ui: &mut Ui, name: &str, rows: &ShortcutRows) {
     ui.add_space(space::S);
     widgets::heading(ui, name);
     for (keys, what) in rows {

@@ -3,33 +3,32 @@
 use egui::Ui;
 use klar_inspect::{Command, StartFrom};
 
-use super::file_field::{FileField, Purpose, home};
-use super::{failure, is_waiting};
-use crate::scene::Scene;
+use super::file_field::{FileField, FilePurpose, home_dir};
+use super::{draw_command_failure, is_command_pending};
 use crate::theme::space;
+use crate::view_context::ViewContext;
 use crate::widgets;
 
-/// What is proposed before anything was chosen.
-const PROPOSAL: &str = "cluster.toml";
-/// Records of each topic that can be saved.
-const RECORDS: [(u32, &str); 3] = [
+const DEFAULT_FILE_NAME: &str = "cluster.toml";
+/// The choices for how many records of each topic are saved.
+const RECORD_COUNT_CHOICES: [(u32, &str); 3] = [
     (0, "None"),
     (100, "Newest 100 of each topic"),
     (10_000, "Newest 10,000"),
 ];
 
-/// Which file, and what goes into it.
+/// The chosen file, and what to save in it.
 pub struct StartFileDialogs {
     file: FileField,
     records: u32,
-    /// Write over what is there.
+    /// Whether to overwrite existing files.
     replace: bool,
 }
 
 impl Default for StartFileDialogs {
     fn default() -> Self {
         StartFileDialogs {
-            file: FileField::new(&home().unwrap_or_default().join(PROPOSAL)),
+            file: FileField::new(&home_dir().unwrap_or_default().join(DEFAULT_FILE_NAME)),
             records: 0,
             replace: false,
         }
@@ -37,35 +36,35 @@ impl Default for StartFileDialogs {
 }
 
 impl StartFileDialogs {
-    /// What may be replaced is asked anew. Call when one of them opens.
-    pub fn begin(&mut self) {
-        self.file.begin();
+    /// Resets the permission to overwrite. Call when either dialog opens.
+    pub fn on_open(&mut self) {
+        self.file.on_open();
         self.replace = false;
     }
 
-    /// Takes what the desktop's dialog answered. Once a frame.
-    pub fn see(&mut self) {
-        self.file.see();
+    /// Collects the native file dialog's result. Call once per frame.
+    pub fn poll(&mut self) {
+        self.file.poll();
     }
 
-    pub fn open(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
+    pub fn draw_open(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         widgets::title(ui, "Open a start file");
         widgets::paragraph(
             ui,
             "What it describes and this cluster lacks is made. Everything else stays as it is.",
         );
         ui.add_space(space::XS);
-        let purpose = Purpose::Read("Open a start file");
+        let purpose = FilePurpose::Read("Open a start file");
         let typed = self.file.draw(ui, "Start file to open", purpose);
-        self.file.note(ui);
-        if self.buttons(ui, scene, "Open", typed.enter) {
+        self.file.draw_hint(ui);
+        if self.draw_buttons(ui, view, "Open", typed.enter_pressed) {
             let from = StartFrom::File(self.file.absolute());
-            scene.send_from_dialog(Command::ApplyStart { from });
+            view.send_from_dialog(Command::ApplyStart { from });
         }
-        failure(ui, scene);
+        draw_command_failure(ui, view);
     }
 
-    pub fn save(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
+    pub fn draw_save(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         widgets::title(ui, "Save as start file");
         widgets::paragraph(
             ui,
@@ -74,36 +73,42 @@ impl StartFileDialogs {
         );
         ui.add_space(space::XS);
         let mut enter = false;
-        widgets::facts(ui, |facts| {
+        widgets::property_list(ui, |facts| {
             facts.field("To", |ui| {
-                let purpose = Purpose::Write("Save as start file");
+                let purpose = FilePurpose::Write("Save as start file");
                 let typed = self.file.draw(ui, "Start file to write", purpose);
-                enter = typed.enter;
+                enter = typed.enter_pressed;
             });
             facts.field("Records", |ui| {
-                widgets::choices(ui, &mut self.records, &RECORDS);
+                widgets::choices(ui, &mut self.records, &RECORD_COUNT_CHOICES);
             });
         });
-        self.file.note(ui);
+        self.file.draw_hint(ui);
         ui.checkbox(&mut self.replace, "Replace files that are there");
-        if self.buttons(ui, scene, "Save", enter) {
-            scene.send_from_dialog(Command::ExportStart {
+        if self.draw_buttons(ui, view, "Save", enter) {
+            view.send_from_dialog(Command::ExportStart {
                 file: Some(self.file.absolute()),
                 records: self.records,
                 replace: self.replace || self.file.is_chosen(),
             });
         }
-        failure(ui, scene);
+        draw_command_failure(ui, view);
     }
 
-    /// The button that does it, and the one that does not; true when it is to be done.
-    fn buttons(&self, ui: &mut Ui, scene: &mut Scene<'_>, text: &str, enter: bool) -> bool {
+    /// Draws the confirm and cancel buttons. Returns true if the user confirmed.
+    fn draw_buttons(
+        &self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        text: &str,
+        enter: bool,
+    ) -> bool {
         ui.add_space(space::S);
         let buttons = ui.horizontal(|ui| {
-            let can = !self.file.is_empty() && !is_waiting(scene);
+            let can = !self.file.is_empty() && !is_command_pending(view);
             let clicked = widgets::primary_button_if(ui, can, text).clicked();
             if widgets::button(ui, "Cancel").clicked() {
-                scene.state.dialog = None;
+                view.state.dialog = None;
             }
             can && (clicked || enter)
         });

@@ -1,46 +1,46 @@
 //! The dialogs that change a topic: its settings, more partitions, and emptying it.
 
 use egui::{DragValue, Label, RichText, ScrollArea, Ui};
-use klar_inspect::{Command, ConfigValue, Fact, TopicSnapshot};
+use klar_inspect::{Command, ConfigValue, FactKind, TopicSnapshot};
 
-use super::{MAX_PARTITIONS, confirm, failure, is_waiting};
+use super::{MAX_PARTITIONS, draw_command_failure, draw_confirm_buttons, is_command_pending};
 use crate::forms::topic_settings::TopicSettingsForm;
-use crate::query::cleaning::{least_dirty, percent};
+use crate::query::compaction::{min_dirty_ratio, percent};
 use crate::query::reported;
-use crate::scene::Scene;
-use crate::theme::{self, Theme, size, space};
+use crate::theme::{self, ColorTheme, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
 /// What is typed in these dialogs.
 #[derive(Default)]
 pub struct TopicDialogs {
-    /// New total of partitions; `None` until the dialog opens.
-    total: Option<i32>,
+    /// The new total number of partitions; `None` until the dialog opens.
+    new_partition_count: Option<i32>,
     settings: TopicSettingsForm,
     filter: String,
 }
 
 impl TopicDialogs {
-    /// A setting was changed.
-    pub fn holds_input(&self) -> bool {
-        self.settings.holds_input()
+    /// Whether a setting was changed.
+    pub fn has_unsaved_input(&self) -> bool {
+        self.settings.has_input()
     }
 
-    pub fn add_partitions(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
-        let Some(topic) = found(ui, scene, name) else {
+    pub fn draw_add_partitions(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+        let Some(topic) = topic_or_notice(ui, view, name) else {
             return;
         };
         let now = topic.partitions.len() as i32;
-        let mut total = self.total.unwrap_or(now + 1);
+        let mut total = self.new_partition_count.unwrap_or(now + 1);
         widgets::title(ui, &format!("Add partitions to {name}"));
-        widgets::facts(ui, |facts| {
+        widgets::property_list(ui, |facts| {
             facts.mono("Now", &now.to_string());
             facts.field("Then", |ui| {
                 ui.add(DragValue::new(&mut total).range(now + 1..=MAX_PARTITIONS.max(now + 1)))
                     .accessible_name("Partitions then");
             });
         });
-        self.total = Some(total);
+        self.new_partition_count = Some(total);
         widgets::paragraph(
             ui,
             &format!(
@@ -49,25 +49,28 @@ impl TopicDialogs {
                  Partitions cannot be taken away again."
             ),
         );
-        confirm(ui, scene, "Add partitions", false, |scene| {
-            scene.send_from_dialog(Command::AddPartitions {
+        draw_confirm_buttons(ui, view, "Add partitions", false, |view| {
+            view.send_from_dialog(Command::AddPartitions {
                 name: name.to_owned(),
                 total,
             });
         });
     }
 
-    pub fn settings(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
-        let Some(topic) = found(ui, scene, name) else {
+    pub fn draw_settings(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+        let Some(topic) = topic_or_notice(ui, view, name) else {
             return;
         };
         widgets::title(ui, &format!("Settings of {name}"));
-        if scene.is_remote() && topic.configs.is_empty() {
-            widgets::paragraph(ui, &reported::missing(scene.picture, Fact::TopicSettings));
+        if view.is_remote() && topic.configs.is_empty() {
+            widgets::paragraph(
+                ui,
+                &reported::missing_reason(view.snapshot, FactKind::TopicSettings),
+            );
         }
         let width = ui.available_width();
         widgets::search_field(ui, &mut self.filter, "Filter settings", width);
-        // Of one height however few settings match: a dialog that shrinks puts a click beside itself.
+        // The height is fixed however few settings match. If the dialog shrank, a click could land outside it.
         ScrollArea::vertical()
             .max_height(size::DIALOG_LIST)
             .auto_shrink([false, false])
@@ -75,35 +78,35 @@ impl TopicDialogs {
                 let filter = self.filter.to_lowercase();
                 for config in topic.configs.iter() {
                     if filter.is_empty() || config.name.contains(&filter) {
-                        self.setting(ui, config);
+                        self.draw_setting(ui, config);
                     }
                 }
             });
         let changed = self.settings.changes(&topic);
         let text = match changed.len() {
             0 => "Nothing changed".to_owned(),
-            count => format!("Apply {}", format::counted(count as u64, "change")),
+            count => format!("Apply {}", format::pluralize(count as u64, "change")),
         };
         ui.add_space(space::S);
         ui.horizontal(|ui| {
-            let can = !changed.is_empty() && !is_waiting(scene);
+            let can = !changed.is_empty() && !is_command_pending(view);
             if widgets::primary_button_if(ui, can, &text).clicked() {
-                scene.send_from_dialog(Command::AlterTopic {
+                view.send_from_dialog(Command::AlterTopic {
                     name: name.to_owned(),
                     configs: changed,
                 });
             }
             if widgets::button(ui, "Cancel").clicked() {
-                scene.state.dialog = None;
+                view.state.dialog = None;
             }
         });
-        failure(ui, scene);
+        draw_command_failure(ui, view);
     }
 
-    fn setting(&mut self, ui: &mut Ui, config: &ConfigValue) {
-        let theme = Theme::of(ui);
+    fn draw_setting(&mut self, ui: &mut Ui, config: &ConfigValue) {
+        let theme = ColorTheme::of(ui);
         ui.horizontal(|ui| {
-            let (mut value, set) = self.settings.shown(config);
+            let (mut value, set) = self.settings.displayed_value(config);
             let ink = if set { theme.text } else { theme.muted };
             let cell = egui::vec2(size::CONFIG_NAME, size::CONTROL);
             widgets::name_cell(ui, config.name, theme::mono(), ink, cell).on_hover_text(config.doc);
@@ -126,8 +129,8 @@ impl TopicDialogs {
 }
 
 /// Asks before every record of a topic is deleted: that cannot be undone.
-pub fn empty(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
-    let Some(topic) = found(ui, scene, name) else {
+pub fn draw_empty_topic(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+    let Some(topic) = topic_or_notice(ui, view, name) else {
         return;
     };
     let offsets: i64 = topic
@@ -136,25 +139,25 @@ pub fn empty(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
         .map(|partition| partition.high_watermark - partition.log_start)
         .sum();
     widgets::title(ui, &format!("Empty {name}"));
-    // No bytes are promised: a file is deleted once it holds nothing but deleted records.
+    // The text promises no freed bytes, because a segment is deleted only once all its records are.
     widgets::paragraph(
         ui,
         &format!(
             "Deletes every record below the high watermark: {}. The topic, its id, its settings and \
              its next offsets stay. This cannot be undone.",
-            format::counted(offsets.unsigned_abs(), "offset"),
+            format::pluralize(offsets.unsigned_abs(), "offset"),
         ),
     );
-    confirm(ui, scene, "Delete all records", true, |scene| {
-        scene.send_from_dialog(Command::EmptyTopic {
+    draw_confirm_buttons(ui, view, "Delete all records", true, |view| {
+        view.send_from_dialog(Command::EmptyTopic {
             name: name.to_owned(),
         });
     });
 }
 
-/// Asks before retention is applied at once: what it deletes is gone.
-pub fn apply_retention(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
-    let Some(topic) = found(ui, scene, name) else {
+/// Asks before retention is applied immediately, which deletes records for good.
+pub fn draw_apply_retention(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+    let Some(topic) = topic_or_notice(ui, view, name) else {
         return;
     };
     let config = |name: &str| {
@@ -173,16 +176,16 @@ pub fn apply_retention(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
             config("retention.bytes"),
         ),
     );
-    confirm(ui, scene, "Delete what has expired", true, |scene| {
-        scene.send_from_dialog(Command::ApplyRetention {
+    draw_confirm_buttons(ui, view, "Delete what has expired", true, |view| {
+        view.send_from_dialog(Command::ApplyRetention {
             name: Some(name.to_owned()),
         });
     });
 }
 
-/// Asks before the cleaner runs at once: older records of a key are gone then.
-pub fn compact_now(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
-    let Some(topic) = found(ui, scene, name) else {
+/// Asks before the cleaner runs immediately, which removes the older records of each key.
+pub fn draw_compact_now(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+    let Some(topic) = topic_or_notice(ui, view, name) else {
         return;
     };
     widgets::title(ui, &format!("Compact {name}"));
@@ -192,25 +195,29 @@ pub fn compact_now(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
             "Removes every record that has a newer one of the same key, and every record without a key. klar begins new files \
              first, so that this includes the newest records. The cleaner does the same by itself once more than {} of a \
              partition is dirty (min.cleanable.dirty.ratio). This cannot be undone.",
-            percent(least_dirty(&topic)),
+            percent(min_dirty_ratio(&topic)),
         ),
     );
-    confirm(ui, scene, "Remove older records", true, |scene| {
-        scene.send_from_dialog(Command::CompactNow {
+    draw_confirm_buttons(ui, view, "Remove older records", true, |view| {
+        view.send_from_dialog(Command::CompactNow {
             name: Some(name.to_owned()),
         });
     });
 }
 
-fn found(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) -> Option<std::sync::Arc<TopicSnapshot>> {
-    scene.sight_topic(name);
-    let topic = scene.topic(name);
+fn topic_or_notice(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    name: &str,
+) -> Option<std::sync::Arc<TopicSnapshot>> {
+    view.mark_topic_visible(name);
+    let topic = view.topic(name);
     if topic.is_none() {
-        let theme = Theme::of(ui);
+        let theme = ColorTheme::of(ui);
         let text = format!("Topic {name} was deleted.");
         ui.add(Label::new(RichText::new(text).color(theme.muted)));
         if widgets::button(ui, "Close").clicked() {
-            scene.state.dialog = None;
+            view.state.dialog = None;
         }
     }
     topic

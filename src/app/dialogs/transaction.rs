@@ -4,21 +4,22 @@ use egui::Ui;
 use klar_base::ids::ProducerId;
 use klar_inspect::Command;
 
-use super::confirm;
-use crate::query::transactions::Open;
-use crate::scene::Scene;
+use super::draw_confirm_buttons;
+use crate::query::transactions::OpenTransactionInfo;
+use crate::view_context::ViewContext;
 use crate::widgets;
 
 /// Asks before the transaction of a transactional id is aborted.
-pub fn abort(ui: &mut Ui, scene: &mut Scene<'_>, id: &str) {
-    let all = scene.open_transactions();
-    let is_it = |one: &&Open<'_>| !one.is_stray() && one.can_abort() && one.name() == id;
+pub fn draw_abort(ui: &mut Ui, view: &mut ViewContext<'_>, id: &str) {
+    let all = view.open_transactions();
+    let is_it =
+        |one: &&OpenTransactionInfo<'_>| !one.is_orphaned() && one.can_abort() && one.name() == id;
     let found = all.iter().find(is_it);
     let Some(open) = found else {
-        return ended(ui, scene, id);
+        return draw_already_ended(ui, view, id);
     };
     widgets::title(ui, &format!("Abort the transaction of {id}"));
-    let to = open.writes_to();
+    let to = open.partitions_text();
     widgets::paragraph(
         ui,
         &format!(
@@ -30,23 +31,25 @@ pub fn abort(ui: &mut Ui, scene: &mut Scene<'_>, id: &str) {
         ui,
         &format!("{id} is fenced: its next request fails, and it has to begin anew."),
     );
-    confirm(ui, scene, "Abort transaction", true, |scene| {
-        scene.send_from_dialog(Command::AbortTransaction {
+    draw_confirm_buttons(ui, view, "Abort transaction", true, |view| {
+        view.send_from_dialog(Command::AbortTransaction {
             transactional_id: id.to_owned(),
         });
     });
 }
 
-/// Asks before what a producer left open is aborted in every partition.
-pub fn abort_stray(ui: &mut Ui, scene: &mut Scene<'_>, producer: ProducerId) {
-    let all = scene.open_transactions();
-    let is_it = |one: &&Open<'_>| one.is_stray() && one.can_abort() && one.producer_id == producer;
+/// Asks before a producer's hanging transaction is aborted in every partition.
+pub fn draw_abort_stray(ui: &mut Ui, view: &mut ViewContext<'_>, producer: ProducerId) {
+    let all = view.open_transactions();
+    let is_it = |one: &&OpenTransactionInfo<'_>| {
+        one.is_orphaned() && one.can_abort() && one.producer_id == producer
+    };
     let found = all.iter().find(is_it);
     let Some(open) = found else {
-        return ended(ui, scene, &format!("producer {producer}"));
+        return draw_already_ended(ui, view, &format!("producer {producer}"));
     };
     widgets::title(ui, &format!("Abort what {} left open", open.name()));
-    let to = open.writes_to();
+    let to = open.partitions_text();
     widgets::paragraph(
         ui,
         &format!(
@@ -54,22 +57,22 @@ pub fn abort_stray(ui: &mut Ui, scene: &mut Scene<'_>, producer: ProducerId) {
              it wrote there. This cannot be undone."
         ),
     );
-    let mut commands = markers(open);
-    confirm(ui, scene, "Abort transaction", true, |scene| {
-        // The dialog waits for the last one; the others say by themselves how they ended.
+    let mut commands = abort_commands(open);
+    draw_confirm_buttons(ui, view, "Abort transaction", true, |view| {
+        // The dialog waits for the last command; the others report their results as notices.
         let last = commands.pop();
         for command in commands {
-            scene.send(command);
+            view.send(command);
         }
         if let Some(last) = last {
-            scene.send_from_dialog(last);
+            view.send_from_dialog(last);
         }
     });
 }
 
-/// An abort marker for each partition.
-fn markers(open: &Open<'_>) -> Vec<Command> {
-    let places = open.places.iter();
+/// The commands that write an abort marker to each partition.
+fn abort_commands(open: &OpenTransactionInfo<'_>) -> Vec<Command> {
+    let places = open.partitions.iter();
     let markers = places.filter_map(|place| {
         Some(Command::AbortHanging {
             topic: place.topic.to_owned(),
@@ -80,10 +83,10 @@ fn markers(open: &Open<'_>) -> Vec<Command> {
     markers.collect()
 }
 
-fn ended(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
+fn draw_already_ended(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     let sentence = format!("The transaction of {name} has ended, or is being ended.");
     widgets::paragraph(ui, &sentence);
     if widgets::button(ui, "Close").clicked() {
-        scene.state.dialog = None;
+        view.state.dialog = None;
     }
 }

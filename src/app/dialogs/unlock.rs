@@ -1,18 +1,18 @@
-//! Asks for how long klar may change a remote cluster.
+//! The dialog that asks for how long klar may change a remote cluster.
 
 use egui::Ui;
 use klar_inspect::{Command, MAX_UNLOCKED_MIN};
 
-use super::failure;
-use crate::scene::Scene;
-use crate::theme::{self, Theme, space};
+use super::draw_command_failure;
+use crate::theme::{self, ColorTheme, space};
+use crate::view_context::ViewContext;
 use crate::widgets;
 
-const MINUTES: [u32; 3] = [5, 15, MAX_UNLOCKED_MIN];
+const DURATION_CHOICES_MIN: [u32; 3] = [5, 15, MAX_UNLOCKED_MIN];
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     widgets::title(ui, "Unlock this cluster?");
-    which_cluster(ui, scene);
+    draw_cluster_name(ui, view);
     widgets::paragraph(
         ui,
         "While it is unlocked you can produce, consume, and change topics and groups. Anything destructive \
@@ -21,34 +21,34 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
     );
     ui.add_space(space::S);
     ui.horizontal(|ui| {
-        for minutes in MINUTES {
-            let button = if minutes == MINUTES[0] {
+        for minutes in DURATION_CHOICES_MIN {
+            let button = if minutes == DURATION_CHOICES_MIN[0] {
                 widgets::primary_button
             } else {
                 widgets::button
             };
             if button(ui, &format!("Unlock for {minutes} min")).clicked() {
-                scene.send_from_dialog(Command::Unlock { minutes });
+                view.send_from_dialog(Command::Unlock { minutes });
             }
         }
         if widgets::button(ui, "Cancel").clicked() {
-            scene.state.dialog = None;
+            view.state.dialog = None;
         }
     });
-    failure(ui, scene);
+    draw_command_failure(ui, view);
 }
 
 /// Names the cluster that a dialog acts on, in red if it is marked as production.
-pub fn which_cluster(ui: &mut Ui, scene: &Scene<'_>) {
-    let Some(remote) = scene.remote() else {
+pub fn draw_cluster_name(ui: &mut Ui, view: &ViewContext<'_>) {
+    let Some(remote) = view.remote() else {
         return;
     };
     let (kind, ink) = if remote.marked {
-        ("Production cluster", Theme::of(ui).bad)
+        ("Production cluster", ColorTheme::of(ui).bad)
     } else {
-        ("Cluster", Theme::of(ui).text)
+        ("Cluster", ColorTheme::of(ui).text)
     };
     let text = format!("{kind} {}", remote.name);
     let line = widgets::elided(ui, &text, theme::heading(), ink, ui.available_width());
-    ui.label(line).on_hover_text(&scene.picture.bootstrap);
+    ui.label(line).on_hover_text(&view.snapshot.bootstrap);
 }

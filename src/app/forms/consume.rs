@@ -1,27 +1,26 @@
-//! The form of the consume panel: a member of a group, or a reader of partitions.
+//! The form of the consume panel, which starts a group member or a standalone consumer.
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_inspect::{
-    AutoOffsetReset, CONSUMERS_RUNNING, ClassicAssignor, ClusterSnapshot, Command, CommitWhen,
-    ConsumerPlan, ConsumerReads, GroupSnapshot, GroupType, Isolation, MAX_CONSUMER_RATE,
-    MAX_POLL_RECORDS, MemberPlan, MemberProtocol, ReadFrom, Subscribed,
+    AutoOffsetReset, ClassicAssignor, ClusterSnapshot, Command, CommitWhen, ConsumerMode,
+    ConsumerPlan, GroupSnapshot, GroupType, Isolation, MAX_CONSUMER_RATE, MAX_POLL_RECORDS,
+    MAX_RUNNING_CONSUMERS, MemberPlan, MemberProtocol, ReadFrom, TopicSubscription,
 };
 
-use super::number::number;
-use crate::query::consumers::start;
+use super::number::parse_number;
+use crate::query::consumers::start_command;
 use crate::query::time::parse_time;
 
 /// What the panel shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Page {
+pub enum ConsumePanelPage {
     #[default]
     New,
     Running,
 }
 
-/// A member of a group, or a reader of partitions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Kind {
+pub enum ConsumerKind {
     #[default]
     Group,
     Standalone,
@@ -29,7 +28,7 @@ pub enum Kind {
 
 /// Where a standalone consumer begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum From {
+pub enum ConsumeFrom {
     #[default]
     Earliest,
     Latest,
@@ -39,7 +38,7 @@ pub enum From {
 
 /// When a member commits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Commit {
+pub enum CommitChoice {
     #[default]
     After,
     Before,
@@ -50,33 +49,33 @@ pub enum Commit {
 /// Everything in the consume panel.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConsumeForm {
-    pub page: Page,
-    pub kind: Kind,
+    pub page: ConsumePanelPage,
+    pub kind: ConsumerKind,
     pub group: String,
-    /// Names with commas between them.
+    /// Comma-separated topic names.
     pub topics: String,
     pub by_pattern: bool,
     pub pattern: String,
-    /// KIP-848 in place of the classic protocol.
-    pub modern: bool,
+    /// Use the KIP-848 consumer protocol instead of the classic one.
+    pub uses_consumer_protocol: bool,
     pub assignor: ClassicAssignor,
     /// `group.remote.assignor`; empty leaves it to the coordinator.
     pub remote_assignor: &'static str,
     pub session_timeout: String,
-    /// Empty is a dynamic member.
-    pub instance: String,
+    /// `group.instance.id`; empty for a dynamic member.
+    pub instance_id: String,
     pub reset: AutoOffsetReset,
-    pub commit: Commit,
-    pub interval: String,
-    pub max_poll: String,
-    /// Of a standalone consumer.
+    pub commit: CommitChoice,
+    pub commit_interval: String,
+    pub max_poll_records: String,
+    /// The topic of a standalone consumer.
     pub topic: String,
-    /// Empty is all partitions.
+    /// Empty means all partitions.
     pub partition: String,
-    pub from: From,
+    pub from: ConsumeFrom,
     pub offset: String,
     pub time: String,
-    /// Records a second; 0 is as fast as possible.
+    /// Records per second; 0 means as fast as possible.
     pub rate: f64,
     /// `isolation.level`.
     pub isolation: Isolation,
@@ -86,26 +85,26 @@ pub struct ConsumeForm {
 impl Default for ConsumeForm {
     fn default() -> Self {
         ConsumeForm {
-            page: Page::New,
-            kind: Kind::Group,
+            page: ConsumePanelPage::New,
+            kind: ConsumerKind::Group,
             group: String::new(),
             topics: String::new(),
             by_pattern: false,
             pattern: String::new(),
-            modern: false,
+            uses_consumer_protocol: false,
             assignor: ClassicAssignor::Range,
             remote_assignor: "",
-            // Short enough to watch a crashed member being missed.
+            // Short enough to watch the session of a crashed member expire.
             session_timeout: "10000".to_owned(),
-            instance: String::new(),
+            instance_id: String::new(),
             reset: AutoOffsetReset::Earliest,
-            commit: Commit::After,
-            interval: "5000".to_owned(),
+            commit: CommitChoice::After,
+            commit_interval: "5000".to_owned(),
             // A poll is processed in about a second at the rate below.
-            max_poll: "10".to_owned(),
+            max_poll_records: "10".to_owned(),
             topic: String::new(),
             partition: String::new(),
-            from: From::Earliest,
+            from: ConsumeFrom::Earliest,
             offset: "0".to_owned(),
             time: "00:00".to_owned(),
             rate: 10.0,
@@ -116,20 +115,20 @@ impl Default for ConsumeForm {
 }
 
 impl ConsumeForm {
-    /// One more member for a group, which reads what the others read.
-    pub fn join(&mut self, group: &GroupSnapshot) {
-        self.page = Page::New;
-        self.kind = Kind::Group;
+    /// Prefills the form for another member of the group, with the same subscription as the others.
+    pub fn prefill_for_group(&mut self, group: &GroupSnapshot) {
+        self.page = ConsumePanelPage::New;
+        self.kind = ConsumerKind::Group;
         self.group.clone_from(&group.group);
-        self.modern = group.kind == GroupType::Consumer;
+        self.uses_consumer_protocol = group.kind == GroupType::Consumer;
         let named = ClassicAssignor::ALL.into_iter();
         let named = named.into_iter().find(|one| one.name() == group.assignor);
-        if let Some(assignor) = named.filter(|_| !self.modern) {
+        if let Some(assignor) = named.filter(|_| !self.uses_consumer_protocol) {
             self.assignor = assignor;
         }
         self.remote_assignor = match group.assignor.as_str() {
-            "uniform" if self.modern => "uniform",
-            "range" if self.modern => "range",
+            "uniform" if self.uses_consumer_protocol => "uniform",
+            "range" if self.uses_consumer_protocol => "range",
             _ => "",
         };
         let subscribed = group.members.iter().flat_map(|member| &member.subscribed);
@@ -147,17 +146,17 @@ impl ConsumeForm {
         }
     }
 
-    /// A consumer of this topic.
-    pub fn read(&mut self, topic: &str) {
-        self.page = Page::New;
+    /// Prefills the form for a consumer of this topic.
+    pub fn prefill_for_topic(&mut self, topic: &str) {
+        self.page = ConsumePanelPage::New;
         topic.clone_into(&mut self.topic);
         topic.clone_into(&mut self.topics);
         self.by_pattern = false;
     }
 
-    /// Fills what is empty with the first topic there is.
-    pub fn suggest(&mut self, picture: &ClusterSnapshot) {
-        let first = picture.topics.iter().find(|topic| !topic.internal);
+    /// Fills empty topic fields with the first non-internal topic.
+    pub fn suggest_topic(&mut self, snapshot: &ClusterSnapshot) {
+        let first = snapshot.topics.iter().find(|topic| !topic.internal);
         let Some(first) = first.map(|topic| &topic.name) else {
             return;
         };
@@ -169,14 +168,13 @@ impl ConsumeForm {
         }
     }
 
-    /// The names between the commas.
     pub fn topic_names(&self) -> Vec<String> {
         let names = self.topics.split([',', ' ']).map(str::trim);
         let names = names.filter(|name| !name.is_empty());
         names.map(str::to_owned).collect()
     }
 
-    /// Adds a name to those typed.
+    /// Adds a topic to the list, unless it is already there.
     pub fn add_topic(&mut self, topic: &str) {
         let mut names = self.topic_names();
         if !names.iter().any(|name| name == topic) {
@@ -185,11 +183,11 @@ impl ConsumeForm {
         self.topics = names.join(", ");
     }
 
-    /// What the panel's main button asks for.
-    pub fn command(&self, now: Time, picture: &ClusterSnapshot) -> Result<Command, String> {
+    /// The command that the panel's main button sends.
+    pub fn command(&self, now: Time, snapshot: &ClusterSnapshot) -> Result<Command, String> {
         let reads = match self.kind {
-            Kind::Group => ConsumerReads::Group(self.member(picture)?),
-            Kind::Standalone => self.standalone(now)?,
+            ConsumerKind::Group => ConsumerMode::Group(self.member_plan(snapshot)?),
+            ConsumerKind::Standalone => self.standalone(now)?,
         };
         if !(0.0..=MAX_CONSUMER_RATE).contains(&self.rate) {
             return Err(format!(
@@ -197,21 +195,21 @@ impl ConsumeForm {
                 self.rate
             ));
         }
-        if !(1..=CONSUMERS_RUNNING as u32).contains(&self.members) {
-            return Err(format!("Members: choose 1 to {CONSUMERS_RUNNING}"));
+        if !(1..=MAX_RUNNING_CONSUMERS as u32).contains(&self.members) {
+            return Err(format!("Members: choose 1 to {MAX_RUNNING_CONSUMERS}"));
         }
         let plan = ConsumerPlan {
             reads,
             rate: self.rate,
         };
         let members = match self.kind {
-            Kind::Group => self.members,
-            Kind::Standalone => 1,
+            ConsumerKind::Group => self.members,
+            ConsumerKind::Standalone => 1,
         };
-        Ok(start(plan, self.isolation, members))
+        Ok(start_command(plan, self.isolation, members))
     }
 
-    fn member(&self, picture: &ClusterSnapshot) -> Result<MemberPlan, String> {
+    fn member_plan(&self, snapshot: &ClusterSnapshot) -> Result<MemberPlan, String> {
         let group = self.group.trim().to_owned();
         if group.is_empty() {
             return Err("Group: type a name, or choose one".to_owned());
@@ -221,11 +219,11 @@ impl ConsumeForm {
             true if self.pattern.trim().is_empty() => {
                 return Err("Pattern: type a regular expression, such as shop\\..*".to_owned());
             }
-            true => Subscribed::Pattern(self.pattern.trim().to_owned()),
+            true => TopicSubscription::Pattern(self.pattern.trim().to_owned()),
             false if topics.is_empty() => return Err("Topics: name at least one".to_owned()),
-            false => Subscribed::Topics(topics),
+            false => TopicSubscription::Topics(topics),
         };
-        let protocol = if self.modern {
+        let protocol = if self.uses_consumer_protocol {
             MemberProtocol::Consumer {
                 assignor: match self.remote_assignor {
                     "" => None,
@@ -235,11 +233,14 @@ impl ConsumeForm {
         } else {
             MemberProtocol::Classic {
                 assignor: self.assignor,
-                session_timeout_ms: number("Session", &self.session_timeout, sessions(picture))?
-                    as i32,
+                session_timeout_ms: parse_number(
+                    "Session",
+                    &self.session_timeout,
+                    session_timeout_range(snapshot),
+                )? as i32,
             }
         };
-        let instance = self.instance.trim();
+        let instance = self.instance_id.trim();
         Ok(MemberPlan {
             group,
             subscription,
@@ -247,19 +248,22 @@ impl ConsumeForm {
             instance: (!instance.is_empty()).then(|| instance.to_owned()),
             reset: self.reset,
             commit: match self.commit {
-                Commit::After => CommitWhen::After,
-                Commit::Before => CommitWhen::Before,
-                Commit::Interval => CommitWhen::Interval {
-                    ms: number("Interval", &self.interval, 1..=86_400_000)? as u32,
+                CommitChoice::After => CommitWhen::After,
+                CommitChoice::Before => CommitWhen::Before,
+                CommitChoice::Interval => CommitWhen::Interval {
+                    ms: parse_number("Interval", &self.commit_interval, 1..=86_400_000)? as u32,
                 },
-                Commit::Never => CommitWhen::Never,
+                CommitChoice::Never => CommitWhen::Never,
             },
-            max_poll_records: number("Poll", &self.max_poll, 1..=u64::from(MAX_POLL_RECORDS))?
-                as u32,
+            max_poll_records: parse_number(
+                "Poll",
+                &self.max_poll_records,
+                1..=u64::from(MAX_POLL_RECORDS),
+            )? as u32,
         })
     }
 
-    fn standalone(&self, now: Time) -> Result<ConsumerReads, String> {
+    fn standalone(&self, now: Time) -> Result<ConsumerMode, String> {
         let topic = self.topic.trim().to_owned();
         if topic.is_empty() {
             return Err("Topic: choose one".to_owned());
@@ -267,23 +271,23 @@ impl ConsumeForm {
         let partition = match self.partition.trim() {
             "" => None,
             text => {
-                let index = number("Partition", text, 0..=i32::MAX as u64)?;
+                let index = parse_number("Partition", text, 0..=i32::MAX as u64)?;
                 Some(PartitionIndex(index as i32))
             }
         };
         let from = match self.from {
-            From::Earliest => ReadFrom::Earliest,
-            From::Latest => ReadFrom::Latest,
-            From::Offset => {
-                let offset = number("Offset", &self.offset, 0..=i64::MAX as u64)?;
+            ConsumeFrom::Earliest => ReadFrom::Earliest,
+            ConsumeFrom::Latest => ReadFrom::Latest,
+            ConsumeFrom::Offset => {
+                let offset = parse_number("Offset", &self.offset, 0..=i64::MAX as u64)?;
                 ReadFrom::Offset(Offset(offset as i64))
             }
-            From::Time => {
+            ConsumeFrom::Time => {
                 let at = parse_time(&self.time, now.as_ms());
                 ReadFrom::TimeMs(at.map_err(|why| format!("Time: {why}"))?)
             }
         };
-        Ok(ConsumerReads::Standalone {
+        Ok(ConsumerMode::Standalone {
             topic,
             partition,
             from,
@@ -291,10 +295,10 @@ impl ConsumeForm {
     }
 }
 
-/// The session timeouts that coordinators take.
-fn sessions(picture: &ClusterSnapshot) -> std::ops::RangeInclusive<u64> {
+/// The range of session timeouts that the coordinators accept.
+fn session_timeout_range(snapshot: &ClusterSnapshot) -> std::ops::RangeInclusive<u64> {
     let setting = |name: &str, otherwise: u64| {
-        let mut settings = picture.brokers.iter().flat_map(|broker| &broker.settings);
+        let mut settings = snapshot.brokers.iter().flat_map(|broker| &broker.settings);
         let found = settings.find(|(known, ..)| known == name);
         found
             .and_then(|(_, value, _)| value.parse().ok())
@@ -317,12 +321,12 @@ mod tests {
         }
     }
 
-    fn picture() -> ClusterSnapshot {
+    fn snapshot() -> ClusterSnapshot {
         ClusterSnapshot::default()
     }
 
     fn plan(form: &ConsumeForm) -> ConsumerPlan {
-        match form.command(Time::from_ms(1_700_000_000_000), &picture()) {
+        match form.command(Time::from_ms(1_700_000_000_000), &snapshot()) {
             Ok(Command::StartConsumer { plan, .. }) => plan,
             other => panic!("{other:?}"),
         }
@@ -332,35 +336,35 @@ mod tests {
     fn fields_become_a_plan() {
         let mut form = form();
         form.members = 3;
-        let command = form.command(Time(0), &picture()).unwrap();
+        let command = form.command(Time(0), &snapshot()).unwrap();
         assert!(matches!(command, Command::StartConsumer { members: 3, .. }));
-        let ConsumerReads::Group(member) = plan(&form).reads else {
+        let ConsumerMode::Group(member) = plan(&form).reads else {
             panic!("a member");
         };
         let topics = vec!["orders".to_owned(), "clicks".to_owned()];
-        assert_eq!(member.subscription, Subscribed::Topics(topics));
+        assert_eq!(member.subscription, TopicSubscription::Topics(topics));
         assert_eq!((member.instance, member.max_poll_records), (None, 10));
-        form.kind = Kind::Standalone;
+        form.kind = ConsumerKind::Standalone;
         form.partition = "2".into();
-        form.from = From::Offset;
+        form.from = ConsumeFrom::Offset;
         form.offset = "1,042".into();
-        let reads = ConsumerReads::Standalone {
+        let reads = ConsumerMode::Standalone {
             topic: "orders".into(),
             partition: Some(PartitionIndex(2)),
             from: ReadFrom::Offset(Offset(1_042)),
         };
         assert_eq!(plan(&form).reads, reads);
-        // Several that read the same tell a learner nothing.
-        let command = form.command(Time(0), &picture()).unwrap();
+        // Several standalone consumers of the same records would teach nothing.
+        let command = form.command(Time(0), &snapshot()).unwrap();
         assert!(matches!(command, Command::StartConsumer { members: 1, .. }));
     }
 
     #[test]
-    fn only_readers_of_committed_records_are_started_with_an_isolation_level() {
+    fn only_read_committed_consumers_are_started_with_an_isolation_level() {
         let mut form = form();
         form.isolation = Isolation::ReadCommitted;
         form.members = 2;
-        let command = form.command(Time(0), &picture()).unwrap();
+        let command = form.command(Time(0), &snapshot()).unwrap();
         let Command::StartIsolated { plan, members: 2 } = command else {
             panic!("{command:?}");
         };
@@ -370,28 +374,28 @@ mod tests {
     }
 
     #[test]
-    fn refusals_name_the_field() {
+    fn errors_name_the_field() {
         let refusal = |change: &dyn Fn(&mut ConsumeForm)| {
             let mut form = form();
             change(&mut form);
-            form.command(Time(0), &picture()).unwrap_err()
+            form.command(Time(0), &snapshot()).unwrap_err()
         };
         assert!(refusal(&|f| f.group.clear()).starts_with("Group:"));
         assert!(refusal(&|f| f.topics = " , ".into()).starts_with("Topics:"));
         assert!(refusal(&|f| f.by_pattern = true).starts_with("Pattern:"));
         assert!(refusal(&|f| f.session_timeout = "soon".into()).starts_with("Session:"));
-        // The shortest that the coordinator takes.
+        // The shortest session timeout that the coordinator accepts.
         let short = refusal(&|f| f.session_timeout = "5999".into());
         assert_eq!(
             short,
             "Session: \"5999\" is not a number between 6000 and 1800000"
         );
-        assert!(refusal(&|f| f.max_poll = "0".into()).starts_with("Poll:"));
+        assert!(refusal(&|f| f.max_poll_records = "0".into()).starts_with("Poll:"));
         assert!(refusal(&|f| f.rate = f64::NAN).starts_with("Rate:"));
         assert!(refusal(&|f| f.members = 0).starts_with("Members:"));
         let standalone = |change: &dyn Fn(&mut ConsumeForm)| {
             refusal(&|f| {
-                f.kind = Kind::Standalone;
+                f.kind = ConsumerKind::Standalone;
                 change(f);
             })
         };
@@ -399,7 +403,7 @@ mod tests {
         assert!(standalone(&|f| f.partition = "-1".into()).starts_with("Partition:"));
         assert!(
             standalone(&|f| {
-                f.from = From::Time;
+                f.from = ConsumeFrom::Time;
                 f.time = "noon".into();
             })
             .starts_with("Time:")

@@ -1,4 +1,5 @@
-//! The forms that move topics and bring a slice here: what is chosen, whether it is valid, and the plan it becomes.
+//! The forms that copy topics to another cluster or a slice of a topic to the local one: their input, validation and
+//! resulting plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,23 +7,23 @@ use klar_inspect::{
     CopyGroups, CopyPlan, CopySlice, CopyTopic, FieldChange, FieldRule, MAX_LAST_RECORDS,
 };
 
-use super::number::number;
+use super::number::parse_number;
 use crate::query::time::parse_time;
 
-/// Rules in one form.
+/// The maximum number of field rules in one form.
 pub const MAX_RULES: usize = 32;
 
-/// What both forms decide about the target's topics.
+/// Options for the target topics, shared by both forms.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Arrival {
+pub struct TargetTopicOptions {
     pub append: bool,
-    pub keep_for_ever: bool,
+    pub retain_forever: bool,
 }
 
-impl Arrival {
+impl TargetTopicOptions {
     fn plan(&self, topics: Vec<CopyTopic>) -> CopyPlan {
         let mut settings = BTreeMap::new();
-        if self.keep_for_ever {
+        if self.retain_forever {
             settings.insert("retention.ms".to_owned(), "-1".to_owned());
         }
         CopyPlan {
@@ -35,7 +36,7 @@ impl Arrival {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct MoveForm {
+pub struct MoveTopicsForm {
     /// The name of an open cluster.
     pub target: String,
     pub topics: BTreeSet<String>,
@@ -43,16 +44,16 @@ pub struct MoveForm {
     pub filter: String,
     pub with_records: bool,
     pub with_groups: bool,
-    pub arrival: Arrival,
+    pub target_options: TargetTopicOptions,
 }
 
-impl MoveForm {
-    pub fn of(topic: Option<&str>) -> MoveForm {
-        MoveForm {
+impl MoveTopicsForm {
+    pub fn new(topic: Option<&str>) -> MoveTopicsForm {
+        MoveTopicsForm {
             topics: topic.map(str::to_owned).into_iter().collect(),
             with_records: true,
             with_groups: true,
-            ..MoveForm::default()
+            ..MoveTopicsForm::default()
         }
     }
 
@@ -61,7 +62,7 @@ impl MoveForm {
             return Err("Choose at least one topic.".into());
         }
         let topics = self.topics.iter().map(|name| CopyTopic::named(name));
-        let mut plan = self.arrival.plan(topics.collect());
+        let mut plan = self.target_options.plan(topics.collect());
         plan.slice.last = (!self.with_records).then_some(0);
         if self.with_groups {
             plan.groups = CopyGroups::All;
@@ -78,43 +79,43 @@ pub struct SliceForm {
     pub until: String,
     pub find: String,
     pub last: String,
-    pub rules: Vec<RuleRow>,
+    pub rules: Vec<FieldRuleRow>,
     pub skip_unreadable: bool,
-    pub arrival: Arrival,
+    pub target_options: TargetTopicOptions,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct RuleRow {
+pub struct FieldRuleRow {
     pub field: String,
-    pub kind: RuleKind,
+    pub kind: FieldRuleKind,
     pub replacement: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum RuleKind {
+pub enum FieldRuleKind {
     #[default]
     Drop,
     Pseudonym,
     Replace,
 }
 
-impl RuleRow {
+impl FieldRuleRow {
     fn rule(&self, nth: usize) -> Result<FieldRule, String> {
         let field = self.field.trim().parse();
         Ok(FieldRule {
             field: field.map_err(|why| format!("Field {nth}: {why}."))?,
             change: match self.kind {
-                RuleKind::Drop => FieldChange::Drop,
-                RuleKind::Pseudonym => FieldChange::Pseudonym,
-                RuleKind::Replace => FieldChange::Replace(self.replacement.clone()),
+                FieldRuleKind::Drop => FieldChange::Drop,
+                FieldRuleKind::Pseudonym => FieldChange::Pseudonym,
+                FieldRuleKind::Replace => FieldChange::Replace(self.replacement.clone()),
             },
         })
     }
 }
 
 impl SliceForm {
-    /// The last thousand records. A slice of a local topic needs another name.
-    pub fn of(topic: &str, is_local: bool) -> SliceForm {
+    /// Defaults to the last thousand records. A slice of a local topic gets a different target name.
+    pub fn new(topic: &str, is_local: bool) -> SliceForm {
         let mut topic = CopyTopic::named(topic);
         if is_local {
             topic.to += "-slice";
@@ -127,7 +128,7 @@ impl SliceForm {
     }
 
     pub fn plan(&self, now_ms: i64) -> Result<CopyPlan, String> {
-        let time = |text| typed(text).map(|text| parse_time(text, now_ms));
+        let time = |text| non_empty(text).map(|text| parse_time(text, now_ms));
         let (from_ms, until_ms) = (
             time(&self.from).transpose()?,
             time(&self.until).transpose()?,
@@ -138,10 +139,11 @@ impl SliceForm {
         {
             return Err("The end must come after the beginning.".into());
         }
-        let last = typed(&self.last).map(|text| number("The last", text, 1..=MAX_LAST_RECORDS));
+        let last =
+            non_empty(&self.last).map(|text| parse_number("The last", text, 1..=MAX_LAST_RECORDS));
         let topic = CopyTopic {
             from: self.topic.from.clone(),
-            to: typed(&self.topic.to)
+            to: non_empty(&self.topic.to)
                 .ok_or("Name the local topic.")?
                 .to_owned(),
         };
@@ -155,11 +157,11 @@ impl SliceForm {
             },
             rules: rules.collect::<Result<_, _>>()?,
             skip_unreadable: self.skip_unreadable,
-            ..self.arrival.plan(vec![topic])
+            ..self.target_options.plan(vec![topic])
         })
     }
 }
 
-fn typed(text: &str) -> Option<&str> {
+fn non_empty(text: &str) -> Option<&str> {
     Some(text.trim()).filter(|text| !text.is_empty())
 }

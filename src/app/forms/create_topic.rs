@@ -2,13 +2,12 @@
 
 use klar_inspect::{ClusterSnapshot, Command};
 
-/// Replicas a new topic gets where there are enough brokers.
-const REPLICATION: i16 = 3;
-/// Characters a topic's name may have.
-const MAX_NAME: usize = 249;
+/// The replication factor of a new topic, if there are enough brokers.
+const DEFAULT_REPLICATION_FACTOR: i16 = 3;
+const MAX_TOPIC_NAME_LEN: usize = 249;
 
 /// Configurations offered for a new topic, with a sensible first value. Any other can be set later.
-const OFFERED: &[(&str, &str)] = &[
+const SUGGESTED_CONFIGS: &[(&str, &str)] = &[
     ("retention.ms", "604800000"),
     ("retention.bytes", "-1"),
     ("segment.bytes", "1073741824"),
@@ -19,7 +18,6 @@ const OFFERED: &[(&str, &str)] = &[
     ("min.insync.replicas", "2"),
 ];
 
-/// What is typed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateTopicForm {
     pub name: String,
@@ -41,25 +39,26 @@ impl Default for CreateTopicForm {
 }
 
 impl CreateTopicForm {
-    /// Something was typed.
-    pub fn holds_input(&self) -> bool {
+    pub fn has_input(&self) -> bool {
         !self.name.is_empty() || !self.configs.is_empty()
     }
 
-    /// Replicas of each partition, of at most `brokers`.
-    pub fn replicas(&self, brokers: i16) -> i16 {
-        self.replication.unwrap_or(REPLICATION).clamp(1, brokers)
+    /// The replication factor, limited to `brokers`.
+    pub fn replication_factor(&self, brokers: i16) -> i16 {
+        self.replication
+            .unwrap_or(DEFAULT_REPLICATION_FACTOR)
+            .clamp(1, brokers)
     }
 
-    /// Configurations that are offered and not set yet, with their first values.
-    pub fn free_configs(&self) -> Vec<(&'static str, &'static str)> {
+    /// The suggested configs that are not set yet, with their initial values.
+    pub fn unset_configs(&self) -> Vec<(&'static str, &'static str)> {
         let is_free = |name: &str| !self.configs.iter().any(|(set, _)| set == name);
-        let free = OFFERED.iter().filter(|(name, _)| is_free(name));
+        let free = SUGGESTED_CONFIGS.iter().filter(|(name, _)| is_free(name));
         free.copied().collect()
     }
 
-    /// Why the topic cannot be created as typed. The broker has the last word.
-    pub fn refusal(&self, picture: &ClusterSnapshot) -> Option<String> {
+    /// Why the topic cannot be created as entered. The broker still validates it.
+    pub fn validation_error(&self, snapshot: &ClusterSnapshot) -> Option<String> {
         let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
         let name = self.name.as_str();
         if name.is_empty() {
@@ -68,34 +67,34 @@ impl CreateTopicForm {
             Some(format!(
                 "{c:?} cannot be in a topic's name: letters, digits, '.', '_' and '-' can."
             ))
-        } else if name.len() > MAX_NAME || name == "." || name == ".." {
+        } else if name.len() > MAX_TOPIC_NAME_LEN || name == "." || name == ".." {
             Some(format!(
-                "A topic's name has 1 to {MAX_NAME} characters and is not '.' or '..'."
+                "A topic's name has 1 to {MAX_TOPIC_NAME_LEN} characters and is not '.' or '..'."
             ))
         } else {
-            let there = picture.topic(name);
+            let there = snapshot.topic(name);
             there.map(|_| format!("There is a topic {name} already."))
         }
     }
 
     /// Creates the topic as typed.
-    pub fn command(&self, picture: &ClusterSnapshot) -> Command {
+    pub fn command(&self, snapshot: &ClusterSnapshot) -> Command {
         Command::CreateTopic {
             name: self.name.clone(),
             partitions: self.partitions,
-            replication_factor: self.replicas(broker_count(picture)),
+            replication_factor: self.replication_factor(broker_count(snapshot)),
             configs: self.configs.clone(),
         }
     }
 }
 
-/// Brokers of the cluster, at least one.
-pub fn broker_count(picture: &ClusterSnapshot) -> i16 {
-    i16::try_from(picture.brokers.len().max(1)).unwrap_or(i16::MAX)
+/// The number of brokers, at least one.
+pub fn broker_count(snapshot: &ClusterSnapshot) -> i16 {
+    i16::try_from(snapshot.brokers.len().max(1)).unwrap_or(i16::MAX)
 }
 
-/// What a replication factor means for how many brokers may be lost.
-pub fn survives(replication: i16, brokers: i16) -> String {
+/// Describes how many brokers may be lost at this replication factor.
+pub fn fault_tolerance_text(replication: i16, brokers: i16) -> String {
     let of = format!("of {brokers} brokers");
     match replication {
         1 => format!("{of}: records live on one broker alone"),
@@ -113,7 +112,7 @@ mod tests {
 
     use super::*;
 
-    fn picture(brokers: i32) -> ClusterSnapshot {
+    fn snapshot(brokers: i32) -> ClusterSnapshot {
         let orders = TopicSnapshot {
             name: "orders".into(),
             ..TopicSnapshot::default()
@@ -128,7 +127,7 @@ mod tests {
 
     #[test]
     fn a_name_is_refused_with_its_reason() {
-        let long = "a".repeat(MAX_NAME + 1);
+        let long = "a".repeat(MAX_TOPIC_NAME_LEN + 1);
         for (name, reason) in [
             ("", Some("needs a name")),
             ("my topic", Some("' ' cannot be")),
@@ -141,7 +140,7 @@ mod tests {
                 name: name.to_owned(),
                 ..CreateTopicForm::default()
             };
-            match (form.refusal(&picture(1)), reason) {
+            match (form.validation_error(&snapshot(1)), reason) {
                 (Some(refusal), Some(reason)) => assert!(refusal.contains(reason), "{refusal}"),
                 (refusal, reason) => assert_eq!(refusal.as_deref(), reason, "{name}"),
             }
@@ -151,7 +150,7 @@ mod tests {
     #[test]
     fn a_topic_has_no_more_replicas_than_there_are_brokers() {
         let mut form = CreateTopicForm::default();
-        let replicas = |form: &CreateTopicForm, brokers| match form.command(&picture(brokers)) {
+        let replicas = |form: &CreateTopicForm, brokers| match form.command(&snapshot(brokers)) {
             Command::CreateTopic {
                 replication_factor, ..
             } => replication_factor,

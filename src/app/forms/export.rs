@@ -1,4 +1,4 @@
-//! The form that writes records of a topic to a file: what is chosen, whether it is valid, and the plan it becomes.
+//! The form that exports a topic's records to a file: its input, validation and resulting plan.
 
 use std::path::{Path, PathBuf};
 
@@ -6,87 +6,88 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_formats::RecordWriter;
 use klar_inspect::{BrowseFrom, BrowseQuery, ExportEnd, ExportPlan, FileFormat, TopicSnapshot};
 
-use super::records::{NO_OFFSET, parse_offset};
+use super::records::{INVALID_OFFSET_HINT, parse_offset};
 use crate::query::time::parse_time;
 
-/// What a file of records can be, with the ending of its name.
+/// An export file format with its file extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FileKind {
+pub struct ExportFileType {
     pub name: &'static str,
-    pub ending: &'static str,
+    pub extension: &'static str,
     format: FileFormat,
     separator: char,
 }
 
-const fn kind(
+const fn file_type(
     name: &'static str,
-    ending: &'static str,
+    extension: &'static str,
     format: FileFormat,
     separator: char,
-) -> FileKind {
-    FileKind {
+) -> ExportFileType {
+    ExportFileType {
         name,
-        ending,
+        extension,
         format,
         separator,
     }
 }
 
-/// In the order they are offered in.
-pub const KINDS: [FileKind; 5] = [
-    kind("CSV", "csv", FileFormat::Table, ','),
-    kind("TSV", "tsv", FileFormat::Table, '\t'),
-    kind("JSON lines", "jsonl", FileFormat::JsonLines, ','),
-    kind("JSON array", "json", FileFormat::JsonArray, ','),
-    kind("Values alone", "txt", FileFormat::Lines, ','),
+/// The file types, in the order they are offered.
+pub const FILE_TYPES: [ExportFileType; 5] = [
+    file_type("CSV", "csv", FileFormat::Table, ','),
+    file_type("TSV", "tsv", FileFormat::Table, '\t'),
+    file_type("JSON lines", "jsonl", FileFormat::JsonLines, ','),
+    file_type("JSON array", "json", FileFormat::JsonArray, ','),
+    file_type("Values alone", "txt", FileFormat::Lines, ','),
 ];
 
-impl FileKind {
-    /// What a file of this name becomes.
-    pub fn of(file: &Path) -> Option<FileKind> {
+impl ExportFileType {
+    /// The file type implied by this file's name.
+    pub fn from_path(file: &Path) -> Option<ExportFileType> {
         let name = file.file_name()?.to_string_lossy();
         let (format, separator) = RecordWriter::for_name(&name);
-        let is = |kind: &&FileKind| kind.format == format && kind.separator == separator;
-        KINDS.iter().find(is).copied()
+        let is = |kind: &&ExportFileType| kind.format == format && kind.separator == separator;
+        FILE_TYPES.iter().find(is).copied()
     }
 }
 
-/// Where one end of the records is.
+/// How one bound of the exported range is specified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum EndKind {
-    /// Of the log.
+pub enum RangeBoundKind {
+    /// The start or end of the log.
     #[default]
     Log,
     Offset,
     Time,
 }
 
-/// One end, as typed.
+/// One bound of the exported range, as entered.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct End {
-    pub kind: EndKind,
+pub struct RangeBoundInput {
+    pub kind: RangeBoundKind,
     pub offset: String,
     pub time: String,
 }
 
-impl End {
-    fn read(&self, now_ms: i64) -> Result<ExportEnd, &'static str> {
+impl RangeBoundInput {
+    fn parse(&self, now_ms: i64) -> Result<ExportEnd, &'static str> {
         Ok(match self.kind {
-            EndKind::Log => ExportEnd::Log,
-            EndKind::Offset => ExportEnd::Offset(parse_offset(&self.offset).ok_or(NO_OFFSET)?),
-            EndKind::Time => ExportEnd::TimeMs(parse_time(&self.time, now_ms)?),
+            RangeBoundKind::Log => ExportEnd::Log,
+            RangeBoundKind::Offset => {
+                ExportEnd::Offset(parse_offset(&self.offset).ok_or(INVALID_OFFSET_HINT)?)
+            }
+            RangeBoundKind::Time => ExportEnd::TimeMs(parse_time(&self.time, now_ms)?),
         })
     }
 }
 
-/// What is chosen.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ExportForm {
     pub topic: String,
-    /// `None` is all partitions.
+    /// `None` means all partitions.
     pub partition: Option<i32>,
-    pub from: End,
-    pub until: End,
+    pub from: RangeBoundInput,
+    pub until: RangeBoundInput,
     pub filter: String,
     pub in_key: bool,
     pub in_value: bool,
@@ -94,8 +95,8 @@ pub struct ExportForm {
 }
 
 impl ExportForm {
-    /// The whole topic.
-    pub fn of_topic(topic: &str) -> ExportForm {
+    /// Exports the whole topic.
+    pub fn for_topic(topic: &str) -> ExportForm {
         ExportForm {
             topic: topic.to_owned(),
             in_key: true,
@@ -105,26 +106,28 @@ impl ExportForm {
         }
     }
 
-    /// What a search finds, also beyond the rows that it lists.
-    pub fn of_search(query: &BrowseQuery) -> ExportForm {
+    /// Exports all matches of a search, including those beyond the listed rows.
+    pub fn for_search(query: &BrowseQuery) -> ExportForm {
         let from = match query.from {
-            BrowseFrom::Newest | BrowseFrom::Earliest | BrowseFrom::LiveTail => End::default(),
-            BrowseFrom::Offset(offset) => End {
-                kind: EndKind::Offset,
+            BrowseFrom::Newest | BrowseFrom::Earliest | BrowseFrom::LiveTail => {
+                RangeBoundInput::default()
+            }
+            BrowseFrom::Offset(offset) => RangeBoundInput {
+                kind: RangeBoundKind::Offset,
                 offset: offset.to_string(),
-                ..End::default()
+                ..RangeBoundInput::default()
             },
-            BrowseFrom::TimeMs(ms) => End {
-                kind: EndKind::Time,
+            BrowseFrom::TimeMs(ms) => RangeBoundInput {
+                kind: RangeBoundKind::Time,
                 time: crate::format::date_time(ms),
-                ..End::default()
+                ..RangeBoundInput::default()
             },
         };
         ExportForm {
             topic: query.topic.clone(),
             partition: query.partition.map(|partition| partition.0),
             from,
-            until: End::default(),
+            until: RangeBoundInput::default(),
             filter: query.filter.clone(),
             in_key: query.in_key,
             in_value: query.in_value,
@@ -132,9 +135,9 @@ impl ExportForm {
         }
     }
 
-    /// The plan that writes to a file; `Err` says which field cannot be read.
+    /// The export plan, or an error that names the invalid field.
     pub fn plan(&self, file: PathBuf, replace: bool, now_ms: i64) -> Result<ExportPlan, String> {
-        let (from, until) = (self.from.read(now_ms)?, self.until.read(now_ms)?);
+        let (from, until) = (self.from.parse(now_ms)?, self.until.parse(now_ms)?);
         let is_empty = match (from, until) {
             (ExportEnd::Offset(from), ExportEnd::Offset(until)) => from >= until,
             (ExportEnd::TimeMs(from), ExportEnd::TimeMs(until)) => from >= until,
@@ -164,9 +167,9 @@ impl ExportForm {
     }
 }
 
-/// Records that lie between two ends of a topic at most: some may be gone, and not all may have the text. `None` where times
-/// bound them.
-pub fn most(topic: &TopicSnapshot, plan: &ExportPlan) -> Option<u64> {
+/// An upper bound on the number of exported records; some may be deleted or not match the filter. `None` if a bound is
+/// a timestamp.
+pub fn max_record_count(topic: &TopicSnapshot, plan: &ExportPlan) -> Option<u64> {
     let bound = |end: ExportEnd, of_log: Offset| match end {
         ExportEnd::Log => Some(of_log),
         ExportEnd::Offset(offset) => Some(offset),
@@ -189,18 +192,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_files_name_says_what_it_becomes() {
-        for kind in KINDS {
-            let path = Path::new("/tmp/orders").with_extension(kind.ending);
-            assert_eq!(FileKind::of(&path), Some(kind), "{}", path.display());
+    fn file_type_follows_the_file_name() {
+        for kind in FILE_TYPES {
+            let path = Path::new("/tmp/orders").with_extension(kind.extension);
+            assert_eq!(
+                ExportFileType::from_path(&path),
+                Some(kind),
+                "{}",
+                path.display()
+            );
         }
-        let plain = FileKind::of(Path::new("/tmp/orders.log"));
+        let plain = ExportFileType::from_path(Path::new("/tmp/orders.log"));
         assert_eq!(plain.map(|kind| kind.name), Some("Values alone"));
-        assert_eq!(FileKind::of(Path::new("/")), None);
+        assert_eq!(ExportFileType::from_path(Path::new("/")), None);
     }
 
     #[test]
-    fn a_searchs_hits_are_all_that_it_would_find() {
+    fn exporting_a_search_covers_all_its_matches() {
         let query = BrowseQuery {
             topic: "orders".into(),
             partition: Some(PartitionIndex(2)),
@@ -210,7 +218,7 @@ mod tests {
             limit: 500,
             ..BrowseQuery::default()
         };
-        let form = ExportForm::of_search(&query);
+        let form = ExportForm::for_search(&query);
         let plan = form.plan("/tmp/bikes.csv".into(), false, 0).unwrap();
         let expected = ExportPlan {
             topic: "orders".into(),
@@ -226,11 +234,11 @@ mod tests {
 
     #[test]
     fn a_range_without_records_is_refused_with_its_reason() {
-        let mut form = ExportForm::of_topic("orders");
-        let offset = |offset: &str| End {
-            kind: EndKind::Offset,
+        let mut form = ExportForm::for_topic("orders");
+        let offset = |offset: &str| RangeBoundInput {
+            kind: RangeBoundKind::Offset,
             offset: offset.into(),
-            ..End::default()
+            ..RangeBoundInput::default()
         };
         (form.from, form.until) = (offset("700"), offset("1,000"));
         assert!(form.plan(PathBuf::new(), false, 0).is_ok());
@@ -243,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_export_can_have_at_most_is_counted() {
+    fn max_record_count_covers_the_range() {
         let partition = |index, from, to| PartitionSnapshot {
             index: PartitionIndex(index),
             log_start: Offset(from),
@@ -265,12 +273,12 @@ mod tests {
             (plan(offset(20), offset(110)), Some(40)),
             (plan(ExportEnd::Log, ExportEnd::TimeMs(7)), None),
         ] {
-            assert_eq!(most(&topic, &plan), expected, "{plan:?}");
+            assert_eq!(max_record_count(&topic, &plan), expected, "{plan:?}");
         }
         let one = ExportPlan {
             partition: Some(PartitionIndex(1)),
             ..ExportPlan::default()
         };
-        assert_eq!(most(&topic, &one), Some(50));
+        assert_eq!(max_record_count(&topic, &one), Some(50));
     }
 }

@@ -1,6 +1,6 @@
-//! The forms that panels and dialogs draw: what is typed, whether it is valid, and the command it becomes.
+//! The models behind the forms in panels and dialogs: the input, its validation, and the command it becomes.
 //!
-//! Plain values, without egui. Every refusal names the field and what is wrong with it.
+//! These are plain values without egui. Every validation error names the field and what is wrong with it.
 
 pub mod consume;
 pub mod copying;
@@ -11,7 +11,7 @@ mod number;
 pub mod produce;
 pub mod records;
 pub mod reset;
-pub mod sent;
+pub mod sent_command;
 pub mod templates;
 pub mod topic_settings;
 pub mod transactions;

@@ -1,9 +1,9 @@
-//! Whole numbers as they are typed into a form.
+//! Parses whole numbers entered in a form.
 
 use std::ops::RangeInclusive;
 
-/// The number, which may have thousands separators. `field` names it in a refusal.
-pub fn number(field: &str, text: &str, range: RangeInclusive<u64>) -> Result<u64, String> {
+/// Parses a number, which may have thousands separators. `field` names it in the error.
+pub fn parse_number(field: &str, text: &str, range: RangeInclusive<u64>) -> Result<u64, String> {
     let typed = text.trim().replace([',', '_'], "");
     let (least, most) = (range.start(), range.end());
     let found = typed.parse().ok().filter(|number| range.contains(number));

@@ -10,17 +10,16 @@ use klar_inspect::{
 
 use super::transactions::TransactionsForm;
 
-/// Bytes of a key or value that can be typed; more is held beside the field and sent unchanged, because
-/// a text field lays all of its text out anew with every key.
-pub const TYPED_BYTES: usize = 16 * 1024;
-/// Bytes of a key or value the panel sends: as many as a picture brings of a record.
-pub const FIELD_BYTES: usize = DETAIL_BYTES;
-/// Headers one record may be given here.
-pub const HEADER_ROWS: usize = 64;
+/// The longest key or value that is editable. Longer ones are stored outside the text field and sent unchanged, because
+/// a text field lays out all of its text again on every keystroke.
+pub const MAX_EDITABLE_BYTES: usize = 16 * 1024;
+/// The longest key or value that the panel sends: as much as a snapshot carries of a record.
+pub const MAX_FIELD_BYTES: usize = DETAIL_BYTES;
+pub const MAX_HEADER_ROWS: usize = 64;
 
 /// How a field's text becomes bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Encoding {
+pub enum FieldEncoding {
     #[default]
     Text,
     /// Pairs of hex digits; white space is ignored.
@@ -31,25 +30,25 @@ pub enum Encoding {
 
 /// A key or a value as typed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Field {
+pub struct BytesField {
     pub text: String,
-    pub encoding: Encoding,
-    /// Bytes too many to be typed: they are what is sent, in place of the text.
-    pub held: Option<Arc<Vec<u8>>>,
-    /// A key of which nothing is typed is an empty text, not null.
-    pub empty_text: bool,
+    pub encoding: FieldEncoding,
+    /// Content too long to edit. If present, it is sent instead of the text.
+    pub oversized: Option<Arc<Vec<u8>>>,
+    /// A blank key is sent as an empty string instead of null.
+    pub blank_is_empty_string: bool,
 }
 
 /// A header as typed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct HeaderRow {
-    pub key: Field,
-    pub value: Field,
+pub struct HeaderInput {
+    pub key: BytesField,
+    pub value: BytesField,
 }
 
 /// One record, or a stream of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Mode {
+pub enum ProduceMode {
     #[default]
     Once,
     AtRate,
@@ -59,37 +58,37 @@ pub enum Mode {
 #[derive(Debug, Clone, PartialEq)]
 pub struct ProduceForm {
     pub topic: String,
-    pub mode: Mode,
-    pub key: Field,
-    pub value: Field,
+    pub mode: ProduceMode,
+    pub key: BytesField,
+    pub value: BytesField,
     /// In the order they are sent; a key may occur twice.
-    pub headers: Vec<HeaderRow>,
+    pub headers: Vec<HeaderInput>,
     /// Milliseconds since the Unix epoch; empty is the moment of sending.
     pub timestamp: String,
     pub settings: ProducerSettings,
     pub fixed_partition: i32,
-    /// Records a second.
+    /// Records per second.
     pub rate: f64,
-    /// Stop after so many; empty never stops.
+    /// The number of records after which to stop; empty never stops.
     pub count: String,
     pub name: String,
-    /// Of a stream of records.
+    /// Applies only when producing at a rate.
     pub transactions: TransactionsForm,
     /// Record sent last, for "Send again".
-    pub last: Option<Arc<ProduceOne>>,
-    /// Placeholders of one record are sent as they stand.
-    pub as_typed: bool,
-    /// Records sent one by one: what `{n}` counts.
-    pub sent: u64,
+    pub last_sent: Option<Arc<ProduceOne>>,
+    /// Send a single record's placeholders literally instead of expanding them.
+    pub literal_placeholders: bool,
+    /// The number of single records sent so far, which `{n}` expands to.
+    pub sent_count: u64,
 }
 
 impl Default for ProduceForm {
     fn default() -> Self {
         ProduceForm {
             topic: String::new(),
-            mode: Mode::Once,
-            key: Field::default(),
-            value: Field::default(),
+            mode: ProduceMode::Once,
+            key: BytesField::default(),
+            value: BytesField::default(),
             headers: Vec::new(),
             timestamp: String::new(),
             settings: ProducerSettings {
@@ -101,79 +100,79 @@ impl Default for ProduceForm {
             count: String::new(),
             name: String::new(),
             transactions: TransactionsForm::default(),
-            last: None,
-            as_typed: false,
-            sent: 0,
+            last_sent: None,
+            literal_placeholders: false,
+            sent_count: 0,
         }
     }
 }
 
-impl Field {
+impl BytesField {
     /// Bytes as a field: text where they are text, else hex.
-    pub fn from_bytes(bytes: Option<&[u8]>) -> Field {
+    pub fn from_bytes(bytes: Option<&[u8]>) -> BytesField {
         match bytes.map(|bytes| (bytes, std::str::from_utf8(bytes))) {
-            None => Field {
-                encoding: Encoding::Null,
-                ..Field::default()
+            None => BytesField {
+                encoding: FieldEncoding::Null,
+                ..BytesField::default()
             },
-            Some((bytes, _)) if bytes.len() >= TYPED_BYTES => Field {
-                held: Some(Arc::new(bytes.to_vec())),
-                ..Field::default()
+            Some((bytes, _)) if bytes.len() >= MAX_EDITABLE_BYTES => BytesField {
+                oversized: Some(Arc::new(bytes.to_vec())),
+                ..BytesField::default()
             },
-            Some((_, Ok(text))) if !text.chars().any(unprintable) => Field {
+            Some((_, Ok(text))) if !text.chars().any(is_unprintable) => BytesField {
                 text: text.to_owned(),
-                empty_text: true,
-                ..Field::default()
+                blank_is_empty_string: true,
+                ..BytesField::default()
             },
-            Some((bytes, _)) => Field {
-                text: hex(bytes),
-                encoding: Encoding::Hex,
-                ..Field::default()
+            Some((bytes, _)) => BytesField {
+                text: to_hex(bytes),
+                encoding: FieldEncoding::Hex,
+                ..BytesField::default()
             },
         }
     }
 
     /// A field with this text typed into it.
-    pub fn typed(text: &str) -> Field {
-        Field {
+    pub fn from_text(text: &str) -> BytesField {
+        BytesField {
             text: text.to_owned(),
-            ..Field::default()
+            ..BytesField::default()
         }
     }
 
-    /// Takes over pasted text that is too long to be typed; false when it is not, or is no hex in a
-    /// field of hex.
+    /// Stores pasted text that is too long to edit. Returns false if it is short enough, or is invalid hex in a hex
+    /// field.
     pub fn paste(&mut self, text: &str) -> bool {
-        if text.len() <= TYPED_BYTES {
+        if text.len() <= MAX_EDITABLE_BYTES {
             return false;
         }
         let bytes = match self.encoding {
-            Encoding::Hex => unhex(text).ok(),
+            FieldEncoding::Hex => from_hex(text).ok(),
             _ => Some(text.as_bytes().to_vec()),
         };
         let Some(bytes) = bytes else { return false };
         self.text.clear();
-        self.held = Some(Arc::new(bytes));
+        self.oversized = Some(Arc::new(bytes));
         true
     }
 
-    /// Bytes sent in place of the text, if there are such.
-    pub fn held(&self) -> Option<&[u8]> {
-        let held = self.held.as_ref()?;
-        (self.encoding != Encoding::Null).then_some(held)
+    /// The oversized content that is sent instead of the text, if any.
+    pub fn oversized(&self) -> Option<&[u8]> {
+        let held = self.oversized.as_ref()?;
+        (self.encoding != FieldEncoding::Null).then_some(held)
     }
 
-    /// Nothing is typed as text: a key has to say which of the two kinds of nothing it is.
+    /// Whether the field is an empty text, which for a key can mean either null or the empty string.
     pub fn is_blank(&self) -> bool {
-        self.encoding == Encoding::Text && self.held.is_none() && self.text.is_empty()
+        self.encoding == FieldEncoding::Text && self.oversized.is_none() && self.text.is_empty()
     }
 
     /// As a key: null unless something was typed, or an empty text was asked for.
-    fn as_key(&self) -> Field {
-        let is_null = self.is_blank() && !self.empty_text;
-        Field {
+    fn as_key(&self) -> BytesField {
+        let is_null = self.is_blank() && !self.blank_is_empty_string;
+        BytesField {
             encoding: if is_null {
-                Encoding::Null
+                FieldEncoding::Null
             } else {
                 self.encoding
             },
@@ -181,57 +180,57 @@ impl Field {
         }
     }
 
-    /// Placeholders it holds, if it is text that was typed.
+    /// The text in which placeholders are expanded, if the field holds editable text.
     pub fn template_text(&self) -> Option<&str> {
-        let typed = self.encoding == Encoding::Text && self.held.is_none();
+        let typed = self.encoding == FieldEncoding::Text && self.oversized.is_none();
         typed.then_some(self.text.as_str())
     }
 
-    /// The bytes the field stands for; `None` is null. `what` names the field in a refusal.
+    /// The field's bytes; `None` is null. `what` names the field in the error.
     pub fn bytes(&self, what: &str) -> Result<Option<Vec<u8>>, String> {
         self.check(what)?;
-        Ok(match (self.encoding, &self.held) {
-            (Encoding::Null, _) => None,
+        Ok(match (self.encoding, &self.oversized) {
+            (FieldEncoding::Null, _) => None,
             (_, Some(held)) => Some(held.to_vec()),
-            (Encoding::Text, None) => Some(self.text.clone().into_bytes()),
-            (Encoding::Hex, None) => {
-                Some(unhex(&self.text).map_err(|why| format!("{what}: {why}"))?)
+            (FieldEncoding::Text, None) => Some(self.text.clone().into_bytes()),
+            (FieldEncoding::Hex, None) => {
+                Some(from_hex(&self.text).map_err(|why| format!("{what}: {why}"))?)
             }
         })
     }
 
-    /// Why the field stands for no bytes, without making them.
+    /// Validates the field without copying oversized content.
     fn check(&self, what: &str) -> Result<(), String> {
-        if let Some(held) = self.held() {
+        if let Some(held) = self.oversized() {
             return match held.len() {
-                0..=FIELD_BYTES => Ok(()),
+                0..=MAX_FIELD_BYTES => Ok(()),
                 length => Err(format!(
-                    "{what}: {length} bytes, at most {FIELD_BYTES} can be sent from here"
+                    "{what}: {length} bytes, at most {MAX_FIELD_BYTES} can be sent from here"
                 )),
             };
         }
-        if self.encoding == Encoding::Hex {
-            unhex(&self.text).map_err(|why| format!("{what}: {why}"))?;
+        if self.encoding == FieldEncoding::Hex {
+            from_hex(&self.text).map_err(|why| format!("{what}: {why}"))?;
         }
         Ok(())
     }
 
     fn template(&self, what: &str) -> Result<Option<String>, String> {
-        if self.held().is_some() {
+        if self.oversized().is_some() {
             return Err(format!(
                 "{what}: too long for a template; replace it, or send it as one record"
             ));
         }
         match self.encoding {
-            Encoding::Null => Ok(None),
-            Encoding::Text => Ok(Some(self.text.clone())),
-            Encoding::Hex => Err(format!("{what}: a template is text; choose Text or Null")),
+            FieldEncoding::Null => Ok(None),
+            FieldEncoding::Text => Ok(Some(self.text.clone())),
+            FieldEncoding::Hex => Err(format!("{what}: a template is text; choose Text or Null")),
         }
     }
 }
 
-/// Puts texts that were filled in, in the order of [`ProduceForm::templates`], in the place of what was typed.
-pub fn fill_in(record: &mut ProduceOne, filled: Vec<Option<String>>) {
+/// Replaces the record's fields with their expanded templates, given in the order of [`ProduceForm::templates`].
+pub fn apply_expanded_templates(record: &mut ProduceOne, filled: Vec<Option<String>>) {
     let mut filled = filled.into_iter().map(|text| text.map(String::into_bytes));
     let mut next = || filled.next().flatten();
     record.key = next().or(record.key.take());
@@ -242,11 +241,11 @@ pub fn fill_in(record: &mut ProduceOne, filled: Vec<Option<String>>) {
     }
 }
 
-fn unprintable(c: char) -> bool {
+fn is_unprintable(c: char) -> bool {
     c.is_control() && !matches!(c, '\n' | '\t')
 }
 
-fn hex(bytes: &[u8]) -> String {
+fn to_hex(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len() * 3);
     for (index, byte) in bytes.iter().enumerate() {
         if index > 0 {
@@ -257,7 +256,7 @@ fn hex(bytes: &[u8]) -> String {
     text
 }
 
-fn unhex(text: &str) -> Result<Vec<u8>, String> {
+fn from_hex(text: &str) -> Result<Vec<u8>, String> {
     let digits: Vec<u8> = text
         .chars()
         .filter(|c| !c.is_whitespace())
@@ -279,18 +278,18 @@ fn unhex(text: &str) -> Result<Vec<u8>, String> {
 }
 
 impl ProduceForm {
-    /// Takes over a record, to be sent again or changed first.
-    pub fn fill(&mut self, record: ProduceOne) {
-        self.mode = Mode::Once;
+    /// Loads a record into the form, to be edited or sent again.
+    pub fn load_record(&mut self, record: ProduceOne) {
+        self.mode = ProduceMode::Once;
         self.topic = record.topic;
-        self.key = Field::from_bytes(record.key.as_deref());
-        self.value = Field::from_bytes(record.value.as_deref());
+        self.key = BytesField::from_bytes(record.key.as_deref());
+        self.value = BytesField::from_bytes(record.value.as_deref());
         self.headers = record
             .headers
             .iter()
-            .map(|(key, value)| HeaderRow {
-                key: Field::from_bytes(Some(key)),
-                value: Field::from_bytes(value.as_deref()),
+            .map(|(key, value)| HeaderInput {
+                key: BytesField::from_bytes(Some(key)),
+                value: BytesField::from_bytes(value.as_deref()),
             })
             .collect();
         self.timestamp = record
@@ -298,15 +297,15 @@ impl ProduceForm {
             .map_or_else(String::new, |ms| ms.to_string());
     }
 
-    /// What is sent goes in transactions.
-    pub fn in_transactions(&self) -> bool {
-        self.mode == Mode::AtRate && self.transactions.on
+    pub fn is_transactional(&self) -> bool {
+        self.mode == ProduceMode::AtRate && self.transactions.enabled
     }
 
-    /// The settings with the fixed partition put in, the idempotence that transactions need, and the acks that it needs.
+    /// The effective settings: the fixed partition is filled in, transactions imply idempotence, and idempotence
+    /// implies `acks=all`.
     fn settings(&self) -> ProducerSettings {
         let mut settings = self.settings.clone();
-        settings.idempotence |= self.in_transactions();
+        settings.idempotence |= self.is_transactional();
         if settings.idempotence {
             settings.acks = Acks::All;
         }
@@ -407,29 +406,29 @@ impl ProduceForm {
     /// The command the panel's main button sends.
     pub fn command(&self) -> Result<Command, String> {
         match self.mode {
-            Mode::Once => self.record().map(Command::Produce),
-            Mode::AtRate if self.transactions.on => {
+            ProduceMode::Once => self.record().map(Command::Produce),
+            ProduceMode::AtRate if self.transactions.enabled => {
                 let plan = self.transactions.plan(self.plan()?)?;
                 Ok(Command::StartTransactions(Box::new(plan)))
             }
-            Mode::AtRate => self.plan().map(Command::StartProducer),
+            ProduceMode::AtRate => self.plan().map(Command::StartProducer),
         }
     }
 
-    /// Why there is no such command. Cheap however large the record is: asked for once a frame.
+    /// Validates the form. Called every frame, so it is cheap however large the record is.
     pub fn check(&self) -> Result<(), String> {
-        if self.mode == Mode::AtRate {
+        if self.mode == ProduceMode::AtRate {
             return self.command().map(drop);
         }
         self.check_record()
     }
 
-    /// The texts whose placeholders one record has filled in: key, value, then each header's key and value, as a
-    /// producer fills in the same ones. `None` where nothing is to be filled in.
+    /// The texts of a single record whose placeholders are expanded: key, value, then each header's key and value, in
+    /// the order that a producer uses. `None` where there is nothing to expand.
     pub fn templates(&self) -> Vec<Option<&str>> {
         let headers = self.headers.iter().flat_map(|row| [&row.key, &row.value]);
         let texts = [&self.key, &self.value].into_iter().chain(headers);
-        let fills_in = self.mode == Mode::Once && !self.as_typed;
+        let fills_in = self.mode == ProduceMode::Once && !self.literal_placeholders;
         texts
             .map(|field| field.template_text().filter(|_| fills_in))
             .collect()
@@ -442,10 +441,10 @@ impl ProduceForm {
         for row in &self.headers {
             row.key.check("Header key")?;
             row.value.check("Header value")?;
-            // Its field takes no more, and what it cut off would be missed only by the reader.
-            if row.value.held().is_none() && row.value.text.len() >= TYPED_BYTES {
+            // The text field is full, so it may have silently cut off the rest.
+            if row.value.oversized().is_none() && row.value.text.len() >= MAX_EDITABLE_BYTES {
                 return Err(format!(
-                    "Header value: no more than {TYPED_BYTES} bytes can be typed here"
+                    "Header value: no more than {MAX_EDITABLE_BYTES} bytes can be typed here"
                 ));
             }
         }
@@ -487,20 +486,20 @@ mod tests {
             settings: form("").settings,
         };
         let mut again = form("");
-        again.fill(record.clone());
+        again.load_record(record.clone());
         assert_eq!(again.record().unwrap(), record);
     }
 
     #[test]
-    fn a_key_of_which_nothing_is_typed_is_null_unless_it_is_to_be_empty() {
+    fn a_blank_key_is_null_unless_empty_string_is_chosen() {
         let mut form = form("t");
         assert_eq!(form.record().unwrap().key, None);
         assert_eq!(form.plan().unwrap().key, None);
-        form.key.empty_text = true;
+        form.key.blank_is_empty_string = true;
         assert_eq!(form.record().unwrap().key, Some(Vec::new()));
         assert_eq!(form.plan().unwrap().key.as_deref(), Some(""));
         // A record with an empty key is sent again with one.
-        form.fill(ProduceOne {
+        form.load_record(ProduceOne {
             key: Some(Vec::new()),
             ..form.record().unwrap()
         });
@@ -511,12 +510,12 @@ mod tests {
     fn an_empty_value_is_not_a_tombstone() {
         let mut form = form("t");
         assert_eq!(form.record().unwrap().value, Some(Vec::new()));
-        form.value.encoding = Encoding::Null;
+        form.value.encoding = FieldEncoding::Null;
         assert_eq!(form.record().unwrap().value, None);
     }
 
     #[test]
-    fn refusals_name_the_field() {
+    fn errors_name_the_field() {
         let refusal = |change: &dyn Fn(&mut ProduceForm)| {
             let mut form = form("t");
             change(&mut form);
@@ -524,9 +523,9 @@ mod tests {
             assert_eq!(form.command().unwrap_err(), refusal);
             refusal
         };
-        let hex = |text: &str| Field {
-            encoding: Encoding::Hex,
-            ..Field::typed(text)
+        let hex = |text: &str| BytesField {
+            encoding: FieldEncoding::Hex,
+            ..BytesField::from_text(text)
         };
         assert!(refusal(&|form| form.topic.clear()).starts_with("Topic:"));
         assert!(refusal(&|form| form.key = hex("abc")).starts_with("Key: 3 hex digits"));
@@ -534,24 +533,24 @@ mod tests {
         assert!(refusal(&|form| form.timestamp = "noon".into()).starts_with("Timestamp:"));
         assert!(
             refusal(&|form| {
-                form.mode = Mode::AtRate;
+                form.mode = ProduceMode::AtRate;
                 form.rate = f64::NAN;
             })
             .starts_with("Rate:")
         );
         assert!(
             refusal(&|form| {
-                form.mode = Mode::AtRate;
+                form.mode = ProduceMode::AtRate;
                 form.count = "0".into();
             })
             .starts_with("Stop after:")
         );
         assert!(
             refusal(&|form| {
-                form.mode = Mode::AtRate;
-                form.headers = vec![HeaderRow {
-                    value: Field::from_bytes(None),
-                    ..HeaderRow::default()
+                form.mode = ProduceMode::AtRate;
+                form.headers = vec![HeaderInput {
+                    value: BytesField::from_bytes(None),
+                    ..HeaderInput::default()
                 }];
             })
             .starts_with("Header value: null")
@@ -572,9 +571,9 @@ mod tests {
         let mut form = form("t");
         form.settings.idempotence = false;
         form.settings.acks = Acks::Leader;
-        form.transactions.on = true;
+        form.transactions.enabled = true;
         assert!(!form.record().unwrap().settings.idempotence, "one record");
-        form.mode = Mode::AtRate;
+        form.mode = ProduceMode::AtRate;
         let Ok(Command::StartTransactions(plan)) = form.command() else {
             panic!("{:?}", form.command());
         };
@@ -582,12 +581,12 @@ mod tests {
         assert_eq!((settings.idempotence, settings.acks), (true, Acks::All));
         form.transactions.timeout.clear();
         assert!(form.check().unwrap_err().starts_with("Timeout:"));
-        form.transactions.on = false;
+        form.transactions.enabled = false;
         assert!(matches!(form.command(), Ok(Command::StartProducer(_))));
     }
 
     #[test]
-    fn what_is_too_long_to_be_typed_is_sent_unchanged() {
+    fn oversized_content_is_sent_unchanged() {
         let long: Vec<u8> = "x".repeat(860 * 1024).into_bytes();
         let record = ProduceOne {
             topic: "orders".into(),
@@ -596,16 +595,16 @@ mod tests {
             ..ProduceOne::default()
         };
         let mut form = form("");
-        form.fill(record.clone());
+        form.load_record(record.clone());
         assert!(form.value.text.is_empty());
-        assert_eq!(form.value.held(), Some(&long[..]));
+        assert_eq!(form.value.oversized(), Some(&long[..]));
         assert_eq!(form.record().unwrap(), record);
-        form.mode = Mode::AtRate;
+        form.mode = ProduceMode::AtRate;
         assert!(form.check().unwrap_err().starts_with("Value: too long"));
-        form.value.encoding = Encoding::Null;
+        form.value.encoding = FieldEncoding::Null;
         assert_eq!(form.check(), Ok(()));
-        // A little is text or hex that can be changed.
-        assert_eq!(Field::from_bytes(Some(b"x")).held, None);
-        assert_eq!(Field::from_bytes(Some(&[0xff])).held, None);
+        // Short content stays editable, as text or hex.
+        assert_eq!(BytesField::from_bytes(Some(b"x")).oversized, None);
+        assert_eq!(BytesField::from_bytes(Some(&[0xff])).oversized, None);
     }
 }

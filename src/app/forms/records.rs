@@ -1,19 +1,19 @@
 //! The search of the Records tab: what is typed and chosen, the query it becomes, and the query's progress.
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{Browse, BrowseFrom, BrowseQuery, BrowseState};
+use klar_inspect::{BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState};
 use serde::{Deserialize, Serialize};
 
 use crate::format;
 use crate::query::time::parse_time;
 
-/// Matches one request brings before it stops and offers to continue.
-pub const ROWS_AT_A_TIME: usize = 500;
+/// The number of matches after which a search stops and offers to continue.
+pub const SEARCH_PAGE_SIZE: usize = 500;
 
-/// What the Records tab of one topic asks for.
+/// The search options of one topic's Records tab.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct RecordsChoices {
+pub struct RecordSearchOptions {
     pub start: BrowseStart,
     /// As typed, for [`BrowseStart::Offset`].
     pub offset: String,
@@ -26,9 +26,9 @@ pub struct RecordsChoices {
     pub in_headers: bool,
 }
 
-impl Default for RecordsChoices {
+impl Default for RecordSearchOptions {
     fn default() -> Self {
-        RecordsChoices {
+        RecordSearchOptions {
             start: BrowseStart::Newest,
             offset: "0".to_owned(),
             time: "00:00".to_owned(),
@@ -41,7 +41,7 @@ impl Default for RecordsChoices {
 }
 
 /// What is said where an offset cannot be read.
-pub const NO_OFFSET: &str = "An offset is a whole number, such as 1,042.";
+pub const INVALID_OFFSET_HINT: &str = "An offset is a whole number, such as 1,042.";
 
 /// Where reading records begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -55,10 +55,10 @@ pub enum BrowseStart {
     LiveTail,
 }
 
-/// The query for a topic; `Err` says which field cannot be read.
+/// The query for a topic, or an error that names the invalid field.
 pub fn query(
     topic: &str,
-    choices: &RecordsChoices,
+    choices: &RecordSearchOptions,
     filter: &str,
     now_ms: i64,
 ) -> Result<BrowseQuery, &'static str> {
@@ -66,7 +66,9 @@ pub fn query(
         BrowseStart::Newest => BrowseFrom::Newest,
         BrowseStart::Earliest => BrowseFrom::Earliest,
         BrowseStart::LiveTail => BrowseFrom::LiveTail,
-        BrowseStart::Offset => BrowseFrom::Offset(parse_offset(&choices.offset).ok_or(NO_OFFSET)?),
+        BrowseStart::Offset => {
+            BrowseFrom::Offset(parse_offset(&choices.offset).ok_or(INVALID_OFFSET_HINT)?)
+        }
         BrowseStart::Time => BrowseFrom::TimeMs(parse_time(&choices.time, now_ms)?),
     };
     Ok(BrowseQuery {
@@ -77,7 +79,7 @@ pub fn query(
         in_key: choices.in_key,
         in_value: choices.in_value,
         in_headers: choices.in_headers,
-        limit: ROWS_AT_A_TIME,
+        limit: SEARCH_PAGE_SIZE,
     })
 }
 
@@ -92,19 +94,19 @@ pub fn parse_offset(text: &str) -> Option<Offset> {
     (offset >= 0).then_some(Offset(offset))
 }
 
-/// How far a search is: always how much was scanned, never "none" before everything was read.
-pub fn progress(browse: &Browse) -> String {
+/// Describes a search's progress. It always says how much was scanned, and never "none" before everything was read.
+pub fn progress_text(browse: &BrowseSnapshot) -> String {
     let filtered = !browse.query.filter.is_empty();
     let found = if filtered {
         format::counted_as(browse.rows.len() as u64, "match", "matches")
     } else {
-        format::counted(browse.rows.len() as u64, "record")
+        format::pluralize(browse.rows.len() as u64, "record")
     };
     if browse.query.from == BrowseFrom::LiveTail {
-        let heard = format!("{} · {} seen since", found, format::count(browse.scanned));
+        let summary = format!("{} · {} seen since", found, format::count(browse.scanned));
         return match browse.state {
-            BrowseState::Paused => format!("{heard} · paused"),
-            _ => format!("{heard} · listening"),
+            BrowseState::Paused => format!("{summary} · paused"),
+            _ => format!("{summary} · listening"),
         };
     }
     let scanned = format!(
@@ -145,10 +147,10 @@ mod tests {
 
     #[test]
     fn a_query_says_which_field_cannot_be_read() {
-        let mut choices = RecordsChoices {
+        let mut choices = RecordSearchOptions {
             start: BrowseStart::Offset,
             offset: "x".into(),
-            ..RecordsChoices::default()
+            ..RecordSearchOptions::default()
         };
         assert!(query("orders", &choices, "", 0).is_err());
         choices.offset = "7".into();
@@ -162,7 +164,7 @@ mod tests {
 
     #[test]
     fn progress_always_says_how_much_was_scanned() {
-        let browse = |state, filter: &str, from| Browse {
+        let browse = |state, filter: &str, from| BrowseSnapshot {
             query: BrowseQuery {
                 filter: filter.into(),
                 from,
@@ -194,7 +196,7 @@ mod tests {
                 "0 records · 1,204 seen since · paused",
             ),
         ] {
-            assert_eq!(progress(&browse(state, filter, from)), expected);
+            assert_eq!(progress_text(&browse(state, filter, from)), expected);
         }
     }
 }

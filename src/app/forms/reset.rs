@@ -1,18 +1,18 @@
-//! The form that moves a group's offsets: where to, and for which partitions.
+//! The form that resets a group's offsets: to where, and for which partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Offset, Time};
-use klar_inspect::{ClusterSnapshot, Command, GroupSnapshot, Place, ResetRow, ResetTo};
+use klar_inspect::{ClusterSnapshot, Command, GroupSnapshot, NamedPartition, ResetRow, ResetTo};
 
-use super::sent::Sent;
+use super::sent_command::SentCommand;
 use crate::query::groups::partitions;
 use crate::query::time::parse_time;
-use crate::query::undo::{Moved, RESET_MS, Undo};
+use crate::query::undo::{GroupReset, RESET_MS, UndoOffer};
 
-/// Where offsets are to be.
+/// How the new offsets are chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum How {
+pub enum ResetStrategy {
     #[default]
     Earliest,
     Latest,
@@ -24,69 +24,69 @@ pub enum How {
 
 /// The panel's fields.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct ResetForm {
-    /// The group it is about; empty until it was opened.
+pub struct OffsetResetForm {
+    /// The group to reset; empty until the form is opened.
     pub group: String,
-    pub how: How,
+    pub strategy: ResetStrategy,
     pub time: String,
     pub shift: String,
     pub exact: String,
     /// The group whose offsets are copied.
-    pub from: String,
+    pub source_group: String,
     /// `None` is all topics.
     pub topic: Option<String>,
     /// Partitions that are left as they are.
-    pub left_out: BTreeSet<Place>,
-    /// Offsets asked for by time: the moment, the partitions and the command.
-    pub asked: Option<(i64, Vec<Place>, Sent)>,
-    /// What starts klar's own members again that were stopped from here.
-    pub stopped: Vec<Command>,
-    /// The command that moves the offsets, with the group and the rows until its undo is offered.
-    pub sent: Option<(Sent, Option<Moved>)>,
+    pub excluded: BTreeSet<NamedPartition>,
+    /// The lookup of offsets by timestamp: the timestamp, the partitions and the command.
+    pub time_lookup: Option<(i64, Vec<NamedPartition>, SentCommand)>,
+    /// The commands that restart the built-in members that were stopped from this form.
+    pub restart_commands: Vec<Command>,
+    /// The command that resets the offsets, with the group and its rows until undo has been offered.
+    pub sent: Option<(SentCommand, Option<GroupReset>)>,
 }
 
-impl ResetForm {
-    /// The form for a group: what was typed for another one is forgotten.
-    pub fn of(group: &str) -> ResetForm {
-        ResetForm {
+impl OffsetResetForm {
+    /// An empty form for the group.
+    pub fn for_group(group: &str) -> OffsetResetForm {
+        OffsetResetForm {
             group: group.to_owned(),
             time: "00:00".to_owned(),
             shift: "-100".to_owned(),
             exact: "0".to_owned(),
-            ..ResetForm::default()
+            ..OffsetResetForm::default()
         }
     }
 
-    /// The moment that is typed.
+    /// The entered timestamp.
     pub fn time_ms(&self, now: Time) -> Option<i64> {
         parse_time(&self.time, now.as_ms()).ok()
     }
 
-    /// Where offsets go; an error says what is missing.
-    pub fn to(&self, picture: &ClusterSnapshot) -> Result<ResetTo, &'static str> {
-        Ok(match self.how {
-            How::Earliest => ResetTo::Earliest,
-            How::Latest => ResetTo::Latest,
-            How::Time => ResetTo::Time(self.found()),
-            How::Shift => match self.shift.trim().trim_start_matches('+').parse() {
+    /// The reset target, or an error that says what is missing.
+    pub fn target(&self, snapshot: &ClusterSnapshot) -> Result<ResetTo, &'static str> {
+        Ok(match self.strategy {
+            ResetStrategy::Earliest => ResetTo::Earliest,
+            ResetStrategy::Latest => ResetTo::Latest,
+            ResetStrategy::Time => ResetTo::Time(self.looked_up_offsets()),
+            ResetStrategy::Shift => match self.shift.trim().trim_start_matches('+').parse() {
                 Ok(by) => ResetTo::Shift(by),
                 Err(_) => return Err("Type a number of offsets, such as -100."),
             },
-            How::Exact => match self.exact.trim().parse() {
+            ResetStrategy::Exact => match self.exact.trim().parse() {
                 Ok(offset) if offset >= 0 => ResetTo::Exact(Offset(offset)),
                 _ => return Err("Type an offset, such as 1042."),
             },
-            How::Copy => match picture.group(&self.from) {
+            ResetStrategy::Copy => match snapshot.group(&self.source_group) {
                 Some(group) => ResetTo::As(committed(group)),
                 None => return Err("Choose the group to copy from."),
             },
         })
     }
 
-    /// What was found for the moment asked for.
-    fn found(&self) -> BTreeMap<Place, Offset> {
+    /// The offsets that the timestamp lookup returned.
+    fn looked_up_offsets(&self) -> BTreeMap<NamedPartition, Offset> {
         let answer = self
-            .asked
+            .time_lookup
             .as_ref()
             .and_then(|(.., sent)| sent.result.as_ref());
         let done = answer.and_then(|result| result.as_ref().ok());
@@ -97,15 +97,15 @@ impl ResetForm {
         found.iter().map(place).collect()
     }
 
-    /// Every partition that can be chosen, moved unless it is left out.
-    pub fn rows(&self, group: &GroupSnapshot, picture: &ClusterSnapshot) -> Vec<ResetRow> {
-        let to = self.to(picture).ok();
+    /// One row for each selectable partition, with its new offset unless it is excluded.
+    pub fn rows(&self, group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> Vec<ResetRow> {
+        let to = self.target(snapshot).ok();
         let of_topic = |topic: &str| self.topic.as_deref().is_none_or(|only| only == topic);
-        let all = partitions(group, picture).into_iter();
+        let all = partitions(group, snapshot).into_iter();
         all.filter(|lag| of_topic(lag.topic))
             .map(|lag| {
                 let place = (lag.topic.to_owned(), lag.partition);
-                let out = self.left_out.contains(&place);
+                let out = self.excluded.contains(&place);
                 let row = ResetRow::new(place, lag.committed, lag.log_start, lag.end);
                 match &to {
                     Some(to) if !out => row.to(to),
@@ -115,27 +115,27 @@ impl ResetForm {
             .collect()
     }
 
-    /// Takes the outcomes from the picture; the way back once offsets were moved.
-    pub fn see(&mut self, now: Time, picture: &ClusterSnapshot) -> Option<Undo> {
-        if let Some((.., sent)) = &mut self.asked {
-            sent.see(picture);
+    /// Picks up command results from the snapshot. Returns the undo once the offsets have been reset.
+    pub fn observe(&mut self, now: Time, snapshot: &ClusterSnapshot) -> Option<UndoOffer> {
+        if let Some((.., sent)) = &mut self.time_lookup {
+            sent.observe(snapshot);
         }
         let (sent, moved) = self.sent.as_mut()?;
-        sent.see(picture);
+        sent.observe(snapshot);
         let done = sent.result.as_ref()?.as_ref().ok()?;
         let (group, mut rows) = moved.take()?;
         rows.retain(ResetRow::moves);
-        (!rows.is_empty()).then(|| Undo {
-            what: done.sentence.clone(),
-            command: take_back(&group, &rows),
-            until: now.plus_ms(RESET_MS),
-            moved: rows,
+        (!rows.is_empty()).then(|| UndoOffer {
+            description: done.sentence.clone(),
+            command: undo_command(&group, &rows),
+            expires_at: now.plus_ms(RESET_MS),
+            reset_rows: rows,
         })
     }
 }
 
-/// The command that applies rows.
-pub fn apply(group: &str, rows: &[ResetRow]) -> Command {
+/// The command that commits the rows' new offsets.
+pub fn commit_command(group: &str, rows: &[ResetRow]) -> Command {
     let moved = rows.iter().filter(|row| row.moves());
     let offset = |row: &ResetRow| Some((row.topic.clone(), row.partition, row.becomes?));
     Command::CommitOffsets {
@@ -144,9 +144,9 @@ pub fn apply(group: &str, rows: &[ResetRow]) -> Command {
     }
 }
 
-/// The command that takes rows back: the offsets from before. Where nothing was committed before, what is committed
-/// now is forgotten, if that is so for all of them.
-pub fn take_back(group: &str, rows: &[ResetRow]) -> Command {
+/// The command that restores the previous offsets. If none of the rows had a committed offset before, it deletes their
+/// offsets instead.
+pub fn undo_command(group: &str, rows: &[ResetRow]) -> Command {
     let moved = || rows.iter().filter(|row| row.moves());
     let before = |row: &ResetRow| Some((row.topic.clone(), row.partition, row.now?));
     let offsets: Vec<_> = moved().filter_map(before).collect();
@@ -163,7 +163,7 @@ pub fn take_back(group: &str, rows: &[ResetRow]) -> Command {
     }
 }
 
-fn committed(group: &GroupSnapshot) -> BTreeMap<Place, Offset> {
+fn committed(group: &GroupSnapshot) -> BTreeMap<NamedPartition, Offset> {
     let place = |offset: &klar_inspect::GroupOffset| {
         ((offset.topic.clone(), offset.partition), offset.committed)
     };

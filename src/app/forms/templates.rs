@@ -1,36 +1,35 @@
-//! Records to start from: keys and values with placeholders for fake values.
+//! Ready-made record templates: keys and values with placeholders for fake data.
 
-/// One ready-made stream.
-pub struct Template {
+pub struct ProducePreset {
     pub name: &'static str,
     pub key: &'static str,
     pub value: &'static str,
 }
 
 /// The templates offered, simplest first.
-pub const TEMPLATES: &[Template] = &[
-    Template {
+pub const TEMPLATES: &[ProducePreset] = &[
+    ProducePreset {
         name: "Counter",
         key: "key-{int 0 7}",
         value: "{n}",
     },
-    Template {
+    ProducePreset {
         name: "Orders",
         // The key is the article; a second pick in the value would name another one.
         key: "{pick bike-17|lamp-8|pump-4|rack-6|lock-2}",
         value: r#"{"order": {n}, "qty": {int 1 5}, "price": {float 5 900}, "city": "{city}", "at": "{now}"}"#,
     },
-    Template {
+    ProducePreset {
         name: "People",
         key: "{uuid}",
         value: r#"{"name": "{name}", "email": "{email}", "city": "{city}"}"#,
     },
-    Template {
+    ProducePreset {
         name: "Clicks",
         key: "user-{int 1 200}",
         value: r#"{"page": "/{word}/{word}", "ms": {int 3 900}, "at": {now_ms}}"#,
     },
-    Template {
+    ProducePreset {
         name: "Sensor",
         key: "sensor-{int 1 24}",
         value: r#"{"celsius": {float 12 31}, "at": {now_ms}}"#,
@@ -66,7 +65,7 @@ mod tests {
         values.into_iter().map(whole).collect()
     }
 
-    /// A new topic has three partitions: its first stream should be seen in all of them.
+    /// A new topic has three partitions, and a template's records should reach all of them.
     #[test]
     fn a_templates_keys_reach_all_of_three_partitions() {
         for template in TEMPLATES {

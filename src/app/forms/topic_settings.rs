@@ -12,8 +12,7 @@ pub struct TopicSettingsForm {
 }
 
 impl TopicSettingsForm {
-    /// Something was changed.
-    pub fn holds_input(&self) -> bool {
+    pub fn has_input(&self) -> bool {
         !self.changed.is_empty()
     }
 
@@ -22,8 +21,8 @@ impl TopicSettingsForm {
         self.changed.insert(name, value);
     }
 
-    /// The text in a setting's field, and whether the topic would set it.
-    pub fn shown(&self, config: &ConfigValue) -> (String, bool) {
+    /// The text in a config's field, and whether the topic would override the broker's value.
+    pub fn displayed_value(&self, config: &ConfigValue) -> (String, bool) {
         match self.changed.get(config.name) {
             Some(Some(value)) => (value.clone(), true),
             Some(None) => (String::new(), false),
@@ -31,7 +30,7 @@ impl TopicSettingsForm {
         }
     }
 
-    /// What would be another value than the one in force.
+    /// The edits that differ from the current values.
     pub fn changes(&self, topic: &TopicSnapshot) -> Vec<(String, Option<String>)> {
         let change = |config: &ConfigValue| {
             let new = self.changed.get(config.name)?;
@@ -70,7 +69,7 @@ mod tests {
         let mut form = TopicSettingsForm::default();
         form.set("retention.ms", Some("1000".into()));
         form.set("segment.ms", None);
-        assert!(form.holds_input() && form.changes(&topic).is_empty());
+        assert!(form.has_input() && form.changes(&topic).is_empty());
         form.set("retention.ms", None);
         form.set("segment.ms", Some("7".into()));
         let expected = [
@@ -78,6 +77,9 @@ mod tests {
             ("segment.ms".to_owned(), Some("7".to_owned())),
         ];
         assert_eq!(form.changes(&topic), expected);
-        assert_eq!(form.shown(&topic.configs[0]), (String::new(), false));
+        assert_eq!(
+            form.displayed_value(&topic.configs[0]),
+            (String::new(), false)
+        );
     }
 }

@@ -2,13 +2,13 @@
 
 use klar_inspect::{ProducerPlan, TransactionalPlan};
 
-use super::number::number;
+use super::number::parse_number;
 
-/// Milliseconds a transaction may last before it commits or aborts: a day.
-const LASTS_MOST_MS: u64 = 86_400_000;
+/// The longest configurable transaction duration: one day.
+const MAX_DURATION_MS: u64 = 86_400_000;
 
-/// Shares of the transactions that abort, as `one in so many`, in the order they are offered.
-pub const ABORTS: [(u32, &str); 5] = [
+/// The abort ratios on offer, as "one in N" with a label.
+pub const ABORT_RATIOS: [(u32, &str); 5] = [
     (0, "none"),
     (10, "one in 10"),
     (4, "one in 4"),
@@ -18,47 +18,46 @@ pub const ABORTS: [(u32, &str); 5] = [
 
 /// How a transaction ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Ends {
+pub enum TransactionEndMode {
     /// The producer commits or aborts it after some time.
     #[default]
-    ByItself,
-    /// Somebody commits or aborts it, or nobody does.
-    ByHand,
+    Automatic,
+    /// The user commits or aborts it, or leaves it open.
+    Manual,
 }
 
-/// What is typed and chosen about transactions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionsForm {
-    pub on: bool,
-    /// `transactional.id`; empty is the producer's name.
+    pub enabled: bool,
+    /// `transactional.id`; empty uses the producer's name.
     pub id: String,
     /// `transaction.timeout.ms`.
     pub timeout: String,
-    pub ends: Ends,
-    /// Milliseconds each one lasts that ends by itself.
-    pub lasts: String,
-    /// One of so many aborts; 0 is none.
+    pub end_mode: TransactionEndMode,
+    /// The duration of an automatically ended transaction, in milliseconds.
+    pub duration: String,
+    /// One in this many transactions is aborted; 0 aborts none.
     pub aborts_one_in: u32,
 }
 
 impl Default for TransactionsForm {
     fn default() -> Self {
         TransactionsForm {
-            on: false,
+            enabled: false,
             id: String::new(),
             timeout: "60000".to_owned(),
-            ends: Ends::ByItself,
-            lasts: "1000".to_owned(),
+            end_mode: TransactionEndMode::Automatic,
+            duration: "1000".to_owned(),
             aborts_one_in: 0,
         }
     }
 }
 
 impl TransactionsForm {
-    /// What this producer is to send in transactions.
+    /// The transactional plan for this producer.
     ///
     /// # Errors
-    /// The field that is wrong, and why.
+    /// Names the invalid field and the reason.
     pub fn plan(&self, producer: ProducerPlan) -> Result<TransactionalPlan, String> {
         let id = match self.id.trim() {
             "" => producer.name.clone(),
@@ -67,13 +66,13 @@ impl TransactionsForm {
         Ok(TransactionalPlan {
             transactional_id: id,
             timeout_ms: self.timeout_ms()?,
-            ends_after_ms: match self.ends {
-                Ends::ByItself => Some(self.lasts_ms()?),
-                Ends::ByHand => None,
+            ends_after_ms: match self.end_mode {
+                TransactionEndMode::Automatic => Some(self.duration_ms()?),
+                TransactionEndMode::Manual => None,
             },
-            aborts_one_in: match self.ends {
-                Ends::ByItself => self.aborts_one_in,
-                Ends::ByHand => 0,
+            aborts_one_in: match self.end_mode {
+                TransactionEndMode::Automatic => self.aborts_one_in,
+                TransactionEndMode::Manual => 0,
             },
             producer,
         })
@@ -81,19 +80,19 @@ impl TransactionsForm {
 
     fn timeout_ms(&self) -> Result<i32, String> {
         let most = i32::MAX.unsigned_abs().into();
-        let typed = number("Timeout", &self.timeout, 1..=most)?;
+        let typed = parse_number("Timeout", &self.timeout, 1..=most)?;
         Ok(i32::try_from(typed).expect("checked against its largest value"))
     }
 
-    fn lasts_ms(&self) -> Result<u32, String> {
-        let typed = number("Lasts", &self.lasts, 1..=LASTS_MOST_MS)?;
+    fn duration_ms(&self) -> Result<u32, String> {
+        let typed = parse_number("Lasts", &self.duration, 1..=MAX_DURATION_MS)?;
         Ok(u32::try_from(typed).expect("a day has fewer milliseconds"))
     }
 
-    /// The coordinator aborts each transaction before the producer would end it.
+    /// Whether each transaction would time out before the producer ends it.
     pub fn outlasts_timeout(&self) -> bool {
-        let typed = (self.lasts_ms(), self.timeout_ms());
-        self.ends == Ends::ByItself
+        let typed = (self.duration_ms(), self.timeout_ms());
+        self.end_mode == TransactionEndMode::Automatic
             && matches!(typed, (Ok(lasts), Ok(timeout)) if i64::from(lasts) >= i64::from(timeout))
     }
 }
@@ -116,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_ends_by_hand_neither_ends_nor_aborts_by_itself() {
+    fn a_manual_transaction_is_never_ended_automatically() {
         let mut form = TransactionsForm {
             aborts_one_in: 4,
             ..TransactionsForm::default()
@@ -124,7 +123,7 @@ mod tests {
         let plan = form.plan(producer()).unwrap();
         assert_eq!(plan.transactional_id, "shop");
         assert_eq!((plan.ends_after_ms, plan.aborts_one_in), (Some(1_000), 4));
-        form.ends = Ends::ByHand;
+        form.end_mode = TransactionEndMode::Manual;
         form.id = " shop-3 ".into();
         let plan = form.plan(producer()).unwrap();
         assert_eq!(plan.transactional_id, "shop-3");
@@ -132,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_name_the_field() {
+    fn errors_name_the_field() {
         let refusal = |change: &dyn Fn(&mut TransactionsForm)| {
             let mut form = TransactionsForm::default();
             change(&mut form);
@@ -140,16 +139,16 @@ mod tests {
         };
         assert!(refusal(&|form| form.timeout = "0".into()).starts_with("Timeout:"));
         assert!(refusal(&|form| form.timeout = "3000000000".into()).starts_with("Timeout:"));
-        assert!(refusal(&|form| form.lasts = "a while".into()).starts_with("Lasts:"));
+        assert!(refusal(&|form| form.duration = "a while".into()).starts_with("Lasts:"));
     }
 
     #[test]
-    fn it_is_known_when_the_coordinator_comes_first() {
+    fn a_duration_beyond_the_timeout_is_detected() {
         let mut form = TransactionsForm::default();
         assert!(!form.outlasts_timeout());
-        form.lasts = "60000".into();
+        form.duration = "60000".into();
         assert!(form.outlasts_timeout());
-        form.ends = Ends::ByHand;
+        form.end_mode = TransactionEndMode::Manual;
         assert!(!form.outlasts_timeout());
     }
 }

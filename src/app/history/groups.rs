@@ -1,7 +1,7 @@
-//! What the window remembers of consumer groups: each partition's progress and owner, and when the group rebalanced.
+//! The history of consumer groups: each partition's progress and owner, and when the group rebalanced.
 //!
-//! Everything is bounded. The cost of looking at a group grows with its partitions, so each frame looks at a few groups and
-//! the next frame continues. When a series grows too long, its older half loses every second sample.
+//! Everything is bounded. The cost of sampling a group grows with its partitions, so each frame samples a few groups
+//! and the next frame continues. When a series grows too long, its older half loses every second sample.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -9,60 +9,56 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use klar_base::ids::{PartitionIndex, Time};
 use klar_inspect::{ClusterSnapshot, EventKind, GroupSnapshot};
 
-use crate::query::groups::{Reads, each_committed};
+use crate::query::groups::{CommittedPartition, for_each_committed};
 use crate::query::reported;
 
-/// Microseconds between two samples of a group.
-const SAMPLE_EVERY_US: u64 = 1_000_000;
-/// Partitions looked at in one frame, unless one group has more.
-const LOOKED_AT: usize = 600;
-/// Samples kept of all series together.
-const SAMPLES_KEPT: usize = 400_000;
-/// Samples one series keeps at most and, however many series there are, at least.
-const SERIES_RANGE: (usize, usize) = (32, 900);
-/// Groups remembered.
-const GROUPS_KEPT: usize = 2_000;
-/// Rebalances remembered of one group.
-const REBALANCES_KEPT: usize = 200;
-/// Changes of owner remembered of one partition.
-const OWNERS_KEPT: usize = 64;
-/// A commit comes every 5 s with most clients: rates are measured over two of them, microseconds.
-const RATE_OVER_US: u64 = 10_000_000;
-/// What lag is compared with to say where it goes, microseconds.
-const TREND_OVER_US: u64 = 30_000_000;
-/// Lag that changes by less goes nowhere: records, and one part in so many.
-const STEADY: (i64, i64) = (10, 10);
+/// The interval between two samples of a group.
+const SAMPLE_INTERVAL_US: u64 = 1_000_000;
+/// The number of partitions sampled per frame, unless a single group has more.
+const PARTITIONS_PER_FRAME: usize = 600;
+/// The sample budget shared by all series.
+const MAX_TOTAL_SAMPLES: usize = 400_000;
+/// The lower and upper bound on one series' share of that budget.
+const SERIES_LEN_RANGE: (usize, usize) = (32, 900);
+const MAX_GROUPS: usize = 2_000;
+const MAX_REBALANCES_PER_GROUP: usize = 200;
+const MAX_OWNERS_PER_PARTITION: usize = 64;
+/// Most clients commit every 5 s, so rates are measured over two commits.
+const RATE_WINDOW_US: u64 = 10_000_000;
+/// The window over which the lag trend is computed.
+const TREND_WINDOW_US: u64 = 30_000_000;
+/// Lag counts as steady if it changes by less than this many records, or by less than one part in this many.
+const STEADY_LAG_THRESHOLD: (i64, i64) = (10, 10);
 
-/// How far a partition's reader was at a moment; of a group the sums over its partitions.
+/// A partition's committed offset, end offset and lag at one moment, or their sums over a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Sample {
+pub struct LagSample {
     pub time: Time,
     pub committed: i64,
     pub end: i64,
     pub lag: i64,
 }
 
-/// Where lag goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Trend {
+pub enum LagTrend {
     Rising,
     Steady,
     Falling,
 }
 
-/// From a moment on, until the next one, a partition belonged to this member, or to nobody.
+/// The member, if any, that owned a partition from `since` until the next entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Owned {
+pub struct OwnershipSpan {
     pub since: Time,
     pub member: Option<String>,
 }
 
 /// One rebalance, as its coordinator reported it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rebalance {
-    pub began: Time,
-    /// `None` while it goes on.
-    pub ended: Option<Time>,
+pub struct RebalanceRecord {
+    pub started_at: Time,
+    /// `None` while the rebalance is in progress.
+    pub ended_at: Option<Time>,
     pub generation: i32,
     pub members: u32,
     /// Why it began.
@@ -71,17 +67,17 @@ pub struct Rebalance {
 
 /// Samples by time, oldest first.
 #[derive(Debug, Default)]
-struct Series(VecDeque<Sample>);
+struct LagSeries(VecDeque<LagSample>);
 
-impl Series {
-    fn until(&self, time: Time) -> Series {
+impl LagSeries {
+    fn as_of(&self, time: Time) -> LagSeries {
         let samples = self.0.iter().filter(|sample| sample.time <= time);
-        Series(samples.copied().collect())
+        LagSeries(samples.copied().collect())
     }
 
-    fn push(&mut self, sample: Sample, most: usize) {
+    fn push(&mut self, sample: LagSample, max_len: usize) {
         self.0.push_back(sample);
-        if self.0.len() <= most {
+        if self.0.len() <= max_len {
             return;
         }
         let (half, mut at) = (self.0.len() / 2, 0);
@@ -91,168 +87,181 @@ impl Series {
         });
     }
 
-    /// The oldest sample no older than so many microseconds before the newest.
-    fn since(&self, us: u64) -> Option<(&Sample, &Sample)> {
+    /// The oldest and the newest sample within the last `us` microseconds of the series.
+    fn window(&self, us: u64) -> Option<(&LagSample, &LagSample)> {
         let newest = self.0.back()?;
-        let near = |sample: &&Sample| newest.time.since_us(sample.time) <= us;
+        let near = |sample: &&LagSample| newest.time.since_us(sample.time) <= us;
         let oldest = self.0.iter().rev().take_while(near).last()?;
         Some((oldest, newest))
     }
 
-    fn trend(&self) -> Option<Trend> {
-        let (was, is) = self.since(TREND_OVER_US)?;
-        let moved = is.lag - was.lag;
-        let (records, part) = STEADY;
+    fn trend(&self) -> Option<LagTrend> {
+        let (previous, is) = self.window(TREND_WINDOW_US)?;
+        let moved = is.lag - previous.lag;
+        let (records, part) = STEADY_LAG_THRESHOLD;
         Some(match moved {
-            moved if moved.abs() < records.max(was.lag / part) => Trend::Steady,
-            moved if moved > 0 => Trend::Rising,
-            _ => Trend::Falling,
+            moved if moved.abs() < records.max(previous.lag / part) => LagTrend::Steady,
+            moved if moved > 0 => LagTrend::Rising,
+            _ => LagTrend::Falling,
         })
     }
 }
 
-/// What is remembered of one group.
+/// The history of one group.
 #[derive(Debug, Default)]
-struct Kept {
-    looked: Option<Time>,
-    total: Series,
-    partitions: BTreeMap<String, BTreeMap<PartitionIndex, Series>>,
-    owners: BTreeMap<String, BTreeMap<PartitionIndex, VecDeque<Owned>>>,
-    /// Of who owned what when owners were looked at last.
-    owned: u64,
-    rebalances: VecDeque<Rebalance>,
+struct TrackedGroup {
+    last_sampled_at: Option<Time>,
+    total: LagSeries,
+    partitions: BTreeMap<String, BTreeMap<PartitionIndex, LagSeries>>,
+    owners: BTreeMap<String, BTreeMap<PartitionIndex, VecDeque<OwnershipSpan>>>,
+    /// The hash of the assignment when `owners` was last updated.
+    assignment_hash: u64,
+    rebalances: VecDeque<RebalanceRecord>,
 }
 
-/// What is remembered of all groups.
+/// The history of all groups.
 #[derive(Debug, Default)]
-pub struct GroupHistory {
+pub struct GroupLagHistory {
     /// The remote groups in view; `None` for the past, where it is not known.
     pub(super) in_view: Option<Vec<String>>,
-    kept: BTreeMap<String, Kept>,
-    /// Partitions with a series.
-    series: usize,
-    /// The group that is looked at next.
-    next: usize,
-    /// The newest event that was taken in.
-    told: u64,
+    groups: BTreeMap<String, TrackedGroup>,
+    /// The number of partitions that have a series.
+    series_count: usize,
+    /// The index of the group that is sampled next.
+    next_group: usize,
+    /// The number of the newest processed event.
+    last_event_number: u64,
 }
 
-impl GroupHistory {
-    /// Takes note of a picture. Call once a frame.
-    pub fn see(&mut self, now: Time, picture: &ClusterSnapshot) {
-        self.take_rebalances(picture);
-        let count = picture.groups.len();
-        self.next = if self.next < count { self.next } else { 0 };
-        let mut looked_at = 0;
+impl GroupLagHistory {
+    /// Records a snapshot. Call once per frame.
+    pub fn observe(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        self.record_rebalances(snapshot);
+        let count = snapshot.groups.len();
+        self.next_group = if self.next_group < count {
+            self.next_group
+        } else {
+            0
+        };
+        let mut sampled_partitions = 0;
         for _ in 0..count {
-            let group = &picture.groups[self.next];
-            if looked_at > 0 && looked_at + group.offsets.len() > LOOKED_AT {
+            let group = &snapshot.groups[self.next_group];
+            if sampled_partitions > 0
+                && sampled_partitions + group.offsets.len() > PARTITIONS_PER_FRAME
+            {
                 return;
             }
-            if self.look(now, picture, group) {
-                looked_at += group.offsets.len().max(1);
+            if self.sample_if_due(now, snapshot, group) {
+                sampled_partitions += group.offsets.len().max(1);
             }
-            self.next = (self.next + 1) % count;
+            self.next_group = (self.next_group + 1) % count;
         }
-        let is_there = |name: &String| picture.group(name).is_some();
-        if self.kept.len() > count {
-            self.kept.retain(|name, _| is_there(name));
+        let is_there = |name: &String| snapshot.group(name).is_some();
+        if self.groups.len() > count {
+            self.groups.retain(|name, _| is_there(name));
         }
     }
 
     /// Takes a sample of a group if it is due.
-    fn look(&mut self, now: Time, picture: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
-        if !self.is_polled(picture, group) {
+    fn sample_if_due(
+        &mut self,
+        now: Time,
+        snapshot: &ClusterSnapshot,
+        group: &GroupSnapshot,
+    ) -> bool {
+        if !self.is_polled(snapshot, group) {
             return false;
         }
-        if !self.kept.contains_key(&group.group) && self.kept.len() >= GROUPS_KEPT {
+        if !self.groups.contains_key(&group.group) && self.groups.len() >= MAX_GROUPS {
             return false;
         }
-        let kept = self.kept.entry(group.group.clone()).or_default();
+        let kept = self.groups.entry(group.group.clone()).or_default();
         if kept
-            .looked
-            .is_some_and(|last| now.since_us(last) < SAMPLE_EVERY_US)
+            .last_sampled_at
+            .is_some_and(|last| now.since_us(last) < SAMPLE_INTERVAL_US)
         {
             return false;
         }
-        kept.looked = Some(now);
-        let (least, most) = SERIES_RANGE;
-        let limit = (SAMPLES_KEPT / self.series.max(1)).clamp(least, most);
-        let mut sum = Sample {
+        kept.last_sampled_at = Some(now);
+        let (min_len, max_len) = SERIES_LEN_RANGE;
+        let limit = (MAX_TOTAL_SAMPLES / self.series_count.max(1)).clamp(min_len, max_len);
+        let mut sum = LagSample {
             time: now,
             committed: 0,
             end: 0,
             lag: 0,
         };
-        each_committed(group, picture, |reads: Reads<'_>| {
-            let sample = Sample {
+        for_each_committed(group, snapshot, |progress: CommittedPartition<'_>| {
+            let sample = LagSample {
                 time: now,
-                committed: reads.committed.0,
-                end: reads.end.0,
-                lag: reads.lag(),
+                committed: progress.committed.0,
+                end: progress.end.0,
+                lag: progress.lag(),
             };
             sum.committed += sample.committed;
             sum.end += sample.end;
             sum.lag += sample.lag;
-            if !kept.partitions.contains_key(reads.topic) {
-                let topic = reads.topic.to_owned();
+            if !kept.partitions.contains_key(progress.topic) {
+                let topic = progress.topic.to_owned();
                 kept.partitions.insert(topic, BTreeMap::new());
             }
-            if let Some(topic) = kept.partitions.get_mut(reads.topic) {
-                let series = topic.entry(reads.partition).or_insert_with(|| {
-                    self.series += 1;
-                    Series::default()
+            if let Some(topic) = kept.partitions.get_mut(progress.topic) {
+                let series = topic.entry(progress.partition).or_insert_with(|| {
+                    self.series_count += 1;
+                    LagSeries::default()
                 });
                 series.push(sample, limit);
             }
         });
-        if reported::has_lag(picture, group) {
+        if reported::has_lag(snapshot, group) {
             kept.total.push(sum, limit);
         }
-        let owned = owned(group);
-        if kept.owned != owned {
-            kept.owned = owned;
-            kept.take_owners(now, group);
+        let owned = assignment_hash(group);
+        if kept.assignment_hash != owned {
+            kept.assignment_hash = owned;
+            kept.record_owners(now, group);
         }
         true
     }
 
-    /// Whether the picture has fresh offsets of a group.
-    fn is_polled(&self, picture: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
+    /// Whether the snapshot has fresh offsets for the group.
+    fn is_polled(&self, snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
         let is_in_view = || {
             self.in_view
                 .as_ref()
                 .is_none_or(|names| names.contains(&group.group))
         };
-        picture.remote.is_none()
-            || reported::is_current(picture)
-                && reported::is_described(picture, group)
+        snapshot.remote.is_none()
+            || reported::is_current(snapshot)
+                && reported::is_described(snapshot, group)
                 && is_in_view()
     }
 
-    /// What was remembered at a moment at which the newest event had this number.
-    pub fn until(&self, time: Time, event: u64) -> GroupHistory {
-        let kept = self.kept.iter();
-        let kept = kept.map(|(name, kept)| (name.clone(), kept.until(time)));
-        GroupHistory {
-            kept: kept.collect(),
-            series: self.series,
+    /// The history as it was at `time`, when the newest event had the number `event`.
+    pub fn as_of(&self, time: Time, event: u64) -> GroupLagHistory {
+        let kept = self.groups.iter();
+        let kept = kept.map(|(name, kept)| (name.clone(), kept.as_of(time)));
+        GroupLagHistory {
+            groups: kept.collect(),
+            series_count: self.series_count,
             in_view: None,
-            next: 0,
-            told: event,
+            next_group: 0,
+            last_event_number: event,
         }
     }
 
-    /// Takes in the events about groups.
-    fn take_rebalances(&mut self, picture: &ClusterSnapshot) {
-        let newest = picture.event_number;
-        if newest < self.told {
-            // Another cluster's numbers.
-            self.told = 0;
+    /// Derives rebalances from the new group events.
+    fn record_rebalances(&mut self, snapshot: &ClusterSnapshot) {
+        let newest = snapshot.event_number;
+        if newest < self.last_event_number {
+            // The event numbers restarted, so this is another cluster.
+            self.last_event_number = 0;
         }
-        let new = picture.events.iter().rev();
-        let new: Vec<_> = new.take_while(|event| event.number > self.told).collect();
-        self.told = newest;
+        let new = snapshot.events.iter().rev();
+        let new: Vec<_> = new
+            .take_while(|event| event.number > self.last_event_number)
+            .collect();
+        self.last_event_number = newest;
         for event in new.into_iter().rev() {
             let EventKind::GroupChanged {
                 group,
@@ -265,18 +274,18 @@ impl GroupHistory {
             else {
                 continue;
             };
-            if !self.kept.contains_key(group) && self.kept.len() >= GROUPS_KEPT {
+            if !self.groups.contains_key(group) && self.groups.len() >= MAX_GROUPS {
                 continue;
             }
-            let kept = self.kept.entry(group.clone()).or_default();
-            let change = Rebalance {
-                began: event.time,
-                ended: settles(to).then_some(event.time),
+            let kept = self.groups.entry(group.clone()).or_default();
+            let change = RebalanceRecord {
+                started_at: event.time,
+                ended_at: is_settled(to).then_some(event.time),
                 generation: *generation,
                 members: *members,
                 cause: cause.clone(),
             };
-            kept.change(change, settles(from));
+            kept.record_state_change(change, is_settled(from));
         }
     }
 
@@ -286,38 +295,43 @@ impl GroupHistory {
         group: &str,
         topic: &str,
         partition: PartitionIndex,
-    ) -> impl DoubleEndedIterator<Item = &Sample> {
+    ) -> impl DoubleEndedIterator<Item = &LagSample> {
         let series = self.series_of(group, topic, partition);
         series.into_iter().flat_map(|series| series.0.iter())
     }
 
     /// Sums over a group's partitions, oldest first.
-    pub fn totals(&self, group: &str) -> impl DoubleEndedIterator<Item = &Sample> {
-        let kept = self.kept.get(group).into_iter();
+    pub fn totals(&self, group: &str) -> impl DoubleEndedIterator<Item = &LagSample> {
+        let kept = self.groups.get(group).into_iter();
         kept.flat_map(|kept| kept.total.0.iter())
     }
 
-    /// Where a group's lag goes.
-    pub fn trend(&self, group: &str) -> Option<Trend> {
-        self.kept.get(group)?.total.trend()
+    /// The trend of a group's total lag.
+    pub fn trend(&self, group: &str) -> Option<LagTrend> {
+        self.groups.get(group)?.total.trend()
     }
 
-    /// Where one partition's lag goes.
-    pub fn trend_of(&self, group: &str, topic: &str, partition: PartitionIndex) -> Option<Trend> {
+    /// The trend of one partition's lag.
+    pub fn partition_trend(
+        &self,
+        group: &str,
+        topic: &str,
+        partition: PartitionIndex,
+    ) -> Option<LagTrend> {
         self.series_of(group, topic, partition)?.trend()
     }
 
-    /// How many offsets a second the committed one moved forward; `None` before two samples.
+    /// How fast the committed offset advances, in offsets per second; `None` before two samples.
     pub fn rate(&self, group: &str, topic: &str, partition: PartitionIndex) -> Option<f64> {
         let series = self.series_of(group, topic, partition)?;
-        let (was, is) = series.since(RATE_OVER_US)?;
-        let us = is.time.since_us(was.time);
-        (us > 0).then(|| (is.committed - was.committed).max(0) as f64 * 1e6 / us as f64)
+        let (previous, is) = series.window(RATE_WINDOW_US)?;
+        let us = is.time.since_us(previous.time);
+        (us > 0).then(|| (is.committed - previous.committed).max(0) as f64 * 1e6 / us as f64)
     }
 
-    /// About how long ago what a reader reads next was written, seconds. From when the log end passed that offset, as
-    /// far back as there are samples; before that from how fast the log grows.
-    pub fn behind_s(
+    /// Estimates the lag in seconds: how long ago the next record to consume was written. Uses the time at which the
+    /// log end passed that offset if the samples reach back that far, and the log's growth rate otherwise.
+    pub fn time_lag_s(
         &self,
         now: Time,
         group: &str,
@@ -329,7 +343,7 @@ impl GroupHistory {
         if newest.lag == 0 {
             return Some(0.0);
         }
-        // What is read next: below the log start nothing is left to read.
+        // The next offset to consume, derived from the lag because nothing below the log start can be read.
         let next = newest.end - newest.lag;
         let older = series.0.iter().rev().find(|sample| sample.end <= next);
         if let Some(older) = older {
@@ -345,12 +359,12 @@ impl GroupHistory {
         (grown > 0.0).then(|| newest.lag as f64 * us / grown / 1e6)
     }
 
-    /// Who owned each partition of a group when, by topic and partition.
+    /// The ownership history of each of a group's partitions, ordered by topic and partition.
     pub fn owners(
         &self,
         group: &str,
-    ) -> impl Iterator<Item = (&str, PartitionIndex, &VecDeque<Owned>)> {
-        let kept = self.kept.get(group).into_iter();
+    ) -> impl Iterator<Item = (&str, PartitionIndex, &VecDeque<OwnershipSpan>)> {
+        let kept = self.groups.get(group).into_iter();
         let topics = kept.flat_map(|kept| &kept.owners);
         topics.flat_map(|(topic, partitions)| {
             let each = partitions.iter();
@@ -359,37 +373,38 @@ impl GroupHistory {
     }
 
     /// Rebalances of a group, oldest first.
-    pub fn rebalances(&self, group: &str) -> impl DoubleEndedIterator<Item = &Rebalance> {
-        let kept = self.kept.get(group).into_iter();
+    pub fn rebalances(&self, group: &str) -> impl DoubleEndedIterator<Item = &RebalanceRecord> {
+        let kept = self.groups.get(group).into_iter();
         kept.flat_map(|kept| kept.rebalances.iter())
     }
 
-    fn series_of(&self, group: &str, topic: &str, partition: PartitionIndex) -> Option<&Series> {
-        let kept = self.kept.get(group)?;
+    fn series_of(&self, group: &str, topic: &str, partition: PartitionIndex) -> Option<&LagSeries> {
+        let kept = self.groups.get(group)?;
         kept.partitions.get(topic)?.get(&partition)
     }
 }
 
-impl Kept {
-    fn until(&self, time: Time) -> Kept {
-        let rebalances = self.rebalances.iter().filter(|one| one.began <= time);
-        let rebalances = rebalances.map(|one| Rebalance {
-            ended: one.ended.filter(|ended| *ended <= time),
+impl TrackedGroup {
+    fn as_of(&self, time: Time) -> TrackedGroup {
+        let rebalances = self.rebalances.iter().filter(|one| one.started_at <= time);
+        let rebalances = rebalances.map(|one| RebalanceRecord {
+            ended_at: one.ended_at.filter(|ended| *ended <= time),
             ..one.clone()
         });
-        let owned =
-            |all: &VecDeque<Owned>| all.iter().filter(|o| o.since <= time).cloned().collect();
-        Kept {
-            looked: None,
-            total: self.total.until(time),
-            partitions: each_partition(&self.partitions, |series| series.until(time)),
-            owners: each_partition(&self.owners, owned),
-            owned: 0,
+        let owned = |all: &VecDeque<OwnershipSpan>| {
+            all.iter().filter(|o| o.since <= time).cloned().collect()
+        };
+        TrackedGroup {
+            last_sampled_at: None,
+            total: self.total.as_of(time),
+            partitions: map_partitions(&self.partitions, |series| series.as_of(time)),
+            owners: map_partitions(&self.owners, owned),
+            assignment_hash: 0,
             rebalances: rebalances.collect(),
         }
     }
 
-    fn take_owners(&mut self, now: Time, group: &GroupSnapshot) {
+    fn record_owners(&mut self, now: Time, group: &GroupSnapshot) {
         let mut owners: BTreeMap<&str, BTreeMap<PartitionIndex, &str>> = BTreeMap::new();
         for member in &group.members {
             for assigned in member.owned() {
@@ -401,15 +416,15 @@ impl Kept {
             for (index, owned) in partitions {
                 let owned_now = owners.get_mut(topic.as_str());
                 let owner = owned_now.and_then(|topic| topic.remove(index));
-                let was = owned.back().and_then(|last| last.member.as_deref());
-                if was == owner {
+                let previous = owned.back().and_then(|last| last.member.as_deref());
+                if previous == owner {
                     continue;
                 }
-                owned.push_back(Owned {
+                owned.push_back(OwnershipSpan {
                     since: now,
                     member: owner.map(str::to_owned),
                 });
-                if owned.len() > OWNERS_KEPT {
+                if owned.len() > MAX_OWNERS_PER_PARTITION {
                     owned.pop_front();
                 }
             }
@@ -417,7 +432,7 @@ impl Kept {
         for (topic, new) in owners {
             let partitions = self.owners.entry(topic.to_owned()).or_default();
             for (index, member) in new {
-                let first = Owned {
+                let first = OwnershipSpan {
                     since: now,
                     member: Some(member.to_owned()),
                 };
@@ -426,26 +441,26 @@ impl Kept {
         }
     }
 
-    /// A change of state: it begins a rebalance, goes on with it or ends it.
-    fn change(&mut self, change: Rebalance, was_settled: bool) {
+    /// Records a change of the group's state, which starts, continues or completes a rebalance.
+    fn record_state_change(&mut self, change: RebalanceRecord, was_settled: bool) {
         match self.rebalances.back_mut() {
-            Some(last) if last.ended.is_none() => {
-                last.ended = change.ended;
+            Some(last) if last.ended_at.is_none() => {
+                last.ended_at = change.ended_at;
                 last.generation = change.generation;
                 last.members = change.members;
             }
-            _ if was_settled || change.ended.is_none() => self.rebalances.push_back(change),
-            // It began before the oldest event.
+            _ if was_settled || change.ended_at.is_none() => self.rebalances.push_back(change),
+            // The rebalance started before the oldest known event.
             _ => {}
         }
-        if self.rebalances.len() > REBALANCES_KEPT {
+        if self.rebalances.len() > MAX_REBALANCES_PER_GROUP {
             self.rebalances.pop_front();
         }
     }
 }
 
-/// The same for each partition of each topic.
-fn each_partition<T>(
+/// Applies `make` to the value of every partition of every topic.
+fn map_partitions<T>(
     topics: &BTreeMap<String, BTreeMap<PartitionIndex, T>>,
     make: impl Fn(&T) -> T,
 ) -> BTreeMap<String, BTreeMap<PartitionIndex, T>> {
@@ -456,13 +471,13 @@ fn each_partition<T>(
     topics.collect()
 }
 
-/// A group in this state does not rebalance.
-fn settles(state: &str) -> bool {
+/// Whether a group in this state is not rebalancing.
+fn is_settled(state: &str) -> bool {
     matches!(state, "Stable" | "Empty" | "Dead" | "")
 }
 
-/// A number that changes with who owns what.
-fn owned(group: &GroupSnapshot) -> u64 {
+/// A hash of the group's partition assignment.
+fn assignment_hash(group: &GroupSnapshot) -> u64 {
     let mut hasher = DefaultHasher::new();
     for member in &group.members {
         member.id.hash(&mut hasher);

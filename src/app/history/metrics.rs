@@ -1,49 +1,49 @@
-//! The cluster's health before the last fault and now; without a fault, a minute ago and now.
+//! Compares the cluster's health before the last fault with now; without a fault, a minute ago with now.
 //!
-//! Partitions and brokers are counted in pictures, everything that happens is counted in events, both without internal
-//! topics. What happened since the fault is compared with an equally long time before it.
+//! Partitions and brokers are counted from snapshots and occurrences from events, both without internal topics. The
+//! time since the fault is compared with an equally long period before it.
 
 use klar_base::ids::Time;
-use klar_inspect::failover::{Failover, Stage};
-use klar_inspect::{ClusterSnapshot, EVENTS_KEPT, Event, EventKind};
+use klar_inspect::failover::{Failover, FailoverStage};
+use klar_inspect::{ClusterEvent, ClusterSnapshot, EVENTS_KEPT, EventKind};
 
-use super::{Health, History};
+use super::{HealthCounts, MetricsHistory};
 use crate::format;
-use crate::query::internal;
+use crate::query::internal_topics;
 
-/// A fault counts as the last one for this long, microseconds.
-const FAULT_COUNTS_US: u64 = 10 * 60 * 1_000_000;
-/// Without a fault: the time looked back, microseconds.
+/// How long a fault stays the reference point.
+const MAX_FAULT_AGE_US: u64 = 10 * 60 * 1_000_000;
+/// How far back the reference point lies if there is no recent fault.
 const LOOK_BACK_US: i64 = 60 * 1_000_000;
 
-/// What a number says of the cluster's health while it is not 0.
+/// What a non-zero value says about the cluster's health.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Sign {
-    /// It happens in health, too.
+pub enum MetricSeverity {
+    /// This also happens in a healthy cluster.
     Neutral,
     Warning,
     Bad,
 }
 
-/// One number, and what it was.
+/// One metric with its current and its earlier value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Metric {
+pub struct HealthMetric {
     pub name: &'static str,
     /// What is counted, as a sentence.
-    pub about: &'static str,
-    /// `None` where nobody looked then.
-    pub was: Option<u64>,
+    pub description: &'static str,
+    /// `None` if the earlier value is unknown.
+    pub before: Option<u64>,
     pub now: u64,
-    pub sign: Sign,
+    pub severity: MetricSeverity,
     /// How long it took, where that was measured.
     pub took_us: Option<u64>,
 }
 
-impl Metric {
+impl HealthMetric {
     /// `0 → 2`; one number where nothing changed.
-    pub fn words(&self) -> String {
+    pub fn label(&self) -> String {
         let now = format::count(self.now);
-        let changed = match self.was {
+        let changed = match self.before {
             Some(was) if was != self.now => format!("{} → {now}", format::count(was)),
             _ => now,
         };
@@ -54,74 +54,74 @@ impl Metric {
     }
 }
 
-/// All of them.
+/// All health metrics and the period they cover.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Metrics {
+pub struct HealthReport {
     /// `since broker 2 was killed`, `in the last minute`.
     pub since: String,
-    pub all: Vec<Metric>,
+    pub all: Vec<HealthMetric>,
 }
 
-impl Metrics {
-    pub fn of(picture: &ClusterSnapshot, history: &History, now: Time) -> Metrics {
-        let (start, since) = reference(picture, now);
-        let compared = Compared {
-            picture,
+impl HealthReport {
+    pub fn new(snapshot: &ClusterSnapshot, history: &MetricsHistory, now: Time) -> HealthReport {
+        let (start, since) = reference_point(snapshot, now);
+        let compared = PeriodComparison {
+            snapshot,
             history,
             before: Time(start.0 - (now.0 - start.0)),
             start,
             now,
         };
-        Metrics {
+        HealthReport {
             since,
             all: compared.all(),
         }
     }
 }
 
-/// A moment and what followed, beside as long a time before it.
-struct Compared<'a> {
-    picture: &'a ClusterSnapshot,
-    history: &'a History,
+/// Compares the period from `start` to `now` with the equally long period before it.
+struct PeriodComparison<'a> {
+    snapshot: &'a ClusterSnapshot,
+    history: &'a MetricsHistory,
     before: Time,
     start: Time,
     now: Time,
 }
 
-impl Compared<'_> {
-    fn all(&self) -> Vec<Metric> {
+impl PeriodComparison<'_> {
+    fn all(&self) -> Vec<HealthMetric> {
         vec![
             self.gauge(
                 "Under-replicated",
                 "Partitions with fewer replicas in sync than they are to have, without those of internal topics",
-                Sign::Warning,
+                MetricSeverity::Warning,
                 |health| health.under_replicated,
             ),
             self.gauge(
                 "Offline",
                 "Partitions without a leader, which take and serve nothing; internal topics are not counted",
-                Sign::Bad,
+                MetricSeverity::Bad,
                 |health| health.offline,
             ),
             self.gauge(
                 "Fenced",
                 "Brokers the controller lets lead nothing and be in no ISR",
-                Sign::Warning,
+                MetricSeverity::Warning,
                 |health| health.fenced,
             ),
-            self.happened(
+            self.event_count(
                 "ISR shrinks",
                 "Changes that left fewer replicas in sync",
-                shrinks,
+                is_isr_shrink,
             ),
-            self.happened(
+            self.event_count(
                 "ISR expands",
                 "Changes that left more replicas in sync",
-                expands,
+                is_isr_expand,
             ),
-            Metric {
-                took_us: election_us(self.picture, self.start),
-                ..self.happened("Elections", "Changes of a partition's leader", |kind| {
+            HealthMetric {
+                took_us: election_us(self.snapshot, self.start),
+                ..self.event_count("Elections", "Changes of a partition's leader", |kind| {
                     matches!(kind, EventKind::LeaderElected { .. })
                 })
             },
@@ -129,92 +129,95 @@ impl Compared<'_> {
         ]
     }
 
-    /// How well the cluster was just before the moment.
-    fn then(&self) -> Option<Health> {
+    /// The cluster's health just before `start`.
+    fn health_before_start(&self) -> Option<HealthCounts> {
         self.history.health_at(Time(self.start.0 - 1))
     }
 
     fn gauge(
         &self,
         name: &'static str,
-        about: &'static str,
-        sign: Sign,
-        of: fn(&Health) -> u64,
-    ) -> Metric {
-        Metric {
+        description: &'static str,
+        severity: MetricSeverity,
+        of: fn(&HealthCounts) -> u64,
+    ) -> HealthMetric {
+        HealthMetric {
             name,
-            about,
-            was: self.then().as_ref().map(of),
-            now: of(&Health::of(self.picture, self.history.census())),
-            sign,
+            description,
+            before: self.health_before_start().as_ref().map(of),
+            now: of(&HealthCounts::from_snapshot(
+                self.snapshot,
+                self.history.partition_stats(),
+            )),
+            severity,
             took_us: None,
         }
     }
 
-    fn happened(
+    fn event_count(
         &self,
         name: &'static str,
-        about: &'static str,
+        description: &'static str,
         test: fn(&EventKind) -> bool,
-    ) -> Metric {
-        let events = &self.picture.events;
+    ) -> HealthMetric {
+        let events = &self.snapshot.events;
         let reaches_back =
             events.len() < EVENTS_KEPT || events.first().is_some_and(|one| one.time < self.before);
         let count = |from: Time, to: Time| {
-            let within = |event: &Event| {
+            let within = |event: &ClusterEvent| {
                 let counts = (from..to).contains(&event.time) && test(&event.kind);
-                counts && !internal::is_about(self.picture, event)
+                counts && !internal_topics::is_internal_event(self.snapshot, event)
             };
             events.iter().filter(|event| within(event)).count() as u64
         };
-        Metric {
+        HealthMetric {
             name,
-            about,
-            was: reaches_back.then(|| count(self.before, self.start)),
+            description,
+            before: reaches_back.then(|| count(self.before, self.start)),
             now: count(self.start, Time(self.now.0.saturating_add(1))),
-            sign: Sign::Neutral,
+            severity: MetricSeverity::Neutral,
             took_us: None,
         }
     }
 
-    fn failed_produces(&self) -> Metric {
-        let is = self.picture.totals.failed_produces;
-        let failed = |health: Health| health.failed_produces;
-        let then = self.then().map(failed);
+    fn failed_produces(&self) -> HealthMetric {
+        let is = self.snapshot.totals.failed_produces;
+        let failed = |health: HealthCounts| health.failed_produces;
+        let then = self.health_before_start().map(failed);
         let before = self.history.health_at(self.before).map(failed);
-        Metric {
+        HealthMetric {
             name: "Failed produces",
-            about: "Partitions of produce requests that were answered with an error",
-            was: then
+            description: "Partitions of produce requests that were answered with an error",
+            before: then
                 .zip(before)
                 .map(|(then, before)| then.saturating_sub(before)),
             now: is.saturating_sub(then.unwrap_or(is)),
-            sign: Sign::Bad,
+            severity: MetricSeverity::Bad,
             took_us: None,
         }
     }
 }
 
-fn shrinks(kind: &EventKind) -> bool {
+fn is_isr_shrink(kind: &EventKind) -> bool {
     matches!(kind, EventKind::IsrChanged { from, to, .. } if to.len() < from.len())
 }
 
-fn expands(kind: &EventKind) -> bool {
+fn is_isr_expand(kind: &EventKind) -> bool {
     matches!(kind, EventKind::IsrChanged { from, to, .. } if to.len() > from.len())
 }
 
-/// The moment numbers are compared with, and what it is: the last fault, unless that is long ago.
-fn reference(picture: &ClusterSnapshot, now: Time) -> (Time, String) {
-    let mut events = picture.events.iter().rev();
-    let fault = events.find_map(|event| Some((event.time, fault(event)?)));
-    match fault.filter(|(time, _)| now.since_us(*time) < FAULT_COUNTS_US) {
+/// The reference point and its description: the last fault, unless that was long ago.
+fn reference_point(snapshot: &ClusterSnapshot, now: Time) -> (Time, String) {
+    let mut events = snapshot.events.iter().rev();
+    let fault = events.find_map(|event| Some((event.time, describe_fault(event)?)));
+    match fault.filter(|(time, _)| now.since_us(*time) < MAX_FAULT_AGE_US) {
         Some((time, what)) => (time, format!("since {what}")),
         None => (Time(now.0 - LOOK_BACK_US), "in the last minute".to_owned()),
     }
 }
 
 /// A fault in words, if the event is one.
-fn fault(event: &Event) -> Option<String> {
+fn describe_fault(event: &ClusterEvent) -> Option<String> {
     let broker = event.broker?;
     Some(match &event.kind {
         EventKind::BrokerKilled { .. } => format!("broker {broker} was killed"),
@@ -228,9 +231,9 @@ fn fault(event: &Event) -> Option<String> {
 }
 
 /// From the failure to the first election, if the newest failover began at or after `start`.
-fn election_us(picture: &ClusterSnapshot, start: Time) -> Option<u64> {
-    let failover = Failover::newest(picture).filter(|one| one.began() >= start)?;
-    failover.step(Stage::Elected)?.since_began_us
+fn election_us(snapshot: &ClusterSnapshot, start: Time) -> Option<u64> {
+    let failover = Failover::newest(snapshot).filter(|one| one.began() >= start)?;
+    failover.step(FailoverStage::Elected)?.since_began_us
 }
 
 #[cfg(test)]

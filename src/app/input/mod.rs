@@ -1,7 +1,7 @@
-//! What keys and clicks mean, and what must not happen by accident.
+//! Interprets keys, clicks and dropped files, and guards against accidental input.
 
-pub mod dropping;
+pub mod click_guard;
+pub mod file_drop;
 pub mod focus;
-pub mod hands;
-pub mod presses;
-pub mod steady;
+pub mod key_press;
+pub mod shortcut_scope;

@@ -5,25 +5,25 @@ use klar_base::ids::BrokerId;
 use klar_inspect::failover::Failover;
 use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Durability};
 
-use super::{gone, header, offers, what_just_happened};
-use crate::input::steady;
-use crate::query::internal;
-use crate::query::replicas::{held_by, state_word};
-use crate::scene::Scene;
+use super::{draw_fault_actions, draw_recent_events, header, missing_item_panel};
+use crate::input::click_guard;
+use crate::query::internal_topics;
+use crate::query::replicas::{broker_state_label, leader_and_replica_counts};
 use crate::state::ViewKey;
-use crate::theme::{Theme, space};
+use crate::theme::{ColorTheme, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: BrokerId) {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: BrokerId) {
     let name = format!("Broker {id}");
-    let picture = scene.picture.clone();
-    let Some(broker) = picture.broker(id) else {
-        let mut nodes = picture.quorum.iter().flat_map(|quorum| &quorum.replicas);
-        if scene.is_remote() && nodes.any(|node| node.broker == id) {
+    let snapshot = view.snapshot.clone();
+    let Some(broker) = snapshot.broker(id) else {
+        let mut nodes = snapshot.quorum.iter().flat_map(|quorum| &quorum.replicas);
+        if view.is_remote() && nodes.any(|node| node.broker == id) {
             let sentence = "This node takes part in the metadata quorum. The cluster does not list it as a broker.";
-            return gone(ui, &format!("Node {id}"), "node", sentence);
+            return missing_item_panel(ui, &format!("Node {id}"), "node", sentence);
         }
-        gone(
+        missing_item_panel(
             ui,
             &name,
             "broker",
@@ -32,83 +32,80 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: BrokerId) {
         return;
     };
     header(ui, &name, "broker");
-    let theme = Theme::of(ui);
-    let (state, color) = state(&broker.state, theme);
-    steady::height(ui, &name, |ui| {
-        if scene.is_remote() {
-            return super::remote::broker(ui, scene, broker);
+    let theme = ColorTheme::of(ui);
+    let (state, color) = state_label(&broker.state, theme);
+    click_guard::with_stable_height(ui, &name, |ui| {
+        if view.is_remote() {
+            return super::remote::draw_broker_facts(ui, view, broker);
         }
-        widgets::facts(ui, |facts| {
+        widgets::property_list(ui, |facts| {
             facts.coloured("State", state, color);
             if let BrokerState::Crashed { message } = &broker.state {
                 facts.coloured("Last message", message, color);
             }
-            if picture.brokers.len() > 1 {
-                in_cluster(facts, &picture, broker, theme);
+            if snapshot.brokers.len() > 1 {
+                add_cluster_facts(facts, &snapshot, broker, theme);
             }
         });
     });
-    let is_open = scene.state.view == ViewKey::Cluster && scene.state.open_broker == Some(id);
+    let is_open = view.state.view == ViewKey::Cluster && view.state.open_broker == Some(id);
     if !is_open {
         ui.add_space(space::S);
         let open = widgets::primary_button(ui, "Open");
         open.widget_info(|| WidgetInfo::labeled(Role::Button, true, format!("Open broker {id}")));
         if open.clicked() {
-            scene.state.open_broker(id);
+            view.state.open_broker(id);
         }
     }
-    offers(ui, scene);
-    let failover = Failover::of(&picture, id);
-    what_just_happened(ui, scene, failover.as_ref(), |event| {
+    draw_fault_actions(ui, view);
+    let failover = Failover::of_broker(&snapshot, id);
+    draw_recent_events(ui, view, failover.as_ref(), |event| {
         let of_broker = event.kind.topic().is_none();
-        (of_broker && event.about() == Some(id)) || event.kind.moves().contains(&id)
+        (of_broker && event.about() == Some(id)) || event.kind.affected_brokers().contains(&id)
     });
-    // Its page has all of that.
-    if !is_open && !scene.is_remote() {
-        process(ui, scene, broker);
-        settings(ui, broker);
+    // The broker's page already shows these sections.
+    if !is_open && !view.is_remote() {
+        draw_local_facts(ui, view, broker);
+        draw_settings(ui, broker);
     }
 }
 
-/// A broker's state in a word, and how good that is.
-pub fn state(state: &BrokerState, theme: &Theme) -> (&'static str, Color32) {
+/// A broker's state as a word and a colour.
+pub fn state_label(state: &BrokerState, theme: &ColorTheme) -> (&'static str, Color32) {
     let color = match state {
         BrokerState::Running => theme.ok,
         BrokerState::Stopped => theme.muted,
         BrokerState::Killed | BrokerState::Crashed { .. } => theme.bad,
         _ => theme.warning,
     };
-    (state_word(state), color)
+    (broker_state_label(state), color)
 }
 
-/// What it is by itself.
-fn process(ui: &mut Ui, scene: &Scene<'_>, broker: &BrokerSnapshot) {
-    let picture = scene.picture;
+/// Draws the broker's address, start time, connections and storage.
+fn draw_local_facts(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnapshot) {
+    let snapshot = view.snapshot;
     widgets::divider(ui);
     widgets::heading(ui, "By itself");
-    widgets::facts(ui, |facts| {
+    widgets::property_list(ui, |facts| {
         facts.mono("Listens on", &format!("{}:{}", broker.host, broker.port));
-        facts.mono(
-            "Started",
-            &format::moment(scene.now, broker.started.as_ms()),
-        );
+        facts.mono("Started", &format::moment(view.now, broker.started.as_ms()));
         facts.text("Last start", &broker.recovery);
         facts.mono("Connections", &format::count(u64::from(broker.connections)));
         facts.mono("Log size", &format::bytes(broker.log_bytes));
-        facts.mono("Cluster id", &picture.cluster_id);
-        let dir = picture.log_dir(broker.id);
-        let dir = dir.unwrap_or_else(|| no_log_dir(picture.durability).to_owned());
+        facts.mono("Cluster id", &snapshot.cluster_id);
+        let dir = snapshot.log_dir(broker.id);
+        let dir = dir.unwrap_or_else(|| no_log_dir_text(snapshot.durability).to_owned());
         facts.text("Log directory", &dir);
-        facts.text("An ack means", durability(picture.durability));
+        facts.text("An ack means", describe_durability(snapshot.durability));
     });
 }
 
-/// What the broker is to the others.
-pub fn in_cluster(
-    facts: &mut widgets::Facts<'_>,
-    picture: &ClusterSnapshot,
+/// Adds the broker's registration, leaderships and quorum role.
+pub fn add_cluster_facts(
+    facts: &mut widgets::PropertyList<'_>,
+    snapshot: &ClusterSnapshot,
     broker: &BrokerSnapshot,
-    theme: &Theme,
+    theme: &ColorTheme,
 ) {
     match broker.registration {
         Some(one) if one.fenced => facts.coloured("To the others", "fenced", theme.warning),
@@ -121,13 +118,15 @@ pub fn in_cluster(
     if let Some(one) = broker.registration {
         facts.mono("Broker epoch", &format::signed(one.epoch.0));
     }
-    let (leads, holds) = held_by(internal::partitions(picture, false), broker.id);
+    let (leads, holds) =
+        leader_and_replica_counts(internal_topics::partitions(snapshot, false), broker.id);
     facts.mono("Leads", &format!("{leads} of {holds}"));
-    let (leads, holds) = held_by(internal::partitions(picture, true), broker.id);
+    let (leads, holds) =
+        leader_and_replica_counts(internal_topics::partitions(snapshot, true), broker.id);
     if holds > 0 {
         facts.mono("Leads internal", &format!("{leads} of {holds}"));
     }
-    let Some(quorum) = &picture.quorum else {
+    let Some(quorum) = &snapshot.quorum else {
         return;
     };
     let place = quorum.replicas.iter().find(|one| one.broker == broker.id);
@@ -138,20 +137,20 @@ pub fn in_cluster(
     };
     facts.text("In the quorum", &role);
     if let Some(lag) = place.and_then(|one| one.lag).filter(|lag| *lag > 0) {
-        let lag = format!("{} behind", format::counted(lag, "record"));
+        let lag = format!("{} behind", format::pluralize(lag, "record"));
         facts.mono("Metadata", &lag);
     }
 }
 
-/// What stands in place of a directory that outlives the program.
-pub fn no_log_dir(durability: Durability) -> &'static str {
+/// The text shown if there is no persistent log directory.
+pub fn no_log_dir_text(durability: Durability) -> &'static str {
     match durability {
         Durability::Memory => "none: in memory",
         _ => "a temporary one",
     }
 }
 
-pub fn durability(durability: Durability) -> &'static str {
+pub fn describe_durability(durability: Durability) -> &'static str {
     match durability {
         Durability::Os => "written to the operating system; synced on roll, stop and every second",
         Durability::Batch => "synced to the disk",
@@ -159,7 +158,7 @@ pub fn durability(durability: Durability) -> &'static str {
     }
 }
 
-fn settings(ui: &mut Ui, broker: &BrokerSnapshot) {
+fn draw_settings(ui: &mut Ui, broker: &BrokerSnapshot) {
     let changed: Vec<_> = broker
         .settings
         .iter()

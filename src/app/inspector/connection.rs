@@ -3,15 +3,15 @@
 use egui::Ui;
 use klar_base::ids::{BrokerId, ConnectionId};
 
-use super::{gone, header};
-use crate::scene::Scene;
+use super::{header, missing_item_panel};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, broker: BrokerId, id: ConnectionId) {
-    let mut connections = scene.picture.connections.iter();
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, broker: BrokerId, id: ConnectionId) {
+    let mut connections = view.snapshot.connections.iter();
     let found = connections.find(|c| (c.broker, c.id) == (broker, id));
     let Some(connection) = found else {
-        gone(
+        missing_item_panel(
             ui,
             &format!("Connection {id}"),
             "client",
@@ -24,15 +24,15 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, broker: BrokerId, id: Connection
     } else {
         &connection.client_id
     };
-    scene.focus.counters = true;
+    view.focus.counters = true;
     header(ui, name, "client");
-    widgets::facts(ui, |facts| {
+    widgets::property_list(ui, |facts| {
         facts.mono("From", &connection.peer);
         facts.mono("Broker", &connection.broker.to_string());
         facts.text("Software", &connection.software);
         facts.mono(
             "Connected",
-            &format::moment(scene.now, connection.since.as_ms()),
+            &format::moment(view.now, connection.since.as_ms()),
         );
         facts.mono("Requests", &format::count(connection.requests));
         facts.mono("Errors", &format::count(connection.errors));

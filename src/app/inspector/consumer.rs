@@ -1,40 +1,39 @@
-//! One of klar's own consumers.
+//! The inspector for one of klar's own consumers.
 
 use egui::Ui;
-use klar_inspect::{CommitWhen, ConsumerReads, ConsumerSnapshot};
+use klar_inspect::{CommitWhen, ConsumerMode, ConsumerSnapshot};
 
-use super::{gone, header};
-use crate::panels::consume_running::{records, why_nothing};
-use crate::query::consumers::{lag, owns, state_word};
-use crate::scene::Scene;
+use super::{header, missing_item_panel};
+use crate::panels::consume_running::{draw_idle_reason, draw_records};
+use crate::query::consumers::{assignment_text, lag, state_label};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Partitions listed one by one.
-const PARTITIONS: usize = 8;
+const MAX_LISTED_PARTITIONS: usize = 8;
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: u64) {
-    let picture = scene.picture.clone();
-    let Some(consumer) = picture.consumer(id) else {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: u64) {
+    let snapshot = view.snapshot.clone();
+    let Some(consumer) = snapshot.consumer(id) else {
         let sentence = "This consumer has ended.";
-        gone(ui, &format!("Consumer {id}"), "consumer", sentence);
+        missing_item_panel(ui, &format!("Consumer {id}"), "consumer", sentence);
         return;
     };
     header(ui, &consumer.client_id, "consumer");
-    let since = format::moment(scene.now, consumer.since.as_ms());
-    let rate = scene.consumer_rate(consumer);
-    widgets::facts(ui, |facts| {
-        facts.text("State", state_word(consumer.state));
+    let since = format::moment(view.now, consumer.since.as_ms());
+    let rate = view.consumer_rate(consumer);
+    widgets::property_list(ui, |facts| {
+        facts.text("State", state_label(consumer.state));
         facts.mono("Since", &since);
         facts.text("Reads", &consumer.plan.subject());
-        membership(facts, consumer);
-        partitions(facts, consumer);
-        let processed = format::counted(consumer.records, "record");
+        add_membership_facts(facts, consumer);
+        add_partition_facts(facts, consumer);
+        let processed = format::pluralize(consumer.records, "record");
         let bytes = format::bytes(consumer.bytes);
         facts.mono("Processed", &format!("{processed}, {bytes}"));
-        facts.mono("In hand", &format::counted(consumer.in_hand, "record"));
+        facts.mono("In hand", &format::pluralize(consumer.in_hand, "record"));
         if consumer.state.is_alive() {
             facts.mono("Rate", &format::rate(rate));
-            let behind = lag(consumer, &picture);
+            let behind = lag(consumer, &snapshot);
             facts.mono("Lag", &behind.map_or("–".to_owned(), format::signed));
         }
         facts.mono("Isolation", consumer.isolation.name());
@@ -53,19 +52,19 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: u64) {
     }
     if consumer.state.is_alive() && consumer.records == 0 {
         widgets::divider(ui);
-        why_nothing(ui, scene, consumer);
+        draw_idle_reason(ui, view, consumer);
     }
     if !consumer.newest.is_empty() {
         widgets::divider(ui);
         widgets::heading(ui, "Newest records");
-        records(ui, scene, &consumer.newest);
+        draw_records(ui, view, &consumer.newest);
     }
 }
 
-/// Each partition with where it goes on, as many as there is room for.
-fn partitions(facts: &mut widgets::Facts<'_>, consumer: &ConsumerSnapshot) {
-    if consumer.partitions.is_empty() || consumer.partitions.len() > PARTITIONS {
-        facts.mono("Owns", &owns(consumer));
+/// Adds each partition with its position, or a summary if there are too many.
+fn add_partition_facts(facts: &mut widgets::PropertyList<'_>, consumer: &ConsumerSnapshot) {
+    if consumer.partitions.is_empty() || consumer.partitions.len() > MAX_LISTED_PARTITIONS {
+        facts.mono("Owns", &assignment_text(consumer));
         return;
     }
     let offset = |offset: Option<klar_base::ids::Offset>| {
@@ -74,17 +73,16 @@ fn partitions(facts: &mut widgets::Facts<'_>, consumer: &ConsumerSnapshot) {
     for shown in &consumer.partitions {
         let name = format!("{}-{}", shown.topic, shown.partition);
         let next = offset(shown.position);
-        let said = match consumer.plan.group() {
+        let text = match consumer.plan.group() {
             Some(_) => format!("at {next}, committed {}", offset(shown.committed)),
             None => format!("at {next}"),
         };
-        facts.mono(&name, &said);
+        facts.mono(&name, &text);
     }
 }
 
-fn membership(facts: &mut widgets::Facts<'_>, consumer: &ConsumerSnapshot) {
-    let (ConsumerReads::Group(plan), Some(member)) = (&consumer.plan.reads, &consumer.member)
-    else {
+fn add_membership_facts(facts: &mut widgets::PropertyList<'_>, consumer: &ConsumerSnapshot) {
+    let (ConsumerMode::Group(plan), Some(member)) = (&consumer.plan.reads, &consumer.member) else {
         return;
     };
     facts.text("Group", &plan.group);
@@ -106,6 +104,6 @@ fn membership(facts: &mut widgets::Facts<'_>, consumer: &ConsumerSnapshot) {
     );
     facts.mono(
         "Poll",
-        &format::counted(plan.max_poll_records.into(), "record"),
+        &format::pluralize(plan.max_poll_records.into(), "record"),
     );
 }

@@ -1,23 +1,23 @@
-//! One event of the timeline.
+//! The inspector for an event of the timeline.
 
 use egui::Ui;
 
-use super::{gone, header};
-use crate::actions::past::{can_watch_again, watch_again};
-use crate::scene::Scene;
-use crate::state::Selection;
+use super::{header, missing_item_panel};
+use crate::actions::replay::{can_replay_from, replay_from};
+use crate::state::SelectedItem;
 use crate::theme::space;
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, number: u64) {
-    // The timeline names events also of the time after a moment that is looked at.
-    let newest = scene.newest().picture;
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, number: u64) {
+    // Use the newest snapshot, because the timeline also lists events after the past moment that is shown.
+    let newest = view.newest().snapshot;
     let found = newest
         .events
         .binary_search_by_key(&number, |event| event.number)
         .ok();
     let Some(event) = found.map(|index| &newest.events[index]) else {
-        gone(
+        missing_item_panel(
             ui,
             &format!("Event {number}"),
             "event",
@@ -26,9 +26,9 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, number: u64) {
         return;
     };
     header(ui, &format!("Event {}", format::count(number)), "event");
-    widgets::facts(ui, |facts| {
-        let when = format::moment(scene.now, event.time.as_ms());
-        if scene.is_remote() {
+    widgets::property_list(ui, |facts| {
+        let when = format::moment(view.now, event.time.as_ms());
+        if view.is_remote() {
             facts.mono("When", &format!("≈ {when}"));
             return facts.text("Source", "klar noticed it by comparing two answers");
         }
@@ -38,15 +38,15 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, number: u64) {
     widgets::divider(ui);
     widgets::paragraph(ui, &event.kind.sentence());
     ui.add_space(space::S);
-    let can = !scene.is_remote() && can_watch_again(scene, event.time);
+    let can = !view.is_remote() && can_replay_from(view, event.time);
     if can && widgets::button(ui, "Watch again at 1/50").clicked() {
-        watch_again(scene, event.time);
+        replay_from(view, event.time);
     }
-    let about = Selection::of_event(newest, event);
+    let about = SelectedItem::for_event(newest, event);
     let Some(place) = about.subject() else {
         return;
     };
     if widgets::button(ui, &format!("Select {place}")).clicked() {
-        scene.state.select(about);
+        view.state.select(about);
     }
 }

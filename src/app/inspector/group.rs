@@ -5,41 +5,41 @@ use std::sync::Arc;
 use egui::Ui;
 use klar_inspect::{ClusterSnapshot, ConsumerSnapshot, ConsumerState, GroupMember, GroupSnapshot};
 
-use super::{gone, header, what_just_happened};
+use super::{draw_recent_events, header, missing_item_panel};
 use crate::panels::consume_running::state_badge;
-use crate::query::consumers::numbers;
-use crate::query::groups::{self, host, kind_word, lag_total, member_names, state_words};
-use crate::scene::Scene;
-use crate::state::Selection;
+use crate::query::consumers::stats_text;
+use crate::query::groups::{self, group_type_label, host, member_names, state_label, total_lag};
+use crate::state::SelectedItem;
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Offsets listed that wait for a transaction.
-const PENDING_LISTED: usize = 4;
+/// The most pending transactional offsets that are listed.
+const MAX_LISTED_PENDING: usize = 4;
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
-    let Some(group) = scene.picture.group(name).cloned() else {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+    let Some(group) = view.snapshot.group(name).cloned() else {
         let sentence = "This group is gone: it was deleted, or had no members and no offsets left.";
-        gone(ui, name, "group", sentence);
+        missing_item_panel(ui, name, "group", sentence);
         return;
     };
     header(ui, name, "group");
-    widgets::facts(ui, |facts| {
-        if scene.is_remote() {
-            return super::remote::group(facts, scene.picture, &group);
+    widgets::property_list(ui, |facts| {
+        if view.is_remote() {
+            return super::remote::add_group_facts(facts, view.snapshot, &group);
         }
-        facts.text("Type", kind_word(group.kind));
-        facts.text("State", &state_words(&group.state));
+        facts.text("Type", group_type_label(group.kind));
+        facts.text("State", &state_label(&group.state));
         if let Some(since) = group.changed() {
-            facts.mono("Since", &format::moment(scene.now, since.as_ms()));
+            facts.mono("Since", &format::moment(view.now, since.as_ms()));
         }
         facts.mono("Generation", &group.generation.to_string());
         if !group.assignor.is_empty() {
             facts.text("Assignor", &group.assignor);
         }
         facts.mono("Members", &format::count(group.members.len() as u64));
-        let lag = lag_total(&group, scene.picture);
+        let lag = total_lag(&group, view.snapshot);
         facts.mono("Lag", &format::signed(lag));
-        let receives = groups::receives_total(&group, scene.picture);
+        let receives = groups::total_to_receive(&group, view.snapshot);
         facts.mono("To receive", &format::signed(receives));
         if receives < lag {
             facts.mono("Deleted unread", &format::signed(lag - receives));
@@ -51,44 +51,44 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
             facts.text("Protocol type", &group.protocol_type);
         }
     });
-    pending(ui, scene.picture, &group);
-    what_just_happened(ui, scene, None, |event| event.kind.of_group() == Some(name));
-    if scene.state.open_group.as_deref() != Some(name) {
+    draw_pending_offsets(ui, view.snapshot, &group);
+    draw_recent_events(ui, view, None, |event| event.kind.group_id() == Some(name));
+    if view.state.open_group.as_deref() != Some(name) {
         widgets::divider(ui);
         if widgets::primary_button(ui, "Open group").clicked() {
-            scene.state.open_group(name);
+            view.state.open_group(name);
         }
     }
 }
 
 /// Offsets that wait for a transaction to commit.
-fn pending(ui: &mut Ui, picture: &ClusterSnapshot, group: &GroupSnapshot) {
+fn draw_pending_offsets(ui: &mut Ui, snapshot: &ClusterSnapshot, group: &GroupSnapshot) {
     if group.pending.is_empty() {
         return;
     }
     widgets::divider(ui);
     widgets::heading(ui, "Pending offsets");
-    for one in group.pending.iter().take(PENDING_LISTED) {
+    for one in group.pending.iter().take(MAX_LISTED_PENDING) {
         let place = format!("{}-{}", one.topic, one.partition);
         let offset = format::signed(one.offset.0);
-        let whose = groups::transaction_of(picture, one.producer_id);
+        let whose = groups::transactional_id_label(snapshot, one.producer_id);
         let sentence = format!("{place} moves to {offset} once {whose} commits.");
         widgets::paragraph(ui, &sentence);
     }
-    let more = group.pending.len().saturating_sub(PENDING_LISTED);
+    let more = group.pending.len().saturating_sub(MAX_LISTED_PENDING);
     if more > 0 {
         widgets::small(ui, &format!("And {} more.", format::count(more as u64)));
     }
 }
 
 /// One member of a group.
-pub fn member(ui: &mut Ui, scene: &mut Scene<'_>, group: &str, id: &str) {
-    let found = scene.picture.group(group).cloned();
+pub fn draw_member(ui: &mut Ui, view: &mut ViewContext<'_>, group: &str, id: &str) {
+    let found = view.snapshot.group(group).cloned();
     let place = |group: &Arc<GroupSnapshot>| group.members.iter().position(|m| m.id == id);
     let Some((group, at)) = found.and_then(|group| place(&group).map(|at| (group, at))) else {
-        gone(
+        missing_item_panel(
             ui,
-            groups::id_end(id),
+            groups::member_id_suffix(id),
             "member",
             "This member has left its group.",
         );
@@ -96,14 +96,14 @@ pub fn member(ui: &mut Ui, scene: &mut Scene<'_>, group: &str, id: &str) {
     };
     let member = &group.members[at];
     header(ui, &member_names(&group)[at], "member");
-    widgets::facts(ui, |facts| {
+    widgets::property_list(ui, |facts| {
         facts.mono("Member id", &member.id);
         facts.text("Client id", &member.client_id);
-        if let Some(software) = groups::software(scene.picture, &member.client_id) {
+        if let Some(software) = groups::client_software(view.snapshot, &member.client_id) {
             facts.text("Software", software);
         }
         facts.mono("Host", host(member));
-        facts.text("Protocol", groups::kind_word(member.protocol));
+        facts.text("Protocol", groups::group_type_label(member.protocol));
         let instance = member.instance.as_deref();
         facts.text(
             "Static",
@@ -113,8 +113,8 @@ pub fn member(ui: &mut Ui, scene: &mut Scene<'_>, group: &str, id: &str) {
             facts.text("Group leader", "yes, it decides who reads what");
         }
         facts.text("Subscribed", &member.subscribed.join(", "));
-        facts.mono("Owns", &owns(member));
-        if scene.is_remote() {
+        facts.mono("Owns", &format_assignment(member));
+        if view.is_remote() {
             if member.epoch >= 0 {
                 facts.mono("Generation", &member.epoch.to_string());
             }
@@ -126,11 +126,11 @@ pub fn member(ui: &mut Ui, scene: &mut Scene<'_>, group: &str, id: &str) {
         facts.mono("Rebalance", &format::duration_ms(rebalance));
         facts.mono("Generation", &member.epoch.to_string());
     });
-    if let Some(own) = scene.picture.own_member(&group.group, id).cloned() {
-        own_state(ui, scene, &own);
+    if let Some(own) = view.snapshot.own_member(&group.group, id).cloned() {
+        draw_own_consumer_state(ui, view, &own);
         return;
     }
-    let sentence = if scene.is_remote() {
+    let sentence = if view.is_remote() {
         "The cluster does not report a member's timeouts, or its position between commits."
     } else {
         "It has to be heard within its session timeout, and to join again within its rebalance timeout."
@@ -139,12 +139,12 @@ pub fn member(ui: &mut Ui, scene: &mut Scene<'_>, group: &str, id: &str) {
     widgets::paragraph(ui, sentence);
 }
 
-/// A member that klar runs itself: how it stands.
-fn own_state(ui: &mut Ui, scene: &mut Scene<'_>, own: &ConsumerSnapshot) {
+/// Draws the state of a member that klar runs itself.
+fn draw_own_consumer_state(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ConsumerSnapshot) {
     widgets::divider(ui);
     ui.horizontal(|ui| {
         if widgets::link(ui, "klar's own consumer").clicked() {
-            scene.state.select(Selection::Consumer(own.id));
+            view.state.select(SelectedItem::Consumer(own.id));
         }
         state_badge(ui, own.state);
     });
@@ -153,13 +153,13 @@ fn own_state(ui: &mut Ui, scene: &mut Scene<'_>, own: &ConsumerSnapshot) {
             "It is not there any more, but nobody told its coordinator, which waits for it until its session is over."
                 .to_owned()
         }
-        _ => numbers(scene.picture, scene.consumer_rate(own), own),
+        _ => stats_text(view.snapshot, view.consumer_rate(own), own),
     };
     widgets::paragraph(ui, &sentence);
 }
 
-/// `orders 0, 1; clicks 4`.
-fn owns(member: &GroupMember) -> String {
+/// Formats a member's partitions, such as `orders 0, 1; clicks 4`.
+fn format_assignment(member: &GroupMember) -> String {
     let topic = |assigned: &klar_inspect::TopicPartitions| {
         let partitions = assigned.partitions.iter().map(ToString::to_string);
         let partitions: Vec<String> = partitions.collect();

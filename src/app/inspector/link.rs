@@ -1,30 +1,32 @@
-//! The link between two brokers: what it lets through each way, and what waits on it.
+//! The inspector for the link between two brokers: its condition in each direction, and its pending requests.
 
 use egui::Ui;
 use klar_base::ids::BrokerId;
 use klar_inspect::EventSubject;
 
-use super::{header, offers, what_just_happened};
-use crate::query::links::{Link, Way, flows};
-use crate::scene::Scene;
-use crate::theme::Theme;
+use super::{draw_fault_actions, draw_recent_events, header};
+use crate::query::links::{BrokerPairLink, LinkDirectionState, in_flight_groups};
+use crate::theme::ColorTheme;
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, a: BrokerId, b: BrokerId) {
-    scene.focus.counters = true;
-    let picture = scene.picture.clone();
-    let link = Link::between(&picture, a, b);
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, a: BrokerId, b: BrokerId) {
+    view.focus.counters = true;
+    let snapshot = view.snapshot.clone();
+    let link = BrokerPairLink::between(&snapshot, a, b);
     header(ui, &format!("Broker {a} – broker {b}"), "link");
-    let theme = Theme::of(ui);
-    widgets::facts(ui, |facts| {
-        for (from, to, way) in [(a, b, link.there), (b, a, link.back)] {
+    let theme = ColorTheme::of(ui);
+    widgets::property_list(ui, |facts| {
+        for (from, to, direction) in [(a, b, link.a_to_b), (b, a, link.b_to_a)] {
             let name = format!("From {from} to {to}");
-            match way {
-                Way { cut: true, .. } => facts.coloured(&name, "cut: nothing arrives", theme.bad),
-                Way { delay_ms: 0, .. } => facts.text(&name, "as good as new"),
-                Way { delay_ms, .. } => {
-                    let words = format!("{} longer", format::duration_ms(delay_ms));
-                    facts.coloured(&name, &words, theme.warning);
+            match direction {
+                LinkDirectionState { cut: true, .. } => {
+                    facts.coloured(&name, "cut: nothing arrives", theme.bad)
+                }
+                LinkDirectionState { delay_ms: 0, .. } => facts.text(&name, "as good as new"),
+                LinkDirectionState { delay_ms, .. } => {
+                    let text = format!("{} longer", format::duration_ms(delay_ms));
+                    facts.coloured(&name, &text, theme.warning);
                 }
             }
         }
@@ -32,8 +34,8 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, a: BrokerId, b: BrokerId) {
             facts.coloured("Away", down, theme.warning);
         }
     });
-    offers(ui, scene);
-    let flows = flows(&picture, a, b, scene.now);
+    draw_fault_actions(ui, view);
+    let flows = in_flight_groups(&snapshot, a, b, view.now);
     if !flows.is_empty() {
         widgets::divider(ui);
         widgets::heading(ui, "Requests without an answer");
@@ -43,9 +45,9 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, a: BrokerId, b: BrokerId) {
             } else {
                 String::new()
             };
-            widgets::paragraph(ui, &format!("{}{more}.", flow.words));
+            widgets::paragraph(ui, &format!("{}{more}.", flow.description));
         }
     }
     let link = EventSubject::Link(a, b);
-    what_just_happened(ui, scene, None, |event| link.is_of(event));
+    draw_recent_events(ui, view, None, |event| link.matches(event));
 }

@@ -1,5 +1,6 @@
-//! The right panel: the selection's facts, recent events and actions.
+//! The inspector, the window's right panel: the selection's facts, recent events and actions.
 
+mod basic_terms;
 pub mod broker;
 mod connection;
 mod consumer;
@@ -14,57 +15,58 @@ pub mod remote;
 mod segment;
 mod topic;
 mod transaction;
-mod words;
 
 use std::sync::Arc;
 
 use egui::{Role, ScrollArea, Ui, WidgetInfo};
 use klar_inspect::failover::Failover;
-use klar_inspect::{ClusterSnapshot, Event, EventKind};
+use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind};
 
 use super::format;
 use super::panels::consume_running;
-use super::query::internal;
-use super::scene::Scene;
-use super::state::{Selection, ViewKey};
+use super::query::internal_topics;
+use super::state::{SelectedItem, ViewKey};
 use super::theme::space;
-use super::widgets::{self, gone, header};
+use super::view_context::ViewContext;
+use super::widgets::{self, header, missing_item_panel};
 use crate::actions::consumers::selected;
 use crate::actions::faults::{on_selection, perform};
 use crate::query::reported;
 
-/// Events listed under "What just happened".
-const EVENTS_LISTED: usize = 8;
-/// Events of a kind that are told as one lie no further apart, microseconds.
-const AT_ONCE_US: u64 = 1_000_000;
+/// The most events listed under "What just happened".
+const MAX_LISTED_EVENTS: usize = 8;
+/// Events of the same kind that are closer together than this are listed as one.
+const COALESCE_WINDOW_US: u64 = 1_000_000;
 
 /// Draws the inspector of the selection.
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
-    if reported::is_blank(scene.picture) {
-        return gone(
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    if reported::has_never_connected(view.snapshot) {
+        return missing_item_panel(
             ui,
             "Inspector",
             "",
             "Facts appear here once the cluster answers.",
         );
     }
-    let runs = scene.abilities.produce;
-    match scene.state.selection.clone() {
-        Selection::Record(name, index, offset) => {
-            at_bottom(ui, |ui| record::actions(ui, scene, &name, index, offset));
+    let can_produce = view.abilities.produce;
+    match view.state.selection.clone() {
+        SelectedItem::Record(name, index, offset) => {
+            pinned_footer(ui, |ui| {
+                record::draw_actions(ui, view, &name, index, offset)
+            });
         }
-        Selection::Partition(name, index) => {
-            at_bottom(ui, |ui| partition::actions(ui, scene, &name, index));
+        SelectedItem::Partition(name, index) => {
+            pinned_footer(ui, |ui| partition::draw_actions(ui, view, &name, index));
         }
-        Selection::Transaction(_) | Selection::Stray(_) => {
-            at_bottom(ui, |ui| transaction::actions(ui, scene));
+        SelectedItem::Transaction(_) | SelectedItem::OrphanedTransaction(_) => {
+            pinned_footer(ui, |ui| transaction::draw_actions(ui, view));
         }
-        Selection::Producer(id) if runs && producer::runs(scene, id) => {
-            at_bottom(ui, |ui| producer::actions(ui, scene, id));
+        SelectedItem::Producer(id) if can_produce && producer::is_running(view, id) => {
+            pinned_footer(ui, |ui| producer::draw_actions(ui, view, id));
         }
-        Selection::Consumer(_) | Selection::Member(..) if runs => {
-            if let Some(consumer) = selected(scene) {
-                at_bottom(ui, |ui| consume_running::buttons(ui, scene, &consumer));
+        SelectedItem::Consumer(_) | SelectedItem::Member(..) if can_produce => {
+            if let Some(consumer) = selected(view) {
+                pinned_footer(ui, |ui| consume_running::draw_buttons(ui, view, &consumer));
             }
         }
         _ => {}
@@ -74,32 +76,34 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
         .show(ui, |ui| {
             // Room for the floating scroll bar, so that it never covers a value.
             ui.set_max_width(ui.available_width() - space::S);
-            match scene.state.selection.clone() {
-                Selection::Nothing => nothing(ui, scene),
-                Selection::Broker(id) => broker::draw(ui, scene, id),
-                Selection::Link(a, b) => link::draw(ui, scene, a, b),
-                Selection::Topic(name) => topic::draw(ui, scene, &name),
-                Selection::Partition(name, index) => partition::draw(ui, scene, &name, index),
-                Selection::Segment(name, index, base) => {
-                    segment::draw(ui, scene, &name, index, base);
+            match view.state.selection.clone() {
+                SelectedItem::Nothing => draw_no_selection(ui, view),
+                SelectedItem::Broker(id) => broker::draw(ui, view, id),
+                SelectedItem::Link(a, b) => link::draw(ui, view, a, b),
+                SelectedItem::Topic(name) => topic::draw(ui, view, &name),
+                SelectedItem::Partition(name, index) => partition::draw(ui, view, &name, index),
+                SelectedItem::Segment(name, index, base) => {
+                    segment::draw(ui, view, &name, index, base);
                 }
-                Selection::Record(name, index, offset) => {
-                    record::draw(ui, scene, &name, index, offset);
+                SelectedItem::Record(name, index, offset) => {
+                    record::draw(ui, view, &name, index, offset);
                 }
-                Selection::Connection(broker, id) => connection::draw(ui, scene, broker, id),
-                Selection::Producer(id) => producer::draw(ui, scene, id),
-                Selection::Consumer(id) => consumer::draw(ui, scene, id),
-                Selection::Event(number) => event::draw(ui, scene, number),
-                Selection::Group(name) => group::draw(ui, scene, &name),
-                Selection::Member(group, id) => group::member(ui, scene, &group, &id),
-                Selection::Transaction(id) => transaction::draw(ui, scene, &id),
-                Selection::Stray(producer) => transaction::stray(ui, scene, producer),
+                SelectedItem::Connection(broker, id) => connection::draw(ui, view, broker, id),
+                SelectedItem::Producer(id) => producer::draw(ui, view, id),
+                SelectedItem::Consumer(id) => consumer::draw(ui, view, id),
+                SelectedItem::Event(number) => event::draw(ui, view, number),
+                SelectedItem::Group(name) => group::draw(ui, view, &name),
+                SelectedItem::Member(group, id) => group::draw_member(ui, view, &group, &id),
+                SelectedItem::Transaction(id) => transaction::draw(ui, view, &id),
+                SelectedItem::OrphanedTransaction(producer) => {
+                    transaction::draw_stray(ui, view, producer)
+                }
             }
         });
 }
 
-/// Buttons that stay in sight however much there is to read.
-fn at_bottom(ui: &mut Ui, actions: impl FnOnce(&mut Ui)) {
+/// Draws buttons in a footer that stays visible however long the content is.
+fn pinned_footer(ui: &mut Ui, actions: impl FnOnce(&mut Ui)) {
     let margin = egui::Margin::symmetric(0, space::S as i8);
     egui::Panel::bottom("inspector actions")
         .show_separator_line(false)
@@ -107,9 +111,9 @@ fn at_bottom(ui: &mut Ui, actions: impl FnOnce(&mut Ui)) {
         .show(ui, actions);
 }
 
-fn nothing(ui: &mut Ui, scene: &mut Scene<'_>) {
-    if scene.state.view == ViewKey::Start && !scene.is_remote() {
-        words::draw(ui, scene);
+fn draw_no_selection(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    if view.state.view == ViewKey::Start && !view.is_remote() {
+        basic_terms::draw(ui, view);
         return;
     }
     header(ui, "Inspector", "");
@@ -117,74 +121,76 @@ fn nothing(ui: &mut Ui, scene: &mut Scene<'_>) {
         ui,
         "Click a broker, a topic, a partition, a record or a tick of the timeline to see its facts here.",
     );
-    what_just_happened(ui, scene, None, |_| true);
+    draw_recent_events(ui, view, None, |_| true);
 }
 
-/// What can be broken or mended of the selection.
-pub fn offers(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let offers = on_selection(scene);
+/// Draws the buttons that inject or repair faults of the selection.
+pub fn draw_fault_actions(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let offers = on_selection(view);
     if offers.is_empty() {
         return;
     }
     ui.add_space(space::S);
     ui.horizontal_wrapped(|ui| {
         for offer in offers {
-            let button = if offer.breaks() {
-                widgets::danger_button(ui, &offer.short)
+            let button = if offer.is_destructive() {
+                widgets::danger_button(ui, &offer.short_label)
             } else {
-                widgets::button(ui, &offer.short)
+                widgets::button(ui, &offer.short_label)
             };
-            button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &offer.name));
+            button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &offer.label));
             if button.clicked() {
-                perform(scene, &offer);
+                perform(view, &offer);
             }
         }
     });
 }
 
-/// The newest events that concern the selection, newest first, each with its cause. Those of a kind that came at once
-/// are one: a broker that dies takes many partitions along. How long a failure was felt comes first.
-pub fn what_just_happened(
+/// Draws the newest events that concern the selection, newest first, each with its cause. Simultaneous events of one
+/// kind are merged, since a broker's death affects many partitions. The timing of a failover comes first.
+pub fn draw_recent_events(
     ui: &mut Ui,
-    scene: &mut Scene<'_>,
+    view: &mut ViewContext<'_>,
     failover: Option<&Failover>,
-    concerns: impl Fn(&Event) -> bool,
+    concerns: impl Fn(&ClusterEvent) -> bool,
 ) {
-    let picture = scene.picture.clone();
-    let since = scene.state.selection.topic();
-    let since = since.map_or(0, |topic| made(&picture, topic));
-    let concerning = picture.events.iter().rev();
+    let snapshot = view.snapshot.clone();
+    let since = view.state.selection.topic();
+    let since = since.map_or(0, |topic| topic_creation_event(&snapshot, topic));
+    let concerning = snapshot.events.iter().rev();
     let concerning = concerning
         .take_while(|event| event.number >= since)
         .filter(|event| concerns(event))
         .map(AsRef::as_ref);
-    // Whoever looks at an internal topic, or shows them all, wants to know what happened to it.
-    let selected = scene.state.selection.topic();
-    let selected = selected.and_then(|name| scene.topic(name));
+    // Events about internal topics are listed if one is selected or all are shown.
+    let selected = view.state.selection.topic();
+    let selected = selected.and_then(|name| view.topic(name));
     let wanted =
-        scene.state.remembered.internal_topics || selected.is_some_and(|topic| topic.internal);
-    let is_apart = |event: &&Event| !wanted && internal::is_about(&picture, event);
-    let (apart, users): (Vec<&Event>, Vec<&Event>) = concerning.partition(is_apart);
-    let told = together(users.into_iter());
-    if told.is_empty() && apart.is_empty() && failover.is_none() {
+        view.state.preferences.internal_topics || selected.is_some_and(|topic| topic.internal);
+    let is_hidden =
+        |event: &&ClusterEvent| !wanted && internal_topics::is_internal_event(&snapshot, event);
+    let (hidden, visible): (Vec<&ClusterEvent>, Vec<&ClusterEvent>) =
+        concerning.partition(is_hidden);
+    let listed = coalesce_events(visible.into_iter());
+    if listed.is_empty() && hidden.is_empty() && failover.is_none() {
         return;
     }
     widgets::divider(ui);
     widgets::heading(ui, "What just happened");
     if let Some(failover) = failover {
-        failover::draw(ui, scene, failover);
+        failover::draw(ui, view, failover);
         ui.add_space(space::S);
     }
-    for (event, more) in told {
+    for (event, more) in listed {
         ui.scope(|ui| {
             ui.spacing_mut().item_spacing.y = 0.0;
             widgets::small(
                 ui,
                 &format!(
                     "{}{} · {} · {}",
-                    reported::about(&picture),
-                    format::moment(scene.now, event.time.as_ms()),
-                    format::ago(scene.now, event.time),
+                    reported::approx_prefix(&snapshot),
+                    format::moment(view.now, event.time.as_ms()),
+                    format::ago(view.now, event.time),
                     event.reporter()
                 ),
             );
@@ -195,36 +201,39 @@ pub fn what_just_happened(
             widgets::paragraph(ui, &sentence);
         });
     }
-    if !apart.is_empty() {
-        let events = format::counted(apart.len() as u64, "event");
+    if !hidden.is_empty() {
+        let events = format::pluralize(hidden.len() as u64, "event");
         widgets::small(ui, &format!("{events} about internal topics."));
     }
 }
 
-/// Number of the event that created a topic: what came before it happened to an earlier topic of that name. 0 if no event
-/// says so.
-fn made(picture: &ClusterSnapshot, name: &str) -> u64 {
-    let is_it = |event: &&Arc<Event>| matches!(&event.kind, EventKind::TopicCreated { topic, .. } if topic == name);
-    let made = picture.events.iter().rev().find(is_it);
-    made.map_or(0, |event| event.number)
+/// The number of the event that created a topic; earlier events belong to a previous topic of that name. 0 if there is
+/// no such event.
+fn topic_creation_event(snapshot: &ClusterSnapshot, name: &str) -> u64 {
+    let is_it = |event: &&Arc<ClusterEvent>| matches!(&event.kind, EventKind::TopicCreated { topic, .. } if topic == name);
+    let created = snapshot.events.iter().rev().find(is_it);
+    created.map_or(0, |event| event.number)
 }
 
-/// The first [`EVENTS_LISTED`] of these events, newest first, with how many alike followed each at once.
-fn together<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<(&'a Event, u64)> {
-    let mut told: Vec<(&Event, u64)> = Vec::new();
+/// The first [`MAX_LISTED_EVENTS`] of these events, newest first, each with the number of similar events merged into
+/// it.
+fn coalesce_events<'a>(
+    events: impl Iterator<Item = &'a ClusterEvent>,
+) -> Vec<(&'a ClusterEvent, u64)> {
+    let mut listed: Vec<(&ClusterEvent, u64)> = Vec::new();
     for event in events {
-        let alike = |(last, _): &&mut (&Event, u64)| {
+        let alike = |(last, _): &&mut (&ClusterEvent, u64)| {
             let same = std::mem::discriminant(&last.kind) == std::mem::discriminant(&event.kind);
-            same && last.time.since_us(event.time) < AT_ONCE_US
+            same && last.time.since_us(event.time) < COALESCE_WINDOW_US
         };
-        let full = told.len() == EVENTS_LISTED;
-        match told.last_mut().filter(alike) {
+        let full = listed.len() == MAX_LISTED_EVENTS;
+        match listed.last_mut().filter(alike) {
             Some((_, more)) => *more += 1,
             None if full => break,
-            None => told.push((event, 0)),
+            None => listed.push((event, 0)),
         }
     }
-    told
+    listed
 }
 
 #[cfg(test)]
@@ -233,9 +242,9 @@ mod tests {
 
     use super::*;
 
-    fn event(number: u64, ms: i64, kind: EventKind) -> Event {
+    fn event(number: u64, ms: i64, kind: EventKind) -> ClusterEvent {
         let time = Time::from_ms(ms);
-        Event {
+        ClusterEvent {
             number,
             time,
             broker: Some(BrokerId(1)),
@@ -256,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_is_not_told_what_happened_to_its_namesake() {
+    fn a_topic_does_not_show_events_of_an_earlier_topic_of_the_same_name() {
         let created = |topic: &str| EventKind::TopicCreated {
             topic: topic.into(),
             partitions: 3,
@@ -268,16 +277,16 @@ mod tests {
             event(3, 3_000, created("orders")),
             event(4, 4_000, created("clicks")),
         ];
-        let picture = ClusterSnapshot {
+        let snapshot = ClusterSnapshot {
             events: events.map(Arc::new).into(),
             ..ClusterSnapshot::default()
         };
-        assert_eq!(made(&picture, "orders"), 3);
-        assert_eq!(made(&picture, "payments"), 0);
+        assert_eq!(topic_creation_event(&snapshot, "orders"), 3);
+        assert_eq!(topic_creation_event(&snapshot, "payments"), 0);
     }
 
     #[test]
-    fn what_came_at_once_is_told_as_one() {
+    fn simultaneous_events_are_listed_as_one() {
         let killed = EventKind::BrokerKilled {
             cause: "somebody asked for it".into(),
         };
@@ -288,8 +297,8 @@ mod tests {
             event(2, 4_000, elected(0)),
             event(1, 1_000, killed),
         ];
-        let told = together(events.iter());
-        let told: Vec<(u64, u64)> = told.iter().map(|(e, more)| (e.number, *more)).collect();
-        assert_eq!(told, [(5, 0), (4, 2), (1, 0)]);
+        let listed = coalesce_events(events.iter());
+        let listed: Vec<(u64, u64)> = listed.iter().map(|(e, more)| (e.number, *more)).collect();
+        assert_eq!(listed, [(5, 0), (4, 2), (1, 0)]);
     }
 }

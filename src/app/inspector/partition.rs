@@ -5,98 +5,113 @@ use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_inspect::failover::Failover;
 use klar_inspect::{EventKind, PartitionSnapshot, ReplicaSnapshot};
 
-use super::{gone, header, what_just_happened};
+use super::{draw_recent_events, header, missing_item_panel};
 use crate::actions::faults::perform;
-use crate::actions::moves::{open_move_leader, open_reassign};
-use crate::query::cleaning::{dirty_share, percent};
-use crate::query::moves;
-use crate::query::replicas::{ReplicaRole, behind, factor, is_thin, refusal};
+use crate::actions::reassignment::{open_move_leader, open_reassign};
+use crate::query::compaction::{dirty_ratio, percent};
+use crate::query::reassignment;
+use crate::query::replicas::{
+    ReplicaDisplayRole, is_under_replicated, not_enough_replicas_text, replica_lag,
+    replication_factor,
+};
 use crate::query::reported::{self, number, or_unknown};
-use crate::scene::Scene;
-use crate::state::Selection;
-use crate::theme::Theme;
-use crate::widgets::{Cell, Column, DataTable};
+use crate::state::SelectedItem;
+use crate::theme::ColorTheme;
+use crate::view_context::ViewContext;
+use crate::widgets::{DataTable, TableCell, TableColumn};
 use crate::{format, widgets};
 
-const COLUMNS: &[Column] = &[
-    Column::fixed("broker", 36.0),
-    Column::number("log end", 52.0),
-    Column::number("behind", 44.0),
-    Column::text("state"),
+const COLUMNS: &[TableColumn] = &[
+    TableColumn::fixed("broker", 36.0),
+    TableColumn::number("log end", 52.0),
+    TableColumn::number("behind", 44.0),
+    TableColumn::text("state"),
 ];
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, topic_name: &str, index: PartitionIndex) {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, topic_name: &str, index: PartitionIndex) {
     let name = format!("{topic_name}-{index}");
-    let topic = scene.topic(topic_name);
+    let topic = view.topic(topic_name);
     let found = topic.as_ref().and_then(|topic| topic.partition(index));
     let Some(partition) = found else {
-        gone(ui, &name, "partition", "This partition no longer exists.");
+        missing_item_panel(ui, &name, "partition", "This partition no longer exists.");
         return;
     };
     header(ui, &name, "partition");
-    let least = topic
+    let min_isr = topic
         .iter()
         .flat_map(|topic| topic.configs.iter())
         .find(|config| config.name == "min.insync.replicas")
         .map(|config| config.value.as_str());
-    facts(ui, partition, least);
-    if let Some(refusal) = topic.as_ref().and_then(|topic| refusal(topic, partition)) {
+    draw_facts(ui, partition, min_isr);
+    if let Some(rejection) = topic
+        .as_ref()
+        .and_then(|topic| not_enough_replicas_text(topic, partition))
+    {
         widgets::divider(ui);
         widgets::heading(ui, "Why writes are refused");
-        widgets::paragraph(ui, &refusal);
+        widgets::paragraph(ui, &rejection);
     }
-    if scene.is_remote() {
-        super::remote::replicas(ui, scene, partition);
+    if view.is_remote() {
+        super::remote::draw_replicas(ui, view, partition);
     }
     let holders: Vec<BrokerId> = partition.replicas.iter().map(|r| r.broker).collect();
-    let failover = Failover::of_partition(scene.picture, topic_name, index);
-    what_just_happened(ui, scene, failover.as_ref(), |event| {
+    let failover = Failover::of_partition(view.snapshot, topic_name, index);
+    draw_recent_events(ui, view, failover.as_ref(), |event| {
         let holds = |broker| holders.contains(&broker);
         event.kind.topic() == Some((topic_name, Some(index)))
-            || (is_fate(&event.kind) && event.about().is_some_and(holds))
+            || (affects_broker_availability(&event.kind) && event.about().is_some_and(holds))
     });
-    if !scene.is_remote() {
-        replicas(ui, scene, partition);
-        epochs(ui, partition);
-        log(ui, scene, partition);
+    if !view.is_remote() {
+        draw_replicas(ui, view, partition);
+        draw_leader_epochs(ui, partition);
+        draw_log_facts(ui, view, partition);
     }
 }
 
-/// What can be done to the partition.
-pub fn actions(ui: &mut Ui, scene: &mut Scene<'_>, topic: &str, index: PartitionIndex) {
-    let picture = scene.picture.clone();
-    let Some(partition) = picture.partition(topic, index) else {
+/// Draws the buttons that act on the partition.
+pub fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str, index: PartitionIndex) {
+    let snapshot = view.snapshot.clone();
+    let Some(partition) = snapshot.partition(topic, index) else {
         return;
     };
     ui.horizontal_wrapped(|ui| {
-        if scene.state.open_topic.as_deref() != Some(topic)
+        if view.state.open_topic.as_deref() != Some(topic)
             && widgets::primary_button(ui, "Open log").clicked()
         {
-            scene.state.open_topic(topic);
+            view.state.open_topic(topic);
         }
-        if !(scene.can_move() || scene.locked().is_some()) || picture.brokers.len() < 2 {
+        if !(view.can_reassign() || view.read_only_reason().is_some()) || snapshot.brokers.len() < 2
+        {
             return;
         }
         if partition.replicas.len() > 1
-            && widgets::unless(ui, scene.locked(), widgets::button, "Move leader").clicked()
+            && widgets::button_unless(ui, view.read_only_reason(), widgets::button, "Move leader")
+                .clicked()
         {
-            open_move_leader(scene);
+            open_move_leader(view);
         }
-        if widgets::unless(ui, scene.locked(), widgets::button, "Reassign").clicked() {
-            open_reassign(scene);
+        if widgets::button_unless(ui, view.read_only_reason(), widgets::button, "Reassign")
+            .clicked()
+        {
+            open_reassign(view);
         }
-        if let Some(offer) = moves::cancel(topic, partition) {
-            let button = widgets::unless(ui, scene.locked(), widgets::button, &offer.short);
-            button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &offer.name));
+        if let Some(offer) = reassignment::cancel(topic, partition) {
+            let button = widgets::button_unless(
+                ui,
+                view.read_only_reason(),
+                widgets::button,
+                &offer.short_label,
+            );
+            button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &offer.label));
             if button.clicked() {
-                perform(scene, &offer);
+                perform(view, &offer);
             }
         }
     });
 }
 
-/// What becomes of a broker, and so of what it holds.
-fn is_fate(kind: &EventKind) -> bool {
+/// Whether the event changes the state of a broker or a link, and so affects the broker's replicas.
+fn affects_broker_availability(kind: &EventKind) -> bool {
     use EventKind::*;
     matches!(
         kind,
@@ -114,9 +129,9 @@ fn is_fate(kind: &EventKind) -> bool {
     )
 }
 
-fn facts(ui: &mut Ui, partition: &PartitionSnapshot, least: Option<&str>) {
-    let theme = Theme::of(ui);
-    widgets::facts(ui, |facts| {
+fn draw_facts(ui: &mut Ui, partition: &PartitionSnapshot, min_isr: Option<&str>) {
+    let theme = ColorTheme::of(ui);
+    widgets::property_list(ui, |facts| {
         match partition.leader {
             Some(leader) => facts.mono("Leader", &format!("Broker {leader}")),
             None => facts.coloured("Leader", "none", theme.bad),
@@ -125,23 +140,23 @@ fn facts(ui: &mut Ui, partition: &PartitionSnapshot, least: Option<&str>) {
             facts.mono("Leader epoch", &partition.leader_epoch.to_string());
         }
         let replicas: Vec<_> = partition.replicas.iter().map(|r| r.broker).collect();
-        facts.mono("Replicas", &list(&replicas));
-        let in_sync = list(&partition.isr);
-        if is_thin(partition) {
-            let of = factor(partition);
+        facts.mono("Replicas", &format_broker_ids(&replicas));
+        let in_sync = format_broker_ids(&partition.isr);
+        if is_under_replicated(partition) {
+            let of = replication_factor(partition);
             let in_sync = format!("{in_sync} · {} of {of}", partition.isr.len());
             facts.coloured("In-sync", &in_sync, theme.warning);
         } else {
             facts.mono("In-sync", &in_sync)
         }
         if replicas.len() > 1 {
-            facts.mono("min.insync", least.unwrap_or("unknown"));
+            facts.mono("min.insync", min_isr.unwrap_or("unknown"));
         }
         if !partition.elr.is_empty() {
-            facts.mono("Eligible", &list(&partition.elr));
+            facts.mono("Eligible", &format_broker_ids(&partition.elr));
         }
-        if moves::is_moving(partition) {
-            facts.text("Moving", &moves::sentence(partition));
+        if reassignment::is_reassigning(partition) {
+            facts.text("Moving", &reassignment::description(partition));
         }
         if partition.recovering {
             let words = "uncleanly: records may be lost";
@@ -162,30 +177,29 @@ fn facts(ui: &mut Ui, partition: &PartitionSnapshot, least: Option<&str>) {
     });
 }
 
-/// What else is known of its log.
-fn log(ui: &mut Ui, scene: &Scene<'_>, partition: &PartitionSnapshot) {
+fn draw_log_facts(ui: &mut Ui, view: &ViewContext<'_>, partition: &PartitionSnapshot) {
     widgets::divider(ui);
     widgets::heading(ui, "Its log");
-    widgets::facts(ui, |facts| {
+    widgets::property_list(ui, |facts| {
         facts.mono("Last stable", &format::signed(partition.last_stable.0));
         facts.mono("Size", &format::bytes(partition.bytes));
         facts.mono("Segments", &format::count(partition.segments.len() as u64));
         facts.mono(
             "Newest record",
-            &format::moment(scene.now, partition.max_timestamp_ms),
+            &format::moment(view.now, partition.max_timestamp_ms),
         );
         facts.mono(
             "Idempotent by",
-            &format::counted(u64::from(partition.producers), "producer"),
+            &format::pluralize(u64::from(partition.producers), "producer"),
         );
         if let Some(cleaning) = &partition.cleaning {
-            let share = percent(dirty_share(cleaning));
+            let share = percent(dirty_ratio(cleaning));
             facts.text("Cleaner", &format!("{share} dirty"));
         }
     });
 }
 
-fn list(brokers: &[BrokerId]) -> String {
+fn format_broker_ids(brokers: &[BrokerId]) -> String {
     let names: Vec<String> = brokers.iter().map(BrokerId::to_string).collect();
     if names.is_empty() {
         "none".to_owned()
@@ -194,56 +208,56 @@ fn list(brokers: &[BrokerId]) -> String {
     }
 }
 
-/// Every replica: how far its log goes, how far that is behind, and what it is.
-fn replicas(ui: &mut Ui, scene: &mut Scene<'_>, partition: &PartitionSnapshot) {
+/// Draws every replica with its log end offset, its lag and its role.
+fn draw_replicas(ui: &mut Ui, view: &mut ViewContext<'_>, partition: &PartitionSnapshot) {
     if partition.replicas.len() < 2 {
         return;
     }
     widgets::divider(ui);
     widgets::heading(ui, "Replicas");
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     DataTable::plain(COLUMNS).header(ui);
     for replica in &partition.replicas {
-        let role = ReplicaRole::of(partition, replica);
-        let ink = role_ink(role, theme);
-        let (broker, end) = (replica.broker.to_string(), known(replica.log_end));
-        let behind = match (role, behind(partition, replica)) {
-            (ReplicaRole::Leader, _) | (_, None) => "\u{2013}".to_owned(),
+        let role = ReplicaDisplayRole::of(partition, replica);
+        let color = role_color(role, theme);
+        let (broker, end) = (replica.broker.to_string(), format_offset(replica.log_end));
+        let behind = match (role, replica_lag(partition, replica)) {
+            (ReplicaDisplayRole::Leader, _) | (_, None) => "\u{2013}".to_owned(),
             (_, Some(ahead)) if ahead < 0 => format!("{} ahead", format::signed(-ahead)),
             (_, Some(behind)) => format::signed(behind),
         };
         let cells = [
-            Cell::mono(broker),
-            Cell::mono(end.as_str()),
-            Cell::mono(behind.as_str()),
-            Cell::text(role.word()).color(ink),
+            TableCell::mono(broker),
+            TableCell::mono(end.as_str()),
+            TableCell::mono(behind.as_str()),
+            TableCell::text(role.label()).color(color),
         ];
         let name = format!(
             "Broker {}, {}, log end {end}, behind {behind}",
             replica.broker,
-            role.word()
+            role.label()
         );
         if DataTable::plain(COLUMNS)
             .row(ui, &cells, false, &name)
             .clicked()
         {
-            scene.state.select(Selection::Broker(replica.broker));
+            view.state.select(SelectedItem::Broker(replica.broker));
         }
     }
     for replica in &partition.replicas {
-        if let Some(sentence) = sentence(partition, replica) {
+        if let Some(sentence) = replica_note(partition, replica) {
             widgets::paragraph(ui, &sentence);
         }
     }
 }
 
-/// What is to be said of a replica beside its numbers.
-fn sentence(partition: &PartitionSnapshot, replica: &ReplicaSnapshot) -> Option<String> {
+/// A note on a replica, in addition to its numbers.
+fn replica_note(partition: &PartitionSnapshot, replica: &ReplicaSnapshot) -> Option<String> {
     let broker = replica.broker;
     if replica.from_files {
         return Some(format!("Broker {broker}: read from its files."));
     }
-    if ReplicaRole::of(partition, replica) == ReplicaRole::Offline {
+    if ReplicaDisplayRole::of(partition, replica) == ReplicaDisplayRole::Offline {
         return Some(format!("Broker {broker}: as last reported."));
     }
     let leaves = match replica.leaves_isr_ms {
@@ -259,7 +273,7 @@ fn sentence(partition: &PartitionSnapshot, replica: &ReplicaSnapshot) -> Option<
     }
 }
 
-fn known(offset: Offset) -> String {
+fn format_offset(offset: Offset) -> String {
     if offset >= Offset::ZERO {
         format::signed(offset.0)
     } else {
@@ -267,13 +281,13 @@ fn known(offset: Offset) -> String {
     }
 }
 
-fn epochs(ui: &mut Ui, partition: &PartitionSnapshot) {
+fn draw_leader_epochs(ui: &mut Ui, partition: &PartitionSnapshot) {
     if partition.epochs.len() < 2 {
         return;
     }
     widgets::divider(ui);
     widgets::heading(ui, "Leader epochs");
-    widgets::facts(ui, |facts| {
+    widgets::property_list(ui, |facts| {
         for (epoch, offset) in partition.epochs.iter().rev() {
             let from = format!("from offset {}", format::signed(offset.0));
             facts.mono(&format!("Epoch {epoch}"), &from);
@@ -282,11 +296,11 @@ fn epochs(ui: &mut Ui, partition: &PartitionSnapshot) {
 }
 
 /// The colour of a replica's role.
-pub(super) fn role_ink(role: ReplicaRole, theme: &Theme) -> egui::Color32 {
+pub(super) fn role_color(role: ReplicaDisplayRole, theme: &ColorTheme) -> egui::Color32 {
     match role {
-        ReplicaRole::Leader | ReplicaRole::InSync => theme.ok,
-        ReplicaRole::Adding => theme.muted,
-        ReplicaRole::OutOfSync | ReplicaRole::Unknown => theme.warning,
-        ReplicaRole::Offline | ReplicaRole::Failed => theme.bad,
+        ReplicaDisplayRole::Leader | ReplicaDisplayRole::InSync => theme.ok,
+        ReplicaDisplayRole::Adding => theme.muted,
+        ReplicaDisplayRole::OutOfSync | ReplicaDisplayRole::Unknown => theme.warning,
+        ReplicaDisplayRole::Offline | ReplicaDisplayRole::Failed => theme.bad,
     }
 }

@@ -1,18 +1,18 @@
-//! One of klar's own producers.
+//! The inspector for one of klar's own producers.
 
 use egui::Ui;
 use klar_inspect::Command;
 
-use super::{gone, header};
+use super::{header, missing_item_panel};
 use crate::panels::open_transaction;
-use crate::scene::Scene;
-use crate::theme::Theme;
+use crate::theme::ColorTheme;
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: u64) {
-    let picture = scene.picture.clone();
-    let Some(producer) = picture.producer(id) else {
-        gone(
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: u64) {
+    let snapshot = view.snapshot.clone();
+    let Some(producer) = snapshot.producer(id) else {
+        missing_item_panel(
             ui,
             &format!("Producer {id}"),
             "producer",
@@ -21,8 +21,8 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: u64) {
         return;
     };
     header(ui, &producer.plan.name, "producer");
-    let theme = Theme::of(ui);
-    widgets::facts(ui, |facts| {
+    let theme = ColorTheme::of(ui);
+    widgets::property_list(ui, |facts| {
         facts.text("Topic", &producer.plan.topic);
         facts.mono("Rate", &format::rate(producer.plan.rate));
         facts.mono("Sent", &format::count(producer.sent));
@@ -34,10 +34,10 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: u64) {
         if let Some(transactional) = &producer.transactional {
             facts.mono("Transactional id", &transactional.id);
             if producer.running {
-                let age = open_transaction::age(scene.now, transactional);
+                let age = open_transaction::age_text(view.now, transactional);
                 facts.text("Transaction", &age);
             }
-            let transactions = |ended| format::counted(ended, "transaction");
+            let transactions = |ended| format::pluralize(ended, "transaction");
             facts.text("Committed", &transactions(transactional.committed));
             facts.text("Aborted", &transactions(transactional.aborted));
         }
@@ -50,20 +50,19 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: u64) {
     }
 }
 
-/// Whether there is anything to stop.
-pub fn runs(scene: &Scene<'_>, id: u64) -> bool {
-    let mut producers = scene.picture.producers.iter();
+pub fn is_running(view: &ViewContext<'_>, id: u64) -> bool {
+    let mut producers = view.snapshot.producers.iter();
     producers.any(|producer| producer.id == id && producer.running)
 }
 
-/// What can be done to one that runs.
-pub fn actions(ui: &mut Ui, scene: &mut Scene<'_>, id: u64) {
+/// Draws the buttons that act on a running producer.
+pub fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, id: u64) {
     ui.horizontal_wrapped(|ui| {
-        if let Some(producer) = scene.picture.clone().producer(id) {
-            open_transaction::buttons(ui, scene, producer);
+        if let Some(producer) = view.snapshot.clone().producer(id) {
+            open_transaction::draw_buttons(ui, view, producer);
         }
         if widgets::button(ui, "Stop").clicked() {
-            scene.send(Command::StopProducer { id });
+            view.send(Command::StopProducer { id });
         }
     });
 }

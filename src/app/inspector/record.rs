@@ -1,36 +1,37 @@
-//! A record: its key, value and headers, its batch and where it lies, and what can be done with it.
+//! The inspector for a record: its key, value and headers, its batch and position on disk, and its actions.
 //!
-//! Long values are opened in parts; only the lines in view are laid out.
+//! Long values are shown in parts; only the visible lines are laid out.
 
 use std::sync::Arc;
 
 use egui::{CornerRadius, Frame, Id, Margin, RichText, ScrollArea, Ui};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{CellKind, ProduceOne, RecordAnswer, RecordDetail, RecordFocus};
+use klar_inspect::{CellKind, ProduceOne, RecordDetail, RecordFocus, RecordLookup};
 
 use super::header;
-use crate::query::keys::key_of;
-use crate::query::record_json::{json_sheet, looks_like_json};
+use crate::query::key_colours::key_of;
+use crate::query::record_json::{format_json, looks_like_json};
 use crate::query::record_text::{
-    PART_BYTES, Sheet, Tone, hex_bytes_a_row, hex_row, hex_rows, preview, text_sheet,
+    PAGE_BYTES, SyntaxStyle, WrappedText, format_text, hex_bytes_per_row, hex_row, hex_row_count,
+    preview,
 };
-use crate::scene::Scene;
-use crate::state::BodyForm;
-use crate::theme::{self, Theme, radius, size, space};
+use crate::state::ValueFormat;
+use crate::theme::{self, ColorTheme, radius, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
 /// Characters of a key or header shown among the facts.
-const FACT_CHARS: usize = 400;
+const MAX_FACT_CHARS: usize = 400;
 
-/// Draws the record's facts; asks for it first.
+/// Requests the record and draws its facts.
 pub fn draw(
     ui: &mut Ui,
-    scene: &mut Scene<'_>,
+    view: &mut ViewContext<'_>,
     topic: &str,
     partition: PartitionIndex,
     offset: Offset,
 ) {
-    scene.focus.record = Some(RecordFocus {
+    view.focus.record = Some(RecordFocus {
         topic: topic.to_owned(),
         partition,
         offset,
@@ -40,17 +41,17 @@ pub fn draw(
         &format!("{topic}-{partition} @ {}", format::signed(offset.0)),
         "record",
     );
-    match answer(scene, topic, partition, offset) {
-        Some(RecordAnswer::Absent { why, .. }) => {
+    match matching_lookup(view, topic, partition, offset) {
+        Some(RecordLookup::Absent { why, .. }) => {
             widgets::paragraph(ui, why);
         }
-        Some(RecordAnswer::Found(record)) => {
-            facts(ui, scene, record);
-            body(ui, scene, record);
+        Some(RecordLookup::Found(record)) => {
+            draw_facts(ui, view, record);
+            draw_value(ui, view, record);
             widgets::divider(ui);
-            batch(ui, scene, record);
+            draw_batch_facts(ui, view, record);
         }
-        None if scene.present.is_some() => {
+        None if view.present.is_some() => {
             widgets::paragraph(
                 ui,
                 "The window did not show this record then, so its contents are not kept.",
@@ -63,16 +64,16 @@ pub fn draw(
 }
 
 /// The record's buttons, drawn at the foot of the inspector.
-pub fn actions(
+pub fn draw_actions(
     ui: &mut Ui,
-    scene: &mut Scene<'_>,
+    view: &mut ViewContext<'_>,
     topic: &str,
     partition: PartitionIndex,
     offset: Offset,
 ) {
-    let picture = scene.picture.clone();
-    let found = match picture.record.as_deref() {
-        Some(RecordAnswer::Found(record))
+    let snapshot = view.snapshot.clone();
+    let found = match snapshot.record.as_deref() {
+        Some(RecordLookup::Found(record))
             if record.topic == topic
                 && (record.partition, record.offset) == (partition, offset) =>
         {
@@ -83,62 +84,62 @@ pub fn actions(
     ui.horizontal_wrapped(|ui| {
         if let Some(record) = found {
             let ordinary = matches!(record.kind, CellKind::Record | CellKind::Tombstone);
-            if scene.abilities.produce && ordinary {
-                // The picture brings only the beginning of a longer one.
+            if view.abilities.produce && ordinary {
+                // The snapshot contains only the beginning of a long key or value.
                 let whole = record.value.as_ref().map_or(0, Vec::len) as u64 == record.value_len
                     && record.key.as_ref().map_or(0, Vec::len) as u64 == record.key_len;
                 let why_not = "Too long: only its beginning is at hand.";
                 if widgets::button_if(ui, whole, "Produce again", why_not).clicked() {
-                    scene.state.open_produce(again(record));
+                    view.state.open_produce(produce_again_template(record));
                 }
             }
-            follow(ui, scene, record);
-            copy_menu(ui, scene, record);
+            draw_follow_button(ui, view, record);
+            copy_menu(ui, view, record);
         }
-        if scene.state.open_topic.as_deref() != Some(topic)
+        if view.state.open_topic.as_deref() != Some(topic)
             && widgets::button(ui, "Open log").clicked()
         {
-            scene.state.open_topic(topic);
+            view.state.open_topic(topic);
         }
     });
 }
 
-/// Has all records with this key stand out, or ends that.
-fn follow(ui: &mut Ui, scene: &mut Scene<'_>, record: &RecordDetail) {
+/// Draws the button that toggles the highlighting of all records with this key.
+fn draw_follow_button(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDetail) {
     let Some(key) = key_of(record) else {
         return;
     };
-    let keys = &mut scene.state.record_keys;
-    let words = if keys.follows(&key) {
+    let keys = &mut view.state.key_palette;
+    let label = if keys.is_followed(&key) {
         "Stop following"
     } else {
         "Follow this key"
     };
     let why = "Its records stand out in every view, all others step back.";
-    if widgets::button(ui, words).on_hover_text(why).clicked() {
+    if widgets::button(ui, label).on_hover_text(why).clicked() {
         keys.toggle(key);
     }
 }
 
-fn answer<'a>(
-    scene: &Scene<'a>,
+fn matching_lookup<'a>(
+    view: &ViewContext<'a>,
     topic: &str,
     partition: PartitionIndex,
     offset: Offset,
-) -> Option<&'a RecordAnswer> {
-    let answer = scene.picture.record.as_deref()?;
-    let about = match answer {
-        RecordAnswer::Found(record) if record.topic != topic => return None,
-        RecordAnswer::Found(record) => (record.partition, record.offset),
-        RecordAnswer::Absent {
+) -> Option<&'a RecordLookup> {
+    let lookup = view.snapshot.record.as_deref()?;
+    let about = match lookup {
+        RecordLookup::Found(record) if record.topic != topic => return None,
+        RecordLookup::Found(record) => (record.partition, record.offset),
+        RecordLookup::Absent {
             partition, offset, ..
         } => (*partition, *offset),
     };
-    (about == (partition, offset)).then_some(answer)
+    (about == (partition, offset)).then_some(lookup)
 }
 
-/// What the produce panel begins with: the same key, value and headers, the partition chosen anew.
-fn again(record: &RecordDetail) -> ProduceOne {
+/// The initial values of the produce panel: the same key, value and headers, but no fixed partition.
+fn produce_again_template(record: &RecordDetail) -> ProduceOne {
     ProduceOne {
         topic: record.topic.clone(),
         key: record.key.clone(),
@@ -148,7 +149,7 @@ fn again(record: &RecordDetail) -> ProduceOne {
     }
 }
 
-fn copy_menu(ui: &mut Ui, scene: &mut Scene<'_>, record: &RecordDetail) {
+fn copy_menu(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDetail) {
     ui.menu_button("Copy", |ui| {
         let text = |bytes: &Option<Vec<u8>>| {
             bytes
@@ -169,18 +170,18 @@ fn copy_menu(ui: &mut Ui, scene: &mut Scene<'_>, record: &RecordDetail) {
         for (name, text) in choices {
             let Some(text) = text else { continue };
             if widgets::button(ui, name).clicked() {
-                scene.copy(text, &format!("{name} copied"));
+                view.copy(text, &format!("{name} copied"));
                 ui.close();
             }
         }
     });
 }
 
-fn facts(ui: &mut Ui, scene: &Scene<'_>, record: &RecordDetail) {
-    let theme = Theme::of(ui);
-    widgets::facts(ui, |facts| {
+fn draw_facts(ui: &mut Ui, view: &ViewContext<'_>, record: &RecordDetail) {
+    let theme = ColorTheme::of(ui);
+    widgets::property_list(ui, |facts| {
         match &record.key {
-            Some(key) => facts.mono("Key", &preview(key, record.key_len, FACT_CHARS)),
+            Some(key) => facts.mono("Key", &preview(key, record.key_len, MAX_FACT_CHARS)),
             None => facts.coloured("Key", "null", theme.muted),
         }
         let kind = if record.batch.log_append_time {
@@ -193,7 +194,7 @@ fn facts(ui: &mut Ui, scene: &Scene<'_>, record: &RecordDetail) {
             let (ms, date) = (record.timestamp_ms, format::date(record.timestamp_ms));
             facts.mono("", &format!("{date} {}", format::zone_name(ms)));
         }
-        match partition_by(record, partitions(scene, &record.topic)) {
+        match describe_partitioning(record, partition_count(view, &record.topic)) {
             (text, true) => facts.custom("Partition by", |ui| {
                 let small = RichText::new(&text).font(theme::small()).color(theme.text);
                 ui.add(egui::Label::new(small).wrap().selectable(true));
@@ -207,7 +208,7 @@ fn facts(ui: &mut Ui, scene: &Scene<'_>, record: &RecordDetail) {
         if record.headers.is_empty() {
             facts.coloured("Headers", "none", theme.muted);
         }
-        facts.mono("Producer", &producer(record));
+        facts.mono("Producer", &producer_text(record));
     });
     let what = match record.kind {
         CellKind::Record => None,
@@ -221,12 +222,12 @@ fn facts(ui: &mut Ui, scene: &Scene<'_>, record: &RecordDetail) {
     }
 }
 
-fn partitions(scene: &Scene<'_>, topic: &str) -> usize {
-    scene.topic(topic).map_or(0, |topic| topic.partitions.len())
+fn partition_count(view: &ViewContext<'_>, topic: &str) -> usize {
+    view.topic(topic).map_or(0, |topic| topic.partitions.len())
 }
 
-/// Where the key's hash puts the record, and whether it lies there (or nothing can be said).
-fn partition_by(record: &RecordDetail, partitions: usize) -> (String, bool) {
+/// Describes the partition that the key's hash selects. The flag is false only if the record is in a different one.
+fn describe_partitioning(record: &RecordDetail, partitions: usize) -> (String, bool) {
     match record.partition_by_key {
         None => ("no key: the producer chose".to_owned(), true),
         Some(by_key) if by_key == record.partition => {
@@ -244,15 +245,18 @@ fn partition_by(record: &RecordDetail, partitions: usize) -> (String, bool) {
 }
 
 fn header_text(name: &[u8], value: Option<&[u8]>) -> String {
-    let name = preview(name, name.len() as u64, FACT_CHARS);
+    let name = preview(name, name.len() as u64, MAX_FACT_CHARS);
     match value {
-        Some(value) => format!("{name}={}", preview(value, value.len() as u64, FACT_CHARS)),
+        Some(value) => format!(
+            "{name}={}",
+            preview(value, value.len() as u64, MAX_FACT_CHARS)
+        ),
         None => format!("{name} (null)"),
     }
 }
 
 /// Producer id, epoch and this record's own sequence number.
-fn producer(record: &RecordDetail) -> String {
+fn producer_text(record: &RecordDetail) -> String {
     let batch = &record.batch;
     if batch.producer_id.0 < 0 {
         return "not idempotent".to_owned();
@@ -266,15 +270,15 @@ fn producer(record: &RecordDetail) -> String {
     )
 }
 
-fn body(ui: &mut Ui, scene: &mut Scene<'_>, record: &RecordDetail) {
+fn draw_value(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDetail) {
     ui.add_space(space::XS);
     let Some(value) = &record.value else {
         return;
     };
     let json = looks_like_json(value);
-    let wanted = scene.state.remembered.body;
+    let wanted = view.state.preferences.body;
     let form = match wanted {
-        BodyForm::Json if !json => BodyForm::Text,
+        ValueFormat::Json if !json => ValueFormat::Text,
         form => form,
     };
     let parts_id = Id::unique((
@@ -284,8 +288,8 @@ fn body(ui: &mut Ui, scene: &mut Scene<'_>, record: &RecordDetail) {
         record.offset.0,
     ));
     let parts: usize = ui.data(|kept| kept.get_temp(parts_id)).unwrap_or(1);
-    let shown = &value[..value.len().min(parts * PART_BYTES)];
-    let theme = Theme::of(ui);
+    let shown = &value[..value.len().min(parts * PAGE_BYTES)];
+    let theme = ColorTheme::of(ui);
     Frame::new()
         .fill(theme.window)
         .stroke(theme.hairline())
@@ -293,7 +297,7 @@ fn body(ui: &mut Ui, scene: &mut Scene<'_>, record: &RecordDetail) {
         .inner_margin(Margin::symmetric(space::XS as i8, space::S as i8))
         .show(ui, |ui| {
             ui.set_width(ui.available_width());
-            lines(ui, record, shown, form, record.value_len);
+            draw_value_lines(ui, record, shown, form, record.value_len);
         });
     if (shown.len() as u64) < record.value_len {
         ui.horizontal_wrapped(|ui| {
@@ -309,31 +313,37 @@ fn body(ui: &mut Ui, scene: &mut Scene<'_>, record: &RecordDetail) {
         });
     }
     let mut chosen = form;
-    let mut all = vec![(BodyForm::Text, "Text"), (BodyForm::Hex, "Hex")];
+    let mut all = vec![(ValueFormat::Text, "Text"), (ValueFormat::Hex, "Hex")];
     if json {
-        all.insert(0, (BodyForm::Json, "JSON"));
+        all.insert(0, (ValueFormat::Json, "JSON"));
     }
     if widgets::choices(ui, &mut chosen, &all) {
-        scene.state.remembered.body = chosen;
+        view.state.preferences.body = chosen;
     }
 }
 
-/// The value's lines, of which only those in sight are laid out.
-fn lines(ui: &mut Ui, record: &RecordDetail, bytes: &[u8], form: BodyForm, whole: u64) {
+/// Draws the value's lines. Only the visible ones are laid out.
+fn draw_value_lines(
+    ui: &mut Ui,
+    record: &RecordDetail,
+    bytes: &[u8],
+    form: ValueFormat,
+    whole: u64,
+) {
     let row_height = theme::font::MONO + space::XS;
     let width = ui.available_width();
     let fitting = |font: f32| (width / (font * theme::font::MONO_ADVANCE)).floor() as usize;
     let columns = fitting(theme::font::MONO);
-    let a_row = hex_bytes_a_row(fitting(theme::font::MONO_SMALL));
+    let bytes_per_row = hex_bytes_per_row(fitting(theme::font::MONO_SMALL));
     let sheet = match form {
-        BodyForm::Hex => None,
-        form => Some(sheet(ui, record, bytes, form, columns, whole)),
+        ValueFormat::Hex => None,
+        form => Some(cached_lines(ui, record, bytes, form, columns, whole)),
     };
     let count = match &sheet {
         Some(sheet) => sheet.len(),
-        None => hex_rows(bytes.len(), a_row),
+        None => hex_row_count(bytes.len(), bytes_per_row),
     };
-    let height = (count as f32 * row_height).clamp(row_height, size::BODY_MOST);
+    let height = (count as f32 * row_height).clamp(row_height, size::BODY_MAX);
     ui.spacing_mut().item_spacing.y = 0.0;
     ScrollArea::vertical()
         .id_salt("record body")
@@ -342,29 +352,29 @@ fn lines(ui: &mut Ui, record: &RecordDetail, bytes: &[u8], form: BodyForm, whole
         .show_rows(ui, row_height, count, |ui, visible| {
             for index in visible {
                 match &sheet {
-                    Some(sheet) => text_line(ui, sheet, index, row_height),
-                    None => hex_line(ui, bytes, index, a_row, row_height),
+                    Some(sheet) => draw_text_line(ui, sheet, index, row_height),
+                    None => draw_hex_line(ui, bytes, index, bytes_per_row, row_height),
                 }
             }
         });
 }
 
-/// The value cut into lines, kept until another record, form or width is shown.
-fn sheet(
+/// The value split into lines, cached until another record, format or width is shown.
+fn cached_lines(
     ui: &Ui,
     record: &RecordDetail,
     bytes: &[u8],
-    form: BodyForm,
+    form: ValueFormat,
     columns: usize,
     whole: u64,
-) -> Arc<Sheet> {
-    type Made = ((String, i32, i64, u32), BodyForm, usize, usize);
-    let made: Made = (
+) -> Arc<WrappedText> {
+    type LinesCacheKey = ((String, i32, i64, u32), ValueFormat, usize, usize);
+    let cache_key: LinesCacheKey = (
         (
             record.topic.clone(),
             record.partition.0,
             record.offset.0,
-            // A topic made anew has other bytes at the same offset.
+            // A recreated topic has different bytes at the same offset.
             record.batch.crc,
         ),
         form,
@@ -372,44 +382,44 @@ fn sheet(
         bytes.len(),
     );
     let id = Id::unique("record sheet");
-    let kept: Option<(Made, Arc<Sheet>)> = ui.data(|kept| kept.get_temp(id));
-    if let Some((_, sheet)) = kept.filter(|(was, _)| *was == made) {
+    let kept: Option<(LinesCacheKey, Arc<WrappedText>)> = ui.data(|kept| kept.get_temp(id));
+    if let Some((_, sheet)) = kept.filter(|(was, _)| *was == cache_key) {
         return sheet;
     }
     let cut = (bytes.len() as u64) < whole;
     let sheet = match form {
-        BodyForm::Json => json_sheet(bytes, columns, cut),
-        BodyForm::Text | BodyForm::Hex => Ok(text_sheet(bytes, columns)),
+        ValueFormat::Json => format_json(bytes, columns, cut),
+        ValueFormat::Text | ValueFormat::Hex => Ok(format_text(bytes, columns)),
     };
     let sheet = Arc::new(sheet.unwrap_or_else(|not_json| {
         let text = format!("{not_json}\n\n{}", String::from_utf8_lossy(bytes));
-        text_sheet(text.as_bytes(), columns)
+        format_text(text.as_bytes(), columns)
     }));
-    ui.data_mut(|kept| kept.insert_temp(id, (made, sheet.clone())));
+    ui.data_mut(|kept| kept.insert_temp(id, (cache_key, sheet.clone())));
     sheet
 }
 
-fn text_line(ui: &mut Ui, sheet: &Sheet, index: usize, height: f32) {
-    let theme = Theme::of(ui);
+fn draw_text_line(ui: &mut Ui, sheet: &WrappedText, index: usize, height: f32) {
+    let theme = ColorTheme::of(ui);
     let mut job = egui::text::LayoutJob::default();
     for (text, tone) in sheet.line(index) {
         let color = match tone {
-            Tone::Plain => theme.text,
-            Tone::Name => theme.accent,
-            Tone::String => theme.ok,
-            Tone::Number => theme.text,
-            Tone::Word | Tone::Escape => theme.warning,
-            Tone::Punctuation => theme.muted,
+            SyntaxStyle::Plain => theme.text,
+            SyntaxStyle::Name => theme.accent,
+            SyntaxStyle::String => theme.ok,
+            SyntaxStyle::Number => theme.text,
+            SyntaxStyle::Keyword | SyntaxStyle::Escape => theme.warning,
+            SyntaxStyle::Punctuation => theme.muted,
         };
         job.append(text, 0.0, egui::TextFormat::simple(theme::mono(), color));
     }
     job.wrap.max_width = f32::INFINITY;
-    line(ui, job, height);
+    draw_line(ui, job, height);
 }
 
-fn hex_line(ui: &mut Ui, bytes: &[u8], index: usize, a_row: usize, height: f32) {
-    let theme = Theme::of(ui);
-    let row = hex_row(bytes, index, a_row);
+fn draw_hex_line(ui: &mut Ui, bytes: &[u8], index: usize, bytes_per_row: usize, height: f32) {
+    let theme = ColorTheme::of(ui);
+    let row = hex_row(bytes, index, bytes_per_row);
     let mut job = egui::text::LayoutJob::default();
     for (text, color) in [
         (row.position.as_str(), theme.muted),
@@ -421,21 +431,21 @@ fn hex_line(ui: &mut Ui, bytes: &[u8], index: usize, a_row: usize, height: f32) 
         let format = egui::TextFormat::simple(theme::mono_small(), color);
         job.append(text, 0.0, format);
     }
-    line(ui, job, height);
+    draw_line(ui, job, height);
 }
 
-fn line(ui: &mut Ui, job: egui::text::LayoutJob, height: f32) {
+fn draw_line(ui: &mut Ui, job: egui::text::LayoutJob, height: f32) {
     ui.allocate_ui(egui::vec2(ui.available_width(), height), |ui| {
         ui.set_height(height);
         ui.add(egui::Label::new(job).selectable(true).extend());
     });
 }
 
-fn batch(ui: &mut Ui, scene: &Scene<'_>, record: &RecordDetail) {
-    let theme = Theme::of(ui);
+fn draw_batch_facts(ui: &mut Ui, view: &ViewContext<'_>, record: &RecordDetail) {
+    let theme = ColorTheme::of(ui);
     let batch = &record.batch;
     widgets::heading(ui, "Its batch");
-    widgets::facts(ui, |facts| {
+    widgets::property_list(ui, |facts| {
         facts.mono(
             "Offsets",
             &format!(
@@ -455,8 +465,8 @@ fn batch(ui: &mut Ui, scene: &Scene<'_>, record: &RecordDetail) {
                 theme.bad,
             )
         }
-        facts.mono("Compression", &compression(record));
-        facts.mono("Newest", &format::moment(scene.now, batch.max_timestamp_ms));
+        facts.mono("Compression", &compression_text(record));
+        facts.mono("Newest", &format::moment(view.now, batch.max_timestamp_ms));
         if batch.transactional || batch.control {
             let kind = match (batch.transactional, batch.control) {
                 (true, true) => "transactional, control",
@@ -471,7 +481,7 @@ fn batch(ui: &mut Ui, scene: &Scene<'_>, record: &RecordDetail) {
                 "On disk at",
                 &format!(
                     "{} +{}",
-                    short_file(&batch.segment),
+                    short_file_name(&batch.segment),
                     format::count(batch.position)
                 ),
             );
@@ -482,8 +492,8 @@ fn batch(ui: &mut Ui, scene: &Scene<'_>, record: &RecordDetail) {
 /// Bytes of a batch's header, which is never compressed.
 const BATCH_HEADER_BYTES: u32 = 61;
 
-/// What compression does to the batch's records, its header left out on both sides.
-fn compression(record: &RecordDetail) -> String {
+/// The size of the batch's records before and after compression, both without the batch header.
+fn compression_text(record: &RecordDetail) -> String {
     let batch = &record.batch;
     let stored = u64::from(batch.bytes.saturating_sub(BATCH_HEADER_BYTES));
     if batch.compression == "none" {
@@ -498,7 +508,7 @@ fn compression(record: &RecordDetail) -> String {
 }
 
 /// A segment file's name without its leading zeros: `985.log`.
-fn short_file(name: &str) -> String {
+fn short_file_name(name: &str) -> String {
     let short = name.trim_start_matches('0');
     if short.starts_with('.') {
         return format!("0{short}");
@@ -551,33 +561,33 @@ mod tests {
     }
 
     #[test]
-    fn a_records_sequence_counts_from_its_batchs_and_wraps() {
+    fn a_record_sequence_counts_from_the_base_sequence_and_wraps() {
         let mut one = record();
-        assert_eq!(producer(&one), "pid 4 · epoch 0 · seq 211");
+        assert_eq!(producer_text(&one), "pid 4 · epoch 0 · seq 211");
         one.batch.base_sequence = i32::MAX;
-        assert_eq!(producer(&one), "pid 4 · epoch 0 · seq 2");
+        assert_eq!(producer_text(&one), "pid 4 · epoch 0 · seq 2");
         one.batch.producer_id = ProducerId::NONE;
-        assert_eq!(producer(&one), "not idempotent");
+        assert_eq!(producer_text(&one), "not idempotent");
     }
 
     #[test]
-    fn compression_compares_records_with_records() {
+    fn compression_sizes_exclude_the_batch_header() {
         let mut one = record();
-        assert_eq!(compression(&one), "lz4 · 412 B → 127 B");
+        assert_eq!(compression_text(&one), "lz4 · 412 B → 127 B");
         one.batch.compression = "none".into();
-        assert_eq!(compression(&one), "none · 127 B");
+        assert_eq!(compression_text(&one), "none · 127 B");
     }
 
     #[test]
-    fn a_record_that_lies_elsewhere_says_so() {
+    fn a_record_outside_its_keys_partition_is_flagged() {
         let mut one = record();
-        let (text, there) = partition_by(&one, 3);
+        let (text, there) = describe_partitioning(&one, 3);
         assert!(there && text == "murmur2(key) mod 3 = 1");
         one.partition_by_key = Some(PartitionIndex(2));
-        let (text, there) = partition_by(&one, 3);
+        let (text, there) = describe_partitioning(&one, 3);
         assert!(!there && text.starts_with("murmur2(key) mod 3 = 2, but it lies in 1"));
         one.partition_by_key = None;
-        assert!(partition_by(&one, 3).1);
+        assert!(describe_partitioning(&one, 3).1);
     }
 
     #[test]
@@ -593,8 +603,8 @@ mod tests {
     }
 
     #[test]
-    fn file_names_lose_their_zeros_but_not_all() {
-        assert_eq!(short_file("00000000000000000985.log"), "985.log");
-        assert_eq!(short_file("00000000000000000000.log"), "0.log");
+    fn file_names_lose_leading_zeros_but_keep_one_digit() {
+        assert_eq!(short_file_name("00000000000000000985.log"), "985.log");
+        assert_eq!(short_file_name("00000000000000000000.log"), "0.log");
     }
 }

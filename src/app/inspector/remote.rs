@@ -9,33 +9,37 @@ use klar_inspect::{
 };
 
 use crate::format;
-use crate::query::groups::{kind_word, receives_total, state_words};
-use crate::query::replicas::{ReplicaRole, is_up};
+use crate::query::groups::{group_type_label, state_label, total_to_receive};
+use crate::query::replicas::{ReplicaDisplayRole, is_up};
 use crate::query::reported::{self, number, or_dash, or_unknown};
-use crate::scene::Scene;
-use crate::state::Selection;
-use crate::theme::Theme;
-use crate::widgets::{self, Cell, Column, DataTable, Facts};
+use crate::state::SelectedItem;
+use crate::theme::ColorTheme;
+use crate::view_context::ViewContext;
+use crate::widgets::{self, DataTable, PropertyList, TableCell, TableColumn};
 
-const REPLICAS: &[Column] = &[
-    Column::fixed("broker", 48.0),
-    Column::text("state"),
-    Column::number("size", 76.0),
+const REPLICA_COLUMNS: &[TableColumn] = &[
+    TableColumn::fixed("broker", 48.0),
+    TableColumn::text("state"),
+    TableColumn::number("size", 76.0),
 ];
 
 /// The colour of a broker's state.
-pub fn state_ink(picture: &ClusterSnapshot, broker: &BrokerSnapshot, theme: &Theme) -> Color32 {
+pub fn state_color(
+    snapshot: &ClusterSnapshot,
+    broker: &BrokerSnapshot,
+    theme: &ColorTheme,
+) -> Color32 {
     match is_up(&broker.state) {
         false => theme.bad,
-        true if reported::is_unreachable(picture, broker) => theme.warning,
+        true if reported::is_unreachable(snapshot, broker) => theme.warning,
         true => theme.ok,
     }
 }
 
 /// Explains why a broker is offline or out of reach.
-pub fn trouble(ui: &mut Ui, picture: &ClusterSnapshot, broker: &BrokerSnapshot) {
+pub fn draw_broker_problem(ui: &mut Ui, snapshot: &ClusterSnapshot, broker: &BrokerSnapshot) {
     let sentence =
-        match reported::remote_broker(picture, broker.id).and_then(|one| one.trouble.as_ref()) {
+        match reported::remote_broker(snapshot, broker.id).and_then(|one| one.trouble.as_ref()) {
             _ if !is_up(&broker.state) => {
                 "The cluster does not list this broker. It may be stopped, crashed or cut off."
                     .to_owned()
@@ -43,7 +47,7 @@ pub fn trouble(ui: &mut Ui, picture: &ClusterSnapshot, broker: &BrokerSnapshot) 
             Some(why) => why.sentence(),
             None => return,
         };
-    let ink = state_ink(picture, broker, Theme::of(ui));
+    let ink = state_color(snapshot, broker, ColorTheme::of(ui));
     ui.add(
         Label::new(RichText::new(one_line(&sentence)).color(ink))
             .wrap()
@@ -51,21 +55,21 @@ pub fn trouble(ui: &mut Ui, picture: &ClusterSnapshot, broker: &BrokerSnapshot) 
     );
 }
 
-pub(super) fn broker(ui: &mut Ui, scene: &Scene<'_>, broker: &BrokerSnapshot) {
-    let (picture, theme) = (scene.picture, Theme::of(ui));
-    let held = scene.census().held(broker.id);
-    widgets::facts(ui, |facts| {
+pub(super) fn draw_broker_facts(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnapshot) {
+    let (snapshot, theme) = (view.snapshot, ColorTheme::of(ui));
+    let held = view.partition_stats().replicas_on(broker.id);
+    widgets::property_list(ui, |facts| {
         facts.coloured(
             "State",
-            reported::broker_word(picture, broker),
-            state_ink(picture, broker, theme),
+            reported::broker_status_label(snapshot, broker),
+            state_color(snapshot, broker, theme),
         );
         facts.mono(
             "Listens on",
             &one_line(&or_unknown(reported::address(broker))),
         );
         if let Some(rack) =
-            reported::remote_broker(picture, broker.id).and_then(|one| one.rack.as_ref())
+            reported::remote_broker(snapshot, broker.id).and_then(|one| one.rack.as_ref())
         {
             facts.one_line("Rack", rack);
         }
@@ -73,7 +77,7 @@ pub(super) fn broker(ui: &mut Ui, scene: &Scene<'_>, broker: &BrokerSnapshot) {
             "Leads",
             &format!(
                 "{} of {}",
-                format::signed(held.leads),
+                format::signed(held.leaders),
                 format::signed(held.replicas)
             ),
         );
@@ -85,23 +89,27 @@ pub(super) fn broker(ui: &mut Ui, scene: &Scene<'_>, broker: &BrokerSnapshot) {
             );
         }
 
-        let mut nodes = picture.quorum.iter().flat_map(|quorum| &quorum.replicas);
+        let mut nodes = snapshot.quorum.iter().flat_map(|quorum| &quorum.replicas);
         if let Some(node) = nodes.find(|one| one.broker == broker.id) {
             let role = match node.voter {
-                _ if picture.controller == Some(broker.id) => "controller",
+                _ if snapshot.controller == Some(broker.id) => "controller",
                 true => "voter",
                 false => "observer",
             };
             facts.text("In the quorum", role);
         }
     });
-    trouble(ui, picture, broker);
+    draw_broker_problem(ui, snapshot, broker);
 }
 
-pub(super) fn topic(facts: &mut Facts<'_>, scene: &Scene<'_>, topic: &Arc<TopicSnapshot>) {
+pub(super) fn add_topic_facts(
+    facts: &mut PropertyList<'_>,
+    view: &ViewContext<'_>,
+    topic: &Arc<TopicSnapshot>,
+) {
     facts.mono("Records", &or_unknown(reported::records(topic)));
     facts.mono("Size", &or_unknown(reported::size(topic)));
-    facts.mono("Written", &or_dash(scene.written(topic)));
+    facts.mono("Written", &or_dash(view.write_rate_text(topic)));
     // Brokers before Kafka 2.8 have no topic ids.
     if topic.id != TopicId::default() {
         facts.mono("Topic id", &topic.id.to_string());
@@ -111,26 +119,35 @@ pub(super) fn topic(facts: &mut Facts<'_>, scene: &Scene<'_>, topic: &Arc<TopicS
     }
 }
 
-pub(super) fn replicas(ui: &mut Ui, scene: &mut Scene<'_>, partition: &PartitionSnapshot) {
-    widgets::facts(ui, |facts| {
+pub(super) fn draw_replicas(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    partition: &PartitionSnapshot,
+) {
+    widgets::property_list(ui, |facts| {
         facts.mono("Last stable", &or_unknown(number(partition.last_stable.0)))
     });
     widgets::divider(ui);
     widgets::heading(ui, "Replicas");
-    DataTable::plain(REPLICAS).header(ui);
-    let theme = Theme::of(ui);
+    DataTable::plain(REPLICA_COLUMNS).header(ui);
+    let theme = ColorTheme::of(ui);
     for replica in &partition.replicas {
-        let role = ReplicaRole::of(partition, replica);
+        let role = ReplicaDisplayRole::of(partition, replica);
         let cells = [
-            Cell::mono(replica.broker.to_string()),
-            Cell::text(role.word()).color(super::partition::role_ink(role, theme)),
-            Cell::mono(or_dash(replica.size.map(|size| format::bytes(size.bytes)))),
+            TableCell::mono(replica.broker.to_string()),
+            TableCell::text(role.label()).color(super::partition::role_color(role, theme)),
+            TableCell::mono(or_dash(replica.size.map(|size| format::bytes(size.bytes)))),
         ];
-        if DataTable::plain(REPLICAS)
-            .row(ui, &cells, false, &widgets::spoken(REPLICAS, &cells))
+        if DataTable::plain(REPLICA_COLUMNS)
+            .row(
+                ui,
+                &cells,
+                false,
+                &widgets::accessible_row_name(REPLICA_COLUMNS, &cells),
+            )
             .clicked()
         {
-            scene.state.select(Selection::Broker(replica.broker));
+            view.state.select(SelectedItem::Broker(replica.broker));
         }
     }
     widgets::small_wrapped(
@@ -139,11 +156,15 @@ pub(super) fn replicas(ui: &mut Ui, scene: &mut Scene<'_>, partition: &Partition
     );
 }
 
-pub(super) fn group(facts: &mut Facts<'_>, picture: &ClusterSnapshot, group: &GroupSnapshot) {
-    let is_described = reported::is_described(picture, group);
+pub(super) fn add_group_facts(
+    facts: &mut PropertyList<'_>,
+    snapshot: &ClusterSnapshot,
+    group: &GroupSnapshot,
+) {
+    let is_described = reported::is_described(snapshot, group);
     let count = |count: usize| or_unknown(is_described.then(|| format::count(count as u64)));
-    facts.text("Type", kind_word(group.kind));
-    facts.one_line("State", &state_words(&group.state));
+    facts.text("Type", group_type_label(group.kind));
+    facts.one_line("State", &state_label(&group.state));
     if let Some(generation) = number(group.generation).filter(|_| is_described) {
         facts.mono("Generation", &generation);
     }
@@ -151,11 +172,11 @@ pub(super) fn group(facts: &mut Facts<'_>, picture: &ClusterSnapshot, group: &Gr
         facts.one_line("Assignor", &group.assignor);
     }
     facts.mono("Members", &count(group.members.len()));
-    facts.mono("Lag", &or_unknown(reported::lag(picture, group)));
-    if reported::has_lag(picture, group) {
+    facts.mono("Lag", &or_unknown(reported::lag(snapshot, group)));
+    if reported::has_lag(snapshot, group) {
         facts.mono(
             "To receive",
-            &format::signed(receives_total(group, picture)),
+            &format::signed(total_to_receive(group, snapshot)),
         );
     }
     facts.mono("Offsets", &count(group.offsets.len()));

@@ -3,29 +3,29 @@
 use egui::Ui;
 use klar_base::ids::{Offset, PartitionIndex};
 
-use super::{gone, header};
-use crate::scene::Scene;
+use super::{header, missing_item_panel};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
 pub fn draw(
     ui: &mut Ui,
-    scene: &mut Scene<'_>,
+    view: &mut ViewContext<'_>,
     topic_name: &str,
     partition: PartitionIndex,
     base: Offset,
 ) {
     let name = format!("{:020}.log", base.0);
-    let topic = scene.topic(topic_name);
+    let topic = view.topic(topic_name);
     let found = topic
         .as_ref()
         .and_then(|topic| topic.partition(partition))
         .and_then(|partition| partition.segments.iter().find(|s| s.base_offset == base));
     let Some(segment) = found else {
-        gone(ui, &name, "segment", "This segment was deleted.");
+        missing_item_panel(ui, &name, "segment", "This segment was deleted.");
         return;
     };
     header(ui, &name, "segment");
-    widgets::facts(ui, |facts| {
+    widgets::property_list(ui, |facts| {
         facts.mono("Partition", &format!("{topic_name}-{partition}"));
         facts.mono(
             "Offsets",

@@ -2,17 +2,17 @@
 
 use egui::Ui;
 
-use super::{gone, header, what_just_happened};
-use crate::scene::Scene;
+use super::{draw_recent_events, header, missing_item_panel};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
-    let Some(topic) = scene.topic(name) else {
-        gone(ui, name, "topic", "This topic was deleted.");
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+    let Some(topic) = view.topic(name) else {
+        missing_item_panel(ui, name, "topic", "This topic was deleted.");
         return;
     };
     header(ui, name, "topic");
-    let (records_per_s, bytes_per_s) = scene.topic_rate(&topic);
+    let (records_per_s, bytes_per_s) = view.topic_rate(&topic);
     let records: i64 = topic
         .partitions
         .iter()
@@ -20,11 +20,11 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
         .sum();
     let size: u64 = topic.partitions.iter().map(|p| p.bytes).sum();
     let segments: usize = topic.partitions.iter().map(|p| p.segments.len()).sum();
-    widgets::facts(ui, |facts| {
+    widgets::property_list(ui, |facts| {
         facts.mono("Partitions", &format::count(topic.partitions.len() as u64));
         facts.mono("Replication", &topic.replication_factor.to_string());
-        if scene.is_remote() {
-            return super::remote::topic(facts, scene, &topic);
+        if view.is_remote() {
+            return super::remote::add_topic_facts(facts, view, &topic);
         }
         facts.mono("Records", &format!("\u{2248} {}", format::signed(records)));
         facts.mono("Size", &format::bytes(size));
@@ -42,13 +42,13 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
             facts.mono(config.name, &config.value);
         }
     });
-    what_just_happened(ui, scene, None, |event| {
+    draw_recent_events(ui, view, None, |event| {
         event.kind.topic().is_some_and(|(about, _)| about == name)
     });
-    if scene.state.open_topic.as_deref() != Some(name) {
+    if view.state.open_topic.as_deref() != Some(name) {
         widgets::divider(ui);
         if widgets::primary_button(ui, "Open log").clicked() {
-            scene.state.open_topic(name);
+            view.state.open_topic(name);
         }
     }
 }

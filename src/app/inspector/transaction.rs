@@ -4,138 +4,148 @@ use egui::{CornerRadius, Rect, Role, Sense, Ui, WidgetInfo, vec2};
 use klar_base::ids::ProducerId;
 use klar_inspect::{ClusterSnapshot, TransactionSnapshot, TransactionState};
 
-use super::{gone, header, what_just_happened};
-use crate::actions::transactions::{ask_to_abort, can_abort, is_abortable, open_records, place};
-use crate::query::groups::software;
-use crate::query::transactions::{Open, Trouble, state_word, who_waits, will_commit, written};
-use crate::scene::Scene;
-use crate::state::Selection;
-use crate::theme::{Theme, group, radius, space};
+use super::{draw_recent_events, header, missing_item_panel};
+use crate::actions::transactions::{
+    can_abort, confirm_abort, first_record_position, is_abortable, open_records,
+};
+use crate::query::groups::client_software;
+use crate::query::transactions::{
+    OpenTransactionInfo, TransactionProblem, blocked_groups, pending_offsets_text, records_written,
+    transaction_state_label,
+};
+use crate::state::SelectedItem;
+use crate::theme::{ColorTheme, group, radius, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Partitions listed that it wrote to.
-const PLACES: usize = 12;
+const MAX_LISTED_PARTITIONS: usize = 12;
 
 /// The newest transaction of a transactional id.
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: &str) {
-    let picture = scene.picture.clone();
-    let Some(one) = picture.transaction(id) else {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: &str) {
+    let snapshot = view.snapshot.clone();
+    let Some(one) = snapshot.transaction(id) else {
         let sentence =
             "No coordinator knows this transactional id: it expired, or its coordinator is gone.";
-        gone(ui, id, "transaction", sentence);
+        missing_item_panel(ui, id, "transaction", sentence);
         return;
     };
-    let all = scene.open_transactions();
-    let is_it = |open: &&Open<'_>| !open.is_stray() && open.producer_id == one.producer_id;
+    let all = view.open_transactions();
+    let is_it = |open: &&OpenTransactionInfo<'_>| {
+        !open.is_orphaned() && open.producer_id == one.producer_id
+    };
     let found = all.iter().find(is_it);
     header(ui, id, "transaction");
-    facts(ui, scene, &picture, one, found);
+    draw_facts(ui, view, &snapshot, one, found);
     if let Some(open) = found {
-        patience(ui, scene, one);
-        trouble(ui, open.trouble);
-        waiting(ui, scene, &picture, open);
+        draw_timeout_bar(ui, view, one);
+        draw_problem(ui, open.problem);
+        draw_blocked_groups(ui, view, &snapshot, open);
     }
-    what_just_happened(ui, scene, None, |event| {
-        event.kind.of_transaction() == Some(id)
+    draw_recent_events(ui, view, None, |event| {
+        event.kind.transactional_id() == Some(id)
     });
 }
 
-/// What a producer left open where no coordinator knows of it.
-pub fn stray(ui: &mut Ui, scene: &mut Scene<'_>, producer: ProducerId) {
-    let picture = scene.picture.clone();
-    let all = scene.open_transactions();
-    let mut strays = all.iter().filter(|one| one.is_stray());
+/// Draws an open transaction that no coordinator knows of.
+pub fn draw_stray(ui: &mut Ui, view: &mut ViewContext<'_>, producer: ProducerId) {
+    let snapshot = view.snapshot.clone();
+    let all = view.open_transactions();
+    let mut strays = all.iter().filter(|one| one.is_orphaned());
     let Some(open) = strays.find(|one| one.producer_id == producer) else {
         let name = format!("producer {producer}");
-        gone(ui, &name, "transaction", "This transaction has ended.");
+        missing_item_panel(ui, &name, "transaction", "This transaction has ended.");
         return;
     };
     header(ui, &open.name(), "transaction");
-    let bad = Theme::of(ui).bad;
-    widgets::facts(ui, |facts| {
-        let word = open.trouble.map_or("open", Trouble::word);
+    let bad = ColorTheme::of(ui).bad;
+    widgets::property_list(ui, |facts| {
+        let word = open.problem.map_or("open", TransactionProblem::label);
         facts.coloured("State", word, bad);
-        facts.mono("Last wrote", &format::ago(scene.now, open.since()));
+        facts.mono("Last wrote", &format::ago(view.now, open.since()));
         let epoch = open.producer_epoch;
         facts.mono("Producer", &format!("id {producer} · epoch {epoch}"));
-        wrote(facts, &picture, open);
+        add_partition_facts(facts, &snapshot, open);
     });
-    trouble(ui, open.trouble);
-    waiting(ui, scene, &picture, open);
+    draw_problem(ui, open.problem);
+    draw_blocked_groups(ui, view, &snapshot, open);
 }
 
-fn facts(
+fn draw_facts(
     ui: &mut Ui,
-    scene: &Scene<'_>,
-    picture: &ClusterSnapshot,
+    view: &ViewContext<'_>,
+    snapshot: &ClusterSnapshot,
     one: &TransactionSnapshot,
-    open: Option<&Open<'_>>,
+    open: Option<&OpenTransactionInfo<'_>>,
 ) {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let ink = match one.state {
         TransactionState::CompleteCommit => theme.ok,
         TransactionState::CompleteAbort | TransactionState::PrepareAbort => theme.bad,
         state if state.is_under_way() => theme.warning,
         _ => theme.text,
     };
-    widgets::facts(ui, |facts| {
-        facts.coloured("State", state_word(one.state), ink);
+    widgets::property_list(ui, |facts| {
+        facts.coloured("State", transaction_state_label(one.state), ink);
         match one.began {
             Some(began) => {
-                let age = format::elapsed(scene.now, began);
+                let age = format::elapsed(view.now, began);
                 let limit = one
                     .limit_ms()
                     .map(|limit| format!(" of {}", format::duration_ms(limit)));
                 facts.mono("Open for", &format!("{age}{}", limit.unwrap_or_default()));
             }
-            None if scene.is_remote() => {}
-            None => facts.mono("Since", &format::ago(scene.now, one.since)),
+            None if view.is_remote() => {}
+            None => facts.mono("Since", &format::ago(view.now, one.since)),
         }
         let (id, epoch) = (one.producer_id, one.producer_epoch);
         facts.mono("Producer", &format!("id {id} · epoch {epoch}"));
-        let software = software(picture, &one.client_id);
+        let software = client_software(snapshot, &one.client_id);
         let software = software.map_or_else(String::new, |software| format!(" · {software}"));
-        // A coordinator that took over does not know it before the next request.
+        // After a coordinator change, the client id is unknown until the producer's next request.
         if !one.client_id.is_empty() {
             facts.text("Client", &format!("{}{software}", one.client_id));
         }
         facts.mono("Coordinator", &format!("broker {}", one.coordinator));
         if let Some(open) = open {
-            wrote(facts, picture, open);
+            add_partition_facts(facts, snapshot, open);
         }
-        for (nth, offsets) in will_commit(picture, id).iter().enumerate() {
+        for (nth, offsets) in pending_offsets_text(snapshot, id).iter().enumerate() {
             facts.mono(if nth == 0 { "Will commit" } else { "" }, offsets);
         }
     });
 }
 
-/// Each partition with the number of records there, or where they begin.
-fn wrote(facts: &mut widgets::Facts<'_>, picture: &ClusterSnapshot, open: &Open<'_>) {
-    let places = open.places.iter();
+/// Adds each partition with the number of records written there, or their first offset.
+fn add_partition_facts(
+    facts: &mut widgets::PropertyList<'_>,
+    snapshot: &ClusterSnapshot,
+    open: &OpenTransactionInfo<'_>,
+) {
+    let places = open.partitions.iter();
     let places = places.filter(|place| !place.topic.starts_with("__"));
-    for (nth, place) in places.clone().take(PLACES).enumerate() {
+    for (nth, place) in places.clone().take(MAX_LISTED_PARTITIONS).enumerate() {
         let name = format!("{}-{}", place.topic, place.partition);
-        let text = match (written(picture, place), place.open) {
+        let text = match (records_written(snapshot, place), place.open) {
             (Some(records), _) => format!("{} in {name}", format::count(records)),
             (None, Some(open)) => format!("{name} from {}", format::signed(open.first.0)),
-            (None, None) if picture.remote.is_some() => name,
+            (None, None) if snapshot.remote.is_some() => name,
             (None, None) => format!("nothing in {name} yet"),
         };
         facts.mono(if nth == 0 { "Wrote" } else { "" }, &text);
     }
-    let more = places.count().saturating_sub(PLACES);
+    let more = places.count().saturating_sub(MAX_LISTED_PARTITIONS);
     if more > 0 {
         facts.text("", &format!("and {more} more partitions"));
     }
 }
 
-/// A bar that fills until the coordinator aborts it.
-fn patience(ui: &mut Ui, scene: &Scene<'_>, one: &TransactionSnapshot) {
+/// Draws a bar that fills up until the coordinator aborts the transaction.
+fn draw_timeout_bar(ui: &mut Ui, view: &ViewContext<'_>, one: &TransactionSnapshot) {
     let (Some(began), Some(limit)) = (one.began, one.limit_ms()) else {
         return;
     };
-    let theme = Theme::of(ui);
-    let open = scene.now.since_us(began) / 1_000;
+    let theme = ColorTheme::of(ui);
+    let open = view.now.since_us(began) / 1_000;
     let share = (open as f32 / limit as f32).clamp(0.0, 1.0);
     ui.add_space(space::S);
     let (bar, response) =
@@ -150,7 +160,7 @@ fn patience(ui: &mut Ui, scene: &Scene<'_>, one: &TransactionSnapshot) {
         }
         TransactionState::Ongoing => {
             let ends = began.plus_ms(one.timeout_ms.into());
-            let left = format::elapsed(ends, scene.now);
+            let left = format::elapsed(ends, view.now);
             format!("aborted by the coordinator in {left}")
         }
         _ => "its partitions are getting their markers".to_owned(),
@@ -160,39 +170,44 @@ fn patience(ui: &mut Ui, scene: &Scene<'_>, one: &TransactionSnapshot) {
     widgets::small(ui, &text);
 }
 
-fn trouble(ui: &mut Ui, trouble: Option<Trouble>) {
+fn draw_problem(ui: &mut Ui, trouble: Option<TransactionProblem>) {
     if let Some(trouble) = trouble {
         widgets::divider(ui);
         widgets::heading(ui, "What is wrong");
-        widgets::paragraph(ui, trouble.sentence());
+        widgets::paragraph(ui, trouble.explanation());
     }
 }
 
-/// The groups that are given nothing until it has ended.
-fn waiting(ui: &mut Ui, scene: &mut Scene<'_>, picture: &ClusterSnapshot, open: &Open<'_>) {
-    for place in open.places.iter().take(PLACES) {
-        scene.sight_topic(place.topic);
+/// Draws the groups that receive nothing until the transaction has ended.
+fn draw_blocked_groups(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    snapshot: &ClusterSnapshot,
+    open: &OpenTransactionInfo<'_>,
+) {
+    for place in open.partitions.iter().take(MAX_LISTED_PARTITIONS) {
+        view.mark_topic_visible(place.topic);
     }
-    let all = who_waits(picture, open);
+    let all = blocked_groups(snapshot, open);
     if all.is_empty() {
         return;
     }
     widgets::divider(ui);
     widgets::heading(ui, "Who waits for it");
     for one in all {
-        let places = match &one.places[..] {
+        let places = match &one.partitions[..] {
             [place] => place.clone(),
             [most @ .., last] => format!("{} and {last}", most.join(", ")),
             [] => String::new(),
         };
-        let offsets = format::counted(one.behind.unsigned_abs(), "offset");
+        let offsets = format::pluralize(one.lag.unsigned_abs(), "offset");
         ui.horizontal_wrapped(|ui| {
             ui.spacing_mut().item_spacing.x = 0.0;
-            // Lines of a sentence stand as close as elsewhere.
+            // Keep the line spacing of an ordinary paragraph.
             ui.spacing_mut().interact_size.y = 0.0;
             widgets::muted(ui, "Group ");
             if ui.link(one.group).clicked() {
-                scene.state.select(Selection::Group(one.group.to_owned()));
+                view.state.select(SelectedItem::Group(one.group.to_owned()));
             }
             widgets::muted(
                 ui,
@@ -204,17 +219,25 @@ fn waiting(ui: &mut Ui, scene: &mut Scene<'_>, picture: &ClusterSnapshot, open: 
     }
 }
 
-/// What can be done to the selected transaction.
-pub fn actions(ui: &mut Ui, scene: &mut Scene<'_>) {
+/// Draws the buttons that act on the selected transaction.
+pub fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>) {
     ui.horizontal_wrapped(|ui| {
-        if place(scene).is_some() && widgets::primary_button(ui, "Open records").clicked() {
-            open_records(scene);
-        }
-        let is_shown = can_abort(scene) || scene.locked().is_some() && is_abortable(scene);
-        if is_shown
-            && widgets::unless(ui, scene.locked(), widgets::danger_button, "Abort it").clicked()
+        if first_record_position(view).is_some()
+            && widgets::primary_button(ui, "Open records").clicked()
         {
-            ask_to_abort(scene);
+            open_records(view);
+        }
+        let is_shown = can_abort(view) || view.read_only_reason().is_some() && is_abortable(view);
+        if is_shown
+            && widgets::button_unless(
+                ui,
+                view.read_only_reason(),
+                widgets::danger_button,
+                "Abort it",
+            )
+            .clicked()
+        {
+            confirm_abort(view);
         }
     });
 }

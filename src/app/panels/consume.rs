@@ -1,123 +1,127 @@
-//! The consume panel: members of a group or a reader of partitions, run by klar itself.
+//! The consume panel: starts group members or standalone consumers that klar runs itself.
 
 use egui::{
     Color32, ComboBox, DragValue, Frame, Label, Panel, Response, RichText, Role, ScrollArea, Ui,
     WidgetInfo, vec2,
 };
 use klar_inspect::{
-    AutoOffsetReset, CONSUMERS_RUNNING, ClassicAssignor, Isolation, MAX_CONSUMER_RATE,
+    AutoOffsetReset, ClassicAssignor, Isolation, MAX_CONSUMER_RATE, MAX_RUNNING_CONSUMERS,
 };
 
 use super::consume_running;
-use crate::forms::consume::{Commit, ConsumeForm, From, Kind, Page};
-use crate::forms::sent::Sent;
-use crate::query::consumers::isolation_means;
-use crate::scene::Scene;
-use crate::theme::{self, Theme, size, space};
+use crate::forms::consume::{
+    CommitChoice, ConsumeForm, ConsumeFrom, ConsumePanelPage, ConsumerKind,
+};
+use crate::forms::sent_command::SentCommand;
+use crate::query::consumers::isolation_description;
+use crate::theme::{self, ColorTheme, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Width of the names before the fields, points.
-const LABEL: f32 = 84.0;
-/// Names that the lists beside the fields offer; others can be typed.
-const NAMES_OFFERED: usize = 200;
+const LABEL_WIDTH: f32 = 84.0;
+/// The most names in the drop-downs beside the fields; others can be typed.
+const MAX_OFFERED_NAMES: usize = 200;
 
 /// Draws the panel in the inspector's place.
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
-    // Taken out while drawn, so that the rest of the scene stays at hand.
-    let mut form = std::mem::take(&mut scene.state.consume);
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    // The form is taken out while it is drawn, so that the rest of the context can still be borrowed.
+    let mut form = std::mem::take(&mut view.state.consume);
     Panel::bottom("consume buttons")
         .frame(Frame::new())
         .show_separator_line(false)
         .show(ui, |ui| {
             widgets::divider(ui);
-            last_outcome(ui, scene);
-            buttons(ui, scene, &mut form);
+            draw_last_result(ui, view);
+            draw_buttons(ui, view, &mut form);
         });
-    head(ui, scene, &mut form);
+    draw_header(ui, view, &mut form);
     ScrollArea::vertical()
-        .id_salt(("consume", form.page == Page::New))
+        .id_salt(("consume", form.page == ConsumePanelPage::New))
         .auto_shrink([false, false])
         .show(ui, |ui| {
             let width = ui.available_width() - space::M;
             ui.set_width(width);
             let before = form.clone();
             match form.page {
-                Page::New => contents(ui, scene, &mut form),
-                Page::Running => {
-                    if consume_running::draw(ui, scene) {
-                        form.page = Page::New;
+                ConsumePanelPage::New => draw_form(ui, view, &mut form),
+                ConsumePanelPage::Running => {
+                    if consume_running::draw(ui, view) {
+                        form.page = ConsumePanelPage::New;
                     }
                 }
             }
-            let ended = |sent: &Sent| !sent.is_waiting();
-            // What is changed now has not been sent: the outcome is about something else.
-            if form != before && scene.state.consume_sent.as_ref().is_some_and(ended) {
-                scene.state.consume_sent = None;
+            let ended = |sent: &SentCommand| !sent.is_pending();
+            // The form has changed since it was sent, so the result no longer applies.
+            if form != before && view.state.consume_sent.as_ref().is_some_and(ended) {
+                view.state.consume_sent = None;
             }
         });
-    scene.state.consume = form;
+    view.state.consume = form;
 }
 
-fn head(ui: &mut Ui, scene: &Scene<'_>, form: &mut ConsumeForm) {
+fn draw_header(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     widgets::header(ui, "Consume", "klar's own consumers");
-    let alive = scene.picture.consumers.iter();
+    let alive = view.snapshot.consumers.iter();
     let alive = alive.filter(|consumer| consumer.state.is_alive()).count();
     let running = format!("Running {}", format::count(alive as u64));
-    let pages = [(Page::New, "New".to_owned()), (Page::Running, running)];
+    let pages = [
+        (ConsumePanelPage::New, "New".to_owned()),
+        (ConsumePanelPage::Running, running),
+    ];
     widgets::tabs(ui, &mut form.page, &pages);
     ui.add_space(space::S);
 }
 
-fn contents(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ConsumeForm) {
-    form.suggest(scene.picture);
+fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
+    form.suggest_topic(view.snapshot);
     let kinds = [
-        (Kind::Group, "In a group"),
-        (Kind::Standalone, "Standalone"),
+        (ConsumerKind::Group, "In a group"),
+        (ConsumerKind::Standalone, "Standalone"),
     ];
     widgets::choices(ui, &mut form.kind, &kinds);
     match form.kind {
-        Kind::Group => {
-            group(ui, scene, form);
-            topics(ui, scene, form);
+        ConsumerKind::Group => {
+            group_field(ui, view, form);
+            topics_field(ui, view, form);
             widgets::divider(ui);
-            row(ui, "Members", |ui| members(ui, form));
-            row(ui, "Rate", |ui| rate(ui, form));
-            row(ui, "Start", |ui| reset(ui, form));
+            labeled_row(ui, "Members", |ui| members_field(ui, form));
+            labeled_row(ui, "Rate", |ui| rate_field(ui, form));
+            labeled_row(ui, "Start", |ui| offset_reset_field(ui, form));
             hint(ui, "Where the group has committed nothing.");
-            isolation(ui, form);
-            commit(ui, form);
-            poll(ui, form);
-            protocol(ui, form);
-            row(ui, "Static name", |ui| instance(ui, form));
+            isolation_field(ui, form);
+            commit_fields(ui, form);
+            max_poll_field(ui, form);
+            protocol_fields(ui, form);
+            labeled_row(ui, "Static name", |ui| instance_id_field(ui, form));
         }
-        Kind::Standalone => {
-            topic(ui, scene, form);
+        ConsumerKind::Standalone => {
+            topic_field(ui, view, form);
             widgets::divider(ui);
-            row(ui, "Partition", |ui| partition(ui, form));
-            from(ui, form);
-            row(ui, "Rate", |ui| rate(ui, form));
+            labeled_row(ui, "Partition", |ui| partition_field(ui, form));
+            start_position_fields(ui, form);
+            labeled_row(ui, "Rate", |ui| rate_field(ui, form));
             hint(ui, "It is in no group, shares nothing and commits nothing.");
-            isolation(ui, form);
+            isolation_field(ui, form);
         }
     }
 }
 
-/// A name and what is chosen for it, on one line.
-fn row(ui: &mut Ui, label: &str, value: impl FnOnce(&mut Ui)) {
+/// Draws a label and its control on one line.
+fn labeled_row(ui: &mut Ui, label: &str, value: impl FnOnce(&mut Ui)) {
     ui.horizontal(|ui| {
-        let cell = vec2(LABEL, size::CONTROL);
-        widgets::term_cell(ui, label, theme::body(), Theme::of(ui).muted, cell);
+        let cell = vec2(LABEL_WIDTH, size::CONTROL);
+        widgets::term_cell(ui, label, theme::body(), ColorTheme::of(ui).muted, cell);
         value(ui);
     });
 }
 
-/// What a choice comes to, below it.
+/// Draws a note below a control that explains its effect.
 fn hint(ui: &mut Ui, text: &str) {
     widgets::small_wrapped(ui, text);
 }
 
-/// A text field, and a list of names beside it; the name that was chosen.
-fn named_field(
+/// Draws a text field with a drop-down of names beside it. Returns the name that was chosen.
+fn field_with_suggestions(
     ui: &mut Ui,
     text: &mut String,
     label: &str,
@@ -145,30 +149,33 @@ fn named_field(
     chosen
 }
 
-fn group(ui: &mut Ui, scene: &Scene<'_>, form: &mut ConsumeForm) {
+fn group_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     widgets::heading(ui, "Group");
-    let groups = scene.picture.groups.iter().take(NAMES_OFFERED);
+    let groups = view.snapshot.groups.iter().take(MAX_OFFERED_NAMES);
     let groups = groups.map(|group| group.group.clone()).collect();
-    if let Some(name) = named_field(ui, &mut form.group, "Group id", "Choose a group", groups)
-        && let Some(group) = scene.picture.group(&name)
+    if let Some(name) =
+        field_with_suggestions(ui, &mut form.group, "Group id", "Choose a group", groups)
+        && let Some(group) = view.snapshot.group(&name)
     {
-        form.join(group);
+        form.prefill_for_group(group);
     }
-    let known = scene.picture.group(form.group.trim());
+    let known = view.snapshot.group(form.group.trim());
     if let Some(group) = known {
         let members = group.members.len() as u64;
-        let text = format!("It has {} now.", format::counted(members, "member"));
+        let text = format!("It has {} now.", format::pluralize(members, "member"));
         widgets::small(ui, &text);
     }
 }
 
-fn topic_names(scene: &Scene<'_>) -> Vec<String> {
-    let topics = scene.picture.topics.iter();
-    let topics = topics.filter(|topic| !topic.internal).take(NAMES_OFFERED);
+fn topic_names(view: &ViewContext<'_>) -> Vec<String> {
+    let topics = view.snapshot.topics.iter();
+    let topics = topics
+        .filter(|topic| !topic.internal)
+        .take(MAX_OFFERED_NAMES);
     topics.map(|topic| topic.name.clone()).collect()
 }
 
-fn topics(ui: &mut Ui, scene: &Scene<'_>, form: &mut ConsumeForm) {
+fn topics_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     ui.horizontal(|ui| {
         widgets::heading(ui, if form.by_pattern { "Pattern" } else { "Topics" });
         ui.with_layout(egui::Layout::right_to_left(egui::Align::Center), |ui| {
@@ -188,36 +195,39 @@ fn topics(ui: &mut Ui, scene: &Scene<'_>, form: &mut ConsumeForm) {
             .on_hover_text("A regular expression that a topic's whole name matches");
         return;
     }
-    let names = topic_names(scene);
-    if let Some(name) = named_field(ui, &mut form.topics, "Topics", "Add a topic", names) {
+    let names = topic_names(view);
+    if let Some(name) = field_with_suggestions(ui, &mut form.topics, "Topics", "Add a topic", names)
+    {
         form.add_topic(&name);
     }
     let missing = form.topic_names().into_iter();
-    let missing: Vec<String> = missing.filter(|name| scene.topic(name).is_none()).collect();
+    let missing: Vec<String> = missing.filter(|name| view.topic(name).is_none()).collect();
     if !missing.is_empty() {
         let text = format!("Not there yet: {}. Read once it is.", missing.join(", "));
         widgets::small_wrapped(ui, &text);
     }
 }
 
-fn topic(ui: &mut Ui, scene: &Scene<'_>, form: &mut ConsumeForm) {
+fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     widgets::heading(ui, "Topic");
-    let names = topic_names(scene);
-    if let Some(name) = named_field(ui, &mut form.topic, "Topic", "Choose a topic", names) {
+    let names = topic_names(view);
+    if let Some(name) =
+        field_with_suggestions(ui, &mut form.topic, "Topic", "Choose a topic", names)
+    {
         form.topic = name;
     }
-    if !form.topic.is_empty() && scene.topic(form.topic.trim()).is_none() {
+    if !form.topic.is_empty() && view.topic(form.topic.trim()).is_none() {
         widgets::small(ui, "Not there yet: read once it is.");
     }
 }
 
-fn protocol(ui: &mut Ui, form: &mut ConsumeForm) {
-    row(ui, "Protocol", |ui| {
+fn protocol_fields(ui: &mut Ui, form: &mut ConsumeForm) {
+    labeled_row(ui, "Protocol", |ui| {
         let all = [(false, "classic"), (true, "consumer (KIP-848)")];
-        combo(ui, "Protocol", &mut form.modern, &all);
+        combo(ui, "Protocol", &mut form.uses_consumer_protocol, &all);
     });
-    row(ui, "Assignor", |ui| {
-        if form.modern {
+    labeled_row(ui, "Assignor", |ui| {
+        if form.uses_consumer_protocol {
             let all = [
                 ("", "coordinator's choice"),
                 ("uniform", "uniform"),
@@ -229,15 +239,15 @@ fn protocol(ui: &mut Ui, form: &mut ConsumeForm) {
             combo(ui, "Assignor", &mut form.assignor, &all);
         }
     });
-    if form.modern {
+    if form.uses_consumer_protocol {
         hint(
             ui,
             "The coordinator decides who reads what, and how soon a crashed member is missed.",
         );
         return;
     }
-    row(ui, "Session", |ui| {
-        number(
+    labeled_row(ui, "Session", |ui| {
+        number_field(
             ui,
             &mut form.session_timeout,
             "Session timeout in milliseconds",
@@ -249,7 +259,7 @@ fn protocol(ui: &mut Ui, form: &mut ConsumeForm) {
     hint(ui, text);
 }
 
-/// A list of choices on one line.
+/// Draws a drop-down that fills the rest of the line.
 fn combo<T: PartialEq + Copy>(ui: &mut Ui, label: &str, current: &mut T, all: &[(T, &str)]) {
     let shown = all.iter().find(|(value, _)| value == current);
     ComboBox::from_id_salt(label)
@@ -265,14 +275,14 @@ fn combo<T: PartialEq + Copy>(ui: &mut Ui, label: &str, current: &mut T, all: &[
 }
 
 /// A field for a number, and its unit.
-fn number(ui: &mut Ui, text: &mut String, label: &str, unit: &str) -> Response {
-    let width = size::COLUMN_LEAST - 2.0 * space::S;
+fn number_field(ui: &mut Ui, text: &mut String, label: &str, unit: &str) -> Response {
+    let width = size::COLUMN_MIN - 2.0 * space::S;
     let field = widgets::text_field(ui, text, label, width);
     widgets::muted(ui, unit);
     field
 }
 
-fn reset(ui: &mut Ui, form: &mut ConsumeForm) {
+fn offset_reset_field(ui: &mut Ui, form: &mut ConsumeForm) {
     let all = [
         (AutoOffsetReset::Earliest, "earliest"),
         (AutoOffsetReset::Latest, "latest"),
@@ -285,29 +295,29 @@ fn reset(ui: &mut Ui, form: &mut ConsumeForm) {
     );
 }
 
-fn isolation(ui: &mut Ui, form: &mut ConsumeForm) {
+fn isolation_field(ui: &mut Ui, form: &mut ConsumeForm) {
     let all = [Isolation::ReadUncommitted, Isolation::ReadCommitted].map(|one| (one, one.name()));
-    row(ui, "Isolation", |ui| {
+    labeled_row(ui, "Isolation", |ui| {
         combo(ui, "Isolation level", &mut form.isolation, &all);
     });
-    hint(ui, isolation_means(form.isolation));
+    hint(ui, isolation_description(form.isolation));
 }
 
-fn commit(ui: &mut Ui, form: &mut ConsumeForm) {
+fn commit_fields(ui: &mut Ui, form: &mut ConsumeForm) {
     let all = [
-        (Commit::After, "after processing"),
-        (Commit::Before, "before processing"),
-        (Commit::Interval, "at an interval"),
-        (Commit::Never, "never"),
+        (CommitChoice::After, "after processing"),
+        (CommitChoice::Before, "before processing"),
+        (CommitChoice::Interval, "at an interval"),
+        (CommitChoice::Never, "never"),
     ];
-    row(ui, "Commit", |ui| {
+    labeled_row(ui, "Commit", |ui| {
         combo(ui, "Commit", &mut form.commit, &all)
     });
-    if form.commit == Commit::Interval {
-        row(ui, "Every", |ui| {
-            number(
+    if form.commit == CommitChoice::Interval {
+        labeled_row(ui, "Every", |ui| {
+            number_field(
                 ui,
-                &mut form.interval,
+                &mut form.commit_interval,
                 "Commit interval in milliseconds",
                 "ms",
             )
@@ -317,18 +327,23 @@ fn commit(ui: &mut Ui, form: &mut ConsumeForm) {
     hint(
         ui,
         match form.commit {
-            Commit::After => "At least once: after a crash records come again.",
-            Commit::Before => "At most once: a crash loses what was taken.",
-            Commit::Interval => "At least once, as Kafka's auto commit.",
-            Commit::Never => "After a crash or a rebalance it all comes again.",
+            CommitChoice::After => "At least once: after a crash records come again.",
+            CommitChoice::Before => "At most once: a crash loses what was taken.",
+            CommitChoice::Interval => "At least once, as Kafka's auto commit.",
+            CommitChoice::Never => "After a crash or a rebalance it all comes again.",
         },
     );
 }
 
-fn poll(ui: &mut Ui, form: &mut ConsumeForm) {
-    row(ui, "Poll", |ui| {
-        number(ui, &mut form.max_poll, "Records of a poll", "records")
-            .on_hover_text("max.poll.records");
+fn max_poll_field(ui: &mut Ui, form: &mut ConsumeForm) {
+    labeled_row(ui, "Poll", |ui| {
+        number_field(
+            ui,
+            &mut form.max_poll_records,
+            "Records of a poll",
+            "records",
+        )
+        .on_hover_text("max.poll.records");
     });
     hint(
         ui,
@@ -336,7 +351,7 @@ fn poll(ui: &mut Ui, form: &mut ConsumeForm) {
     );
 }
 
-fn rate(ui: &mut Ui, form: &mut ConsumeForm) {
+fn rate_field(ui: &mut Ui, form: &mut ConsumeForm) {
     let speed = (form.rate * 0.02).max(0.1);
     ui.add(
         DragValue::new(&mut form.rate)
@@ -353,86 +368,86 @@ fn rate(ui: &mut Ui, form: &mut ConsumeForm) {
     widgets::muted(ui, unit);
 }
 
-fn members(ui: &mut Ui, form: &mut ConsumeForm) {
-    ui.add(DragValue::new(&mut form.members).range(1..=CONSUMERS_RUNNING as u32))
+fn members_field(ui: &mut Ui, form: &mut ConsumeForm) {
+    ui.add(DragValue::new(&mut form.members).range(1..=MAX_RUNNING_CONSUMERS as u32))
         .accessible_name("Members to start");
 }
 
-fn instance(ui: &mut Ui, form: &mut ConsumeForm) {
+fn instance_id_field(ui: &mut Ui, form: &mut ConsumeForm) {
     let width = ui.available_width() - space::S;
-    widgets::text_field(ui, &mut form.instance, "Static name", width).on_hover_text(
+    widgets::text_field(ui, &mut form.instance_id, "Static name", width).on_hover_text(
         "group.instance.id: comes back within the session timeout without a rebalance. Empty is a dynamic member.",
     );
 }
 
-fn partition(ui: &mut Ui, form: &mut ConsumeForm) {
-    number(ui, &mut form.partition, "Partition number", "empty: all");
+fn partition_field(ui: &mut Ui, form: &mut ConsumeForm) {
+    number_field(ui, &mut form.partition, "Partition number", "empty: all");
 }
 
-fn from(ui: &mut Ui, form: &mut ConsumeForm) {
+fn start_position_fields(ui: &mut Ui, form: &mut ConsumeForm) {
     let all = [
-        (From::Earliest, "earliest"),
-        (From::Latest, "latest"),
-        (From::Offset, "an offset"),
-        (From::Time, "a time"),
+        (ConsumeFrom::Earliest, "earliest"),
+        (ConsumeFrom::Latest, "latest"),
+        (ConsumeFrom::Offset, "an offset"),
+        (ConsumeFrom::Time, "a time"),
     ];
-    row(ui, "Start", |ui| combo(ui, "Start", &mut form.from, &all));
+    labeled_row(ui, "Start", |ui| combo(ui, "Start", &mut form.from, &all));
     let (label, name, text) = match form.from {
-        From::Offset => ("Offset", "Start offset", &mut form.offset),
-        From::Time => ("Time", "Start time", &mut form.time),
-        From::Earliest | From::Latest => return,
+        ConsumeFrom::Offset => ("Offset", "Start offset", &mut form.offset),
+        ConsumeFrom::Time => ("Time", "Start time", &mut form.time),
+        ConsumeFrom::Earliest | ConsumeFrom::Latest => return,
     };
-    row(ui, label, |ui| {
+    labeled_row(ui, label, |ui| {
         let width = ui.available_width() - space::S;
         widgets::text_field(ui, text, name, width);
     });
 }
 
-fn buttons(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ConsumeForm) {
-    let command = match scene.locked() {
+fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
+    let command = match view.read_only_reason() {
         Some(why) => Err(why.to_owned()),
-        None => form.command(scene.now, scene.picture),
+        None => form.command(view.now, view.snapshot),
     };
-    if form.page == Page::New
-        && let Err(refusal) = &command
+    if form.page == ConsumePanelPage::New
+        && let Err(error) = &command
     {
-        let color: Color32 = Theme::of(ui).warning;
-        ui.add(Label::new(RichText::new(refusal).color(color)).wrap());
+        let color: Color32 = ColorTheme::of(ui).warning;
+        ui.add(Label::new(RichText::new(error).color(color)).wrap());
     }
     ui.horizontal_wrapped(|ui| {
-        if form.page == Page::New {
+        if form.page == ConsumePanelPage::New {
             let text = match (form.kind, form.members) {
-                (Kind::Standalone, _) => "Start reading".to_owned(),
+                (ConsumerKind::Standalone, _) => "Start reading".to_owned(),
                 (_, 1) => "Start a member".to_owned(),
                 (_, several) => format!("Start {several} members"),
             };
             if widgets::primary_button_if(ui, command.is_ok(), &text).clicked()
                 && let Ok(command) = command
             {
-                scene.state.consume_sent = scene.send_quietly(command).map(Sent::new);
-                match scene.state.consume_sent {
-                    Some(_) => form.page = Page::Running,
-                    None if scene.is_asking() => {}
-                    None => scene.notices.queue_is_full(),
+                view.state.consume_sent = view.send_quietly(command).map(SentCommand::new);
+                match view.state.consume_sent {
+                    Some(_) => form.page = ConsumePanelPage::Running,
+                    None if view.is_awaiting_confirmation() => {}
+                    None => view.notices.notify_queue_full(),
                 }
             }
         }
         if widgets::button(ui, "Close").clicked() {
-            scene.state.form_panel = None;
+            view.state.form_panel = None;
         }
     });
 }
 
-/// How the newest start from here ended.
-fn last_outcome(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let sent = scene.state.consume_sent.clone();
+/// Shows the result of the last start from this panel.
+fn draw_last_result(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let sent = view.state.consume_sent.clone();
     match sent.map(|sent| sent.result) {
         None => {}
         Some(None) => _ = widgets::muted(ui, "Starting…"),
-        // As long as it is true: one that was started may have ended.
+        // Show the confirmation only while all the started consumers are still alive.
         Some(Some(Ok(done))) => {
             let alive = |id: &u64| {
-                let mut consumers = scene.picture.consumers.iter();
+                let mut consumers = view.snapshot.consumers.iter();
                 consumers.any(|one| one.id == *id && one.state.is_alive())
             };
             if done.consumers.iter().all(alive) {
@@ -440,10 +455,10 @@ fn last_outcome(ui: &mut Ui, scene: &mut Scene<'_>) {
             }
         }
         Some(Some(Err(failure))) => {
-            let color = Theme::of(ui).bad;
+            let color = ColorTheme::of(ui).bad;
             let name = RichText::new(&failure.name).font(theme::heading());
             ui.add(Label::new(name.color(color)).wrap());
-            widgets::paragraph(ui, &scene.with_data_dir(&failure.sentence()));
+            widgets::paragraph(ui, &view.with_data_dir(&failure.sentence()));
         }
     }
 }

@@ -4,127 +4,130 @@ use egui::{Align, Layout, Role, Ui, WidgetInfo};
 use klar_inspect::{ConsumedRecord, ConsumerSnapshot, ConsumerState};
 
 use crate::actions::consumers::perform;
-use crate::actions::help;
-use crate::query::consumers::{Act, acts, numbers, owns, place, state_word};
-use crate::query::keys::Shade;
-use crate::query::nothing::reads_nothing;
-use crate::scene::Scene;
-use crate::state::Selection;
-use crate::theme::{self, Theme, space};
+use crate::actions::remedies;
+use crate::query::consumers::{
+    ConsumerAction, assignment_text, available_actions, membership_text, state_label, stats_text,
+};
+use crate::query::empty_state::no_records_consumed;
+use crate::query::key_colours::KeyShade;
+use crate::state::SelectedItem;
+use crate::theme::{self, ColorTheme, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Records shown of each consumer.
-const RECORDS: usize = 2;
-/// Characters of a key and of a value.
-const CHARS: usize = 40;
+const RECORDS_PER_CONSUMER: usize = 2;
+const MAX_PREVIEW_CHARS: usize = 40;
 
-/// Draws all of them, those that run first. True when there is none and one is to be started.
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) -> bool {
-    let picture = scene.picture.clone();
-    if picture.consumers.is_empty() {
+/// Draws all consumers, the running ones first. Returns true if there is none and the user wants to start one.
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
+    let snapshot = view.snapshot.clone();
+    if snapshot.consumers.is_empty() {
         widgets::paragraph(ui, "No consumer of klar's own runs.");
         return widgets::link(ui, "Start one").clicked();
     }
-    let alive = picture.consumers.iter().filter(|one| one.state.is_alive());
-    let ended = picture.consumers.iter().filter(|one| !one.state.is_alive());
+    let alive = snapshot.consumers.iter().filter(|one| one.state.is_alive());
+    let ended = snapshot
+        .consumers
+        .iter()
+        .filter(|one| !one.state.is_alive());
     for consumer in alive.chain(ended.rev()) {
         widgets::card(ui, |ui| {
             ui.set_width(ui.available_width());
             ui.spacing_mut().item_spacing.y = space::XS / 2.0;
-            // Lines of text as high as their text; buttons keep their own height.
+            // Text lines are only as high as their text; buttons keep their own height.
             ui.spacing_mut().interact_size.y = 0.0;
-            card(ui, scene, consumer);
+            draw_card(ui, view, consumer);
         });
     }
     false
 }
 
-fn card(ui: &mut Ui, scene: &mut Scene<'_>, consumer: &ConsumerSnapshot) {
+fn draw_card(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot) {
     ui.horizontal(|ui| {
         if widgets::link(ui, &format!("Consumer {}", consumer.id)).clicked() {
-            scene.state.select(Selection::Consumer(consumer.id));
+            view.state.select(SelectedItem::Consumer(consumer.id));
         }
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
             state_badge(ui, consumer.state);
         });
     });
     let lines = [
-        place(scene.picture, scene.now, consumer),
-        owns(consumer),
-        numbers(scene.picture, scene.consumer_rate(consumer), consumer),
+        membership_text(view.snapshot, view.now, consumer),
+        assignment_text(consumer),
+        stats_text(view.snapshot, view.consumer_rate(consumer), consumer),
     ];
     let width = ui.available_width();
     for (line, mono) in lines.into_iter().zip([false, false, true]) {
-        let theme = Theme::of(ui);
+        let theme = ColorTheme::of(ui);
         let (font, ink) = if mono {
             (theme::mono_small(), theme.text)
         } else {
             (theme::small(), theme.muted)
         };
         let galley = widgets::elided(ui, &line, font, ink, width);
-        let cut = galley.elided;
+        let is_truncated = galley.elided;
         let shown = ui.add(egui::Label::new(galley));
         shown.widget_info(|| WidgetInfo::labeled(Role::Label, true, &line));
-        if cut {
+        if is_truncated {
             shown.on_hover_text(line);
         }
     }
     if consumer.state.is_alive() {
-        let newest = &consumer.newest[..consumer.newest.len().min(RECORDS)];
-        records(ui, scene, newest);
-        why_nothing(ui, scene, consumer);
+        let newest = &consumer.newest[..consumer.newest.len().min(RECORDS_PER_CONSUMER)];
+        draw_records(ui, view, newest);
+        draw_idle_reason(ui, view, consumer);
     }
     if let Some(error) = &consumer.last_error {
         widgets::small_wrapped(ui, &format!("{}: {}", error.name, error.sentence()));
     }
-    buttons(ui, scene, consumer);
+    draw_buttons(ui, view, consumer);
 }
 
-/// Why a consumer has read nothing, if that is so, and what helps.
-pub fn why_nothing(ui: &mut Ui, scene: &mut Scene<'_>, consumer: &ConsumerSnapshot) {
-    let Some(reason) = reads_nothing(scene.picture, consumer) else {
+/// If a consumer has read nothing, explains why and offers a remedy.
+pub fn draw_idle_reason(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot) {
+    let Some(reason) = no_records_consumed(view.snapshot, consumer) else {
         return;
     };
-    let can = help::can(scene, &reason.helps);
-    if widgets::nothing_in_short(ui, &reason, can) && !help::give(scene, &reason.helps) {
-        help::read_from_the_start(scene, consumer);
+    let can = remedies::is_available(view, &reason.remedy);
+    if widgets::compact_empty_state(ui, &reason, can) && !remedies::apply(view, &reason.remedy) {
+        remedies::read_from_the_start(view, consumer);
     }
 }
 
-/// How it stands, in a coloured word.
+/// Draws a consumer's state as a coloured badge.
 pub fn state_badge(ui: &mut Ui, state: ConsumerState) {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let color = match state {
         ConsumerState::Running => theme.ok,
         ConsumerState::Paused | ConsumerState::Stopping => theme.warning,
         ConsumerState::Crashed | ConsumerState::Failed => theme.bad,
         ConsumerState::Stopped => theme.muted,
     };
-    widgets::badge(ui, state_word(state), color);
+    widgets::badge(ui, state_label(state), color);
 }
 
 /// Records below each other, the newest first.
-pub fn records(ui: &mut Ui, scene: &Scene<'_>, records: &[ConsumedRecord]) {
+pub fn draw_records(ui: &mut Ui, view: &ViewContext<'_>, records: &[ConsumedRecord]) {
     ui.scope(|ui| {
         ui.spacing_mut().item_spacing.y = space::XS / 2.0;
         ui.spacing_mut().interact_size.y = 0.0;
         for record in records {
-            record_line(ui, scene, record);
+            draw_record(ui, view, record);
         }
     });
 }
 
-/// One record: where it is, and the beginning of its key and value.
-fn record_line(ui: &mut Ui, scene: &Scene<'_>, record: &ConsumedRecord) {
-    let theme = Theme::of(ui);
-    let shade = scene.state.record_keys.shade(record.key_hash);
-    // Where a key is followed, the others' records step back.
+/// Draws one record: its position, and the beginning of its key and value.
+fn draw_record(ui: &mut Ui, view: &ViewContext<'_>, record: &ConsumedRecord) {
+    let theme = ColorTheme::of(ui);
+    let shade = view.state.key_palette.shade(record.key_hash);
+    // While a key is followed, records with other keys are muted.
     let ink = match shade {
-        Shade::Back => theme.muted,
+        KeyShade::Dimmed => theme.muted,
         _ => theme.text,
     };
     let text = |bytes: &Option<Vec<u8>>, none: &str| match bytes {
-        Some(bytes) => format::text_or_hex(bytes, CHARS),
+        Some(bytes) => format::text_or_hex(bytes, MAX_PREVIEW_CHARS),
         None => none.to_owned(),
     };
     let line = format!(
@@ -145,24 +148,24 @@ fn record_line(ui: &mut Ui, scene: &Scene<'_>, record: &ConsumedRecord) {
         let galley = widgets::elided(ui, &line, theme::mono_small(), ink, room);
         let shown = ui.add(egui::Label::new(galley));
         shown.widget_info(|| WidgetInfo::labeled(Role::Label, true, &line));
-        shown.on_hover_text(format::zoned(record.timestamp_ms));
+        shown.on_hover_text(format::date_time_with_zone(record.timestamp_ms));
     });
 }
 
-/// What can be done to it.
-pub fn buttons(ui: &mut Ui, scene: &mut Scene<'_>, consumer: &ConsumerSnapshot) {
+/// Draws the buttons that act on a consumer.
+pub fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot) {
     ui.add_space(space::XS);
     ui.horizontal_wrapped(|ui| {
         ui.spacing_mut().item_spacing.x = space::XS;
-        for act in acts(consumer.state) {
+        for act in available_actions(consumer.state) {
             let button = match act {
-                Act::Crash => widgets::danger_button(ui, act.word()),
-                _ => widgets::button(ui, act.word()),
+                ConsumerAction::Crash => widgets::danger_button(ui, act.label()),
+                _ => widgets::button(ui, act.label()),
             };
-            let name = format!("{} consumer {}", act.word(), consumer.id);
+            let name = format!("{} consumer {}", act.label(), consumer.id);
             button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
-            if button.on_hover_text(act.why()).clicked() {
-                perform(scene, consumer, *act);
+            if button.on_hover_text(act.tooltip()).clicked() {
+                perform(view, consumer, *act);
             }
         }
     });

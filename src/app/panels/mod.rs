@@ -1,4 +1,4 @@
-//! Panels that take the inspector's place while something is being done.
+//! Panels that replace the inspector during a task: producing, consuming, resetting offsets or taking a lesson.
 
 pub mod consume;
 pub mod consume_running;
@@ -6,6 +6,6 @@ pub mod lesson;
 pub mod open_transaction;
 pub mod produce;
 mod produce_field;
-mod produce_sent;
+mod produce_footer;
 mod produce_transactions;
 pub mod reset;

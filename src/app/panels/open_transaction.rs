@@ -4,22 +4,22 @@ use egui::{Role, Ui, WidgetInfo};
 use klar_base::ids::Time;
 use klar_inspect::{EndTransaction, ProducerSnapshot, TransactionalSnapshot};
 
-use crate::actions::producers::{ENDS, end};
+use crate::actions::producers::{TRANSACTION_ENDINGS, end_transaction};
 use crate::format;
-use crate::scene::Scene;
 use crate::theme::space;
+use crate::view_context::ViewContext;
 use crate::widgets;
 
-/// Since when a transaction is open: `open for 8.2 s`.
-pub fn age(now: Time, transactional: &TransactionalSnapshot) -> String {
+/// How long the transaction has been open, such as `open for 8.2 s`.
+pub fn age_text(now: Time, transactional: &TransactionalSnapshot) -> String {
     match transactional.began {
         Some(began) => format!("open for {}", format::elapsed(now, began)),
         None => "none open".to_owned(),
     }
 }
 
-/// How those before it ended: `12 committed, 1 aborted`.
-pub fn ended(transactional: &TransactionalSnapshot) -> String {
+/// How the earlier transactions ended, such as `12 committed, 1 aborted`.
+pub fn outcomes_text(transactional: &TransactionalSnapshot) -> String {
     format!(
         "{} committed, {} aborted",
         format::count(transactional.committed),
@@ -27,13 +27,13 @@ pub fn ended(transactional: &TransactionalSnapshot) -> String {
     )
 }
 
-/// Ways to end the transaction, for a line of buttons. They stay where they are from one transaction to the next.
-pub fn buttons(ui: &mut Ui, scene: &mut Scene<'_>, producer: &ProducerSnapshot) {
-    if producer.transactional.is_none() || !scene.abilities.produce {
+/// Draws the buttons that end the transaction. They stay in place from one transaction to the next.
+pub fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, producer: &ProducerSnapshot) {
+    if producer.transactional.is_none() || !view.abilities.produce {
         return;
     }
     ui.spacing_mut().item_spacing.x = space::XS;
-    for (how, word, why) in ENDS {
+    for (how, word, why) in TRANSACTION_ENDINGS {
         let button = match how {
             EndTransaction::Crash => widgets::danger_button(ui, word),
             _ => widgets::button(ui, word),
@@ -41,7 +41,7 @@ pub fn buttons(ui: &mut Ui, scene: &mut Scene<'_>, producer: &ProducerSnapshot) 
         let name = format!("{word} {}", producer.plan.name);
         button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
         if button.on_hover_text(why).clicked() {
-            end(scene, producer.id, how);
+            end_transaction(view, producer.id, how);
         }
     }
 }

@@ -4,81 +4,84 @@ use egui::{ComboBox, DragValue, Frame, Label, Panel, RichText, ScrollArea, Ui};
 use klar_base::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key};
 use klar_inspect::{Acks, MAX_PRODUCER_RATE, PartitionBy, TopicSnapshot};
 
-use super::{produce_field, produce_sent, produce_transactions};
+use super::{produce_field, produce_footer, produce_transactions};
 use crate::forms::produce::{
-    COMPRESSIONS, Encoding, Field, HEADER_ROWS, HeaderRow, Mode, ProduceForm,
+    BytesField, COMPRESSIONS, FieldEncoding, HeaderInput, MAX_HEADER_ROWS, ProduceForm, ProduceMode,
 };
-use crate::forms::sent::Sent;
+use crate::forms::sent_command::SentCommand;
 use crate::forms::templates::{PLACEHOLDERS, TEMPLATES};
-use crate::input::steady;
-use crate::scene::Scene;
-use crate::theme::{self, Theme, size, space};
+use crate::input::click_guard;
+use crate::theme::{self, ColorTheme, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
 /// Lines the value field shows before it scrolls.
 const VALUE_LINES: usize = 7;
 
 /// Draws the panel in the inspector's place.
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
-    // Taken out while drawn, so that the rest of the scene stays at hand.
-    let mut form = std::mem::take(&mut scene.state.produce);
-    // The buttons and what came of them stay in sight while the fields scroll.
-    let foot = Panel::bottom("produce buttons")
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    // The form is taken out while it is drawn, so that the rest of the context can still be borrowed.
+    let mut form = std::mem::take(&mut view.state.produce);
+    // The buttons and the last result stay visible while the fields scroll.
+    let footer = Panel::bottom("produce buttons")
         .frame(Frame::new())
         .show_separator_line(false)
         .show(ui, |ui| {
             widgets::divider(ui);
-            produce_sent::draw(ui, scene, &mut form);
+            produce_footer::draw(ui, view, &mut form);
         });
-    steady::foot(ui.ctx(), "produce", foot.response.rect.height());
+    click_guard::relayout_if_footer_resized(ui.ctx(), "produce", footer.response.rect.height());
     ScrollArea::vertical()
         .auto_shrink([false, false])
         .show(ui, |ui| {
             let width = ui.available_width() - space::M;
             ui.set_width(width);
             let before = form.clone();
-            contents(ui, scene, &mut form);
-            let ended = |sent: &Sent| !sent.is_waiting();
-            // What is changed now has not been sent: the outcome is about something else.
-            if form != before && scene.state.produce_sent.as_ref().is_some_and(ended) {
-                scene.state.produce_sent = None;
+            draw_form(ui, view, &mut form);
+            let ended = |sent: &SentCommand| !sent.is_pending();
+            // The form has changed since it was sent, so the result no longer applies.
+            if form != before && view.state.produce_sent.as_ref().is_some_and(ended) {
+                view.state.produce_sent = None;
             }
         });
-    scene.state.produce = form;
+    view.state.produce = form;
 }
 
-fn contents(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ProduceForm) {
+fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm) {
     widgets::header(ui, "Produce", "klar's own producer");
-    topic_choice(ui, scene, form);
+    topic_field(ui, view, form);
     widgets::choices(
         ui,
         &mut form.mode,
-        &[(Mode::Once, "One record"), (Mode::AtRate, "At a rate")],
+        &[
+            (ProduceMode::Once, "One record"),
+            (ProduceMode::AtRate, "At a rate"),
+        ],
     );
-    if form.mode == Mode::AtRate {
-        templates(ui, form);
+    if form.mode == ProduceMode::AtRate {
+        draw_templates(ui, form);
     }
-    if std::mem::take(&mut scene.state.focus_produce) {
+    if std::mem::take(&mut view.state.focus_produce) {
         produce_field::focus_first(ui, [("Key", &form.key), ("Value", &form.value)]);
     }
     produce_field::draw(ui, "Key", &mut form.key, 1, "Null key");
     produce_field::draw(ui, "Value", &mut form.value, VALUE_LINES, "Tombstone");
-    produce_sent::placeholders(ui, scene, form);
-    headers(ui, form);
-    settings(ui, scene, form);
+    produce_footer::draw_placeholder_option(ui, view, form);
+    header_fields(ui, form);
+    settings_fields(ui, view, form);
     match form.mode {
-        Mode::Once => timestamp(ui, form),
-        Mode::AtRate => {
-            pace(ui, form);
+        ProduceMode::Once => timestamp_field(ui, form),
+        ProduceMode::AtRate => {
+            rate_fields(ui, form);
             produce_transactions::draw(ui, &mut form.transactions);
         }
     }
 }
 
-fn topic_choice(ui: &mut Ui, scene: &Scene<'_>, form: &mut ProduceForm) {
-    let names = || scene.picture.topics.iter().filter(|topic| !topic.internal);
+fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
+    let names = || view.snapshot.topics.iter().filter(|topic| !topic.internal);
     // On a remote cluster, the first topic by name is no safe default.
-    if form.topic.is_empty() && !scene.is_remote() {
+    if form.topic.is_empty() && !view.is_remote() {
         form.topic = names()
             .next()
             .map_or_else(String::new, |topic| topic.name.clone());
@@ -91,7 +94,7 @@ fn topic_choice(ui: &mut Ui, scene: &Scene<'_>, form: &mut ProduceForm) {
             .selected_text("")
             .width(size::CONTROL)
             .show_ui(ui, |ui| {
-                for topic in names().take(TOPICS_OFFERED) {
+                for topic in names().take(MAX_OFFERED_TOPICS) {
                     ui.selectable_value(&mut form.topic, topic.name.clone(), &topic.name);
                 }
             })
@@ -100,10 +103,10 @@ fn topic_choice(ui: &mut Ui, scene: &Scene<'_>, form: &mut ProduceForm) {
                 egui::WidgetInfo::labeled(egui::Role::ComboBox, true, "Choose a topic")
             });
     });
-    if !form.topic.is_empty() && scene.topic(&form.topic).is_none() {
+    if !form.topic.is_empty() && view.topic(&form.topic).is_none() {
         widgets::small(
             ui,
-            if scene.is_remote() {
+            if view.is_remote() {
                 "The cluster lists no such topic."
             } else {
                 "No such topic yet: sending makes it."
@@ -112,21 +115,21 @@ fn topic_choice(ui: &mut Ui, scene: &Scene<'_>, form: &mut ProduceForm) {
     }
 }
 
-/// Topics the list beside the topic field offers; others can be typed.
-const TOPICS_OFFERED: usize = 200;
+/// The most topics in the drop-down beside the topic field; others can be typed.
+const MAX_OFFERED_TOPICS: usize = 200;
 
-fn templates(ui: &mut Ui, form: &mut ProduceForm) {
+fn draw_templates(ui: &mut Ui, form: &mut ProduceForm) {
     ui.horizontal_wrapped(|ui| {
         ui.spacing_mut().interact_size.y = 0.0;
         for template in TEMPLATES {
             let link = widgets::link(ui, template.name);
             if link.on_hover_text("Start from these records").clicked() {
-                form.key = Field::typed(template.key);
-                form.value = Field::typed(template.value);
+                form.key = BytesField::from_text(template.key);
+                form.value = BytesField::from_text(template.value);
             }
         }
     });
-    let color = Theme::of(ui).muted;
+    let color = ColorTheme::of(ui).muted;
     ui.add(
         Label::new(
             RichText::new(PLACEHOLDERS)
@@ -137,11 +140,11 @@ fn templates(ui: &mut Ui, form: &mut ProduceForm) {
     );
 }
 
-fn headers(ui: &mut Ui, form: &mut ProduceForm) {
+fn header_fields(ui: &mut Ui, form: &mut ProduceForm) {
     ui.horizontal(|ui| {
         widgets::heading(ui, "Headers");
-        if form.headers.len() < HEADER_ROWS && widgets::link(ui, "Add header").clicked() {
-            form.headers.push(HeaderRow::default());
+        if form.headers.len() < MAX_HEADER_ROWS && widgets::link(ui, "Add header").clicked() {
+            form.headers.push(HeaderInput::default());
         }
     });
     let mut removed = None;
@@ -151,19 +154,20 @@ fn headers(ui: &mut Ui, form: &mut ProduceForm) {
             let name = format!("Header {} key", index + 1);
             widgets::text_field(ui, &mut row.key.text, &name, width);
             let name = format!("Header {} value", index + 1);
-            match header_value_as_text(&row.value) {
+            match header_value_placeholder(&row.value) {
                 Some(text) => {
                     ui.add_sized(
                         egui::vec2(width, size::CONTROL),
-                        Label::new(RichText::new(text).color(Theme::of(ui).muted)),
+                        Label::new(RichText::new(text).color(ColorTheme::of(ui).muted)),
                     );
                 }
                 None => {
                     widgets::text_field(ui, &mut row.value.text, &name, width);
                 }
             }
-            let remove = ui
-                .add(egui::Button::new(RichText::new("×").color(Theme::of(ui).muted)).frame(false));
+            let remove = ui.add(
+                egui::Button::new(RichText::new("×").color(ColorTheme::of(ui).muted)).frame(false),
+            );
             let label = format!("Remove header {}", index + 1);
             remove.widget_info(|| egui::WidgetInfo::labeled(egui::Role::Button, true, &label));
             if remove.clicked() {
@@ -176,19 +180,19 @@ fn headers(ui: &mut Ui, form: &mut ProduceForm) {
     }
 }
 
-/// What stands in place of a header's value that cannot be typed.
-fn header_value_as_text(value: &Field) -> Option<String> {
-    match (value.encoding, value.held()) {
-        (Encoding::Null, _) => Some("null".to_owned()),
+/// The text shown in place of a header value that cannot be edited as text.
+fn header_value_placeholder(value: &BytesField) -> Option<String> {
+    match (value.encoding, value.oversized()) {
+        (FieldEncoding::Null, _) => Some("null".to_owned()),
         (_, Some(held)) => Some(format::bytes(held.len() as u64)),
         _ => None,
     }
 }
 
-fn settings(ui: &mut Ui, scene: &Scene<'_>, form: &mut ProduceForm) {
+fn settings_fields(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
     widgets::divider(ui);
-    widgets::facts(ui, |facts| {
-        facts.field("Partition", |ui| partition(ui, scene, form));
+    widgets::property_list(ui, |facts| {
+        facts.field("Partition", |ui| partition_field(ui, view, form));
         facts.field("Compression", |ui| {
             let current = form.settings.compression;
             let text = COMPRESSIONS
@@ -208,37 +212,34 @@ fn settings(ui: &mut Ui, scene: &Scene<'_>, form: &mut ProduceForm) {
                 });
         });
         facts.field("Idempotent", |ui| {
-            if form.in_transactions() {
-                // In a row its middle is that of the label, as a checkbox's is.
+            if form.is_transactional() {
+                // A horizontal layout centres the text on its label, as a checkbox would be.
                 ui.horizontal(|ui| widgets::muted(ui, "yes, for transactions"));
             } else {
                 ui.checkbox(&mut form.settings.idempotence, "no doubles");
             }
         });
-        facts.field("Acks", |ui| acks(ui, scene, form));
+        facts.field("Acks", |ui| acks_field(ui, view, form));
     });
 }
 
-fn acks(ui: &mut Ui, scene: &Scene<'_>, form: &mut ProduceForm) {
+fn acks_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
     let mut acks = form.settings.acks;
-    if form.settings.idempotence || form.in_transactions() {
+    if form.settings.idempotence || form.is_transactional() {
         acks = Acks::All;
-        // Longer words would push the fields below them out of the panel.
+        // A longer text would push the fields below out of the panel.
         ui.horizontal(|ui| widgets::muted(ui, "all, for idempotence"));
     } else {
         let all = [(Acks::None, "0"), (Acks::Leader, "1"), (Acks::All, "all")];
         widgets::choices(ui, &mut form.settings.acks, &all);
     }
-    if let Some(topic) = scene
-        .topic(&form.topic)
-        .filter(|t| t.replication_factor > 1)
-    {
-        widgets::small_wrapped(ui, &what_acks_mean(acks, &topic));
+    if let Some(topic) = view.topic(&form.topic).filter(|t| t.replication_factor > 1) {
+        widgets::small_wrapped(ui, &describe_acks(acks, &topic));
     }
 }
 
-/// What an acknowledgement says about a topic with several replicas.
-fn what_acks_mean(acks: Acks, topic: &TopicSnapshot) -> String {
+/// What an acknowledgement guarantees for a topic with several replicas.
+fn describe_acks(acks: Acks, topic: &TopicSnapshot) -> String {
     match acks {
         Acks::None => "Nobody says whether it was written.".to_owned(),
         Acks::Leader => "The leader has it; lost if that dies first.".to_owned(),
@@ -251,7 +252,7 @@ fn what_acks_mean(acks: Acks, topic: &TopicSnapshot) -> String {
     }
 }
 
-fn partition(ui: &mut Ui, scene: &Scene<'_>, form: &mut ProduceForm) {
+fn partition_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
     let mut automatic = form.settings.partition == PartitionBy::Automatic;
     if widgets::choices(ui, &mut automatic, &[(true, "auto"), (false, "fixed")]) {
         form.settings.partition = if automatic {
@@ -260,7 +261,7 @@ fn partition(ui: &mut Ui, scene: &Scene<'_>, form: &mut ProduceForm) {
             PartitionBy::Fixed(PartitionIndex(form.fixed_partition))
         };
     }
-    let count = scene
+    let count = view
         .topic(&form.topic)
         .map_or(0, |topic| topic.partitions.len() as i32);
     if !automatic {
@@ -269,42 +270,42 @@ fn partition(ui: &mut Ui, scene: &Scene<'_>, form: &mut ProduceForm) {
             .accessible_name("Fixed partition");
         return;
     }
-    widgets::small_wrapped(ui, &where_it_goes(form, count));
+    widgets::small_wrapped(ui, &describe_target_partition(form, count));
 }
 
 const NO_KEY: &str = "No key: spread over the partitions.";
 
 /// Where the default partitioner puts what is typed, as far as that is known beforehand.
-fn where_it_goes(form: &ProduceForm, partitions: i32) -> String {
+fn describe_target_partition(form: &ProduceForm, partitions: i32) -> String {
     match form.key.encoding {
-        _ if form.key.is_blank() && !form.key.empty_text => NO_KEY.to_owned(),
-        Encoding::Null => NO_KEY.to_owned(),
-        _ if !form.as_typed && form.key.text.contains('{') => {
+        _ if form.key.is_blank() && !form.key.blank_is_empty_string => NO_KEY.to_owned(),
+        FieldEncoding::Null => NO_KEY.to_owned(),
+        _ if !form.literal_placeholders && form.key.text.contains('{') => {
             format!("murmur2(key) mod {partitions}, key by key")
         }
         _ if partitions == 0 => "murmur2(key) mod partitions".to_owned(),
-        _ if form.key.held().is_some() => format!("murmur2(key) mod {partitions}"),
+        _ if form.key.oversized().is_some() => format!("murmur2(key) mod {partitions}"),
         _ => match form.key.bytes("Key") {
-            Ok(Some(key)) => by_key(&key, partitions),
+            Ok(Some(key)) => describe_partition_for_key(&key, partitions),
             _ => String::new(),
         },
     }
 }
 
 /// Where Java's default partitioner puts a key, and librdkafka's, if that is elsewhere.
-fn by_key(key: &[u8], partitions: i32) -> String {
+fn describe_partition_for_key(key: &[u8], partitions: i32) -> String {
     let java = partition_for_key(key, partitions);
-    let said = format!("murmur2(key) mod {partitions} = {java}");
+    let text = format!("murmur2(key) mod {partitions} = {java}");
     match partition_by_librdkafka(key, partitions).filter(|place| *place != java) {
-        None => said,
+        None => text,
         Some(place) => format!(
-            "{said}. Clients built on librdkafka (Python, Go, C#) send it to {place} unless partitioner=murmur2_random is set."
+            "{text}. Clients built on librdkafka (Python, Go, C#) send it to {place} unless partitioner=murmur2_random is set."
         ),
     }
 }
 
-fn timestamp(ui: &mut Ui, form: &mut ProduceForm) {
-    widgets::facts(ui, |facts| {
+fn timestamp_field(ui: &mut Ui, form: &mut ProduceForm) {
+    widgets::property_list(ui, |facts| {
         facts.field("Timestamp, ms", |ui| {
             let width = ui.available_width();
             widgets::text_field(ui, &mut form.timestamp, "Timestamp in milliseconds", width)
@@ -312,12 +313,12 @@ fn timestamp(ui: &mut Ui, form: &mut ProduceForm) {
         });
     });
     if let Ok(ms) = form.timestamp.trim().parse::<i64>() {
-        widgets::small(ui, &format::zoned(ms));
+        widgets::small(ui, &format::date_time_with_zone(ms));
     }
 }
 
-fn pace(ui: &mut Ui, form: &mut ProduceForm) {
-    widgets::facts(ui, |facts| {
+fn rate_fields(ui: &mut Ui, form: &mut ProduceForm) {
+    widgets::property_list(ui, |facts| {
         facts.field("Rate", |ui| {
             ui.horizontal(|ui| {
                 let speed = (form.rate * 0.02).max(0.1);
@@ -349,10 +350,13 @@ mod tests {
 
     /// murmur2 puts `abc` into 7 of 10, CRC-32 (0x352441c2 = 891568578) into 8.
     #[test]
-    fn a_key_that_librdkafka_sends_elsewhere_is_said_to() {
-        let said = by_key(b"abc", 10);
-        assert!(said.starts_with("murmur2(key) mod 10 = 7. "), "{said}");
-        assert!(said.contains("send it to 8 unless"), "{said}");
-        assert_eq!(by_key(b"abc", 1), "murmur2(key) mod 1 = 0");
+    fn a_key_that_librdkafka_partitions_differently_gets_a_note() {
+        let text = describe_partition_for_key(b"abc", 10);
+        assert!(text.starts_with("murmur2(key) mod 10 = 7. "), "{text}");
+        assert!(text.contains("send it to 8 unless"), "{text}");
+        assert_eq!(
+            describe_partition_for_key(b"abc", 1),
+            "murmur2(key) mod 1 = 0"
+        );
     }
 }

@@ -2,45 +2,46 @@
 
 use egui::{Event, Label, RichText, ScrollArea, TextEdit, Ui};
 
-use crate::forms::produce::{Encoding, Field, TYPED_BYTES};
+use crate::forms::produce::{BytesField, FieldEncoding, MAX_EDITABLE_BYTES};
 use crate::query::record_text::preview;
-use crate::theme::{self, Theme, space};
+use crate::theme::{self, ColorTheme, space};
 use crate::{format, widgets};
 
-/// Characters shown of bytes that are too long for the field.
+/// How many characters are shown of content that is too long for the field.
 const PREVIEW_CHARS: usize = 240;
-/// Bytes looked at for them: four a character.
+/// The bytes needed for that preview, at up to four per character.
 const PREVIEW_BYTES: usize = 4 * PREVIEW_CHARS;
-/// Characters that write one byte as hex, its space included.
-const HEX_CHARS: usize = 3;
+/// Two hex digits and a space.
+const HEX_CHARS_PER_BYTE: usize = 3;
 
 fn field_id(ui: &Ui, name: &str) -> egui::Id {
     ui.make_persistent_id(("record field", name))
 }
 
-/// Gives the keyboard to the first of these fields that takes text. Call before they are drawn into `ui`.
-pub fn focus_first(ui: &Ui, fields: [(&str, &Field); 2]) {
-    let takes_text = |field: &Field| field.encoding != Encoding::Null && field.held().is_none();
+/// Gives keyboard focus to the first of these fields that accepts text. Call before they are drawn into `ui`.
+pub fn focus_first(ui: &Ui, fields: [(&str, &BytesField); 2]) {
+    let takes_text =
+        |field: &BytesField| field.encoding != FieldEncoding::Null && field.oversized().is_none();
     if let Some((name, _)) = fields.into_iter().find(|(_, field)| takes_text(field)) {
         ui.memory_mut(|memory| memory.request_focus(field_id(ui, name)));
     }
 }
 
-/// Draws a field of so many lines with the ways its text becomes bytes.
-pub fn draw(ui: &mut Ui, name: &str, field: &mut Field, lines: usize, null_name: &str) {
-    encodings(ui, name, field, null_name);
-    if field.encoding == Encoding::Null {
+/// Draws a field that is `lines` high, with the choice of how its text is encoded.
+pub fn draw(ui: &mut Ui, name: &str, field: &mut BytesField, lines: usize, null_name: &str) {
+    draw_encoding_choice(ui, name, field, null_name);
+    if field.encoding == FieldEncoding::Null {
         return;
     }
-    if field.held().is_some() {
-        held(ui, name, field);
+    if field.oversized().is_some() {
+        draw_long_content(ui, name, field);
         return;
     }
     let id = field_id(ui, name);
     take_long_paste(ui, id, field);
     let limit = match field.encoding {
-        Encoding::Hex => HEX_CHARS * TYPED_BYTES,
-        _ => TYPED_BYTES,
+        FieldEncoding::Hex => HEX_CHARS_PER_BYTE * MAX_EDITABLE_BYTES,
+        _ => MAX_EDITABLE_BYTES,
     };
     let edit = if lines == 1 {
         TextEdit::singleline(&mut field.text)
@@ -55,11 +56,11 @@ pub fn draw(ui: &mut Ui, name: &str, field: &mut Field, lines: usize, null_name:
     let label = format!("Record {}", name.to_lowercase());
     if lines == 1 {
         ui.add(edit).accessible_name(label);
-        // One line either way: what lies below must not move when the first letter is typed.
+        // Both notes are one line high, so that nothing below moves when the first letter is typed.
         if field.is_blank() {
-            kind_of_nothing(ui, name, &mut field.empty_text)
+            draw_null_or_empty_choice(ui, name, &mut field.blank_is_empty_string)
         } else {
-            written(ui, name, field)
+            draw_byte_count(ui, name, field)
         }
     } else {
         let height = lines as f32 * (theme::font::MONO + space::XS) + space::S;
@@ -70,7 +71,7 @@ pub fn draw(ui: &mut Ui, name: &str, field: &mut Field, lines: usize, null_name:
             .show(ui, |ui| ui.add(edit).accessible_name(label));
     }
     if field.text.len() >= limit {
-        let most = format::bytes(TYPED_BYTES as u64);
+        let most = format::bytes(MAX_EDITABLE_BYTES as u64);
         widgets::small(
             ui,
             &format!("No more than {most} fits here: paste a longer one whole."),
@@ -78,18 +79,17 @@ pub fn draw(ui: &mut Ui, name: &str, field: &mut Field, lines: usize, null_name:
     }
 }
 
-/// How many bytes are typed.
-fn written(ui: &mut Ui, name: &str, field: &Field) {
+fn draw_byte_count(ui: &mut Ui, name: &str, field: &BytesField) {
     let bytes = field
         .bytes(name)
         .ok()
         .flatten()
         .map_or(0, |bytes| bytes.len());
-    ui.horizontal(|ui| widgets::small(ui, &format::counted(bytes as u64, "byte")));
+    ui.horizontal(|ui| widgets::small(ui, &format::pluralize(bytes as u64, "byte")));
 }
 
-/// Nothing is typed: whether that is null or an empty text.
-fn kind_of_nothing(ui: &mut Ui, name: &str, empty_text: &mut bool) {
+/// For a blank field, lets the user choose between null and an empty string.
+fn draw_null_or_empty_choice(ui: &mut Ui, name: &str, empty_text: &mut bool) {
     ui.horizontal(|ui| {
         widgets::small(ui, "Nothing typed is sent as");
         for (value, text) in [(false, "null"), (true, "an empty text")] {
@@ -106,8 +106,8 @@ fn kind_of_nothing(ui: &mut Ui, name: &str, empty_text: &mut bool) {
     });
 }
 
-/// A paste that is longer than can be typed becomes the field's bytes; a text field would cut it.
-fn take_long_paste(ui: &Ui, id: egui::Id, field: &mut Field) {
+/// A paste that exceeds the typing limit becomes the field's raw bytes, because the text field would truncate it.
+fn take_long_paste(ui: &Ui, id: egui::Id, field: &mut BytesField) {
     if !ui.memory(|memory| memory.has_focus(id)) {
         return;
     }
@@ -119,14 +119,14 @@ fn take_long_paste(ui: &Ui, id: egui::Id, field: &mut Field) {
     });
 }
 
-fn encodings(ui: &mut Ui, name: &str, field: &mut Field, null_name: &str) {
+fn draw_encoding_choice(ui: &mut Ui, name: &str, field: &mut BytesField, null_name: &str) {
     ui.horizontal(|ui| {
         widgets::heading(ui, name);
         ui.with_layout(egui::Layout::right_to_left(egui::Align::Center), |ui| {
             for (encoding, text) in [
-                (Encoding::Null, null_name),
-                (Encoding::Hex, "Hex"),
-                (Encoding::Text, "Text"),
+                (FieldEncoding::Null, null_name),
+                (FieldEncoding::Hex, "Hex"),
+                (FieldEncoding::Text, "Text"),
             ] {
                 let chosen = field.encoding == encoding;
                 let response = small_choice(ui, chosen, text);
@@ -143,14 +143,16 @@ fn encodings(ui: &mut Ui, name: &str, field: &mut Field, null_name: &str) {
 }
 
 fn small_choice(ui: &mut Ui, chosen: bool, text: &str) -> egui::Response {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let ink = if chosen { theme.accent } else { theme.muted };
     ui.add(egui::Button::new(RichText::new(text).font(theme::small()).color(ink)).frame(false))
 }
 
-/// Bytes that are too long for a text field: their size, their beginning, and a way to type instead.
-fn held(ui: &mut Ui, name: &str, field: &mut Field) {
-    let Some(bytes) = field.held() else { return };
+/// Draws content that is too long for a text field: its size, its beginning, and a link to type something else instead.
+fn draw_long_content(ui: &mut Ui, name: &str, field: &mut BytesField) {
+    let Some(bytes) = field.oversized() else {
+        return;
+    };
     let size = bytes.len() as u64;
     let beginning = preview(
         &bytes[..bytes.len().min(PREVIEW_BYTES)],
@@ -166,10 +168,10 @@ fn held(ui: &mut Ui, name: &str, field: &mut Field) {
             let label = format!("Replace the record {}", name.to_lowercase());
             replace.widget_info(|| egui::WidgetInfo::labeled(egui::Role::Button, true, &label));
             if replace.clicked() {
-                *field = Field::default();
+                *field = BytesField::default();
             }
         });
-        let color = Theme::of(ui).muted;
+        let color = ColorTheme::of(ui).muted;
         let text = RichText::new(beginning)
             .font(theme::mono_small())
             .color(color);

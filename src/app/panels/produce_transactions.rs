@@ -2,19 +2,20 @@
 
 use egui::{ComboBox, Role, Ui, WidgetInfo};
 
-use crate::forms::transactions::{ABORTS, Ends, TransactionsForm};
+use crate::forms::transactions::{ABORT_RATIOS, TransactionEndMode, TransactionsForm};
 use crate::theme::{size, space};
 use crate::widgets;
 
-/// Draws the fields, the last of the panel: what appears moves nothing.
+/// Draws the fields. They are the last in the panel, so that nothing moves when they appear.
 pub fn draw(ui: &mut Ui, form: &mut TransactionsForm) {
-    widgets::facts(ui, |facts| {
+    widgets::property_list(ui, |facts| {
         facts.field("Transactions", |ui| {
-            ui.checkbox(&mut form.on, "all or nothing").on_hover_text(
-                "Readers of committed records get all records of a transaction, or none",
-            );
+            ui.checkbox(&mut form.enabled, "all or nothing")
+                .on_hover_text(
+                    "Readers of committed records get all records of a transaction, or none",
+                );
         });
-        if !form.on {
+        if !form.enabled {
             return;
         }
         facts.field("Transactional id", |ui| {
@@ -25,43 +26,50 @@ pub fn draw(ui: &mut Ui, form: &mut TransactionsForm) {
             );
         });
         facts.field("Timeout", |ui| {
-            milliseconds(ui, &mut form.timeout, "Transaction timeout in milliseconds")
+            milliseconds_field(ui, &mut form.timeout, "Transaction timeout in milliseconds")
                 .on_hover_text(
                     "transaction.timeout.ms: the coordinator aborts a transaction that is open for longer",
                 );
         });
         facts.field("Each ends", |ui| {
-            let all = [(Ends::ByItself, "by itself"), (Ends::ByHand, "by hand")];
-            widgets::choices(ui, &mut form.ends, &all);
+            let all = [
+                (TransactionEndMode::Automatic, "by itself"),
+                (TransactionEndMode::Manual, "by hand"),
+            ];
+            widgets::choices(ui, &mut form.end_mode, &all);
         });
-        if form.ends == Ends::ByItself {
+        if form.end_mode == TransactionEndMode::Automatic {
             facts.field("Lasts", |ui| {
-                milliseconds(ui, &mut form.lasts, "Milliseconds a transaction lasts");
+                milliseconds_field(ui, &mut form.duration, "Milliseconds a transaction lasts");
             });
-            facts.field("Aborted", |ui| aborts(ui, &mut form.aborts_one_in));
+            facts.field("Aborted", |ui| {
+                abort_rate_field(ui, &mut form.aborts_one_in)
+            });
         }
     });
-    if form.on {
-        widgets::small_wrapped(ui, comes_to(form));
+    if form.enabled {
+        widgets::small_wrapped(ui, describe_settings(form));
     }
 }
 
-/// What becomes of the transactions as they are set.
-fn comes_to(form: &TransactionsForm) -> &'static str {
-    match form.ends {
+/// Describes what will happen to the transactions with these settings.
+fn describe_settings(form: &TransactionsForm) -> &'static str {
+    match form.end_mode {
         _ if form.outlasts_timeout() => {
             "The timeout comes first: the coordinator aborts every transaction."
         }
-        Ends::ByItself => "Readers of committed records get them once their transaction commits.",
-        Ends::ByHand => {
+        TransactionEndMode::Automatic => {
+            "Readers of committed records get them once their transaction commits."
+        }
+        TransactionEndMode::Manual => {
             "Commit or abort it below, crash the producer, or leave it open until its timeout."
         }
     }
 }
 
-fn milliseconds(ui: &mut Ui, text: &mut String, label: &str) -> egui::Response {
+fn milliseconds_field(ui: &mut Ui, text: &mut String, label: &str) -> egui::Response {
     let shown = ui.horizontal(|ui| {
-        let width = size::COLUMN_LEAST - 2.0 * space::S;
+        let width = size::COLUMN_MIN - 2.0 * space::S;
         let field = widgets::text_field(ui, text, label, width);
         widgets::muted(ui, "ms");
         field
@@ -69,12 +77,12 @@ fn milliseconds(ui: &mut Ui, text: &mut String, label: &str) -> egui::Response {
     shown.inner
 }
 
-fn aborts(ui: &mut Ui, one_in: &mut u32) {
-    let shown = ABORTS.iter().find(|(aborted, _)| aborted == one_in);
+fn abort_rate_field(ui: &mut Ui, one_in: &mut u32) {
+    let shown = ABORT_RATIOS.iter().find(|(aborted, _)| aborted == one_in);
     ComboBox::from_id_salt("aborted transactions")
         .selected_text(shown.map_or("", |(_, text)| text))
         .show_ui(ui, |ui| {
-            for (aborted, text) in ABORTS {
+            for (aborted, text) in ABORT_RATIOS {
                 ui.selectable_value(one_in, aborted, text);
             }
         })

@@ -1,54 +1,53 @@
-//! klar's own consumers in words and numbers, and what can be done to one.
+//! Describes klar's built-in consumers and the actions available on them.
 
 use klar_base::ids::Time;
 use klar_inspect::{
-    ClusterSnapshot, Command, ConsumerPlan, ConsumerReads, ConsumerSnapshot, ConsumerState,
+    ClusterSnapshot, Command, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState,
     IsolatedPlan, Isolation, MemberProtocol,
 };
 
 use super::reported::has_offsets;
 use crate::format;
 
-/// Something to do to a consumer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Act {
+pub enum ConsumerAction {
     Pause,
     Resume,
     Crash,
     Remove,
-    /// Another one with the same plan.
-    Again,
+    /// Starts another consumer with the same plan.
+    StartAgain,
 }
 
-impl Act {
-    /// As a button says it.
-    pub fn word(self) -> &'static str {
+impl ConsumerAction {
+    pub fn label(self) -> &'static str {
         match self {
-            Act::Pause => "Pause",
-            Act::Resume => "Resume",
-            Act::Crash => "Crash",
-            Act::Remove => "Remove",
-            Act::Again => "Start again",
+            ConsumerAction::Pause => "Pause",
+            ConsumerAction::Resume => "Resume",
+            ConsumerAction::Crash => "Crash",
+            ConsumerAction::Remove => "Remove",
+            ConsumerAction::StartAgain => "Start again",
         }
     }
 
-    /// What it does, for whoever hovers over it.
-    pub fn why(self) -> &'static str {
+    pub fn tooltip(self) -> &'static str {
         match self {
-            Act::Pause => "Takes no records, stays in its group and keeps its partitions.",
-            Act::Resume => "Goes on where it stopped.",
-            Act::Crash => {
+            ConsumerAction::Pause => {
+                "Takes no records, stays in its group and keeps its partitions."
+            }
+            ConsumerAction::Resume => "Goes on where it stopped.",
+            ConsumerAction::Crash => {
                 "Ends it on the spot, as kill -9 ends a process: nothing is committed, nobody is told. Its group \
                  finds out after the session timeout."
             }
-            Act::Remove => "Commits what it has processed, leaves its group and ends.",
-            Act::Again => "Starts another one with the same plan.",
+            ConsumerAction::Remove => "Commits what it has processed, leaves its group and ends.",
+            ConsumerAction::StartAgain => "Starts another one with the same plan.",
         }
     }
 }
 
-/// The command that starts so many consumers.
-pub fn start(plan: ConsumerPlan, isolation: Isolation, members: u32) -> Command {
+/// The command that starts `members` consumers.
+pub fn start_command(plan: ConsumerPlan, isolation: Isolation, members: u32) -> Command {
     let plan = IsolatedPlan {
         consumer: plan,
         isolation,
@@ -56,8 +55,8 @@ pub fn start(plan: ConsumerPlan, isolation: Isolation, members: u32) -> Command 
     plan.start(members)
 }
 
-/// What a consumer with an isolation level is given.
-pub fn isolation_means(isolation: Isolation) -> &'static str {
+/// Explains which records a consumer with this isolation level receives.
+pub fn isolation_description(isolation: Isolation) -> &'static str {
     match isolation {
         Isolation::ReadUncommitted => {
             "Gets every record, also those of open and of aborted transactions."
@@ -69,17 +68,24 @@ pub fn isolation_means(isolation: Isolation) -> &'static str {
 }
 
 /// What can be done to a consumer now.
-pub fn acts(state: ConsumerState) -> &'static [Act] {
+pub fn available_actions(state: ConsumerState) -> &'static [ConsumerAction] {
     match state {
-        ConsumerState::Running => &[Act::Pause, Act::Crash, Act::Remove],
-        ConsumerState::Paused => &[Act::Resume, Act::Crash, Act::Remove],
-        ConsumerState::Stopping => &[Act::Crash],
-        _ => &[Act::Again],
+        ConsumerState::Running => &[
+            ConsumerAction::Pause,
+            ConsumerAction::Crash,
+            ConsumerAction::Remove,
+        ],
+        ConsumerState::Paused => &[
+            ConsumerAction::Resume,
+            ConsumerAction::Crash,
+            ConsumerAction::Remove,
+        ],
+        ConsumerState::Stopping => &[ConsumerAction::Crash],
+        _ => &[ConsumerAction::StartAgain],
     }
 }
 
-/// A state in a word.
-pub fn state_word(state: ConsumerState) -> &'static str {
+pub fn state_label(state: ConsumerState) -> &'static str {
     match state {
         ConsumerState::Running => "running",
         ConsumerState::Paused => "paused",
@@ -90,9 +96,13 @@ pub fn state_word(state: ConsumerState) -> &'static str {
     }
 }
 
-/// Where it belongs, or since when it does not any more: `billing · stable · generation 4`, `standalone`,
-/// `billing · 12 s ago, not missed yet`.
-pub fn place(picture: &ClusterSnapshot, now: Time, consumer: &ConsumerSnapshot) -> String {
+/// The consumer's group and membership state, or how long ago it stopped: `billing · stable · generation 4`,
+/// `standalone`, `billing · 12 s ago, not missed yet`.
+pub fn membership_text(
+    snapshot: &ClusterSnapshot,
+    now: Time,
+    consumer: &ConsumerSnapshot,
+) -> String {
     let group = consumer.plan.group().unwrap_or("standalone");
     let isolation = match consumer.isolation {
         Isolation::ReadUncommitted => "",
@@ -100,15 +110,14 @@ pub fn place(picture: &ClusterSnapshot, now: Time, consumer: &ConsumerSnapshot) 
     };
     if !consumer.state.is_alive() {
         let ago = format::ago(now, consumer.since);
-        let missed = if is_awaited(consumer, picture) {
+        let missed = if is_stale_member(consumer, snapshot) {
             ", not missed yet"
         } else {
             ""
         };
         return format!("{group} · {ago}{missed}");
     }
-    let (ConsumerReads::Group(plan), Some(member)) = (&consumer.plan.reads, &consumer.member)
-    else {
+    let (ConsumerMode::Group(plan), Some(member)) = (&consumer.plan.reads, &consumer.member) else {
         return format!("{group}{isolation}");
     };
     let generation = match (&plan.protocol, member.generation) {
@@ -119,17 +128,17 @@ pub fn place(picture: &ClusterSnapshot, now: Time, consumer: &ConsumerSnapshot) 
     format!("{group} · {}{generation}{isolation}", member.state)
 }
 
-/// Whether its coordinator counts on one that is not there any more.
-pub fn is_awaited(consumer: &ConsumerSnapshot, picture: &ClusterSnapshot) -> bool {
-    let group = consumer.plan.group().and_then(|name| picture.group(name));
+/// Whether the consumer has crashed but its coordinator still lists it as a member.
+pub fn is_stale_member(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) -> bool {
+    let group = consumer.plan.group().and_then(|name| snapshot.group(name));
     let (Some(group), Some(member)) = (group, &consumer.member) else {
         return false;
     };
     consumer.state == ConsumerState::Crashed && group.members.iter().any(|m| m.id == member.id)
 }
 
-/// What it has to read: `orders 0, 1; clicks 4`.
-pub fn owns(consumer: &ConsumerSnapshot) -> String {
+/// Its assigned partitions: `orders 0, 1; clicks 4`.
+pub fn assignment_text(consumer: &ConsumerSnapshot) -> String {
     let mut words = String::new();
     let mut before = "";
     for shown in &consumer.partitions {
@@ -153,11 +162,10 @@ pub fn owns(consumer: &ConsumerSnapshot) -> String {
     }
 }
 
-/// Records between what it has processed and the high watermarks of its partitions; `None` while that is not known
-/// of any.
-pub fn lag(consumer: &ConsumerSnapshot, picture: &ClusterSnapshot) -> Option<i64> {
+/// Records between its positions and the high watermarks of its partitions; `None` if that is unknown for all of them.
+pub fn lag(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) -> Option<i64> {
     let one = |shown: &klar_inspect::ConsumedPartition| {
-        let topic = picture.topic(&shown.topic)?;
+        let topic = snapshot.topic(&shown.topic)?;
         let index = usize::try_from(shown.partition.0).ok()?;
         let partition = topic.partitions.get(index).filter(|p| has_offsets(p))?;
         let from = shown.position?.max(partition.log_start);
@@ -167,9 +175,9 @@ pub fn lag(consumer: &ConsumerSnapshot, picture: &ClusterSnapshot) -> Option<i64
     (!known.is_empty()).then(|| known.iter().sum())
 }
 
-/// Its numbers, with the records a second that it processes: `1,042 records · 9.8/s · lag 312`.
-pub fn numbers(picture: &ClusterSnapshot, rate: f64, consumer: &ConsumerSnapshot) -> String {
-    let mut words = vec![format::counted(consumer.records, "record")];
+/// Its record count, rate and lag: `1,042 records · 9.8/s · lag 312`.
+pub fn stats_text(snapshot: &ClusterSnapshot, rate: f64, consumer: &ConsumerSnapshot) -> String {
+    let mut words = vec![format::pluralize(consumer.records, "record")];
     if consumer.state == ConsumerState::Running {
         words.push(format::rate(rate));
     }
@@ -177,7 +185,7 @@ pub fn numbers(picture: &ClusterSnapshot, rate: f64, consumer: &ConsumerSnapshot
         words.push(format!("{} unprocessed", format::count(consumer.in_hand)));
     }
     if consumer.state.is_alive()
-        && let Some(lag) = lag(consumer, picture)
+        && let Some(lag) = lag(consumer, snapshot)
     {
         words.push(format!("lag {}", format::signed(lag)));
     }
@@ -185,8 +193,11 @@ pub fn numbers(picture: &ClusterSnapshot, rate: f64, consumer: &ConsumerSnapshot
 }
 
 /// Members of a group that klar runs and can stop.
-pub fn stoppable<'a>(group: &str, picture: &'a ClusterSnapshot) -> Vec<&'a ConsumerSnapshot> {
-    let of_group = picture.consumers.iter();
+pub fn stoppable_members<'a>(
+    group: &str,
+    snapshot: &'a ClusterSnapshot,
+) -> Vec<&'a ConsumerSnapshot> {
+    let of_group = snapshot.consumers.iter();
     let of_group = of_group.filter(|one| one.plan.group() == Some(group));
     let stays = |state| matches!(state, ConsumerState::Running | ConsumerState::Paused);
     of_group.filter(|one| stays(one.state)).collect()

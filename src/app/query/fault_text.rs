@@ -1,16 +1,16 @@
-//! A fault's effects as text to copy, and its name for users who cannot see its card.
+//! A fault report as plain text: its full text for the clipboard and its accessible name.
 
-use klar_inspect::faults::Fault;
+use klar_inspect::faults::TrackedFault;
 
 use crate::format;
 
 /// `Broker 2 was killed at 22:16:58.213`.
-pub fn name(fault: &Fault) -> String {
+pub fn name(fault: &TrackedFault) -> String {
     let began = format::time_of_day(fault.began.as_ms());
-    format!("{} at {began}", fault.act().trim_end_matches('.'))
+    format!("{} at {began}", fault.summary().trim_end_matches('.'))
 }
 
-/// The whole story with its times.
-pub fn text(fault: &Fault) -> String {
-    fault.story().text(&format::date_time(fault.began.as_ms()))
+/// The full report, with timestamps.
+pub fn text(fault: &TrackedFault) -> String {
+    fault.report().text(&format::date_time(fault.began.as_ms()))
 }

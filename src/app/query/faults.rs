@@ -1,20 +1,20 @@
-//! Current faults, and the commands that break or repair a broker, a link, a partition or the cluster right now.
+//! The current faults, and the commands that can inject or heal a fault on a broker, a link, a partition or the
+//! cluster.
 //!
-//! The cluster's picture, the inspector, the keys and the palette all take their commands from here. Faults are read from
-//! the picture, so each is shown for exactly as long as it lasts, no matter who caused it.
+//! The cluster diagram, the inspector, the shortcuts and the palette all take their commands from here. Faults are read
+//! from the snapshot, so each is shown for exactly as long as it lasts, no matter who caused it.
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Command, PartitionSnapshot};
 
-use super::moves;
-use super::replicas::{ReplicaRole, is_up};
+use super::reassignment;
+use super::replicas::{ReplicaDisplayRole, is_up};
 
-/// Delays a link is offered, milliseconds.
+/// The link delays on offer.
 const DELAYS_MS: [u32; 3] = [50, 200, 1_000];
 
-/// What an offer does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verb {
+pub enum OperationKind {
     Kill,
     Stop,
     Restart,
@@ -23,99 +23,119 @@ pub enum Verb {
     Cut,
     CutOneWay,
     Slow,
-    Quicken,
+    RemoveDelay,
     HealLink,
-    Heal,
+    HealAllLinks,
     Elect,
     ElectUnclean,
     CancelMove,
     Add,
-    /// Takes a broker out of the cluster, once that was confirmed.
+    /// Removes a broker from the cluster, after confirmation.
     Remove,
-    /// How time passes.
+    /// Controls the cluster's time.
     Time,
 }
 
-/// One command that makes sense now.
+/// A command that is currently applicable, with its labels.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Offer {
-    pub verb: Verb,
-    /// On a button beside what it is about: `Kill`.
-    pub short: String,
-    /// By itself: `Kill broker 2`.
-    pub name: String,
+pub struct ClusterOperation {
+    pub kind: OperationKind,
+    /// The label on a button next to its subject: `Kill`.
+    pub short_label: String,
+    /// The stand-alone label: `Kill broker 2`.
+    pub label: String,
     pub command: Command,
 }
 
-impl Offer {
-    fn new(verb: Verb, short: &str, about: &str, command: Command) -> Offer {
-        Offer {
-            verb,
-            short: short.to_owned(),
-            name: format!("{short} {about}"),
+impl ClusterOperation {
+    fn new(kind: OperationKind, short: &str, subject: &str, command: Command) -> ClusterOperation {
+        ClusterOperation {
+            kind,
+            short_label: short.to_owned(),
+            label: format!("{short} {subject}"),
             command,
         }
     }
 
     /// It makes something stop working.
-    pub fn breaks(&self) -> bool {
-        use Verb::{Cut, CutOneWay, ElectUnclean, Kill};
-        matches!(self.verb, Kill | Cut | CutOneWay | ElectUnclean)
+    pub fn is_destructive(&self) -> bool {
+        use OperationKind::{Cut, CutOneWay, ElectUnclean, Kill};
+        matches!(self.kind, Kill | Cut | CutOneWay | ElectUnclean)
     }
 }
 
-/// What can be done to a broker; what its card offers comes first.
-pub fn on_broker(picture: &ClusterSnapshot, broker: BrokerId) -> Vec<Offer> {
-    let Some(found) = picture.broker(broker) else {
+/// The operations on a broker. The one shown on its card comes first.
+pub fn on_broker(snapshot: &ClusterSnapshot, broker: BrokerId) -> Vec<ClusterOperation> {
+    let Some(found) = snapshot.broker(broker) else {
         return Vec::new();
     };
-    let about = format!("broker {broker}");
-    let kill = Offer::new(Verb::Kill, "Kill", &about, Command::KillBroker { broker });
-    let stop = Offer::new(Verb::Stop, "Stop", &about, Command::StopBroker { broker });
+    let subject = format!("broker {broker}");
+    let kill = ClusterOperation::new(
+        OperationKind::Kill,
+        "Kill",
+        &subject,
+        Command::KillBroker { broker },
+    );
+    let stop = ClusterOperation::new(
+        OperationKind::Stop,
+        "Stop",
+        &subject,
+        Command::StopBroker { broker },
+    );
     let restart = Command::RestartBroker { broker };
-    let restart = Offer::new(Verb::Restart, "Restart", &about, restart);
-    let pause = Offer::new(
-        Verb::Pause,
+    let restart = ClusterOperation::new(OperationKind::Restart, "Restart", &subject, restart);
+    let pause = ClusterOperation::new(
+        OperationKind::Pause,
         "Pause",
-        &about,
+        &subject,
         Command::PauseBroker { broker },
     );
     let resume = Command::ResumeBroker { broker };
-    let resume = Offer::new(Verb::Resume, "Resume", &about, resume);
+    let resume = ClusterOperation::new(OperationKind::Resume, "Resume", &subject, resume);
     let mut offers = match found.state {
         BrokerState::Running => vec![kill, pause, stop, restart],
         BrokerState::Starting | BrokerState::Stopping => vec![kill],
         BrokerState::Paused => vec![resume, kill],
         BrokerState::Stopped | BrokerState::Killed | BrokerState::Crashed { .. } => vec![restart],
     };
-    if picture.brokers.len() > 1 {
+    if snapshot.brokers.len() > 1 {
         let remove = Command::RemoveBroker { broker };
-        offers.push(Offer::new(Verb::Remove, "Remove", &about, remove));
+        offers.push(ClusterOperation::new(
+            OperationKind::Remove,
+            "Remove",
+            &subject,
+            remove,
+        ));
     }
     offers
 }
 
 /// What can be done to the link between two brokers.
-pub fn on_link(picture: &ClusterSnapshot, a: BrokerId, b: BrokerId) -> Vec<Offer> {
-    let about = format!("link {a}–{b}");
-    let is_cut = |from, to| picture.link(from, to).is_some_and(|link| link.cut);
-    let delay = |from, to| picture.link(from, to).map_or(0, |link| link.delay_ms);
+pub fn on_link(snapshot: &ClusterSnapshot, a: BrokerId, b: BrokerId) -> Vec<ClusterOperation> {
+    let subject = format!("link {a}–{b}");
+    let is_cut = |from, to| snapshot.link(from, to).is_some_and(|link| link.cut);
+    let delay = |from, to| snapshot.link(from, to).map_or(0, |link| link.delay_ms);
     let cut = |from, to, both_ways| Command::CutLink {
         from,
         to,
         both_ways,
     };
     let mut offers = Vec::new();
-    offers.extend(heal_link(picture, a, b));
+    offers.extend(heal_link(snapshot, a, b));
     if !is_cut(a, b) || !is_cut(b, a) {
-        offers.push(Offer::new(Verb::Cut, "Cut", &about, cut(a, b, true)));
+        offers.push(ClusterOperation::new(
+            OperationKind::Cut,
+            "Cut",
+            &subject,
+            cut(a, b, true),
+        ));
     }
     for (from, to) in [(a, b), (b, a)] {
         if !is_cut(from, to) {
             let short = format!("Cut {from}→{to}");
-            let name = format!("of {about}");
-            offers.push(Offer::new(
-                Verb::CutOneWay,
+            let name = format!("of {subject}");
+            offers.push(ClusterOperation::new(
+                OperationKind::CutOneWay,
                 &short,
                 &name,
                 cut(from, to, false),
@@ -126,61 +146,90 @@ pub fn on_link(picture: &ClusterSnapshot, a: BrokerId, b: BrokerId) -> Vec<Offer
     for delay_ms in DELAYS_MS {
         if delay(a, b) != u64::from(delay_ms) {
             let short = format!("Slow by {delay_ms} ms:");
-            let mut offer = Offer::new(Verb::Slow, &short, &about, slow(delay_ms));
-            offer.short = format!("Slow by {delay_ms} ms");
+            let mut offer =
+                ClusterOperation::new(OperationKind::Slow, &short, &subject, slow(delay_ms));
+            offer.short_label = format!("Slow by {delay_ms} ms");
             offers.push(offer);
         }
     }
     if delay(a, b) + delay(b, a) > 0 {
-        offers.push(Offer::new(Verb::Quicken, "No delay on", &about, slow(0)));
+        offers.push(ClusterOperation::new(
+            OperationKind::RemoveDelay,
+            "No delay on",
+            &subject,
+            slow(0),
+        ));
     }
-    offers.extend(heal(picture));
+    offers.extend(heal_all_links(snapshot));
     offers
 }
 
-/// Mends a link, if it needs it.
-pub fn heal_link(picture: &ClusterSnapshot, a: BrokerId, b: BrokerId) -> Option<Offer> {
-    let ways = [(a, b), (b, a)];
-    let needed = picture
+/// The operation that heals a link, if it has a fault.
+pub fn heal_link(snapshot: &ClusterSnapshot, a: BrokerId, b: BrokerId) -> Option<ClusterOperation> {
+    let directions = [(a, b), (b, a)];
+    let needed = snapshot
         .links
         .iter()
-        .any(|link| ways.contains(&(link.from, link.to)));
-    let about = format!("link {a}–{b}");
-    needed.then(|| Offer::new(Verb::HealLink, "Heal", &about, Command::HealLink { a, b }))
+        .any(|link| directions.contains(&(link.from, link.to)));
+    let subject = format!("link {a}–{b}");
+    needed.then(|| {
+        ClusterOperation::new(
+            OperationKind::HealLink,
+            "Heal",
+            &subject,
+            Command::HealLink { a, b },
+        )
+    })
 }
 
-/// Mends every link, if one needs it.
-pub fn heal(picture: &ClusterSnapshot) -> Option<Offer> {
-    let needed = !picture.links.is_empty();
+/// The operation that heals all links, if any has a fault.
+pub fn heal_all_links(snapshot: &ClusterSnapshot) -> Option<ClusterOperation> {
+    let needed = !snapshot.links.is_empty();
     needed.then(|| {
-        let mut offer = Offer::new(Verb::Heal, "Heal", "all links", Command::HealLinks);
-        offer.short.clone_from(&offer.name);
+        let mut offer = ClusterOperation::new(
+            OperationKind::HealAllLinks,
+            "Heal",
+            "all links",
+            Command::HealLinks,
+        );
+        offer.short_label.clone_from(&offer.label);
         offer
     })
 }
 
-/// Who else may lead a partition, and the way back from a move.
-pub fn on_partition(picture: &ClusterSnapshot, topic: &str, index: PartitionIndex) -> Vec<Offer> {
-    let Some(partition) = picture.partition(topic, index) else {
+/// The possible leader elections of a partition, and the cancellation of its reassignment.
+pub fn on_partition(
+    snapshot: &ClusterSnapshot,
+    topic: &str,
+    index: PartitionIndex,
+) -> Vec<ClusterOperation> {
+    let Some(partition) = snapshot.partition(topic, index) else {
         return Vec::new();
     };
-    let able = partition.replicas.iter().filter_map(|replica| {
-        let unclean = may_lead(picture, partition, replica.broker).ok()?;
+    let elections = partition.replicas.iter().filter_map(|replica| {
+        let unclean = check_election(snapshot, partition, replica.broker).ok()?;
         Some(elect(topic, index, replica.broker, unclean))
     });
-    able.chain(moves::cancel(topic, partition)).collect()
+    elections
+        .chain(reassignment::cancel(topic, partition))
+        .collect()
 }
 
-/// Has a broker lead a partition.
-pub fn elect(topic: &str, index: PartitionIndex, broker: BrokerId, unclean: bool) -> Offer {
-    let about = format!("as leader of {topic}-{index}");
+/// The operation that elects a broker as a partition's leader.
+pub fn elect(
+    topic: &str,
+    index: PartitionIndex,
+    broker: BrokerId,
+    unclean: bool,
+) -> ClusterOperation {
+    let subject = format!("as leader of {topic}-{index}");
     let (verb, short) = if unclean {
         (
-            Verb::ElectUnclean,
+            OperationKind::ElectUnclean,
             format!("Elect broker {broker} uncleanly"),
         )
     } else {
-        (Verb::Elect, format!("Elect broker {broker}"))
+        (OperationKind::Elect, format!("Elect broker {broker}"))
     };
     let command = Command::ElectLeader {
         topic: topic.to_owned(),
@@ -188,62 +237,65 @@ pub fn elect(topic: &str, index: PartitionIndex, broker: BrokerId, unclean: bool
         broker,
         unclean,
     };
-    Offer::new(verb, &short, &about, command)
+    ClusterOperation::new(verb, &short, &subject, command)
 }
 
-/// Whether records may be lost if a broker that holds a replica is elected; or why it cannot be.
-pub fn may_lead(
-    picture: &ClusterSnapshot,
+/// Checks whether a broker can be elected leader. `Ok(true)` means the election would be unclean; the error says why it
+/// is impossible.
+pub fn check_election(
+    snapshot: &ClusterSnapshot,
     partition: &PartitionSnapshot,
     id: BrokerId,
 ) -> Result<bool, String> {
-    moves::takes(picture, id)?;
+    reassignment::check_can_host(snapshot, id)?;
     if partition.leader == Some(id) {
         return Err(format!("broker {id} leads already"));
     }
-    if moves::is_moving(partition) {
+    if reassignment::is_reassigning(partition) {
         return Err("its replicas are on their way: wait, or cancel the move".to_owned());
     }
     let mut replicas = partition.replicas.iter();
     let Some(replica) = replicas.find(|replica| replica.broker == id) else {
         return Err(format!("broker {id} holds no replica"));
     };
-    match ReplicaRole::of(partition, replica) {
-        ReplicaRole::InSync => Ok(false),
+    match ReplicaDisplayRole::of(partition, replica) {
+        ReplicaDisplayRole::InSync => Ok(false),
         _ if partition.leader.is_none() => Ok(true),
         role => Err(format!(
             "broker {id} is {}: records could be lost",
-            role.word()
+            role.label()
         )),
     }
 }
 
 /// What can be done to the cluster as a whole.
-pub fn on_cluster(picture: &ClusterSnapshot) -> Vec<Offer> {
-    let add = Offer::new(Verb::Add, "Add", "a broker", Command::AddBroker);
-    std::iter::once(add).chain(heal(picture)).collect()
+pub fn on_cluster(snapshot: &ClusterSnapshot) -> Vec<ClusterOperation> {
+    let add = ClusterOperation::new(OperationKind::Add, "Add", "a broker", Command::AddBroker);
+    std::iter::once(add)
+        .chain(heal_all_links(snapshot))
+        .collect()
 }
 
-/// Something that does not work at present.
+/// A current fault of a link.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Fault {
+pub struct LinkFaultSummary {
     /// `Link 1–2 cut`.
-    pub what: String,
-    /// Nothing arrives at all, or a broker is dead; else something only takes longer.
-    pub grave: bool,
+    pub description: String,
+    /// True if nothing arrives at all, false if messages are only delayed.
+    pub is_severe: bool,
 }
 
 /// What is wrong with the links between brokers.
-pub fn faulty_links(picture: &ClusterSnapshot) -> Vec<Fault> {
+pub fn faulty_links(snapshot: &ClusterSnapshot) -> Vec<LinkFaultSummary> {
     let mut faults = Vec::new();
-    for link in &picture.links {
-        let back = picture.link(link.to, link.from);
+    for link in &snapshot.links {
+        let back = snapshot.link(link.to, link.from);
         let both = back.is_some_and(|back| (back.cut, back.delay_ms) == (link.cut, link.delay_ms));
         if both && link.from > link.to {
             continue;
         }
         let arrow = if both { "–" } else { "→" };
-        let what = if link.cut {
+        let description = if link.cut {
             format!("link {}{arrow}{} cut", link.from, link.to)
         } else {
             format!(
@@ -251,27 +303,29 @@ pub fn faulty_links(picture: &ClusterSnapshot) -> Vec<Fault> {
                 link.from, link.to, link.delay_ms
             )
         };
-        faults.push(Fault {
-            what,
-            grave: link.cut,
+        faults.push(LinkFaultSummary {
+            description,
+            is_severe: link.cut,
         });
     }
     faults
 }
 
-/// Whether pulling the plug takes anything from a broker.
-pub fn can_lose(broker: &BrokerSnapshot) -> bool {
+/// Whether a power loss would affect this broker.
+pub fn can_lose_power(broker: &BrokerSnapshot) -> bool {
     is_up(&broker.state) || broker.state == BrokerState::Paused
 }
 
-/// The ways back from what is wrong with brokers.
-pub fn ways_back(picture: &ClusterSnapshot) -> Vec<Offer> {
-    let down = picture
+/// The operations that restart or resume the brokers that are down or paused.
+pub fn recovery_operations(snapshot: &ClusterSnapshot) -> Vec<ClusterOperation> {
+    let down = snapshot
         .brokers
         .iter()
         .filter(|broker| !is_up(&broker.state));
-    let offers = down.filter_map(|broker| on_broker(picture, broker.id).into_iter().next());
-    let back = |offer: &Offer| matches!(offer.verb, Verb::Restart | Verb::Resume);
+    let offers = down.filter_map(|broker| on_broker(snapshot, broker.id).into_iter().next());
+    let back = |offer: &ClusterOperation| {
+        matches!(offer.kind, OperationKind::Restart | OperationKind::Resume)
+    };
     offers.filter(back).collect()
 }
 
@@ -291,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_of_both_directions_is_told_once() {
+    fn a_fault_in_both_directions_is_listed_once() {
         let links = vec![
             link(1, 2, true, 0),
             link(2, 1, true, 0),
@@ -300,12 +354,12 @@ mod tests {
             link(3, 2, false, 200),
         ];
         let told = |links| {
-            let picture = ClusterSnapshot {
+            let snapshot = ClusterSnapshot {
                 links,
                 ..ClusterSnapshot::default()
             };
-            let faults = faulty_links(&picture).into_iter();
-            faults.map(|fault| fault.what).collect::<Vec<_>>()
+            let faults = faulty_links(&snapshot).into_iter();
+            faults.map(|fault| fault.description).collect::<Vec<_>>()
         };
         assert_eq!(
             told(links),
@@ -317,14 +371,14 @@ mod tests {
     #[test]
     fn a_cut_direction_is_not_offered_again() {
         let links = vec![link(1, 2, true, 0)];
-        let picture = ClusterSnapshot {
+        let snapshot = ClusterSnapshot {
             links,
             ..ClusterSnapshot::default()
         };
-        let names: Vec<String> = on_link(&picture, BrokerId(1), BrokerId(2))
+        let names: Vec<String> = on_link(&snapshot, BrokerId(1), BrokerId(2))
             .into_iter()
-            .filter(|offer| offer.verb != Verb::Slow)
-            .map(|offer| offer.name)
+            .filter(|offer| offer.kind != OperationKind::Slow)
+            .map(|offer| offer.label)
             .collect();
         let expected = [
             "Heal link 1–2",
@@ -336,13 +390,13 @@ mod tests {
     }
 
     #[test]
-    fn a_link_as_good_as_new_is_not_healed_because_another_one_is_not() {
+    fn healing_is_not_offered_for_a_healthy_link() {
         let links = vec![link(2, 1, false, 200)];
-        let picture = ClusterSnapshot {
+        let snapshot = ClusterSnapshot {
             links,
             ..ClusterSnapshot::default()
         };
-        let healed = |a, b| heal_link(&picture, BrokerId(a), BrokerId(b)).map(|o| o.command);
+        let healed = |a, b| heal_link(&snapshot, BrokerId(a), BrokerId(b)).map(|o| o.command);
         let (a, b) = (BrokerId(1), BrokerId(2));
         assert_eq!(healed(1, 2), Some(Command::HealLink { a, b }));
         assert_eq!(healed(1, 3), None);

@@ -1,4 +1,4 @@
-//! Consumer groups in words and numbers, the same in every view.
+//! Descriptions and lag totals of consumer groups, shared by all views.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +11,9 @@ use super::consumers;
 use super::reported::{UNKNOWN, has_offsets};
 use crate::format;
 
-/// A partition a group has committed an offset of.
+/// A partition for which a group has committed an offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Reads<'a> {
+pub struct CommittedPartition<'a> {
     pub topic: &'a str,
     pub partition: PartitionIndex,
     pub committed: Offset,
@@ -22,7 +22,7 @@ pub struct Reads<'a> {
     pub end: Offset,
 }
 
-impl Reads<'_> {
+impl CommittedPartition<'_> {
     /// As [`GroupLag::lag`].
     pub fn lag(&self) -> i64 {
         (self.end - self.committed).max(0)
@@ -34,17 +34,17 @@ impl Reads<'_> {
     }
 }
 
-/// Every committed offset of a partition that exists, by topic and partition. Cheaper than
-/// [`GroupSnapshot::lags`]: a topic is looked up once, and nobody asks who owns what.
-pub fn each_committed<'a>(
+/// Calls `each` for every committed offset of an existing partition, ordered by topic and partition. Cheaper than
+/// [`GroupSnapshot::lags`]: each topic is looked up once, and owners are not resolved.
+pub fn for_each_committed<'a>(
     group: &'a GroupSnapshot,
-    picture: &ClusterSnapshot,
-    mut each: impl FnMut(Reads<'a>),
+    snapshot: &ClusterSnapshot,
+    mut each: impl FnMut(CommittedPartition<'a>),
 ) {
     let mut found = None;
     for offset in &group.offsets {
         if !matches!(found, Some((topic, _)) if topic == offset.topic.as_str()) {
-            let topic = picture.topic(&offset.topic);
+            let topic = snapshot.topic(&offset.topic);
             found = Some((offset.topic.as_str(), topic));
         }
         let Some((topic, Some(shown))) = found else {
@@ -54,7 +54,7 @@ pub fn each_committed<'a>(
         let Some(partition) = shown.partitions.get(index).filter(|p| has_offsets(p)) else {
             continue;
         };
-        each(Reads {
+        each(CommittedPartition {
             topic,
             partition: offset.partition,
             committed: offset.committed,
@@ -64,35 +64,42 @@ pub fn each_committed<'a>(
     }
 }
 
-/// The transactional id of a producer, or its number where no coordinator has reported it.
-pub fn transaction_of(picture: &ClusterSnapshot, producer: ProducerId) -> String {
-    let mut known = picture.transactions.iter();
+/// The transactional id of a producer, or its producer id if no coordinator has reported one.
+pub fn transactional_id_label(snapshot: &ClusterSnapshot, producer: ProducerId) -> String {
+    let mut known = snapshot.transactions.iter();
     let found = known.find(|one| one.producer_id == producer);
     found.map_or_else(|| format!("producer {producer}"), |one| one.id.clone())
 }
 
-/// Offsets a group is behind, over everything it has committed.
-pub fn lag_total(group: &GroupSnapshot, picture: &ClusterSnapshot) -> i64 {
+/// A group's lag, summed over all partitions with a committed offset.
+pub fn total_lag(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> i64 {
     let mut total = 0;
-    each_committed(group, picture, |reads| total += reads.lag());
+    for_each_committed(group, snapshot, |partition_offsets| {
+        total += partition_offsets.lag()
+    });
     total
 }
 
-/// How many records the group will be given at most, of everything it has committed.
-pub fn receives_total(group: &GroupSnapshot, picture: &ClusterSnapshot) -> i64 {
+/// An upper bound on the records the group has yet to receive, over all partitions with a committed offset.
+pub fn total_to_receive(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> i64 {
     let mut total = 0;
-    each_committed(group, picture, |reads| total += reads.to_receive());
+    for_each_committed(group, snapshot, |partition_offsets| {
+        total += partition_offsets.to_receive()
+    });
     total
 }
 
-/// Every partition a group reads, has read or would read: those of subscribed topics that nobody owns, too.
-pub fn partitions<'a>(group: &'a GroupSnapshot, picture: &'a ClusterSnapshot) -> Vec<GroupLag<'a>> {
-    let mut all = group.lags(picture);
+/// Every partition that a group consumes or has committed, plus the unassigned partitions of its subscribed topics.
+pub fn partitions<'a>(
+    group: &'a GroupSnapshot,
+    snapshot: &'a ClusterSnapshot,
+) -> Vec<GroupLag<'a>> {
+    let mut all = group.lags(snapshot);
     let subscribed = group.members.iter().flat_map(|member| &member.subscribed);
     let subscribed: std::collections::BTreeSet<&String> = subscribed.collect();
     let known = all.len();
     for name in subscribed {
-        let Some(topic) = picture.topic(name) else {
+        let Some(topic) = snapshot.topic(name) else {
             continue;
         };
         for p in topic.partitions.iter().filter(|p| has_offsets(p)) {
@@ -116,7 +123,7 @@ pub fn partitions<'a>(group: &'a GroupSnapshot, picture: &'a ClusterSnapshot) ->
     all
 }
 
-/// What members are called: their static name or client id, and where several have the same, the end of the member id.
+/// The members' display names: the instance id or client id, followed by the end of the member id where names collide.
 pub fn member_names(group: &GroupSnapshot) -> Vec<String> {
     let plain = |member: &GroupMember| match &member.instance {
         Some(instance) => instance.clone(),
@@ -131,38 +138,38 @@ pub fn member_names(group: &GroupSnapshot) -> Vec<String> {
         let name = plain(member);
         match times.get(&name) {
             Some(1) | None => name,
-            Some(_) => format!("{name} …{}", id_end(&member.id)),
+            Some(_) => format!("{name} …{}", member_id_suffix(&member.id)),
         }
     };
     group.members.iter().map(name).collect()
 }
 
 /// The end of a member id, which tells members with the same client id apart.
-pub fn id_end(id: &str) -> &str {
+pub fn member_id_suffix(id: &str) -> &str {
     let at = id.char_indices().rev().nth(3).map_or(0, |(at, _)| at);
     &id[at..]
 }
 
-/// Software of the connections with a client id, if they agree: the protocol of groups does not tell it.
-pub fn software<'a>(picture: &'a ClusterSnapshot, client_id: &str) -> Option<&'a str> {
-    let mut same = picture.connections.iter();
+/// The client software of the connections with this client id, if they agree. The group protocols do not report it.
+pub fn client_software<'a>(snapshot: &'a ClusterSnapshot, client_id: &str) -> Option<&'a str> {
+    let mut same = snapshot.connections.iter();
     let mut same = same.by_ref().filter(|c| c.client_id == client_id);
     let first = same.next()?.software.as_str();
     (!first.is_empty() && same.all(|c| c.software == first)).then_some(first)
 }
 
-/// The line below a member's name: what is special about it, its software, its host.
-pub fn member_facts(
-    picture: &ClusterSnapshot,
+/// The line below a member's name: its flags, client software and host.
+pub fn member_subtitle(
+    snapshot: &ClusterSnapshot,
     group: &GroupSnapshot,
     member: &GroupMember,
     idle: bool,
 ) -> String {
     let mut facts = Vec::new();
-    if let Some(own) = picture.own_member(&group.group, &member.id) {
+    if let Some(own) = snapshot.own_member(&group.group, &member.id) {
         facts.push("klar's own".to_owned());
         if own.state != ConsumerState::Running {
-            facts.push(consumers::state_word(own.state).to_owned());
+            facts.push(consumers::state_label(own.state).to_owned());
         }
     }
     if idle {
@@ -171,20 +178,20 @@ pub fn member_facts(
     if member.instance.is_some() {
         facts.push("static".to_owned());
     }
-    if let Some(software) = software(picture, &member.client_id) {
+    if let Some(software) = client_software(snapshot, &member.client_id) {
         facts.push(software.to_owned());
     }
     facts.push(host(member).to_owned());
     facts.join(" · ")
 }
 
-/// A member's host as a person writes it.
+/// A member's host without the leading slash.
 pub fn host(member: &GroupMember) -> &str {
     member.host.trim_start_matches('/')
 }
 
 /// Kafka's name of a state, as words: `preparing rebalance`.
-pub fn state_words(state: &str) -> String {
+pub fn state_label(state: &str) -> String {
     if state.is_empty() {
         return UNKNOWN.to_owned();
     }
@@ -198,8 +205,8 @@ pub fn state_words(state: &str) -> String {
     words
 }
 
-/// How members agree, in a word.
-pub fn kind_word(kind: GroupType) -> &'static str {
+/// The name of the group's protocol.
+pub fn group_type_label(kind: GroupType) -> &'static str {
     match kind {
         GroupType::Classic => "classic",
         GroupType::Consumer => "consumer",
@@ -207,8 +214,8 @@ pub fn kind_word(kind: GroupType) -> &'static str {
 }
 
 /// The line beside a group's name.
-pub fn facts(group: &GroupSnapshot) -> String {
-    let mut facts = vec![state_words(&group.state)];
+pub fn subtitle(group: &GroupSnapshot) -> String {
+    let mut facts = vec![state_label(&group.state)];
     match group.kind {
         _ if group.generation < 0 => {}
         GroupType::Classic => facts.push(format!("generation {}", group.generation)),
@@ -238,9 +245,9 @@ pub fn facts(group: &GroupSnapshot) -> String {
 }
 
 /// Why members without partitions have none; `None` when all have some.
-pub fn idle_sentence(
+pub fn idle_members_explanation(
     group: &GroupSnapshot,
-    picture: &ClusterSnapshot,
+    snapshot: &ClusterSnapshot,
     names: &[String],
 ) -> Option<String> {
     let idle = group.members.iter().zip(names);
@@ -254,13 +261,13 @@ pub fn idle_sentence(
         several => format!("{name} and {} others own nothing", several - 1),
     };
     if group.state != "Stable" {
-        let state = state_words(&group.state);
+        let state = state_label(&group.state);
         return Some(format!(
             "{who} yet: the group is {state}, and members get their partitions when that is over."
         ));
     }
     let topics = &first.subscribed;
-    let found = |name: &String| picture.topic(name);
+    let found = |name: &String| snapshot.topic(name);
     let missing: Vec<&str> = topics
         .iter()
         .filter(|name| found(name).is_none())
@@ -278,7 +285,7 @@ pub fn idle_sentence(
         format!(
             "{} has {}",
             topic.name,
-            format::counted(partitions, "partition")
+            format::pluralize(partitions, "partition")
         )
     });
     let counts: Vec<String> = counts.collect();
@@ -290,22 +297,25 @@ pub fn idle_sentence(
     Some(format!("{who}: {}, and {them}", counts.join(", ")))
 }
 
-/// Whether consumers can join a group: what else its members may coordinate is not for them.
+/// Whether consumers can join the group, which they cannot if it has another protocol type.
 pub fn can_join(group: &GroupSnapshot) -> bool {
     matches!(group.protocol_type.as_str(), "" | "consumer")
 }
 
 /// `group.initial.rebalance.delay.ms` of a group's coordinator.
-pub fn rebalance_delay<'a>(group: &GroupSnapshot, picture: &'a ClusterSnapshot) -> Option<&'a str> {
-    let mut brokers = picture.brokers.iter();
+pub fn rebalance_delay<'a>(
+    group: &GroupSnapshot,
+    snapshot: &'a ClusterSnapshot,
+) -> Option<&'a str> {
+    let mut brokers = snapshot.brokers.iter();
     let broker = brokers.find(|broker| broker.id == group.coordinator)?;
     let mut settings = broker.settings.iter();
     let found = settings.find(|(name, ..)| name == "group.initial.rebalance.delay.ms");
     found.map(|(_, value, _)| value.as_str())
 }
 
-/// Seconds as people say them, told apart from what is known.
-pub fn about_seconds(seconds: f64) -> String {
+/// Formats an estimated number of seconds, marked as approximate.
+pub fn approx_seconds(seconds: f64) -> String {
     match seconds {
         s if s < 0.05 => "0 s".to_owned(),
         s if s < 10.0 => format!("≈ {s:.1} s"),

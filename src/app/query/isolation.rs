@@ -4,64 +4,68 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_inspect::{
-    CellKind, ClusterSnapshot, GroupSnapshot, Isolation, Lane, PartitionSnapshot,
+    CellKind, ClusterSnapshot, GroupSnapshot, Isolation, PartitionSnapshot, RecordLane,
     TransactionOutcome,
 };
 use serde::{Deserialize, Serialize};
 
-/// The reader that a log is drawn for.
+/// The isolation level from whose perspective a log is drawn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum SeenBy {
-    /// All there is, markers included.
+pub enum LogPerspective {
+    /// The whole log, including control records.
     #[default]
     Everyone,
     ReadCommitted,
     ReadUncommitted,
 }
 
-impl SeenBy {
-    pub const ALL: [SeenBy; 3] = [
-        SeenBy::Everyone,
-        SeenBy::ReadCommitted,
-        SeenBy::ReadUncommitted,
+impl LogPerspective {
+    pub const ALL: [LogPerspective; 3] = [
+        LogPerspective::Everyone,
+        LogPerspective::ReadCommitted,
+        LogPerspective::ReadUncommitted,
     ];
 
-    /// As the window and `isolation.level` have it.
+    /// The label, spelled as in `isolation.level`.
     pub fn name(self) -> &'static str {
         self.isolation().map_or("everyone", Isolation::name)
     }
 
-    /// The isolation level of that reader; `None` keeps nothing from it.
+    /// The isolation level; `None` hides nothing.
     pub fn isolation(self) -> Option<Isolation> {
         match self {
-            SeenBy::Everyone => None,
-            SeenBy::ReadCommitted => Some(Isolation::ReadCommitted),
-            SeenBy::ReadUncommitted => Some(Isolation::ReadUncommitted),
+            LogPerspective::Everyone => None,
+            LogPerspective::ReadCommitted => Some(Isolation::ReadCommitted),
+            LogPerspective::ReadUncommitted => Some(Isolation::ReadUncommitted),
         }
     }
 
-    /// The next one, in the order of the window.
-    pub fn next(self) -> SeenBy {
-        let at = SeenBy::ALL.iter().position(|one| *one == self);
-        SeenBy::ALL[(at.unwrap_or(0) + 1) % SeenBy::ALL.len()]
+    /// The next perspective, in display order.
+    pub fn next(self) -> LogPerspective {
+        let at = LogPerspective::ALL.iter().position(|one| *one == self);
+        LogPerspective::ALL[(at.unwrap_or(0) + 1) % LogPerspective::ALL.len()]
     }
 }
 
-/// Which records of a lane a reader is not given.
-pub struct Kept {
+/// Decides which records of a lane are hidden from a consumer.
+pub struct IsolationFilter {
     /// Batches of aborted transactions, in the order of the log.
     aborted: Vec<(Offset, Offset)>,
-    /// How far it reads.
-    pub below: Offset,
+    /// The exclusive upper bound of the offsets that the consumer may read.
+    pub read_limit: Offset,
 }
 
-impl Kept {
-    pub fn from(partition: &PartitionSnapshot, lane: Option<&Lane>, level: Isolation) -> Kept {
+impl IsolationFilter {
+    pub fn new(
+        partition: &PartitionSnapshot,
+        lane: Option<&RecordLane>,
+        level: Isolation,
+    ) -> IsolationFilter {
         if level == Isolation::ReadUncommitted {
-            return Kept {
+            return IsolationFilter {
                 aborted: Vec::new(),
-                below: partition.high_watermark,
+                read_limit: partition.high_watermark,
             };
         }
         let spans = lane.into_iter().flat_map(|lane| &lane.transactions);
@@ -70,118 +74,122 @@ impl Kept {
             .flat_map(|span| span.batches.iter().copied())
             .collect();
         aborted.sort_unstable();
-        Kept {
+        IsolationFilter {
             aborted,
-            below: partition.last_stable.min(partition.high_watermark),
+            read_limit: partition.last_stable.min(partition.high_watermark),
         }
     }
 
-    /// Whether the record at this offset was aborted, if that matters to the reader.
+    /// Whether the record at this offset was aborted. Always false under `read_uncommitted`.
     pub fn is_aborted(&self, offset: Offset) -> bool {
         let after = self.aborted.partition_point(|(_, end)| *end <= offset);
         let batch = self.aborted.get(after);
         batch.is_some_and(|(first, _)| *first <= offset)
     }
 
-    /// Whether the record at this offset is kept from the reader.
-    pub fn has(&self, offset: Offset) -> bool {
-        offset >= self.below || self.is_aborted(offset)
+    /// Whether the record at this offset is hidden from the consumer.
+    pub fn hides(&self, offset: Offset) -> bool {
+        offset >= self.read_limit || self.is_aborted(offset)
     }
 }
 
-/// What a group was given of the records in a range of a lane, and why not of the others.
+/// Counts the records in a range of a lane by whether a group received them, and why not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Given {
-    pub given: u64,
+pub struct DeliveryCounts {
+    pub delivered: u64,
     pub aborted: u64,
-    /// Above what it may read yet.
-    pub waiting: u64,
-    /// It may read them, and has not committed so far.
-    pub to_come: u64,
+    /// Beyond the consumer's read limit.
+    pub unreadable: u64,
+    /// Readable, but beyond the group's committed offset.
+    pub pending: u64,
 }
 
-impl Given {
-    pub fn of(
-        lane: &Lane,
+impl DeliveryCounts {
+    pub fn count(
+        lane: &RecordLane,
         range: std::ops::Range<Offset>,
         committed: Offset,
-        kept: &Kept,
-    ) -> Given {
-        let mut given = Given::default();
+        filter: &IsolationFilter,
+    ) -> DeliveryCounts {
+        let mut counts = DeliveryCounts::default();
         let from = lane.cells.partition_point(|cell| cell.offset < range.start);
         let to = lane.cells.partition_point(|cell| cell.offset < range.end);
         for cell in &lane.cells[from..to.max(from)] {
             if !is_record(cell.kind) {
                 continue;
             }
-            let sort = match cell.offset {
-                at if at >= kept.below => &mut given.waiting,
-                at if kept.is_aborted(at) => &mut given.aborted,
-                at if at >= committed => &mut given.to_come,
-                _ => &mut given.given,
+            let counter = match cell.offset {
+                at if at >= filter.read_limit => &mut counts.unreadable,
+                at if filter.is_aborted(at) => &mut counts.aborted,
+                at if at >= committed => &mut counts.pending,
+                _ => &mut counts.delivered,
             };
-            *sort += 1;
+            *counter += 1;
         }
-        given
+        counts
     }
 
-    pub fn all(&self) -> u64 {
-        self.given + self.aborted + self.waiting + self.to_come
+    pub fn total(&self) -> u64 {
+        self.delivered + self.aborted + self.unreadable + self.pending
     }
 }
 
-/// Whether consumers are given such a thing at all.
+/// Whether a cell is something that consumers receive: a record or a tombstone.
 pub fn is_record(kind: CellKind) -> bool {
     matches!(kind, CellKind::Record | CellKind::Tombstone)
 }
 
 /// The isolation level that the consumers with a client id fetch with, if they agree and it is known.
-fn level_of(picture: &ClusterSnapshot, client_id: &str) -> Option<Isolation> {
-    let mut own = picture.consumers.iter();
+fn client_isolation(snapshot: &ClusterSnapshot, client_id: &str) -> Option<Isolation> {
+    let mut own = snapshot.consumers.iter();
     if let Some(own) = own.find(|one| one.client_id == client_id) {
         return Some(own.isolation);
     }
-    let same = picture.connections.iter();
+    let same = snapshot.connections.iter();
     let same = same.filter(|one| one.client_id == client_id);
-    agreed(same.filter_map(|one| one.contact.isolation))
+    common_level(same.filter_map(|one| one.contact.isolation))
 }
 
-fn agreed(mut levels: impl Iterator<Item = Isolation>) -> Option<Isolation> {
+fn common_level(mut levels: impl Iterator<Item = Isolation>) -> Option<Isolation> {
     let first = levels.next()?;
     levels.all(|level| level == first).then_some(first)
 }
 
 /// The isolation level of a group's members, if they agree and it is known.
-pub fn of_group(picture: &ClusterSnapshot, group: &GroupSnapshot) -> Option<Isolation> {
+pub fn group_isolation(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<Isolation> {
     let members = group.members.iter();
-    agreed(members.filter_map(|member| level_of(picture, &member.client_id)))
+    common_level(members.filter_map(|member| client_isolation(snapshot, &member.client_id)))
 }
 
 /// A group that reads a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reader<'a> {
+pub struct ConsumingGroup<'a> {
     pub group: &'a str,
-    /// `None` where nobody can tell.
+    /// `None` if it is unknown.
     pub level: Option<Isolation>,
     /// What it has committed, by partition.
     pub committed: BTreeMap<PartitionIndex, Offset>,
 }
 
-/// The groups that have committed something of a topic: those with members first, then by name.
-pub fn readers<'a>(picture: &'a ClusterSnapshot, topic: &str, most: usize) -> Vec<Reader<'a>> {
+/// Up to `most` groups with committed offsets for the topic: those with members first, then by name.
+pub fn consuming_groups<'a>(
+    snapshot: &'a ClusterSnapshot,
+    topic: &str,
+    most: usize,
+) -> Vec<ConsumingGroup<'a>> {
     let of_topic = |group: &'a GroupSnapshot| {
         let start = group.offsets.partition_point(|o| o.topic.as_str() < topic);
         let offsets = group.offsets[start..].iter();
         offsets.take_while(move |o| o.topic == topic)
     };
-    let groups = picture.groups.iter().map(AsRef::as_ref);
+    let groups = snapshot.groups.iter().map(AsRef::as_ref);
     let mut reading: Vec<&GroupSnapshot> = groups
         .filter(|group| of_topic(group).next().is_some())
         .collect();
     reading.sort_by_key(|group| group.members.is_empty());
-    let reader = |group: &'a GroupSnapshot| Reader {
+    let reader = |group: &'a GroupSnapshot| ConsumingGroup {
         group: &group.group,
-        level: of_group(picture, group),
+        level: group_isolation(snapshot, group),
         committed: of_topic(group)
             .map(|offset| (offset.partition, offset.committed))
             .collect(),
@@ -192,12 +200,12 @@ pub fn readers<'a>(picture: &'a ClusterSnapshot, topic: &str, most: usize) -> Ve
 #[cfg(test)]
 mod tests {
     use klar_base::ids::{ProducerEpoch, ProducerId};
-    use klar_inspect::{Cell, TransactionSpan};
+    use klar_inspect::{RecordCell, TransactionSpan};
 
     use super::*;
 
-    fn lane(aborted: &[(i64, i64)]) -> Lane {
-        let cell = |offset: i64| Cell {
+    fn lane(aborted: &[(i64, i64)]) -> RecordLane {
+        let cell = |offset: i64| RecordCell {
             offset: Offset(offset),
             key_hash: None,
             bytes: 1,
@@ -206,7 +214,7 @@ mod tests {
                 _ => CellKind::Record,
             },
         };
-        Lane {
+        RecordLane {
             topic: "payments".into(),
             partition: PartitionIndex(0),
             from: Offset(0),
@@ -228,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_of_committed_records_is_kept_from_the_aborted_and_the_open() {
+    fn read_committed_hides_aborted_and_open_transactions() {
         let partition = PartitionSnapshot {
             last_stable: Offset(9),
             high_watermark: Offset(11),
@@ -237,33 +245,33 @@ mod tests {
         };
         // The second batch lies before the first in the log.
         let lane = lane(&[(3, 5), (1, 2)]);
-        for (level, kept) in [
+        for (level, filter) in [
             (Isolation::ReadCommitted, vec![1, 3, 4, 9, 10, 11]),
             (Isolation::ReadUncommitted, vec![11]),
         ] {
-            let from = Kept::from(&partition, Some(&lane), level);
-            let found: Vec<i64> = (0..12).filter(|at| from.has(Offset(*at))).collect();
-            assert_eq!(found, kept, "{level:?}");
+            let from = IsolationFilter::new(&partition, Some(&lane), level);
+            let found: Vec<i64> = (0..12).filter(|at| from.hides(Offset(*at))).collect();
+            assert_eq!(found, filter, "{level:?}");
         }
-        let kept = Kept::from(&partition, Some(&lane), Isolation::ReadCommitted);
-        let given = Given::of(&lane, Offset(0)..Offset(12), Offset(8), &kept);
-        let expected = Given {
-            given: 4,
+        let filter = IsolationFilter::new(&partition, Some(&lane), Isolation::ReadCommitted);
+        let counts = DeliveryCounts::count(&lane, Offset(0)..Offset(12), Offset(8), &filter);
+        let expected = DeliveryCounts {
+            delivered: 4,
             aborted: 3,
-            waiting: 3,
-            to_come: 1,
+            unreadable: 3,
+            pending: 1,
         };
         assert_eq!(
-            (given, given.all()),
+            (counts, counts.total()),
             (expected, 11),
             "the marker is no record"
         );
     }
 
     #[test]
-    fn each_reader_follows_the_one_before() {
-        let all = [SeenBy::Everyone; 4];
-        let mut seen = SeenBy::Everyone;
+    fn perspectives_cycle_in_order() {
+        let all = [LogPerspective::Everyone; 4];
+        let mut seen = LogPerspective::Everyone;
         let walked = all.map(|_| {
             let next = seen.next();
             std::mem::replace(&mut seen, next).name()

@@ -5,88 +5,88 @@ use std::collections::BTreeSet;
 use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Command};
 use klar_source::lessons::Lesson;
 
-use super::faults::{self, Offer, Verb};
-use super::internal;
-use super::replicas::is_peer;
+use super::faults::{self, ClusterOperation, OperationKind};
+use super::internal_topics;
+use super::replicas::is_inter_broker;
 use super::scenes::SCENES;
 use crate::format;
 
-/// Running brokers that lessons count on.
-const BROKERS: usize = 3;
-/// Programs that are named; more are counted.
-const NAMED: usize = 2;
+/// The number of running brokers that lessons need.
+const REQUIRED_BROKERS: usize = 3;
+/// Up to this many clients are listed by name; more are only counted.
+const MAX_NAMED_CLIENTS: usize = 2;
 
 /// Why a lesson does not begin at once.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Obstacle {
-    /// Kafka's names in it stand in backticks.
-    pub says: String,
-    /// The lesson can begin all the same.
-    pub yields: bool,
+pub struct LessonObstacle {
+    /// The explanation, with Kafka names in backticks.
+    pub message: String,
+    /// The user may start the lesson anyway.
+    pub can_override: bool,
 }
 
-impl Obstacle {
+impl LessonObstacle {
     /// The first thing in the way of a lesson on this cluster.
-    pub fn of(lesson: &Lesson, picture: &ClusterSnapshot) -> Option<Obstacle> {
-        let taken = lesson.taken(picture);
+    pub fn find(lesson: &Lesson, snapshot: &ClusterSnapshot) -> Option<LessonObstacle> {
+        let taken = lesson.conflicting_names(snapshot);
         if !taken.is_empty() {
             let names: Vec<String> = taken.iter().map(|name| format!("`{name}`")).collect();
             let (verb, them) = match taken.len() {
                 1 => ("is", "it"),
                 _ => ("are", "them"),
             };
-            return Some(Obstacle {
-                says: format!(
+            return Some(LessonObstacle {
+                message: format!(
                     "{} {verb} here already, and experiments leave what is yours alone. This one makes {them} itself.",
-                    joined(&names)
+                    join_with_and(&names)
                 ),
-                yields: false,
+                can_override: false,
             });
         }
-        let is_felt = lesson.is_felt_by_all();
-        let running = in_use(picture);
-        if lacks_brokers(picture) {
+        let is_disruptive = lesson.is_disruptive();
+        let running = available_brokers(snapshot);
+        if lacks_brokers(snapshot) {
             let there = match running {
                 1 => "1 broker runs".to_owned(),
                 several => format!("{several} brokers run"),
             };
-            return Some(Obstacle {
-                says: format!("The experiment is made for three brokers, and here {there}."),
-                yields: !is_felt,
+            return Some(LessonObstacle {
+                message: format!("The experiment is made for three brokers, and here {there}."),
+                can_override: !is_disruptive,
             });
         }
-        let others = others(picture);
-        (is_felt && !others.is_empty()).then(|| Obstacle {
-            says: format!(
+        let others = bystanders(snapshot);
+        (is_disruptive && !others.is_empty()).then(|| LessonObstacle {
+            message: format!(
                 "The experiment breaks things on purpose: {} would feel it.",
-                joined(&others)
+                join_with_and(&others)
             ),
-            yields: true,
+            can_override: true,
         })
     }
 }
 
-/// Why a lesson that has begun does not go on by itself.
+/// Why a running lesson cannot continue by itself.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Halt {
-    pub says: String,
-    pub why: &'static str,
-    /// What has it go on: a button's words and its command.
-    pub help: Option<(String, Command)>,
+pub struct LessonStall {
+    pub title: String,
+    pub explanation: &'static str,
+    /// The label and command of the button that lets it continue.
+    pub remedy: Option<(String, Command)>,
 }
 
-impl Halt {
-    /// Nothing happens that could be waited for.
-    pub fn of_time() -> Halt {
-        Halt {
-            says: "Time stands still".to_owned(),
-            why: "The experiment waits until it goes on.",
-            help: Some(("Let time go on".to_owned(), Command::ResumeTime)),
+impl LessonStall {
+    /// Time is paused, so what the lesson waits for cannot happen.
+    pub fn time_paused() -> LessonStall {
+        LessonStall {
+            title: "Time stands still".to_owned(),
+            explanation: "The experiment waits until it goes on.",
+            remedy: Some(("Let time go on".to_owned(), Command::ResumeTime)),
         }
     }
 
     /// The next question needs this broker.
-    pub fn of_broker(broker: &BrokerSnapshot, picture: &ClusterSnapshot) -> Halt {
+    pub fn broker_unavailable(broker: &BrokerSnapshot, snapshot: &ClusterSnapshot) -> LessonStall {
         let id = broker.id;
         let is = match broker.state {
             BrokerState::Starting => "starts",
@@ -97,27 +97,31 @@ impl Halt {
                 "does not run"
             }
         };
-        let mends = |offer: &Offer| matches!(offer.verb, Verb::Restart | Verb::Resume);
-        let help = match broker.state {
-            BrokerState::Running => faults::heal(picture),
-            _ => faults::on_broker(picture, id).into_iter().find(mends),
+        let is_recovery = |offer: &ClusterOperation| {
+            matches!(offer.kind, OperationKind::Restart | OperationKind::Resume)
         };
-        Halt {
-            says: format!("Broker {id} {is}"),
-            why: "The experiment needs it. The question comes back with it.",
-            help: help.map(|offer| (offer.name, offer.command)),
+        let help = match broker.state {
+            BrokerState::Running => faults::heal_all_links(snapshot),
+            _ => faults::on_broker(snapshot, id)
+                .into_iter()
+                .find(is_recovery),
+        };
+        LessonStall {
+            title: format!("Broker {id} {is}"),
+            explanation: "The experiment needs it. The question comes back with it.",
+            remedy: help.map(|offer| (offer.label, offer.command)),
         }
     }
 }
 
-/// Fewer brokers are in use than lessons count on.
-pub fn lacks_brokers(picture: &ClusterSnapshot) -> bool {
-    in_use(picture) < BROKERS
+/// Whether fewer brokers are available than lessons need.
+pub fn lacks_brokers(snapshot: &ClusterSnapshot) -> bool {
+    available_brokers(snapshot) < REQUIRED_BROKERS
 }
 
-/// Brokers that run and are not fenced.
-fn in_use(picture: &ClusterSnapshot) -> usize {
-    let brokers = picture.brokers.iter();
+/// The number of running, unfenced brokers.
+fn available_brokers(snapshot: &ClusterSnapshot) -> usize {
+    let brokers = snapshot.brokers.iter();
     let in_use = brokers.filter(|broker| {
         let fenced = broker.registration.is_some_and(|known| known.fenced);
         broker.state == BrokerState::Running && !fenced
@@ -125,30 +129,32 @@ fn in_use(picture: &ClusterSnapshot) -> usize {
     in_use.count()
 }
 
-/// Programs that are connected, and topics that none of klar's own scenes made.
-fn others(picture: &ClusterSnapshot) -> Vec<String> {
-    let foreign = picture.connections.iter();
-    let foreign = foreign.filter(|one| !one.own && !is_peer(picture, one));
+/// What a disruptive lesson would affect: external clients, and topics that no demo scene created.
+fn bystanders(snapshot: &ClusterSnapshot) -> Vec<String> {
+    let foreign = snapshot.connections.iter();
+    let foreign = foreign.filter(|one| !one.own && !is_inter_broker(snapshot, one));
     let names: BTreeSet<&str> = foreign.map(|one| one.client_id.as_str()).collect();
     let is_nameless = names.contains("");
     let mut others: Vec<String> = match names.len() {
-        some if some <= NAMED && !is_nameless => names.into_iter().map(str::to_owned).collect(),
-        many => vec![format::counted(many as u64, "program")],
+        some if some <= MAX_NAMED_CLIENTS && !is_nameless => {
+            names.into_iter().map(str::to_owned).collect()
+        }
+        many => vec![format::pluralize(many as u64, "program")],
     };
     let is_scene = |name: &str| SCENES.iter().any(|scene| scene.name == name);
-    let scenes = picture.made.iter().filter(|made| is_scene(&made.name));
+    let scenes = snapshot.made.iter().filter(|made| is_scene(&made.name));
     let of_scenes: BTreeSet<_> = scenes.flat_map(|made| &made.topics).collect();
-    let topics = internal::topics(picture, false);
+    let topics = internal_topics::topics(snapshot, false);
     let topics = topics.filter(|topic| !of_scenes.contains(&(topic.name.clone(), topic.id)));
     match topics.count() {
         0 => {}
-        some => others.push(format::counted(some as u64, "topic")),
+        some => others.push(format::pluralize(some as u64, "topic")),
     }
     others
 }
 
 /// `a`, `a and b`, `a, b and c`.
-fn joined(names: &[String]) -> String {
+fn join_with_and(names: &[String]) -> String {
     match names {
         [] => String::new(),
         [one] => one.clone(),
@@ -161,7 +167,7 @@ mod tests {
     use std::sync::Arc;
 
     use klar_base::ids::{BrokerId, TopicId};
-    use klar_inspect::{BrokerSnapshot, Made, TopicSnapshot};
+    use klar_inspect::{BrokerSnapshot, CreatedResources, TopicSnapshot};
 
     use super::*;
 
@@ -187,11 +193,11 @@ mod tests {
     }
 
     #[test]
-    fn nobodys_topic_is_touched_and_nobody_is_disturbed_unasked() {
+    fn user_topics_and_clients_are_not_disturbed_without_confirmation() {
         let (harmless, kills) = (lesson("Where does a record go?"), lesson("Who takes over?"));
-        let of = |lesson: &Lesson, picture: &ClusterSnapshot| {
-            let found = Obstacle::of(lesson, picture);
-            found.map(|obstacle| (obstacle.says, obstacle.yields))
+        let of = |lesson: &Lesson, snapshot: &ClusterSnapshot| {
+            let found = LessonObstacle::find(lesson, snapshot);
+            found.map(|obstacle| (obstacle.message, obstacle.can_override))
         };
         assert_eq!(of(&kills, &cluster(3, &[])), None);
         let (says, yields) = of(&harmless, &cluster(3, &["cars"])).unwrap();
@@ -208,13 +214,16 @@ mod tests {
     }
 
     #[test]
-    fn what_a_scene_made_may_feel_it() {
-        let mut picture = cluster(3, &["positions"]);
-        picture.made.push(Made {
+    fn demo_scene_topics_are_no_obstacle() {
+        let mut snapshot = cluster(3, &["positions"]);
+        snapshot.made.push(CreatedResources {
             name: SCENES[0].name.to_owned(),
             topics: vec![("positions".to_owned(), TopicId::default())],
-            ..Made::default()
+            ..CreatedResources::default()
         });
-        assert_eq!(Obstacle::of(&lesson("Who takes over?"), &picture), None);
+        assert_eq!(
+            LessonObstacle::find(&lesson("Who takes over?"), &snapshot),
+            None
+        );
     }
 }

@@ -1,90 +1,98 @@
-//! The links between brokers: what each lets through, and which requests wait on it.
+//! Describes the links between brokers: their faults and the requests in flight on them.
 
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::{Asker, BrokerState, ClusterSnapshot, InFlight, WaitsFor};
+use klar_inspect::{BrokerState, ClusterSnapshot, InFlightRequest, Requester, WaitReason};
 
 use crate::format;
-use crate::query::replicas::{is_up, state_word};
+use crate::query::replicas::{broker_state_label, is_up};
 
-/// What one direction of a link does to what is sent.
+/// The faults on one direction of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Way {
+pub struct LinkDirectionState {
     pub cut: bool,
     pub delay_ms: u64,
 }
 
-/// The two directions between two brokers, the lower number first.
+/// Both directions between two brokers; `a` has the lower id.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Link {
+pub struct BrokerPairLink {
     pub a: BrokerId,
     pub b: BrokerId,
-    pub there: Way,
-    pub back: Way,
-    /// Why nobody answers at one of its ends.
+    pub a_to_b: LinkDirectionState,
+    pub b_to_a: LinkDirectionState,
+    /// Why one of the two brokers does not respond.
     pub down: Option<String>,
 }
 
 /// How a link is drawn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Look {
-    Good,
-    /// One of its ends does not run.
+pub enum LinkAppearance {
+    Healthy,
+    /// One of the two brokers is down.
     Down,
     Slow,
     /// In one direction or both.
     Cut,
 }
 
-impl Link {
-    /// The link between two brokers as the picture has it.
-    pub fn between(picture: &ClusterSnapshot, one: BrokerId, other: BrokerId) -> Link {
+impl BrokerPairLink {
+    /// The link between two brokers according to the snapshot.
+    pub fn between(snapshot: &ClusterSnapshot, one: BrokerId, other: BrokerId) -> BrokerPairLink {
         let (a, b) = (one.min(other), one.max(other));
-        let way = |from: BrokerId, to: BrokerId| {
-            picture.link(from, to).map_or(Way::default(), |l| Way {
-                cut: l.cut,
-                delay_ms: l.delay_ms,
-            })
+        let direction = |from: BrokerId, to: BrokerId| {
+            snapshot
+                .link(from, to)
+                .map_or(LinkDirectionState::default(), |l| LinkDirectionState {
+                    cut: l.cut,
+                    delay_ms: l.delay_ms,
+                })
         };
-        let ends = picture
+        let ends = snapshot
             .brokers
             .iter()
             .filter(|broker| broker.id == a || broker.id == b);
         let mut down =
             ends.filter(|broker| !is_up(&broker.state) && broker.state != BrokerState::Starting);
-        Link {
+        BrokerPairLink {
             a,
             b,
-            there: way(a, b),
-            back: way(b, a),
-            down: down
-                .next()
-                .map(|broker| format!("broker {} is {}", broker.id, state_word(&broker.state))),
+            a_to_b: direction(a, b),
+            b_to_a: direction(b, a),
+            down: down.next().map(|broker| {
+                format!(
+                    "broker {} is {}",
+                    broker.id,
+                    broker_state_label(&broker.state)
+                )
+            }),
         }
     }
 
     /// Every link of the cluster.
-    pub fn all(picture: &ClusterSnapshot) -> Vec<Link> {
-        let ids: Vec<BrokerId> = picture.brokers.iter().map(|broker| broker.id).collect();
+    pub fn all(snapshot: &ClusterSnapshot) -> Vec<BrokerPairLink> {
+        let ids: Vec<BrokerId> = snapshot.brokers.iter().map(|broker| broker.id).collect();
         let pairs = ids.iter().enumerate();
         let pairs = pairs.flat_map(|(nth, a)| ids[nth + 1..].iter().map(move |b| (*a, *b)));
-        pairs.map(|(a, b)| Link::between(picture, a, b)).collect()
+        pairs
+            .map(|(a, b)| BrokerPairLink::between(snapshot, a, b))
+            .collect()
     }
 
-    pub fn look(&self) -> Look {
-        if self.there.cut || self.back.cut {
-            Look::Cut
-        } else if self.there.delay_ms > 0 || self.back.delay_ms > 0 {
-            Look::Slow
+    pub fn appearance(&self) -> LinkAppearance {
+        if self.a_to_b.cut || self.b_to_a.cut {
+            LinkAppearance::Cut
+        } else if self.a_to_b.delay_ms > 0 || self.b_to_a.delay_ms > 0 {
+            LinkAppearance::Slow
         } else if self.down.is_some() {
-            Look::Down
+            LinkAppearance::Down
         } else {
-            Look::Good
+            LinkAppearance::Healthy
         }
     }
 
-    /// What is written on it; nothing on one that is as good as new.
+    /// The label drawn on the link; `None` for a healthy one.
     pub fn label(&self) -> Option<String> {
-        match (self.there, self.back) {
+        match (self.a_to_b, self.b_to_a) {
             (there, back) if there.cut && back.cut => Some("cut".to_owned()),
             (there, _) if there.cut => Some(format!("{}→{} cut", self.a, self.b)),
             (_, back) if back.cut => Some(format!("{}→{} cut", self.b, self.a)),
@@ -98,10 +106,13 @@ impl Link {
         }
     }
 
-    /// The link in words: its text alternative.
-    pub fn sentence(&self) -> String {
+    /// The link's accessible description.
+    pub fn description(&self) -> String {
         let name = format!("Link between broker {} and broker {}", self.a, self.b);
-        let way = |from: BrokerId, to: BrokerId, way: Way| match (way.cut, way.delay_ms) {
+        let direction = |from: BrokerId, to: BrokerId, direction: LinkDirectionState| match (
+            direction.cut,
+            direction.delay_ms,
+        ) {
             (true, _) => Some(format!("nothing arrives from {from} at {to}")),
             (false, 0) => None,
             (false, ms) => Some(format!(
@@ -109,59 +120,64 @@ impl Link {
                 format::duration_ms(ms)
             )),
         };
-        let ways = [
-            way(self.a, self.b, self.there),
-            way(self.b, self.a, self.back),
+        let directions = [
+            direction(self.a, self.b, self.a_to_b),
+            direction(self.b, self.a, self.b_to_a),
         ];
-        let mut said: Vec<String> = ways.into_iter().flatten().collect();
-        said.extend(self.down.clone());
-        if said.is_empty() {
+        let mut parts: Vec<String> = directions.into_iter().flatten().collect();
+        parts.extend(self.down.clone());
+        if parts.is_empty() {
             format!("{name}: as good as new")
         } else {
-            format!("{name}: {}", said.join(", "))
+            format!("{name}: {}", parts.join(", "))
         }
     }
 }
 
 /// Requests of one kind that wait on a link.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Flow {
+pub struct InFlightRequestGroup {
     pub from: BrokerId,
     pub to: BrokerId,
     pub api: String,
-    /// They arrived and wait there; else only their asker reports them.
+    /// The receiver has the requests; otherwise only the sender reports them.
     pub arrived: bool,
     pub count: usize,
-    pub words: String,
+    pub description: String,
 }
 
-/// The unanswered requests between two brokers, alike ones as one.
-pub fn flows(picture: &ClusterSnapshot, a: BrokerId, b: BrokerId, now: Time) -> Vec<Flow> {
-    let mut flows: Vec<Flow> = Vec::new();
-    for request in &picture.in_flight {
-        let Asker::Broker(from) = request.from else {
+/// The in-flight requests between two brokers, grouped by kind.
+pub fn in_flight_groups(
+    snapshot: &ClusterSnapshot,
+    a: BrokerId,
+    b: BrokerId,
+    now: Time,
+) -> Vec<InFlightRequestGroup> {
+    let mut flows: Vec<InFlightRequestGroup> = Vec::new();
+    for request in &snapshot.in_flight {
+        let Requester::Broker(from) = request.from else {
             continue;
         };
         if (from, request.to) != (a, b) && (from, request.to) != (b, a) {
             continue;
         }
-        let arrived = request.waits_for != WaitsFor::Answer;
-        let like = |flow: &&mut Flow| {
+        let arrived = request.waits_for != WaitReason::Answer;
+        let like = |flow: &&mut InFlightRequestGroup| {
             flow.from == from && flow.api == request.api && flow.arrived == arrived
         };
         match flows.iter_mut().find(like) {
             Some(flow) => flow.count += 1,
-            None => flows.push(Flow {
+            None => flows.push(InFlightRequestGroup {
                 from,
                 to: request.to,
                 api: request.api.clone(),
                 arrived,
                 count: 1,
-                words: words(request, from, now),
+                description: describe_request(request, from, now),
             }),
         }
     }
-    // If both ends report a request, it is where the receiver says.
+    // If both ends report a request, the receiver's report wins.
     let arrived: Vec<(BrokerId, String)> = flows
         .iter()
         .filter(|f| f.arrived)
@@ -171,7 +187,7 @@ pub fn flows(picture: &ClusterSnapshot, a: BrokerId, b: BrokerId, now: Time) -> 
     flows
 }
 
-fn words(request: &InFlight, from: BrokerId, now: Time) -> String {
+fn describe_request(request: &InFlightRequest, from: BrokerId, now: Time) -> String {
     let about: Vec<String> = request
         .partitions
         .iter()
@@ -187,21 +203,21 @@ fn words(request: &InFlight, from: BrokerId, now: Time) -> String {
         request.api,
         request.to,
         format::ago(now, request.since),
-        waits_for(request.waits_for)
+        wait_reason_text(request.waits_for)
     )
 }
 
 /// What a request waits for, in words.
-pub fn waits_for(what: WaitsFor) -> &'static str {
+pub fn wait_reason_text(what: WaitReason) -> &'static str {
     match what {
-        WaitsFor::Answer => "not answered yet",
-        WaitsFor::Records => "waits there for records",
-        WaitsFor::Replicas => "waits there for replicas",
-        WaitsFor::Durability => "waits there for the disk or the voters",
-        WaitsFor::Controller => "was passed on to the controller",
-        WaitsFor::Group => "waits there for the other members of its group",
-        WaitsFor::Coordinator => "waits there for the coordinator of its group",
-        WaitsFor::Joining => "waits there until the broker has caught up with the metadata",
+        WaitReason::Answer => "not answered yet",
+        WaitReason::Records => "waits there for records",
+        WaitReason::Replicas => "waits there for replicas",
+        WaitReason::Durability => "waits there for the disk or the voters",
+        WaitReason::Controller => "was passed on to the controller",
+        WaitReason::Group => "waits there for the other members of its group",
+        WaitReason::Coordinator => "waits there for the coordinator of its group",
+        WaitReason::Joining => "waits there until the broker has caught up with the metadata",
     }
 }
 
@@ -209,41 +225,41 @@ pub fn waits_for(what: WaitsFor) -> &'static str {
 mod tests {
     use super::*;
 
-    fn link(there: Way, back: Way) -> Link {
-        Link {
+    fn link(a_to_b: LinkDirectionState, b_to_a: LinkDirectionState) -> BrokerPairLink {
+        BrokerPairLink {
             a: BrokerId(1),
             b: BrokerId(2),
-            there,
-            back,
+            a_to_b,
+            b_to_a,
             down: None,
         }
     }
 
     #[test]
-    fn a_link_says_what_it_lets_through() {
-        let cut = Way {
+    fn a_link_describes_its_faults() {
+        let cut = LinkDirectionState {
             cut: true,
             delay_ms: 0,
         };
-        let slow = Way {
+        let slow = LinkDirectionState {
             cut: false,
             delay_ms: 200,
         };
-        let good = Way::default();
+        let good = LinkDirectionState::default();
         for (there, back, look, label) in [
-            (good, good, Look::Good, None),
-            (cut, cut, Look::Cut, Some("cut")),
-            (cut, good, Look::Cut, Some("1→2 cut")),
-            (good, cut, Look::Cut, Some("2→1 cut")),
-            (slow, slow, Look::Slow, Some("+200 ms")),
+            (good, good, LinkAppearance::Healthy, None),
+            (cut, cut, LinkAppearance::Cut, Some("cut")),
+            (cut, good, LinkAppearance::Cut, Some("1→2 cut")),
+            (good, cut, LinkAppearance::Cut, Some("2→1 cut")),
+            (slow, slow, LinkAppearance::Slow, Some("+200 ms")),
         ] {
             let link = link(there, back);
-            assert_eq!((link.look(), link.label().as_deref()), (look, label));
+            assert_eq!((link.appearance(), link.label().as_deref()), (look, label));
         }
-        let said = link(cut, slow).sentence();
+        let parts = link(cut, slow).description();
         assert!(
-            said.ends_with("nothing arrives from 1 at 2, 200 ms longer from 2 to 1"),
-            "{said}"
+            parts.ends_with("nothing arrives from 1 at 2, 200 ms longer from 2 to 1"),
+            "{parts}"
         );
     }
 }

@@ -1,30 +1,30 @@
-//! Questions to a picture: pure functions, so that every view gives the same answer.
+//! Pure functions that derive values from a snapshot, so that all views agree.
 //!
-//! The picture's own methods find a topic, partition, broker or group. This module adds up, evaluates and puts into words.
-//! It knows nothing of egui or of the user's selection.
+//! The snapshot's own methods look up a topic, partition, broker or group. This module aggregates, evaluates and
+//! formats. It knows nothing of egui or of the user's selection.
 
-pub mod census;
-pub mod cleaning;
+pub mod compaction;
 pub mod consumers;
+pub mod destructive;
+pub mod empty_state;
 pub mod fault_text;
 pub mod faults;
+pub mod glossary;
 pub mod groups;
-pub mod internal;
+pub mod internal_topics;
 pub mod isolation;
-pub mod keys;
+pub mod key_colours;
 pub mod lessons;
 pub mod links;
-pub mod loss;
-pub mod moves;
-pub mod nothing;
-pub mod pace;
+pub mod partition_stats;
+pub mod reassignment;
 pub mod record_json;
 pub mod record_text;
 pub mod replicas;
 pub mod reported;
 pub mod scenes;
 pub mod time;
+pub mod time_control;
 pub mod transactions;
 pub mod transfers;
 pub mod undo;
-pub mod words;

@@ -3,40 +3,43 @@
 //! Every token is shown as it was sent, so 64-bit integers, duplicate names and odd number forms survive. Bytes that
 //! are not JSON are refused with the position of the error. Escapes inside strings are not checked.
 
-use super::record_text::{EscapeStyle, Sheet, SheetWriter, Tone};
+use super::record_text::{EscapeStyle, SyntaxStyle, WrappedText, WrappedTextWriter};
 
-/// Levels of nesting followed.
 pub const MAX_DEPTH: usize = 512;
 /// Characters one level is indented by.
 const INDENT: usize = 2;
 
 /// Where and why bytes are not JSON.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NotJson {
+pub enum JsonSyntaxError {
     #[error("not JSON: it ends too early, at byte {at}")]
-    Ends { at: usize },
+    UnexpectedEnd { at: usize },
     #[error("not JSON: byte {at} does not belong there")]
-    Unexpected { at: usize },
+    UnexpectedByte { at: usize },
     #[error("JSON nested deeper than {MAX_DEPTH} levels")]
     TooDeep,
 }
 
-/// Bytes as indented lines. With `cut`, the bytes are only the beginning and may end anywhere.
-pub fn json_sheet(bytes: &[u8], columns: usize, cut: bool) -> Result<Sheet, NotJson> {
-    let mut printer = Printer {
+/// Pretty-prints JSON. With `cut`, the bytes are only a prefix and may end anywhere.
+pub fn format_json(
+    bytes: &[u8],
+    columns: usize,
+    cut: bool,
+) -> Result<WrappedText, JsonSyntaxError> {
+    let mut printer = JsonPrinter {
         bytes,
         at: 0,
-        out: SheetWriter::new(columns),
+        out: WrappedTextWriter::new(columns),
         open: Vec::new(),
     };
     match printer.document() {
-        Err(NotJson::Ends { .. }) if cut => printer.unfinished(),
+        Err(JsonSyntaxError::UnexpectedEnd { .. }) if cut => printer.print_truncated_tail(),
         other => other?,
     }
     Ok(printer.out.finish())
 }
 
-/// Whether bytes look like a JSON object or array: what is shown as JSON at first.
+/// Whether the bytes look like a JSON object or array, and so are shown as JSON by default.
 pub fn looks_like_json(bytes: &[u8]) -> bool {
     let mut significant = bytes.iter().filter(|byte| !byte.is_ascii_whitespace());
     match significant.next() {
@@ -47,20 +50,20 @@ pub fn looks_like_json(bytes: &[u8]) -> bool {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Open {
+enum JsonContainer {
     Object,
     Array,
 }
 
-struct Printer<'a> {
+struct JsonPrinter<'a> {
     bytes: &'a [u8],
     at: usize,
-    out: SheetWriter,
-    open: Vec<Open>,
+    out: WrappedTextWriter,
+    open: Vec<JsonContainer>,
 }
 
-impl<'a> Printer<'a> {
-    fn document(&mut self) -> Result<(), NotJson> {
+impl<'a> JsonPrinter<'a> {
+    fn document(&mut self) -> Result<(), JsonSyntaxError> {
         loop {
             let opened = self.value()?;
             if opened {
@@ -72,8 +75,8 @@ impl<'a> Printer<'a> {
         }
     }
 
-    /// Prints the token in whose middle the bytes end, and that more follows.
-    fn unfinished(&mut self) {
+    /// Prints the truncated last token, followed by an ellipsis.
+    fn print_truncated_tail(&mut self) {
         self.skip_space();
         let rest = &self.bytes[self.at..];
         // A character of several bytes may be cut in two as well.
@@ -81,105 +84,105 @@ impl<'a> Printer<'a> {
             Err(error) if error.error_len().is_none() => &rest[..error.valid_up_to()],
             _ => rest,
         };
-        self.print_string(whole, Tone::String);
-        self.out.word("…", Tone::Punctuation);
+        self.print_string(whole, SyntaxStyle::String);
+        self.out.push_word("…", SyntaxStyle::Punctuation);
     }
 
     /// Prints a whole scalar or the opening of a container. True if a container was opened and its
     /// first value comes next.
-    fn value(&mut self) -> Result<bool, NotJson> {
+    fn value(&mut self) -> Result<bool, JsonSyntaxError> {
         match self.next_significant()? {
-            b'{' => self.open(Open::Object, "{", b'}', "{}"),
-            b'[' => self.open(Open::Array, "[", b']', "[]"),
+            b'{' => self.open(JsonContainer::Object, "{", b'}', "{}"),
+            b'[' => self.open(JsonContainer::Array, "[", b']', "[]"),
             b'"' => {
                 let text = self.string()?;
-                self.print_string(text, Tone::String);
+                self.print_string(text, SyntaxStyle::String);
                 Ok(false)
             }
             b'-' | b'0'..=b'9' => {
                 let number = self.number()?;
-                self.out.word(number, Tone::Number);
+                self.out.push_word(number, SyntaxStyle::Number);
                 Ok(false)
             }
             _ => {
                 for word in ["true", "false", "null"] {
                     if self.bytes[self.at..].starts_with(word.as_bytes()) {
                         self.at += word.len();
-                        self.out.word(word, Tone::Word);
+                        self.out.push_word(word, SyntaxStyle::Keyword);
                         return Ok(false);
                     }
                     if word.as_bytes().starts_with(&self.bytes[self.at..]) {
-                        return Err(NotJson::Ends {
+                        return Err(JsonSyntaxError::UnexpectedEnd {
                             at: self.bytes.len(),
                         });
                     }
                 }
-                Err(NotJson::Unexpected { at: self.at })
+                Err(JsonSyntaxError::UnexpectedByte { at: self.at })
             }
         }
     }
 
     fn open(
         &mut self,
-        kind: Open,
+        kind: JsonContainer,
         sign: &str,
         close: u8,
         empty: &'static str,
-    ) -> Result<bool, NotJson> {
+    ) -> Result<bool, JsonSyntaxError> {
         self.at += 1;
         if self.next_significant()? == close {
             self.at += 1;
-            self.out.word(empty, Tone::Punctuation);
+            self.out.push_word(empty, SyntaxStyle::Punctuation);
             return Ok(false);
         }
         if self.open.len() == MAX_DEPTH {
-            return Err(NotJson::TooDeep);
+            return Err(JsonSyntaxError::TooDeep);
         }
-        self.out.word(sign, Tone::Punctuation);
+        self.out.push_word(sign, SyntaxStyle::Punctuation);
         self.open.push(kind);
         self.begin_entry()?;
         Ok(true)
     }
 
     /// Begins the line of the next value, with its name in an object.
-    fn begin_entry(&mut self) -> Result<(), NotJson> {
+    fn begin_entry(&mut self) -> Result<(), JsonSyntaxError> {
         self.out.end_line(self.open.len() * INDENT);
-        if self.open.last() == Some(&Open::Object) {
+        if self.open.last() == Some(&JsonContainer::Object) {
             if self.next_significant()? != b'"' {
-                return Err(NotJson::Unexpected { at: self.at });
+                return Err(JsonSyntaxError::UnexpectedByte { at: self.at });
             }
             let name = self.string()?;
-            self.print_string(name, Tone::Name);
+            self.print_string(name, SyntaxStyle::Name);
             if self.next_significant()? != b':' {
-                return Err(NotJson::Unexpected { at: self.at });
+                return Err(JsonSyntaxError::UnexpectedByte { at: self.at });
             }
             self.at += 1;
-            self.out.word(": ", Tone::Punctuation);
+            self.out.push_word(": ", SyntaxStyle::Punctuation);
         }
         Ok(())
     }
 
-    /// Closes what ends here. True at the end of the document.
-    fn after_value(&mut self) -> Result<bool, NotJson> {
+    /// Closes the containers that end here. Returns true at the end of the document.
+    fn after_value(&mut self) -> Result<bool, JsonSyntaxError> {
         loop {
             let Some(kind) = self.open.last().copied() else {
                 self.skip_space();
                 return if self.at == self.bytes.len() {
                     Ok(true)
                 } else {
-                    Err(NotJson::Unexpected { at: self.at })
+                    Err(JsonSyntaxError::UnexpectedByte { at: self.at })
                 };
             };
             match (self.next_significant()?, kind) {
                 (b',', _) => {
                     self.at += 1;
-                    self.out.word(",", Tone::Punctuation);
+                    self.out.push_word(",", SyntaxStyle::Punctuation);
                     self.begin_entry()?;
                     return Ok(false);
                 }
-                (b'}', Open::Object) => self.close("}"),
-                (b']', Open::Array) => self.close("]"),
-                _ => return Err(NotJson::Unexpected { at: self.at }),
+                (b'}', JsonContainer::Object) => self.close("}"),
+                (b']', JsonContainer::Array) => self.close("]"),
+                _ => return Err(JsonSyntaxError::UnexpectedByte { at: self.at }),
             }
         }
     }
@@ -188,7 +191,7 @@ impl<'a> Printer<'a> {
         self.at += 1;
         self.open.pop();
         self.out.end_line(self.open.len() * INDENT);
-        self.out.word(sign, Tone::Punctuation);
+        self.out.push_word(sign, SyntaxStyle::Punctuation);
     }
 
     fn skip_space(&mut self) {
@@ -201,28 +204,28 @@ impl<'a> Printer<'a> {
         }
     }
 
-    fn next_significant(&mut self) -> Result<u8, NotJson> {
+    fn next_significant(&mut self) -> Result<u8, JsonSyntaxError> {
         self.skip_space();
         self.bytes
             .get(self.at)
             .copied()
-            .ok_or(NotJson::Ends { at: self.at })
+            .ok_or(JsonSyntaxError::UnexpectedEnd { at: self.at })
     }
 
     /// The string that begins here, quotes included.
-    fn string(&mut self) -> Result<&'a [u8], NotJson> {
+    fn string(&mut self) -> Result<&'a [u8], JsonSyntaxError> {
         let start = self.at;
         let mut at = start + 1;
         loop {
             match self.bytes.get(at) {
                 None => {
-                    return Err(NotJson::Ends {
+                    return Err(JsonSyntaxError::UnexpectedEnd {
                         at: self.bytes.len(),
                     });
                 }
                 Some(b'"') => break,
                 Some(b'\\') => at += 2,
-                Some(byte) if *byte < 0x20 => return Err(NotJson::Unexpected { at }),
+                Some(byte) if *byte < 0x20 => return Err(JsonSyntaxError::UnexpectedByte { at }),
                 Some(_) => at += 1,
             }
         }
@@ -230,11 +233,11 @@ impl<'a> Printer<'a> {
         Ok(&self.bytes[start..self.at])
     }
 
-    fn print_string(&mut self, text: &[u8], tone: Tone) {
-        self.out.bytes(text, tone, EscapeStyle::Json);
+    fn print_string(&mut self, text: &[u8], style: SyntaxStyle) {
+        self.out.push_bytes(text, style, EscapeStyle::Json);
     }
 
-    fn number(&mut self) -> Result<&'a str, NotJson> {
+    fn number(&mut self) -> Result<&'a str, JsonSyntaxError> {
         let start = self.at;
         let rest = &self.bytes[start..];
         let length = rest
@@ -242,16 +245,16 @@ impl<'a> Printer<'a> {
             .take_while(|byte| matches!(byte, b'-' | b'+' | b'.' | b'e' | b'E' | b'0'..=b'9'))
             .count();
         self.at += length;
-        let number =
-            std::str::from_utf8(&rest[..length]).map_err(|_| NotJson::Unexpected { at: start })?;
+        let number = std::str::from_utf8(&rest[..length])
+            .map_err(|_| JsonSyntaxError::UnexpectedByte { at: start })?;
         let unfinished = number.ends_with(['-', '+', '.', 'e', 'E']);
         match is_number(number) {
             true => Ok(number),
             false if unfinished && self.at == self.bytes.len() => {
                 let at = std::mem::replace(&mut self.at, start);
-                Err(NotJson::Ends { at })
+                Err(JsonSyntaxError::UnexpectedEnd { at })
             }
-            false => Err(NotJson::Unexpected { at: start }),
+            false => Err(JsonSyntaxError::UnexpectedByte { at: start }),
         }
     }
 }
@@ -279,8 +282,8 @@ fn is_number(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn pretty(text: &str) -> Result<String, NotJson> {
-        let sheet = json_sheet(text.as_bytes(), 60, false)?;
+    fn pretty(text: &str) -> Result<String, JsonSyntaxError> {
+        let sheet = format_json(text.as_bytes(), 60, false)?;
         let lines: Vec<String> = (0..sheet.len())
             .map(|index| sheet.line(index).map(|(text, _)| text).collect())
             .collect();
@@ -322,12 +325,19 @@ mod tests {
             ("{\"a\" 1}", 5),
             ("[1}", 2),
         ] {
-            assert_eq!(pretty(text), Err(NotJson::Unexpected { at }), "{text}");
+            assert_eq!(
+                pretty(text),
+                Err(JsonSyntaxError::UnexpectedByte { at }),
+                "{text}"
+            );
         }
         for text in ["", "{", "[1,", "\"ab", "tru", "-", "{\"a\":"] {
-            assert!(matches!(pretty(text), Err(NotJson::Ends { .. })), "{text}");
+            assert!(
+                matches!(pretty(text), Err(JsonSyntaxError::UnexpectedEnd { .. })),
+                "{text}"
+            );
         }
-        assert_eq!(pretty(&"[".repeat(600)), Err(NotJson::TooDeep));
+        assert_eq!(pretty(&"[".repeat(600)), Err(JsonSyntaxError::TooDeep));
     }
 
     #[test]
@@ -341,24 +351,34 @@ mod tests {
             (b"[tru", "  tru…"),
             (b"[1,", "  …"),
         ] {
-            let sheet = json_sheet(text, 60, true).unwrap();
+            let sheet = format_json(text, 60, true).unwrap();
             let line: String = sheet.line(sheet.len() - 1).map(|(text, _)| text).collect();
             assert_eq!(line, last);
         }
         // A value that is one long string is shown as well.
         let long = format!("{{\"body\":\"{}", "x".repeat(10_000));
-        assert!(json_sheet(long.as_bytes(), 60, true).unwrap().len() > 160);
-        assert!(json_sheet(b"{x", 60, true).is_err());
+        assert!(format_json(long.as_bytes(), 60, true).unwrap().len() > 160);
+        assert!(format_json(b"{x", 60, true).is_err());
     }
 
     #[test]
-    fn names_strings_and_numbers_differ_in_tone() {
-        let sheet = json_sheet(br#"{"a":"b","c":1}"#, 60, false).unwrap();
-        let tones: Vec<Tone> = (0..sheet.len())
-            .flat_map(|index| sheet.line(index).map(|(_, tone)| tone).collect::<Vec<_>>())
+    fn names_strings_and_numbers_have_different_styles() {
+        let sheet = format_json(br#"{"a":"b","c":1}"#, 60, false).unwrap();
+        let tones: Vec<SyntaxStyle> = (0..sheet.len())
+            .flat_map(|index| {
+                sheet
+                    .line(index)
+                    .map(|(_, style)| style)
+                    .collect::<Vec<_>>()
+            })
             .collect();
-        for tone in [Tone::Name, Tone::String, Tone::Number, Tone::Punctuation] {
-            assert!(tones.contains(&tone), "{tone:?}");
+        for style in [
+            SyntaxStyle::Name,
+            SyntaxStyle::String,
+            SyntaxStyle::Number,
+            SyntaxStyle::Punctuation,
+        ] {
+            assert!(tones.contains(&style), "{style:?}");
         }
     }
 

@@ -1,6 +1,6 @@
-//! A record's bytes as lines of text for the screen: escaped, wrapped, with a tone for each stretch.
+//! Formats a record's bytes as lines for display: escaped, wrapped and split into styled spans.
 //!
-//! No line is longer than asked or than [`RUN_BYTES`], whatever the record holds. Control, invisible and
+//! No line is longer than requested or than [`MAX_RUN_BYTES`], whatever the record holds. Control, invisible and
 //! direction-changing characters and bytes that are not UTF-8 become escapes.
 
 use std::fmt::Write as _;
@@ -8,14 +8,14 @@ use std::ops::Range;
 
 use klar_inspect::is_hidden;
 
-/// Bytes one laid-out run of record text has at most: longer ones freeze the layout.
-pub const RUN_BYTES: usize = 16 * 1024;
+/// The longest run of record text that is laid out at once; longer ones freeze the layout.
+pub const MAX_RUN_BYTES: usize = 16 * 1024;
 /// Bytes of a record shown at first, and added each time more is asked for.
-pub const PART_BYTES: usize = 256 * 1024;
+pub const PAGE_BYTES: usize = 256 * 1024;
 
-/// What a stretch of text is.
+/// The syntax style of a span of text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Tone {
+pub enum SyntaxStyle {
     #[default]
     Plain,
     /// The name in a JSON object.
@@ -23,22 +23,22 @@ pub enum Tone {
     String,
     Number,
     /// `true`, `false`, `null`.
-    Word,
+    Keyword,
     Punctuation,
-    /// Something shown instead of a character that cannot be.
+    /// An escape that stands for an unprintable character.
     Escape,
 }
 
-/// Text cut into lines that fit.
+/// Styled text, wrapped into lines.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Sheet {
+pub struct WrappedText {
     text: String,
     lines: Vec<Range<usize>>,
-    /// From which byte on which tone holds.
-    tones: Vec<(usize, Tone)>,
+    /// The byte offset at which each style starts.
+    styles: Vec<(usize, SyntaxStyle)>,
 }
 
-impl Sheet {
+impl WrappedText {
     pub fn len(&self) -> usize {
         self.lines.len()
     }
@@ -47,17 +47,17 @@ impl Sheet {
         self.lines.is_empty()
     }
 
-    /// One line as stretches of one tone each.
-    pub fn line(&self, index: usize) -> impl Iterator<Item = (&str, Tone)> {
+    /// One line, as spans of one style each.
+    pub fn line(&self, index: usize) -> impl Iterator<Item = (&str, SyntaxStyle)> {
         let range = self.lines.get(index).cloned().unwrap_or_default();
         let first = self
-            .tones
+            .styles
             .partition_point(|(start, _)| *start <= range.start);
-        (first.saturating_sub(1)..self.tones.len())
+        (first.saturating_sub(1)..self.styles.len())
             .map_while(move |at| {
-                let (start, tone) = self.tones[at];
+                let (start, tone) = self.styles[at];
                 let end = self
-                    .tones
+                    .styles
                     .get(at + 1)
                     .map_or(self.text.len(), |next| next.0);
                 let (start, end) = (start.max(range.start), end.min(range.end));
@@ -67,23 +67,23 @@ impl Sheet {
     }
 }
 
-/// Fills a [`Sheet`], wrapping at a number of characters.
+/// Builds a [`WrappedText`], wrapping at a number of characters.
 #[derive(Debug)]
-pub struct SheetWriter {
-    sheet: Sheet,
+pub struct WrappedTextWriter {
+    output: WrappedText,
     columns: usize,
     line_start: usize,
     column: usize,
     indent: usize,
 }
 
-impl SheetWriter {
+impl WrappedTextWriter {
     /// Lines hold at most `columns` characters.
-    pub fn new(columns: usize) -> SheetWriter {
-        SheetWriter {
-            sheet: Sheet::default(),
+    pub fn new(columns: usize) -> WrappedTextWriter {
+        WrappedTextWriter {
+            output: WrappedText::default(),
             // An escape of eight characters must fit, and four bytes a character stay within a run.
-            columns: columns.clamp(12, RUN_BYTES / 4),
+            columns: columns.clamp(12, MAX_RUN_BYTES / 4),
             line_start: 0,
             column: 0,
             indent: 0,
@@ -98,82 +98,82 @@ impl SheetWriter {
     }
 
     fn break_line(&mut self) {
-        self.sheet
+        self.output
             .lines
-            .push(self.line_start..self.sheet.text.len());
-        self.line_start = self.sheet.text.len();
+            .push(self.line_start..self.output.text.len());
+        self.line_start = self.output.text.len();
         self.column = 0;
     }
 
     fn start_line(&mut self) {
         if self.indent > 0 {
-            self.tone(Tone::Plain);
-            self.sheet
+            self.set_style(SyntaxStyle::Plain);
+            self.output
                 .text
                 .extend(std::iter::repeat_n(' ', self.indent));
             self.column = self.indent;
         }
     }
 
-    fn tone(&mut self, tone: Tone) {
-        if self.sheet.tones.last().is_none_or(|last| last.1 != tone) {
-            self.sheet.tones.push((self.sheet.text.len(), tone));
+    fn set_style(&mut self, tone: SyntaxStyle) {
+        if self.output.styles.last().is_none_or(|last| last.1 != tone) {
+            self.output.styles.push((self.output.text.len(), tone));
         }
     }
 
     /// Adds characters that need no escaping; they stay together if a line can hold them.
-    pub fn word(&mut self, word: &str, tone: Tone) {
+    pub fn push_word(&mut self, word: &str, tone: SyntaxStyle) {
         let length = word.chars().count();
         if self.column + length > self.columns && self.column > self.indent {
             self.break_line();
             self.start_line();
         }
-        self.tone(tone);
-        self.sheet.text.push_str(word);
+        self.set_style(tone);
+        self.output.text.push_str(word);
         self.column += length;
     }
 
     /// Adds any text, escaping what cannot be shown.
-    pub fn text(&mut self, text: &str, tone: Tone, style: EscapeStyle) {
+    pub fn push_text(&mut self, text: &str, tone: SyntaxStyle, style: EscapeStyle) {
         let mut plain = 0;
         for (at, c) in text.char_indices() {
             if self.column >= self.columns {
-                self.sheet.text.push_str(&text[plain..at]);
+                self.output.text.push_str(&text[plain..at]);
                 plain = at;
                 self.break_line();
                 self.start_line();
-                self.tone(tone);
+                self.set_style(tone);
             }
             if is_hidden(c) {
-                self.sheet.text.push_str(&text[plain..at]);
+                self.output.text.push_str(&text[plain..at]);
                 plain = at + c.len_utf8();
-                self.word(&escape(c, style), Tone::Escape);
-                self.tone(tone);
+                self.push_word(&escape(c, style), SyntaxStyle::Escape);
+                self.set_style(tone);
             } else {
                 if at == plain {
-                    self.tone(tone);
+                    self.set_style(tone);
                 }
                 self.column += 1;
             }
         }
-        self.sheet.text.push_str(&text[plain..]);
+        self.output.text.push_str(&text[plain..]);
     }
 
     /// Adds bytes that may not be UTF-8.
-    pub fn bytes(&mut self, bytes: &[u8], tone: Tone, style: EscapeStyle) {
+    pub fn push_bytes(&mut self, bytes: &[u8], tone: SyntaxStyle, style: EscapeStyle) {
         for chunk in bytes.utf8_chunks() {
-            self.text(chunk.valid(), tone, style);
+            self.push_text(chunk.valid(), tone, style);
             for byte in chunk.invalid() {
-                self.word(&format!("\\x{byte:02x}"), Tone::Escape);
+                self.push_word(&format!("\\x{byte:02x}"), SyntaxStyle::Escape);
             }
         }
     }
 
-    pub fn finish(mut self) -> Sheet {
-        if self.line_start < self.sheet.text.len() || self.sheet.lines.is_empty() {
+    pub fn finish(mut self) -> WrappedText {
+        if self.line_start < self.output.text.len() || self.output.lines.is_empty() {
             self.break_line();
         }
-        self.sheet
+        self.output
     }
 }
 
@@ -182,7 +182,7 @@ impl SheetWriter {
 pub enum EscapeStyle {
     /// `\u{202e}`
     Braces,
-    /// `\u202e`, as JSON has it.
+    /// `\u202e`, as in JSON.
     Json,
 }
 
@@ -199,14 +199,14 @@ fn escape(c: char, style: EscapeStyle) -> String {
 }
 
 /// Bytes as lines of text; line feeds break lines.
-pub fn text_sheet(bytes: &[u8], columns: usize) -> Sheet {
-    let mut writer = SheetWriter::new(columns);
+pub fn format_text(bytes: &[u8], columns: usize) -> WrappedText {
+    let mut writer = WrappedTextWriter::new(columns);
     let mut lines = bytes.split(|byte| *byte == b'\n').peekable();
     while let Some(line) = lines.next() {
         let ended = lines.peek().is_some();
         // A line feed after a carriage return is one line break, not an escape and a break.
         let line = line.strip_suffix(b"\r").filter(|_| ended).unwrap_or(line);
-        writer.bytes(line, Tone::Plain, EscapeStyle::Braces);
+        writer.push_bytes(line, SyntaxStyle::Plain, EscapeStyle::Braces);
         if ended {
             writer.end_line(0);
         }
@@ -214,16 +214,16 @@ pub fn text_sheet(bytes: &[u8], columns: usize) -> Sheet {
     writer.finish()
 }
 
-/// Bytes on one line of at most `limit` characters: escaped text, or hex digits when it is not text.
-/// `whole` is how long the value is altogether; a preview that ends early ends in `…`.
-pub fn preview(bytes: &[u8], whole: u64, limit: usize) -> String {
+/// A one-line preview of at most `limit` characters: escaped text, or hex digits if it is not text. `total_len` is the
+/// length of the complete value; a truncated preview ends in `…`.
+pub fn preview(bytes: &[u8], total_len: u64, limit: usize) -> String {
     let (text, cut_char) = match std::str::from_utf8(bytes) {
         Ok(text) => (text, false),
-        Err(error) if error.error_len().is_none() && (bytes.len() as u64) < whole => {
+        Err(error) if error.error_len().is_none() && (bytes.len() as u64) < total_len => {
             let valid = &bytes[..error.valid_up_to()];
             (std::str::from_utf8(valid).unwrap_or(""), true)
         }
-        Err(_) => return hex_preview(bytes, whole, limit),
+        Err(_) => return hex_preview(bytes, total_len, limit),
     };
     let mut line = String::new();
     let mut length = 0;
@@ -241,19 +241,19 @@ pub fn preview(bytes: &[u8], whole: u64, limit: usize) -> String {
             line.push(c);
         }
     }
-    if cut_char || (bytes.len() as u64) < whole {
+    if cut_char || (bytes.len() as u64) < total_len {
         line.push('…');
     }
     line
 }
 
-fn hex_preview(bytes: &[u8], whole: u64, limit: usize) -> String {
+fn hex_preview(bytes: &[u8], total_len: u64, limit: usize) -> String {
     let shown = bytes.len().min(limit.saturating_sub(2) / 2);
     let mut line = String::from("0x");
     for byte in &bytes[..shown] {
         let _ = write!(line, "{byte:02x}");
     }
-    if (shown as u64) < whole {
+    if (shown as u64) < total_len {
         line.push('…');
     }
     line
@@ -261,15 +261,15 @@ fn hex_preview(bytes: &[u8], whole: u64, limit: usize) -> String {
 
 /// One row of a hex dump.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HexRow {
+pub struct HexDumpRow {
     pub position: String,
     pub digits: String,
     pub text: String,
 }
 
-/// Bytes a row of a hex dump holds when `columns` characters fit.
-pub fn hex_bytes_a_row(columns: usize) -> usize {
-    // Position, two gaps, three characters a byte and one for its text.
+/// The number of bytes per row of a hex dump that is `columns` characters wide.
+pub fn hex_bytes_per_row(columns: usize) -> usize {
+    // A row has the position, two gaps, and per byte three characters of hex and one of text.
     match columns {
         0..=36 => 4,
         37..=70 => 8,
@@ -277,19 +277,19 @@ pub fn hex_bytes_a_row(columns: usize) -> usize {
     }
 }
 
-/// Rows a hex dump of `length` bytes has.
-pub fn hex_rows(length: usize, a_row: usize) -> usize {
-    length.div_ceil(a_row)
+/// The number of rows in a hex dump of `length` bytes.
+pub fn hex_row_count(length: usize, bytes_per_row: usize) -> usize {
+    length.div_ceil(bytes_per_row)
 }
 
 /// One row of a hex dump; short rows are padded so that columns stay in line.
-pub fn hex_row(bytes: &[u8], row: usize, a_row: usize) -> HexRow {
-    let start = (row * a_row).min(bytes.len());
-    let here = &bytes[start..(start + a_row).min(bytes.len())];
+pub fn hex_row(bytes: &[u8], row: usize, bytes_per_row: usize) -> HexDumpRow {
+    let start = (row * bytes_per_row).min(bytes.len());
+    let here = &bytes[start..(start + bytes_per_row).min(bytes.len())];
     let wide = if bytes.len() > 0x1_0000 { 6 } else { 4 };
-    let mut digits = String::with_capacity(a_row * 3);
-    let mut text = String::with_capacity(a_row);
-    for at in 0..a_row {
+    let mut digits = String::with_capacity(bytes_per_row * 3);
+    let mut text = String::with_capacity(bytes_per_row);
+    for at in 0..bytes_per_row {
         match here.get(at) {
             Some(byte) => {
                 let _ = write!(digits, "{byte:02x} ");
@@ -303,7 +303,7 @@ pub fn hex_row(bytes: &[u8], row: usize, a_row: usize) -> HexRow {
         }
     }
     digits.pop();
-    HexRow {
+    HexDumpRow {
         position: format!("{start:0wide$x}"),
         digits,
         text,
@@ -314,7 +314,7 @@ pub fn hex_row(bytes: &[u8], row: usize, a_row: usize) -> HexRow {
 mod tests {
     use super::*;
 
-    fn lines(sheet: &Sheet) -> Vec<String> {
+    fn lines(sheet: &WrappedText) -> Vec<String> {
         (0..sheet.len())
             .map(|index| sheet.line(index).map(|(text, _)| text).collect())
             .collect()
@@ -333,20 +333,20 @@ mod tests {
             ("äöüß".as_bytes(), vec!["äöüß"]),
             (b"12345678\xff\xff", vec!["12345678\\xff", "\\xff"]),
         ] {
-            assert_eq!(lines(&text_sheet(bytes, 12)), expected, "{bytes:?}");
+            assert_eq!(lines(&format_text(bytes, 12)), expected, "{bytes:?}");
         }
     }
 
     #[test]
-    fn escapes_have_their_own_tone() {
-        let sheet = text_sheet("ab\u{202e}cd".as_bytes(), 40);
+    fn escapes_have_their_own_style() {
+        let sheet = format_text("ab\u{202e}cd".as_bytes(), 40);
         let spans: Vec<_> = sheet.line(0).collect();
         assert_eq!(
             spans,
             [
-                ("ab", Tone::Plain),
-                ("\\u{202e}", Tone::Escape),
-                ("cd", Tone::Plain)
+                ("ab", SyntaxStyle::Plain),
+                ("\\u{202e}", SyntaxStyle::Escape),
+                ("cd", SyntaxStyle::Plain)
             ]
         );
     }
@@ -354,18 +354,18 @@ mod tests {
     #[test]
     fn no_line_is_longer_than_a_run_even_without_a_break() {
         let long = "ä".repeat(1024 * 1024);
-        let sheet = text_sheet(long.as_bytes(), usize::MAX);
+        let sheet = format_text(long.as_bytes(), usize::MAX);
         assert!(sheet.len() > 1);
         for index in 0..sheet.len() {
             let bytes: usize = sheet.line(index).map(|(text, _)| text.len()).sum();
-            assert!(bytes <= RUN_BYTES);
+            assert!(bytes <= MAX_RUN_BYTES);
         }
         assert_eq!(lines(&sheet).concat(), long);
     }
 
     #[test]
     fn previews_are_one_line() {
-        for (bytes, whole, expected) in [
+        for (bytes, total_len, expected) in [
             (&b"bike-17"[..], 7, "bike-17"),
             (b"bike-17", 900, "bike-17…"),
             (b"0123456789abc", 13, "0123456789…"),
@@ -375,7 +375,7 @@ mod tests {
             (b"a\xc3", 900, "a…"),
             (b"a\xc3", 2, "0x61c3"),
         ] {
-            assert_eq!(preview(bytes, whole, 10), expected, "{bytes:?}");
+            assert_eq!(preview(bytes, total_len, 10), expected, "{bytes:?}");
         }
     }
 
@@ -384,14 +384,14 @@ mod tests {
         let row = hex_row(b"{\"order\":1}\n", 1, 8);
         assert_eq!(
             row,
-            HexRow {
+            HexDumpRow {
                 position: "0008".into(),
                 digits: "3a 31 7d 0a            ".into(),
                 text: ":1}.".into()
             }
         );
-        assert_eq!(hex_rows(12, 8), 2);
-        assert_eq!(hex_rows(0, 8), 0);
+        assert_eq!(hex_row_count(12, 8), 2);
+        assert_eq!(hex_row_count(0, 8), 0);
         assert_eq!(hex_row(&[0; 0x2_0000], 1, 16).position, "000010");
     }
 }

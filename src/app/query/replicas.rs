@@ -1,24 +1,24 @@
-//! The roles of replicas, which the window shows by shape and by word, and what is wrong with a partition.
+//! Replica roles, which the window shows by shape and label, and the problems of partitions.
 //!
-//! Everything comes from the picture; a dead broker's replica is what its files hold.
+//! Everything comes from the snapshot; for a dead broker's replica it shows what the files hold.
 
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Offset, Time};
 use klar_inspect::{
-    BrokerSnapshot, BrokerState, ClusterSnapshot, ConnectionSnapshot, Event, EventKind,
+    BrokerSnapshot, BrokerState, ClusterEvent, ClusterSnapshot, ConnectionSnapshot, EventKind,
     PartitionSnapshot, ReplicaSnapshot, ReplicaState, TopicSnapshot,
 };
 
-/// What one replica is to its partition.
+/// A replica's role in its partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReplicaRole {
+pub enum ReplicaDisplayRole {
     Leader,
     InSync,
     OutOfSync,
-    /// A reassignment adds it: it copies what the leader has.
+    /// It is being added by a reassignment and is catching up with the leader.
     Adding,
-    /// Its broker does not run.
+    /// Its broker is down.
     Offline,
     /// Its log cannot be used.
     Failed,
@@ -26,86 +26,86 @@ pub enum ReplicaRole {
     Unknown,
 }
 
-impl ReplicaRole {
-    pub const ALL: [ReplicaRole; 7] = [
-        ReplicaRole::Leader,
-        ReplicaRole::InSync,
-        ReplicaRole::OutOfSync,
-        ReplicaRole::Adding,
-        ReplicaRole::Offline,
-        ReplicaRole::Failed,
-        ReplicaRole::Unknown,
+impl ReplicaDisplayRole {
+    pub const ALL: [ReplicaDisplayRole; 7] = [
+        ReplicaDisplayRole::Leader,
+        ReplicaDisplayRole::InSync,
+        ReplicaDisplayRole::OutOfSync,
+        ReplicaDisplayRole::Adding,
+        ReplicaDisplayRole::Offline,
+        ReplicaDisplayRole::Failed,
+        ReplicaDisplayRole::Unknown,
     ];
 
-    pub fn of(partition: &PartitionSnapshot, replica: &ReplicaSnapshot) -> ReplicaRole {
+    pub fn of(partition: &PartitionSnapshot, replica: &ReplicaSnapshot) -> ReplicaDisplayRole {
         match replica.state {
-            ReplicaState::Offline => ReplicaRole::Offline,
-            ReplicaState::Failed => ReplicaRole::Failed,
-            _ if partition.leader == Some(replica.broker) => ReplicaRole::Leader,
+            ReplicaState::Offline => ReplicaDisplayRole::Offline,
+            ReplicaState::Failed => ReplicaDisplayRole::Failed,
+            _ if partition.leader == Some(replica.broker) => ReplicaDisplayRole::Leader,
             _ if partition.adding.contains(&replica.broker) && !replica.in_sync => {
-                ReplicaRole::Adding
+                ReplicaDisplayRole::Adding
             }
-            ReplicaState::Unknown => ReplicaRole::Unknown,
-            _ if replica.in_sync => ReplicaRole::InSync,
-            _ => ReplicaRole::OutOfSync,
+            ReplicaState::Unknown => ReplicaDisplayRole::Unknown,
+            _ if replica.in_sync => ReplicaDisplayRole::InSync,
+            _ => ReplicaDisplayRole::OutOfSync,
         }
     }
 
-    pub fn word(self) -> &'static str {
+    pub fn label(self) -> &'static str {
         match self {
-            ReplicaRole::Leader => "leader",
-            ReplicaRole::InSync => "in-sync",
-            ReplicaRole::OutOfSync => "out of ISR",
-            ReplicaRole::Adding => "adding",
-            ReplicaRole::Offline => "offline",
-            ReplicaRole::Failed => "failed",
-            ReplicaRole::Unknown => "unknown",
+            ReplicaDisplayRole::Leader => "leader",
+            ReplicaDisplayRole::InSync => "in-sync",
+            ReplicaDisplayRole::OutOfSync => "out of ISR",
+            ReplicaDisplayRole::Adding => "adding",
+            ReplicaDisplayRole::Offline => "offline",
+            ReplicaDisplayRole::Failed => "failed",
+            ReplicaDisplayRole::Unknown => "unknown",
         }
     }
 }
 
-/// What is wrong with some partitions.
+/// Counts of partitions with problems.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Ills {
-    /// Nobody leads them: they take and serve nothing.
+pub struct PartitionProblems {
+    /// Partitions without a leader, which can be neither written nor read.
     pub leaderless: usize,
-    /// Fewer replicas in sync than there are.
-    pub thin: usize,
-    /// Damaged, or their disk refuses writes.
-    pub hurt: usize,
+    pub under_replicated: usize,
+    /// Partitions whose log is damaged or whose disk refuses writes.
+    pub damaged: usize,
 }
 
-impl Ills {
-    pub fn of<'a>(partitions: impl Iterator<Item = &'a PartitionSnapshot>) -> Ills {
-        let mut ills = Ills::default();
+impl PartitionProblems {
+    pub fn count<'a>(partitions: impl Iterator<Item = &'a PartitionSnapshot>) -> PartitionProblems {
+        let mut problems = PartitionProblems::default();
         for p in partitions {
-            ills.leaderless += usize::from(p.leader.is_none());
-            ills.thin += usize::from(is_thin(p));
-            ills.hurt += usize::from(p.trouble.is_some());
+            problems.leaderless += usize::from(p.leader.is_none());
+            problems.under_replicated += usize::from(is_under_replicated(p));
+            problems.damaged += usize::from(p.trouble.is_some());
         }
-        ills
+        problems
     }
 
-    /// Each ill with its number; empty when all is well.
-    pub fn words(&self) -> Vec<String> {
-        let ills = [
+    /// Each problem with its count; empty if there are none.
+    pub fn labels(&self) -> Vec<String> {
+        let problems = [
             (self.leaderless, "without leader"),
-            (self.thin, "under-replicated"),
-            (self.hurt, "in trouble"),
+            (self.under_replicated, "under-replicated"),
+            (self.damaged, "in trouble"),
         ];
-        let ills = ills.iter().filter(|(number, _)| *number > 0);
-        ills.map(|(number, what)| format!("{} {what}", crate::format::count(*number as u64)))
+        let problems = problems.iter().filter(|(number, _)| *number > 0);
+        problems
+            .map(|(number, what)| format!("{} {what}", crate::format::count(*number as u64)))
             .collect()
     }
 
-    /// Something can be neither written nor read, or is damaged.
-    pub fn is_grave(&self) -> bool {
-        self.leaderless > 0 || self.hurt > 0
+    /// Whether some partition is offline or damaged.
+    pub fn is_severe(&self) -> bool {
+        self.leaderless > 0 || self.damaged > 0
     }
 }
 
-/// In-sync replicas a topic asks for before acks=all is answered.
-pub fn min_in_sync(topic: &TopicSnapshot) -> usize {
+/// The topic's `min.insync.replicas`.
+pub fn min_isr(topic: &TopicSnapshot) -> usize {
     let mut configs = topic.configs.iter();
     let found = configs.find(|config| config.name == "min.insync.replicas");
     found
@@ -113,64 +113,67 @@ pub fn min_in_sync(topic: &TopicSnapshot) -> usize {
         .unwrap_or(1)
 }
 
-/// Why a produce with acks=all to a partition is refused, and what to do; `None` while it is not.
-pub fn refusal(topic: &TopicSnapshot, partition: &PartitionSnapshot) -> Option<String> {
-    let least = min_in_sync(topic);
+/// Why a produce with acks=all to this partition is refused, and what to do about it; `None` if it is accepted.
+pub fn not_enough_replicas_text(
+    topic: &TopicSnapshot,
+    partition: &PartitionSnapshot,
+) -> Option<String> {
+    let min_isr_size = min_isr(topic);
     partition.leader?;
-    if partition.isr.len() >= least {
+    if partition.isr.len() >= min_isr_size {
         return None;
     }
-    let away = partition.replicas.iter().filter(|replica| !replica.in_sync);
-    let away: Vec<BrokerId> = away.map(|replica| replica.broker).collect();
+    let out_of_sync = partition.replicas.iter().filter(|replica| !replica.in_sync);
+    let out_of_sync: Vec<BrokerId> = out_of_sync.map(|replica| replica.broker).collect();
     let (in_sync, verb) = (
-        brokers(&partition.isr),
+        brokers_text(&partition.isr),
         if partition.isr.len() == 1 {
             "is"
         } else {
             "are"
         },
     );
-    let mend = if away.is_empty() {
+    let advice = if out_of_sync.is_empty() {
         "Lower min.insync.replicas, or add replicas".to_owned()
     } else {
         format!(
             "Bring {} back, or lower min.insync.replicas",
-            brokers(&away)
+            brokers_text(&out_of_sync)
         )
     };
     Some(format!(
-        "NOT_ENOUGH_REPLICAS (19): acks=all needs {least} in-sync replicas, only {in_sync} {verb}. {mend}."
+        "NOT_ENOUGH_REPLICAS (19): acks=all needs {min_isr_size} in-sync replicas, only {in_sync} {verb}. {advice}."
     ))
 }
 
-/// Whether fewer replicas are in sync than there are to be.
-pub fn is_thin(partition: &PartitionSnapshot) -> bool {
-    partition.isr.len() < factor(partition)
+/// Whether the ISR is smaller than the replication factor.
+pub fn is_under_replicated(partition: &PartitionSnapshot) -> bool {
+    partition.isr.len() < replication_factor(partition)
 }
 
-/// Replicas there are to be, without those a reassignment is adding: what Kafka counts under-replicated against.
-pub fn factor(partition: &PartitionSnapshot) -> usize {
+/// The number of replicas, without those that a reassignment is adding. Kafka measures under-replication against this.
+pub fn replication_factor(partition: &PartitionSnapshot) -> usize {
     partition.replicas.len() - partition.adding.len().min(partition.replicas.len())
 }
 
-/// The worst a topic has, in words, and whether it is grave.
-pub fn summary(topic: &TopicSnapshot) -> (String, Option<bool>) {
-    let ills = Ills::of(topic.partitions.iter());
-    match ills.words().first() {
-        Some(worst) => (worst.clone(), Some(ills.is_grave())),
+/// A topic's worst problem and, if it has one, whether it is severe.
+pub fn health_summary(topic: &TopicSnapshot) -> (String, Option<bool>) {
+    let problems = PartitionProblems::count(topic.partitions.iter());
+    match problems.labels().first() {
+        Some(worst) => (worst.clone(), Some(problems.is_severe())),
         None if topic.replication_factor > 1 => ("all in sync".to_owned(), None),
         None => ("1 replica".to_owned(), None),
     }
 }
 
 /// How far a replica is behind its leader; negative where it has records that the leader has not.
-pub fn behind(partition: &PartitionSnapshot, replica: &ReplicaSnapshot) -> Option<i64> {
+pub fn replica_lag(partition: &PartitionSnapshot, replica: &ReplicaSnapshot) -> Option<i64> {
     let known = replica.log_end >= Offset::ZERO && partition.leader.is_some();
     known.then(|| partition.log_end - replica.log_end)
 }
 
 /// Followers the high watermark waits for.
-pub fn awaited(partition: &PartitionSnapshot) -> Vec<BrokerId> {
+pub fn lagging_isr_followers(partition: &PartitionSnapshot) -> Vec<BrokerId> {
     let lags = |replica: &&ReplicaSnapshot| {
         let counts = replica.in_sync || replica.in_maximal_isr;
         let follows = partition.leader != Some(replica.broker);
@@ -180,8 +183,8 @@ pub fn awaited(partition: &PartitionSnapshot) -> Vec<BrokerId> {
     awaited.map(|replica| replica.broker).collect()
 }
 
-/// Brokers as a sentence has them: `broker 2`, `brokers 2 and 3`.
-pub fn brokers(ids: &[BrokerId]) -> String {
+/// Lists brokers in prose: `broker 2`, `brokers 2 and 3`.
+pub fn brokers_text(ids: &[BrokerId]) -> String {
     let names: Vec<String> = ids.iter().map(BrokerId::to_string).collect();
     match &names[..] {
         [] => "no broker".to_owned(),
@@ -190,8 +193,7 @@ pub fn brokers(ids: &[BrokerId]) -> String {
     }
 }
 
-/// A broker's state in a word or two.
-pub fn state_word(state: &BrokerState) -> &'static str {
+pub fn broker_state_label(state: &BrokerState) -> &'static str {
     match state {
         BrokerState::Starting => "starting",
         BrokerState::Running => "running",
@@ -203,15 +205,15 @@ pub fn state_word(state: &BrokerState) -> &'static str {
     }
 }
 
-/// Whether a broker in this state follows what happens.
+/// Whether a broker in this state is processing requests.
 pub fn is_up(state: &BrokerState) -> bool {
     matches!(state, BrokerState::Running | BrokerState::Stopping)
 }
 
-/// When a broker that does not run ended or was paused, if the picture still has the event.
-pub fn ended_at(picture: &ClusterSnapshot, broker: BrokerId) -> Option<Time> {
+/// When a broker stopped or was paused, if the snapshot still has the event.
+pub fn down_since(snapshot: &ClusterSnapshot, broker: BrokerId) -> Option<Time> {
     use EventKind::{BrokerCrashed, BrokerKilled, BrokerPaused, BrokerStopped};
-    let ended = |event: &&Arc<Event>| {
+    let ended = |event: &&Arc<ClusterEvent>| {
         event.broker == Some(broker)
             && matches!(
                 event.kind,
@@ -221,7 +223,7 @@ pub fn ended_at(picture: &ClusterSnapshot, broker: BrokerId) -> Option<Time> {
                     | BrokerStopped { .. }
             )
     };
-    picture
+    snapshot
         .events
         .iter()
         .rev()
@@ -229,44 +231,47 @@ pub fn ended_at(picture: &ClusterSnapshot, broker: BrokerId) -> Option<Time> {
         .map(|event| event.time)
 }
 
-/// Since when a broker is in the state it is in, as far as the picture tells.
-pub fn state_since(picture: &ClusterSnapshot, broker: &BrokerSnapshot) -> Option<Time> {
+/// Since when a broker has been in its current state, if the snapshot shows it.
+pub fn state_since(snapshot: &ClusterSnapshot, broker: &BrokerSnapshot) -> Option<Time> {
     match broker.state {
         BrokerState::Running => Some(broker.started),
         BrokerState::Starting | BrokerState::Stopping => None,
-        _ => ended_at(picture, broker.id),
+        _ => down_since(snapshot, broker.id),
     }
 }
 
-/// Whether followers are about to leave an ISR: what is said of them changes by time alone.
-pub fn counts_down(partition: &PartitionSnapshot) -> bool {
+/// Whether a follower is about to leave the ISR, so that its countdown changes with time alone.
+pub fn has_isr_countdown(partition: &PartitionSnapshot) -> bool {
     let mut replicas = partition.replicas.iter();
     replicas.any(|replica| replica.in_sync && replica.leaves_isr_ms.is_some_and(|ms| ms > 0))
 }
 
-/// Whether a connection is another broker's. They call themselves so, and no client library has their lack of a
-/// name and version.
-pub fn is_peer(picture: &ClusterSnapshot, connection: &ConnectionSnapshot) -> bool {
-    // One that passes its clients' requests on names them.
+/// Whether a connection comes from another broker. Brokers use a characteristic client id and, unlike client libraries,
+/// send no software name and version.
+pub fn is_inter_broker(snapshot: &ClusterSnapshot, connection: &ConnectionSnapshot) -> bool {
+    // A connection that forwards client requests carries that client's id behind a prefix.
     let forwards = connection.client_id.starts_with("klar-forwarded:");
     let forwards = forwards && connection.software.is_empty() && !connection.own;
-    // One whose first request is held back, as while time stands still, has not said its name yet.
-    let may_be = picture.brokers.len() > 1 && !connection.own;
-    let is_silent = may_be && connection.is_nameless_neighbour();
-    forwards || is_silent || peer_of(picture, connection).is_some()
+    // A connection whose first request is held back, for example while time is paused, has not sent its client id yet.
+    let may_be = snapshot.brokers.len() > 1 && !connection.own;
+    let is_silent = may_be && connection.is_unidentified_peer();
+    forwards || is_silent || peer_broker(snapshot, connection).is_some()
 }
 
-/// The other broker whose connection this is, if it is one's.
-pub fn peer_of(picture: &ClusterSnapshot, connection: &ConnectionSnapshot) -> Option<BrokerId> {
+/// The broker that opened this connection, if a broker did.
+pub fn peer_broker(
+    snapshot: &ClusterSnapshot,
+    connection: &ConnectionSnapshot,
+) -> Option<BrokerId> {
     let named = connection.client_id.strip_prefix("broker-");
     let named = named.filter(|_| connection.software.is_empty() && !connection.own);
     let id = named.and_then(|id| id.parse().ok()).map(BrokerId);
-    id.filter(|id| picture.broker(*id).is_some())
+    id.filter(|id| snapshot.broker(*id).is_some())
 }
 
-/// Partitions whose in-sync set has one of these brokers: of those that do not run, until the controller notices.
-pub fn counted_in_sync(picture: &ClusterSnapshot, brokers: &[&BrokerSnapshot]) -> usize {
-    let partitions = picture.partitions();
+/// The number of partitions whose ISR contains one of these brokers. A dead broker counts until the controller notices.
+pub fn count_isrs_containing(snapshot: &ClusterSnapshot, brokers: &[&BrokerSnapshot]) -> usize {
+    let partitions = snapshot.partitions();
     let counted = partitions.filter(|partition| {
         let mut isr = partition.isr.iter();
         isr.any(|id| brokers.iter().any(|broker| broker.id == *id))
@@ -275,7 +280,7 @@ pub fn counted_in_sync(picture: &ClusterSnapshot, brokers: &[&BrokerSnapshot]) -
 }
 
 /// How many of these partitions a broker leads, and of how many it holds a replica.
-pub fn held_by<'a>(
+pub fn leader_and_replica_counts<'a>(
     partitions: impl Iterator<Item = &'a PartitionSnapshot>,
     broker: BrokerId,
 ) -> (usize, usize) {
@@ -292,11 +297,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn brokers_read_as_in_a_sentence() {
+    fn brokers_are_listed_in_prose() {
         let ids = [1, 2, 3].map(BrokerId);
-        assert_eq!(brokers(&ids[..1]), "broker 1");
-        assert_eq!(brokers(&ids[..2]), "brokers 1 and 2");
-        assert_eq!(brokers(&ids), "brokers 1, 2 and 3");
+        assert_eq!(brokers_text(&ids[..1]), "broker 1");
+        assert_eq!(brokers_text(&ids[..2]), "brokers 1 and 2");
+        assert_eq!(brokers_text(&ids), "brokers 1, 2 and 3");
     }
 
     #[test]
@@ -309,25 +314,28 @@ mod tests {
             partitions: vec![partition(&[1, 2]), partition(&[1, 3])],
             ..TopicSnapshot::default()
         };
-        let picture = ClusterSnapshot {
+        let snapshot = ClusterSnapshot {
             topics: vec![Arc::new(topic)],
             ..ClusterSnapshot::default()
         };
         let dead = BrokerSnapshot::running(BrokerId(2));
-        assert_eq!(counted_in_sync(&picture, &[&dead]), 1);
+        assert_eq!(count_isrs_containing(&snapshot, &[&dead]), 1);
         let other = BrokerSnapshot::running(BrokerId(4));
-        assert_eq!(counted_in_sync(&picture, &[&other]), 0);
+        assert_eq!(count_isrs_containing(&snapshot, &[&other]), 0);
     }
 
     #[test]
-    fn the_worst_is_said_first() {
-        let ills = Ills {
+    fn the_worst_problem_is_listed_first() {
+        let problems = PartitionProblems {
             leaderless: 1,
-            thin: 4,
-            hurt: 0,
+            under_replicated: 4,
+            damaged: 0,
         };
-        assert_eq!(ills.words(), ["1 without leader", "4 under-replicated"]);
-        assert!(ills.is_grave());
-        assert!(Ills::default().words().is_empty());
+        assert_eq!(
+            problems.labels(),
+            ["1 without leader", "4 under-replicated"]
+        );
+        assert!(problems.is_severe());
+        assert!(PartitionProblems::default().labels().is_empty());
     }
 }

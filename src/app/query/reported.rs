@@ -1,20 +1,20 @@
-//! Which numbers a picture of a remote cluster has, and what is shown in place of the others.
+//! Which numbers a remote cluster has reported, and what is shown in place of the others.
 //!
-//! klar's own brokers report everything, so for them each function gives the plain number.
+//! klar's own brokers report everything, so for them each function returns the plain number.
 
 use klar_base::ids::{BrokerId, Offset};
 use klar_inspect::{
-    BrokerSnapshot, ClusterSnapshot, EventGroup, Fact, GroupSnapshot, PartitionSnapshot,
-    RemoteBroker, RemoteState, Reported, TopicSnapshot,
+    BrokerSnapshot, ClusterSnapshot, DetailLevel, EventCategory, FactKind, GroupSnapshot,
+    PartitionSnapshot, RemoteBroker, RemoteState, TopicSnapshot,
 };
 
-use super::groups::lag_total;
-use super::replicas::{is_up, state_word};
+use super::groups::total_lag;
+use super::replicas::{broker_state_label, is_up};
 use crate::format;
 
-/// Stands in a table for a number that is not known.
+/// The placeholder for an unknown number in a table.
 pub const DASH: &str = "–";
-/// The same beside a label.
+/// The placeholder for an unknown number next to a label.
 pub const UNKNOWN: &str = "not reported";
 
 /// The text, or [`DASH`].
@@ -34,8 +34,12 @@ pub fn number(value: impl Into<i64>) -> Option<String> {
 }
 
 /// The prefix of a time or rate that klar infers by polling a remote cluster.
-pub fn about(picture: &ClusterSnapshot) -> &'static str {
-    if picture.remote.is_some() { "≈ " } else { "" }
+pub fn approx_prefix(snapshot: &ClusterSnapshot) -> &'static str {
+    if snapshot.remote.is_some() {
+        "≈ "
+    } else {
+        ""
+    }
 }
 
 /// A log end. Remote brokers report only the high watermark, which is a lower bound.
@@ -50,11 +54,11 @@ pub fn log_end(partition: &PartitionSnapshot, end: Offset) -> Option<String> {
 
 /// Whether log start, high watermark and last stable offset are known.
 pub fn has_offsets(partition: &PartitionSnapshot) -> bool {
-    partition.reported >= Reported::Offsets
+    partition.reported >= DetailLevel::Offsets
 }
 
 /// A remote partition's offsets, in words.
-pub fn offsets(partition: &PartitionSnapshot) -> String {
+pub fn offsets_text(partition: &PartitionSnapshot) -> String {
     match number(partition.log_start.0).zip(number(partition.high_watermark.0)) {
         Some((start, end)) => format!("log start {start}, high watermark {end}"),
         None => format!("offsets {UNKNOWN}"),
@@ -64,7 +68,7 @@ pub fn offsets(partition: &PartitionSnapshot) -> String {
 /// The size of the leader's log.
 pub fn bytes(partition: &PartitionSnapshot) -> Option<u64> {
     let leader = || partition.replica(partition.leader?)?.size;
-    (partition.reported >= Reported::Sizes || leader().is_some()).then_some(partition.bytes)
+    (partition.reported >= DetailLevel::Sizes || leader().is_some()).then_some(partition.bytes)
 }
 
 /// A sum over the partitions that have the number, and whether all have it.
@@ -103,44 +107,47 @@ pub fn at_least(is_whole: bool, sum: String) -> String {
 }
 
 /// Whether a group's members and offsets are known.
-pub fn is_described(picture: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
-    let remote = picture.remote.as_ref();
+pub fn is_described(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
+    let remote = snapshot.remote.as_ref();
     remote.is_none_or(|remote| remote.described.binary_search(&group.group).is_ok())
 }
 
 /// How many of a group's committed offsets have no known high watermark to compare with.
-pub fn without_end(picture: &ClusterSnapshot, group: &GroupSnapshot) -> usize {
-    if picture.remote.is_none() {
+pub fn count_without_high_watermark(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> usize {
+    if snapshot.remote.is_none() {
         return 0;
     }
     let read = group.offsets.iter();
-    let read = read.filter_map(|one| picture.partition(&one.topic, one.partition));
+    let read = read.filter_map(|one| snapshot.partition(&one.topic, one.partition));
     read.filter(|partition| !has_offsets(partition)).count()
 }
 
 /// A sentence about those partitions, which a group's tables leave out.
-pub fn left_out(picture: &ClusterSnapshot, group: &GroupSnapshot) -> Option<String> {
-    let count = without_end(picture, group) as u64;
-    let partitions = format::counted(count, "partition");
+pub fn omitted_partitions_note(
+    snapshot: &ClusterSnapshot,
+    group: &GroupSnapshot,
+) -> Option<String> {
+    let count = count_without_high_watermark(snapshot, group) as u64;
+    let partitions = format::pluralize(count, "partition");
     (count > 0).then(|| {
         format!("Not shown: {partitions} whose high watermark the cluster has not reported.")
     })
 }
 
 /// Whether a group's lag is known for every partition.
-pub fn has_lag(picture: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
-    is_described(picture, group) && without_end(picture, group) == 0
+pub fn has_lag(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
+    is_described(snapshot, group) && count_without_high_watermark(snapshot, group) == 0
 }
 
 /// A group's lag; with `≥` while partitions are missing.
-pub fn lag(picture: &ClusterSnapshot, group: &GroupSnapshot) -> Option<String> {
-    let (lag, is_whole) = (lag_total(group, picture), has_lag(picture, group));
+pub fn lag(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<String> {
+    let (lag, is_whole) = (total_lag(group, snapshot), has_lag(snapshot, group));
     (is_whole || lag > 0).then(|| at_least(is_whole, format::signed(lag)))
 }
 
 /// The rack, log directories and reachability of a remote broker.
-pub fn remote_broker(picture: &ClusterSnapshot, id: BrokerId) -> Option<&RemoteBroker> {
-    picture
+pub fn remote_broker(snapshot: &ClusterSnapshot, id: BrokerId) -> Option<&RemoteBroker> {
+    snapshot
         .remote
         .as_ref()?
         .brokers
@@ -149,23 +156,23 @@ pub fn remote_broker(picture: &ClusterSnapshot, id: BrokerId) -> Option<&RemoteB
 }
 
 /// The size of all logs of a remote broker.
-pub fn log_bytes(picture: &ClusterSnapshot, broker: &BrokerSnapshot) -> Option<u64> {
-    let dirs = &remote_broker(picture, broker.id)?.log_dirs;
+pub fn log_bytes(snapshot: &ClusterSnapshot, broker: &BrokerSnapshot) -> Option<u64> {
+    let dirs = &remote_broker(snapshot, broker.id)?.log_dirs;
     (is_up(&broker.state) && !dirs.is_empty()).then_some(broker.log_bytes)
 }
 
 /// Whether the cluster lists a broker that klar cannot talk to.
-pub fn is_unreachable(picture: &ClusterSnapshot, broker: &BrokerSnapshot) -> bool {
-    let remote = remote_broker(picture, broker.id);
+pub fn is_unreachable(snapshot: &ClusterSnapshot, broker: &BrokerSnapshot) -> bool {
+    let remote = remote_broker(snapshot, broker.id);
     is_up(&broker.state) && remote.is_some_and(|one| one.trouble.is_some())
 }
 
 /// A broker's state in a word. A remote cluster does not say why a broker is missing.
-pub fn broker_word(picture: &ClusterSnapshot, broker: &BrokerSnapshot) -> &'static str {
-    match picture.remote {
-        None => state_word(&broker.state),
+pub fn broker_status_label(snapshot: &ClusterSnapshot, broker: &BrokerSnapshot) -> &'static str {
+    match snapshot.remote {
+        None => broker_state_label(&broker.state),
         Some(_) if !is_up(&broker.state) => "offline",
-        Some(_) if is_unreachable(picture, broker) => "unreachable",
+        Some(_) if is_unreachable(snapshot, broker) => "unreachable",
         Some(_) => "online",
     }
 }
@@ -180,38 +187,38 @@ pub fn address(broker: &BrokerSnapshot) -> Option<String> {
     }
 }
 
-/// Whether the picture follows the cluster, rather than keeping its last answers.
-pub fn is_current(picture: &ClusterSnapshot) -> bool {
-    let remote = picture.remote.as_ref();
+/// Whether the snapshot is up to date, rather than the last known state of a disconnected cluster.
+pub fn is_current(snapshot: &ClusterSnapshot) -> bool {
+    let remote = snapshot.remote.as_ref();
     remote.is_none_or(|remote| remote.state == RemoteState::Connected)
 }
 
 /// Whether a remote cluster has never answered.
-pub fn is_blank(picture: &ClusterSnapshot) -> bool {
-    !is_current(picture) && picture.brokers.is_empty()
+pub fn has_never_connected(snapshot: &ClusterSnapshot) -> bool {
+    !is_current(snapshot) && snapshot.brokers.is_empty()
 }
 
-/// A kind of facts, as the object of a sentence.
-pub fn fact_name(fact: Fact) -> &'static str {
+/// The name of a kind of data, for use in a sentence.
+pub fn fact_name(fact: FactKind) -> &'static str {
     match fact {
-        Fact::Topics => "topics",
-        Fact::TopicSettings => "topic settings",
-        Fact::BrokerSettings => "broker settings",
-        Fact::Records => "records",
-        Fact::Offsets => "offsets",
-        Fact::LogSizes => "log sizes",
-        Fact::Groups => "groups",
-        Fact::Quorum => "quorum state",
-        Fact::Reassignments => "reassignments",
-        Fact::Transactions => "transactions",
-        Fact::Producers => "producers",
-        Fact::Inside => "broker internals",
+        FactKind::Topics => "topics",
+        FactKind::TopicSettings => "topic settings",
+        FactKind::BrokerSettings => "broker settings",
+        FactKind::Records => "records",
+        FactKind::Offsets => "offsets",
+        FactKind::LogSizes => "log sizes",
+        FactKind::Groups => "groups",
+        FactKind::Quorum => "quorum state",
+        FactKind::Reassignments => "reassignments",
+        FactKind::Transactions => "transactions",
+        FactKind::Producers => "producers",
+        FactKind::Inside => "broker internals",
     }
 }
 
-/// A sentence with the reason, if the cluster withholds these facts.
-pub fn absent(picture: &ClusterSnapshot, fact: Fact) -> Option<String> {
-    let absent = picture
+/// A sentence with the reason, if the cluster withholds this kind of data.
+pub fn withheld_reason(snapshot: &ClusterSnapshot, fact: FactKind) -> Option<String> {
+    let absent = snapshot
         .remote
         .as_ref()?
         .absent
@@ -224,11 +231,11 @@ pub fn absent(picture: &ClusterSnapshot, fact: Fact) -> Option<String> {
     ))
 }
 
-/// Why a view lacks these facts: they are withheld, out of reach, or on their way.
-pub fn missing(picture: &ClusterSnapshot, fact: Fact) -> String {
+/// Why a view lacks this data: it is withheld, the cluster is unreachable, or it is still loading.
+pub fn missing_reason(snapshot: &ClusterSnapshot, fact: FactKind) -> String {
     let name = fact_name(fact);
-    absent(picture, fact).unwrap_or_else(|| {
-        if is_current(picture) {
+    withheld_reason(snapshot, fact).unwrap_or_else(|| {
+        if is_current(snapshot) {
             format!("Asking the cluster for {name}…")
         } else {
             format!("The cluster does not answer, so klar cannot read {name}.")
@@ -237,27 +244,27 @@ pub fn missing(picture: &ClusterSnapshot, fact: Fact) -> String {
 }
 
 /// Why the list of topics is empty.
-pub fn no_topics(picture: &ClusterSnapshot) -> String {
-    match &picture.remote {
+pub fn no_topics(snapshot: &ClusterSnapshot) -> String {
+    match &snapshot.remote {
         None => "No topics yet: one is made when a client writes.".to_owned(),
-        Some(remote) if remote.listed.is_none() => missing(picture, Fact::Topics),
-        Some(_) => none_visible(picture, Fact::Topics),
+        Some(remote) if remote.listed.is_none() => missing_reason(snapshot, FactKind::Topics),
+        Some(_) => none_visible(snapshot, FactKind::Topics),
     }
 }
 
 /// Why a list of a remote cluster is empty. Brokers silently leave out what a user may not describe.
-pub fn none_visible(picture: &ClusterSnapshot, fact: Fact) -> String {
+pub fn none_visible(snapshot: &ClusterSnapshot, fact: FactKind) -> String {
     let none = || {
         format!(
             "The cluster has listed no {} that this user may see.",
             fact_name(fact)
         )
     };
-    absent(picture, fact).unwrap_or_else(none)
+    withheld_reason(snapshot, fact).unwrap_or_else(none)
 }
 
-/// Whether klar can notice events of this kind. On a remote cluster it only compares metadata and group states.
-pub fn notices(picture: &ClusterSnapshot, kind: EventGroup) -> bool {
-    use EventGroup::*;
-    picture.remote.is_none() || matches!(kind, Topics | Elections | InSync | Brokers | Groups)
+/// Whether klar can detect events of this kind. On a remote cluster it only compares metadata and group states.
+pub fn can_detect(snapshot: &ClusterSnapshot, kind: EventCategory) -> bool {
+    use EventCategory::*;
+    snapshot.remote.is_none() || matches!(kind, Topics | Elections | InSync | Brokers | Groups)
 }

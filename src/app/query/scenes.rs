@@ -1,61 +1,61 @@
-//! Typical uses of Kafka as scenes. Each fills the cluster, and can be removed with everything it created.
+//! Demo scenes that show typical uses of Kafka. Each populates the cluster and can be removed with everything it
+//! created.
 //!
-//! A scene is a start file like any other (`assets/scenes/`) that is part of the program.
+//! A scene is an ordinary start file (`assets/scenes/`) that is built into the program.
 
 use klar_inspect::{ClusterSnapshot, Command, StartFrom};
 
-use super::internal;
+use super::internal_topics;
 
-/// A start file that is part of the program.
+/// A built-in start file.
 #[derive(Debug)]
-pub struct StartScene {
+pub struct DemoScene {
     pub name: &'static str,
-    /// Who writes and who reads.
-    pub says: &'static str,
-    text: &'static str,
+    pub description: &'static str,
+    toml: &'static str,
 }
 
-pub static SCENES: [StartScene; 3] = [
-    StartScene {
+pub static SCENES: [DemoScene; 3] = [
+    DemoScene {
         name: "Connected cars",
-        says: "Forty cars report where they are. One group warns at once, one stores in batches.",
-        text: include_str!("../assets/scenes/connected-cars.toml"),
+        description: "Forty cars report where they are. One group warns at once, one stores in batches.",
+        toml: include_str!("../assets/scenes/connected-cars.toml"),
     },
-    StartScene {
+    DemoScene {
         name: "Clicks in a shop",
-        says: "Many visitors look, few buy: two topics, one of them much busier than the other.",
-        text: include_str!("../assets/scenes/shop-clicks.toml"),
+        description: "Many visitors look, few buy: two topics, one of them much busier than the other.",
+        toml: include_str!("../assets/scenes/shop-clicks.toml"),
     },
-    StartScene {
+    DemoScene {
         name: "Readings of servers",
-        says: "Two racks report their load. A dashboard and an alarm each read all of it.",
-        text: include_str!("../assets/scenes/server-readings.toml"),
+        description: "Two racks report their load. A dashboard and an alarm each read all of it.",
+        toml: include_str!("../assets/scenes/server-readings.toml"),
     },
 ];
 
-impl StartScene {
-    /// Makes what it describes.
-    pub fn fill(&self) -> Command {
+impl DemoScene {
+    /// The command that creates what the scene describes.
+    pub fn apply_command(&self) -> Command {
         let from = StartFrom::Text {
             name: self.name.to_owned(),
-            text: self.text.to_owned(),
+            text: self.toml.to_owned(),
         };
         Command::ApplyStart { from }
     }
 
-    /// Removes what it made, and nothing else.
-    pub fn remove(&self) -> Command {
+    /// The command that removes what the scene created, and nothing else.
+    pub fn remove_command(&self) -> Command {
         let name = self.name.to_owned();
         Command::RemoveMade { name }
     }
 
-    /// It made something that was not removed since.
-    pub fn is_there(&self, picture: &ClusterSnapshot) -> bool {
-        picture.made.iter().any(|made| made.name == self.name)
+    /// Whether the scene was applied and has not been removed since.
+    pub fn is_there(&self, snapshot: &ClusterSnapshot) -> bool {
+        snapshot.made.iter().any(|made| made.name == self.name)
     }
 }
 
-/// Nobody has put anything into the cluster: no client a topic, no start file anything.
-pub fn nothing_is_in(picture: &ClusterSnapshot) -> bool {
-    picture.made.is_empty() && internal::topics(picture, false).next().is_none()
+/// Whether the cluster has no user topic and nothing that a start file created.
+pub fn is_cluster_empty(snapshot: &ClusterSnapshot) -> bool {
+    snapshot.made.is_empty() && internal_topics::topics(snapshot, false).next().is_none()
 }

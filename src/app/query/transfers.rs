@@ -1,28 +1,31 @@
-//! Imports and exports in words: which of them have a line, each one's progress, and how it ended.
+//! Describes imports and exports: which of them get a status line, their progress and their outcome.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use klar_base::ids::Time;
-use klar_inspect::{TransferSnapshot, TransferState, TransferWay};
+use klar_inspect::{TransferDirection, TransferSnapshot, TransferState};
 
 use crate::format;
 
-/// Transfers that have a line at once.
-const SHOWN: usize = 3;
-/// Milliseconds a transfer must have run before the time it still takes can be estimated.
-const ESTIMATED_FROM_MS: u64 = 1_000;
+/// The maximum number of status lines.
+const MAX_STATUS_LINES: usize = 3;
+/// How long a transfer must have run before its remaining time is estimated.
+const MIN_ELAPSED_FOR_ESTIMATE_MS: u64 = 1_000;
 
-/// The transfers that have a line, and how many more would.
+/// The transfers that get a status line, and how many more did not fit.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Shown<'a> {
+pub struct VisibleTransfers<'a> {
     pub lines: Vec<&'a TransferSnapshot>,
     pub more: usize,
 }
 
-/// Those that run, those that failed, and the newest of the others, as far as nobody closed their lines. Oldest first.
-pub fn shown<'a>(transfers: &'a [TransferSnapshot], closed: &BTreeSet<u64>) -> Shown<'a> {
+/// The running and failed transfers and the newest of the others, unless they were dismissed. Oldest first.
+pub fn visible_transfers<'a>(
+    transfers: &'a [TransferSnapshot],
+    closed: &BTreeSet<u64>,
+) -> VisibleTransfers<'a> {
     let ended_well = |one: &TransferSnapshot| {
         let state = &one.state;
         matches!(state, TransferState::Complete | TransferState::Cancelled)
@@ -33,12 +36,12 @@ pub fn shown<'a>(transfers: &'a [TransferSnapshot], closed: &BTreeSet<u64>) -> S
         .iter()
         .filter(|one| !closed.contains(&one.id) && (!ended_well(one) || Some(one.id) == newest));
     let mut lines: Vec<_> = wanted.collect();
-    // What runs can be cancelled, so it is worth most.
+    // Running transfers have priority, because they can be cancelled.
     lines.sort_by_key(|one| (one.state != TransferState::Running, Reverse(one.id)));
-    let more = lines.len().saturating_sub(SHOWN);
-    lines.truncate(SHOWN);
+    let more = lines.len().saturating_sub(MAX_STATUS_LINES);
+    lines.truncate(MAX_STATUS_LINES);
     lines.sort_by_key(|one| one.id);
-    Shown { lines, more }
+    VisibleTransfers { lines, more }
 }
 
 /// The last part of the file's path.
@@ -52,41 +55,47 @@ pub fn file_name(transfer: &TransferSnapshot) -> &str {
 pub fn title(transfer: &TransferSnapshot) -> String {
     let (file, topic) = (file_name(transfer), &transfer.topic);
     match (transfer.way, &transfer.state) {
-        (TransferWay::Import, TransferState::Running) => format!("Importing {file}"),
-        (TransferWay::Import, TransferState::Complete) => format!("Imported {file}"),
-        (TransferWay::Import, TransferState::Cancelled) => format!("Import of {file} cancelled"),
-        (TransferWay::Import, TransferState::Failed(_)) => format!("Import of {file} failed"),
-        (TransferWay::Export, TransferState::Running) => format!("Exporting {topic}"),
-        (TransferWay::Export, TransferState::Complete) => format!("Exported {topic}"),
-        (TransferWay::Export, TransferState::Cancelled) => format!("Export of {topic} cancelled"),
-        (TransferWay::Export, TransferState::Failed(_)) => format!("Export of {topic} failed"),
+        (TransferDirection::Import, TransferState::Running) => format!("Importing {file}"),
+        (TransferDirection::Import, TransferState::Complete) => format!("Imported {file}"),
+        (TransferDirection::Import, TransferState::Cancelled) => {
+            format!("Import of {file} cancelled")
+        }
+        (TransferDirection::Import, TransferState::Failed(_)) => format!("Import of {file} failed"),
+        (TransferDirection::Export, TransferState::Running) => format!("Exporting {topic}"),
+        (TransferDirection::Export, TransferState::Complete) => format!("Exported {topic}"),
+        (TransferDirection::Export, TransferState::Cancelled) => {
+            format!("Export of {topic} cancelled")
+        }
+        (TransferDirection::Export, TransferState::Failed(_)) => {
+            format!("Export of {topic} failed")
+        }
     }
 }
 
-/// How far one that runs is, at length and shorter.
+/// A running transfer's progress in three lengths, longest first.
 pub fn progress(transfer: &TransferSnapshot, now: Time) -> [String; 3] {
-    let records = format::counted(transfer.records, "record");
-    let percent = format!("{} %", (share(transfer) * 100.0).floor());
-    let left = match left_ms(transfer, now) {
-        Some(ms) => format!("{percent} · ≈ {} left", rough(ms)),
+    let records = format::pluralize(transfer.records, "record");
+    let percent = format!("{} %", (fraction_done(transfer) * 100.0).floor());
+    let left = match remaining_ms(transfer, now) {
+        Some(ms) => format!("{percent} · ≈ {} left", rough_duration(ms)),
         None => percent.clone(),
     };
     [format!("{left} · {records}"), left, percent]
 }
 
 /// How much of it is done, 0 to 1.
-pub fn share(transfer: &TransferSnapshot) -> f32 {
+pub fn fraction_done(transfer: &TransferSnapshot) -> f32 {
     match transfer.of {
         0 => 0.0,
         of => (transfer.done as f64 / of as f64).min(1.0) as f32,
     }
 }
 
-/// Milliseconds it still takes if it goes on as it did so far.
-fn left_ms(transfer: &TransferSnapshot, now: Time) -> Option<u64> {
+/// The estimated remaining time at the rate so far.
+fn remaining_ms(transfer: &TransferSnapshot, now: Time) -> Option<u64> {
     let passed_ms = now.since_us(transfer.since) / 1_000;
     let left = transfer.of.saturating_sub(transfer.done);
-    if passed_ms < ESTIMATED_FROM_MS || transfer.done == 0 {
+    if passed_ms < MIN_ELAPSED_FOR_ESTIMATE_MS || transfer.done == 0 {
         return None;
     }
     let left_ms = u128::from(passed_ms) * u128::from(left) / u128::from(transfer.done);
@@ -94,7 +103,7 @@ fn left_ms(transfer: &TransferSnapshot, now: Time) -> Option<u64> {
 }
 
 /// A length of time in one unit, rounded up.
-fn rough(ms: u64) -> String {
+fn rough_duration(ms: u64) -> String {
     match ms.div_ceil(1_000) {
         seconds @ ..=90 => format!("{seconds} s"),
         seconds @ 91..=5_400 => format!("{} min", seconds.div_ceil(60)),
@@ -111,7 +120,7 @@ mod tests {
     fn transfer(id: u64, state: TransferState) -> TransferSnapshot {
         TransferSnapshot {
             id,
-            way: TransferWay::Import,
+            way: TransferDirection::Import,
             topic: "orders".into(),
             file: "/home/ada/orders.csv".into(),
             since: Time(0),
@@ -132,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn what_runs_or_failed_has_a_line_and_of_the_rest_the_newest() {
+    fn running_failed_and_the_newest_finished_transfers_are_visible() {
         use TransferState::{Cancelled, Complete, Running};
         let all = [Complete, failed(), Running, Cancelled, Complete, Running];
         let all: Vec<_> = (1..)
@@ -140,7 +149,7 @@ mod tests {
             .map(|(id, state)| transfer(id, state))
             .collect();
         let ids = |closed: &[u64]| {
-            let shown = shown(&all, &closed.iter().copied().collect());
+            let shown = visible_transfers(&all, &closed.iter().copied().collect());
             let ids: Vec<u64> = shown.lines.iter().map(|one| one.id).collect();
             (ids, shown.more)
         };

@@ -1,46 +1,45 @@
-//! Lines above the view for as long as something does not work: brokers that do not run, links that are cut or slow.
+//! Banners above the view for as long as something is wrong: brokers that are down, and links that are cut or slow.
 //!
-//! Each says what it means. A line about a fault has a button that repairs it.
+//! Each banner says what the problem means. A banner about a fault has a button that repairs it.
 
 use egui::{Color32, CornerRadius, Frame, Label, Margin, RichText, Role, Stroke, Ui, WidgetInfo};
 use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, PartitionSnapshot};
 
 use crate::actions::faults::perform;
-use crate::query::cleaning::percent;
-use crate::query::faults::{self, Offer, Verb};
-use crate::query::internal::Ailing;
-use crate::query::replicas::{self, is_up, state_word};
-use crate::query::{moves, pace};
-use crate::scene::Scene;
-use crate::state::lessons::ALL;
-use crate::state::{ClusterTab, Selection};
-use crate::theme::{self, Theme, radius, size, space};
+use crate::query::compaction::percent;
+use crate::query::faults::{self, ClusterOperation, OperationKind};
+use crate::query::internal_topics::ProblemsByTopicKind;
+use crate::query::replicas::{self, broker_state_label, is_up};
+use crate::query::{reassignment, time_control};
+use crate::state::lessons::ALL_LESSONS;
+use crate::state::{ClusterTab, SelectedItem};
+use crate::theme::{self, ColorTheme, radius, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Ways back that stand in one line; the cards have the others.
-const WAYS_BACK: usize = 3;
-/// Moves that a line names.
-const MOVES_TOLD: usize = 8;
+/// The most undo buttons in one banner; the broker cards offer the others.
+const MAX_UNDO_BUTTONS: usize = 3;
+const MAX_NAMED_REASSIGNMENTS: usize = 8;
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
-    if let Some(remote) = scene.remote() {
-        super::remote::banners(ui, scene, remote);
-        return moves_under_way(ui, scene);
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    if let Some(remote) = view.remote() {
+        super::remote::draw_banners(ui, view, remote);
+        return reassignments_banner(ui, view);
     }
-    hidden_lesson(ui, scene);
-    time(ui, scene);
-    // One broker alone says it in the top bar.
-    if scene.picture.brokers.len() > 1 {
-        brokers(ui, scene);
-        links(ui, scene);
-        moves_under_way(ui, scene);
+    hidden_lesson_banner(ui, view);
+    time_scale_banner(ui, view);
+    // With a single broker, the top bar already shows its state.
+    if view.snapshot.brokers.len() > 1 {
+        brokers_down_banner(ui, view);
+        link_faults_banner(ui, view);
+        reassignments_banner(ui, view);
     }
-    loading(ui, scene);
+    loading_banner(ui, view);
 }
 
-/// Coordinators that are still reading their partitions. Their clients wait, and their lists are incomplete.
-fn loading(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let loads = &scene.picture.loading;
+/// Shows coordinators that are still loading their partitions. Their clients wait, and their lists are incomplete.
+fn loading_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let loads = &view.snapshot.loading;
     let title = match &loads[..] {
         [] => return,
         [one] => format!(
@@ -52,58 +51,58 @@ fn loading(ui: &mut Ui, scene: &mut Scene<'_>) {
     let read: i64 = loads.iter().map(|load| load.read).sum();
     let all: i64 = loads.iter().map(|load| load.of).sum();
     let done = format!("{} read", percent(read as f64 / all.max(1) as f64));
-    let words =
+    let detail =
         format!("{done}: groups and transactions stored there wait, and may be missing from lists");
-    let color = Theme::of(ui).warning;
-    line(ui, scene, color, &title, &[words, done], &[], false);
+    let color = ColorTheme::of(ui).warning;
+    draw_banner(ui, view, color, &title, &[detail, done], &[], false);
     ui.add_space(space::S);
 }
 
-/// The way back to a lesson whose panel is hidden.
-fn hidden_lesson(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let hidden = scene.state.lessons.nth();
-    let Some(nth) = hidden.filter(|_| !scene.state.shows_lesson()) else {
+/// Offers to return to a lesson whose panel is hidden.
+fn hidden_lesson_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let hidden = view.state.lessons.visible_index();
+    let Some(nth) = hidden.filter(|_| !view.state.shows_lesson()) else {
         return;
     };
-    let name = &ALL[nth].name;
-    let color = Theme::of(ui).accent;
-    let words = "the experiment goes on where you left it".to_owned();
-    if line(
+    let name = &ALL_LESSONS[nth].name;
+    let color = ColorTheme::of(ui).accent;
+    let detail = "the experiment goes on where you left it".to_owned();
+    if draw_banner(
         ui,
-        scene,
+        view,
         color,
         name,
-        std::slice::from_ref(&words),
+        std::slice::from_ref(&detail),
         &[],
         true,
     ) {
-        scene.state.show_lesson();
+        view.state.show_lesson();
     }
     ui.add_space(space::S);
 }
 
-/// How time passes, when it does otherwise than outside.
-fn time(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let Some((title, told)) = pace::words(scene.picture) else {
+/// Shows that the cluster's time is slowed down or paused.
+fn time_scale_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let Some((title, variants)) = time_control::status_text(view.snapshot) else {
         return;
     };
-    let ways = pace::ways_back(&scene.picture.pace).into_iter();
-    let back: Vec<Offer> = ways
-        .map(|(name, command)| Offer {
-            verb: Verb::Time,
-            short: name.to_owned(),
-            name: name.to_owned(),
+    let undo_commands = time_control::real_time_commands(&view.snapshot.pace).into_iter();
+    let undo_actions: Vec<ClusterOperation> = undo_commands
+        .map(|(name, command)| ClusterOperation {
+            kind: OperationKind::Time,
+            short_label: name.to_owned(),
+            label: name.to_owned(),
             command,
         })
         .collect();
-    let color = Theme::of(ui).accent;
-    line(ui, scene, color, &title, &told, &back, false);
+    let color = ColorTheme::of(ui).accent;
+    draw_banner(ui, view, color, &title, &variants, &undo_actions, false);
     ui.add_space(space::S);
 }
 
-fn brokers(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let picture = scene.picture.clone();
-    let down: Vec<&BrokerSnapshot> = picture
+fn brokers_down_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let snapshot = view.snapshot.clone();
+    let down: Vec<&BrokerSnapshot> = snapshot
         .brokers
         .iter()
         .filter(|broker| !is_up(&broker.state) && broker.state != BrokerState::Starting)
@@ -111,133 +110,139 @@ fn brokers(ui: &mut Ui, scene: &mut Scene<'_>) {
     let Some(first) = down.first() else {
         return;
     };
-    let ills = scene.census().ailing;
-    let theme = Theme::of(ui);
-    let color = if ills.is_grave() {
+    let problems = view.partition_stats().problems;
+    let theme = ColorTheme::of(ui);
+    let color = if problems.is_severe() {
         theme.bad
     } else {
         theme.warning
     };
-    let words = sentence(scene, &picture, &down, &ills);
-    let mut back = faults::ways_back(&picture);
-    if let [only] = &mut back[..] {
-        // The line names the broker already.
-        only.name.clone_from(&only.short);
+    let detail = brokers_down_text(view, &snapshot, &down, &problems);
+    let mut undo_actions = faults::recovery_operations(&snapshot);
+    if let [only] = &mut undo_actions[..] {
+        // The banner's title already names the broker.
+        only.label.clone_from(&only.short_label);
     }
-    let shown = line(
+    let shown = draw_banner(
         ui,
-        scene,
+        view,
         color,
-        &title(&down),
-        std::slice::from_ref(&words),
-        &back,
+        &brokers_down_title(&down),
+        std::slice::from_ref(&detail),
+        &undo_actions,
         true,
     );
     if shown {
-        scene.state.select(Selection::Broker(first.id));
+        view.state.select(SelectedItem::Broker(first.id));
     }
     ui.add_space(space::S);
 }
 
-fn links(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let picture = scene.picture.clone();
-    let faults = faults::faulty_links(&picture);
-    let (Some(first), Some(link)) = (faults.first(), picture.links.first()) else {
+fn link_faults_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let snapshot = view.snapshot.clone();
+    let faults = faults::faulty_links(&snapshot);
+    let (Some(first), Some(link)) = (faults.first(), snapshot.links.first()) else {
         return;
     };
-    let theme = Theme::of(ui);
-    let color = if faults.iter().any(|fault| fault.grave) {
+    let theme = ColorTheme::of(ui);
+    let color = if faults.iter().any(|fault| fault.is_severe) {
         theme.bad
     } else {
         theme.warning
     };
     let title = match faults.len() {
-        1 => first.what.replacen('l', "L", 1),
+        1 => first.description.replacen('l', "L", 1),
         several => format!("{several} links have faults"),
     };
-    let what: Vec<&str> = faults.iter().map(|fault| fault.what.as_str()).collect();
-    let words = match faults.len() {
+    let what: Vec<&str> = faults
+        .iter()
+        .map(|fault| fault.description.as_str())
+        .collect();
+    let detail = match faults.len() {
         1 => "until it is healed".to_owned(),
         _ => what.join(" · "),
     };
-    let mut back = faults::on_cluster(&picture);
-    back.retain(|offer| offer.verb == Verb::Heal);
-    if line(
+    let mut undo_actions = faults::on_cluster(&snapshot);
+    undo_actions.retain(|offer| offer.kind == OperationKind::HealAllLinks);
+    if draw_banner(
         ui,
-        scene,
+        view,
         color,
         &title,
-        std::slice::from_ref(&words),
-        &back,
+        std::slice::from_ref(&detail),
+        &undo_actions,
         true,
     ) {
         let (a, b) = (link.from.min(link.to), link.from.max(link.to));
-        scene.state.select(Selection::Link(a, b));
+        view.state.select(SelectedItem::Link(a, b));
     }
     ui.add_space(space::S);
 }
 
-/// Replicas that are on their way: nothing is wrong with that, but it can be taken back.
-fn moves_under_way(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let topics = scene.census().topics_with(|tally| tally.moving > 0);
+/// Shows ongoing reassignments. They are not faults, but they can be cancelled.
+fn reassignments_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let topics = view.partition_stats().topics_with(|tally| tally.moving > 0);
     let moving: Vec<(&str, &PartitionSnapshot)> = topics
         .flat_map(|topic| topic.partitions.iter().map(|p| (topic.name.as_str(), p)))
-        .filter(|(_, partition)| moves::is_moving(partition))
-        .take(MOVES_TOLD)
+        .filter(|(_, partition)| reassignment::is_reassigning(partition))
+        .take(MAX_NAMED_REASSIGNMENTS)
         .collect();
     let Some((topic, partition)) = moving.first() else {
         return;
     };
-    let title = match scene.census().moving {
+    let title = match view.partition_stats().moving {
         1 => format!("{topic}-{} moves", partition.index),
         several => format!("{several} partitions move"),
     };
-    let cancels = moving.iter().take(WAYS_BACK);
-    let mut back: Vec<Offer> = cancels.filter_map(|(t, p)| moves::cancel(t, p)).collect();
-    let words = match &mut back[..] {
+    let cancels = moving.iter().take(MAX_UNDO_BUTTONS);
+    let mut undo_actions: Vec<ClusterOperation> = cancels
+        .filter_map(|(t, p)| reassignment::cancel(t, p))
+        .collect();
+    let detail = match &mut undo_actions[..] {
         [only] => {
-            only.name.clone_from(&only.short);
-            moves::sentence(partition)
+            only.label.clone_from(&only.short_label);
+            reassignment::description(partition)
         }
         _ => {
-            let each = moving.iter().take(MOVES_TOLD);
-            let each = each.map(|(t, p)| format!("{t}-{} {}", p.index, moves::sentence(p)));
+            let each = moving.iter().take(MAX_NAMED_REASSIGNMENTS);
+            let each =
+                each.map(|(t, p)| format!("{t}-{} {}", p.index, reassignment::description(p)));
             each.collect::<Vec<_>>().join(", ")
         }
     };
-    let color = Theme::of(ui).accent;
-    if line(
+    let color = ColorTheme::of(ui).accent;
+    if draw_banner(
         ui,
-        scene,
+        view,
         color,
         &title,
-        std::slice::from_ref(&words),
-        &back,
+        std::slice::from_ref(&detail),
+        &undo_actions,
         true,
     ) {
-        let first = Selection::Partition((*topic).to_owned(), partition.index);
-        scene.state.select(first);
-        if scene.is_remote() {
-            crate::actions::remote::show(scene, ClusterTab::Moves);
+        let first = SelectedItem::Partition((*topic).to_owned(), partition.index);
+        view.state.select(first);
+        if view.is_remote() {
+            crate::actions::remote::show_tab(view, ClusterTab::Moves);
         }
     }
     ui.add_space(space::S);
 }
 
-/// One line, told at length and shorter, with its ways back; true when what it is about is to be shown, if there is
-/// something to show.
-pub(super) fn line(
+/// Draws one banner with the longest of `variants` that fits, and its undo buttons. Returns true if it has a "show"
+/// link and that was clicked.
+pub(super) fn draw_banner(
     ui: &mut Ui,
-    scene: &mut Scene<'_>,
+    view: &mut ViewContext<'_>,
     color: Color32,
     title: &str,
-    told: &[String],
-    back: &[Offer],
-    shows: bool,
+    variants: &[String],
+    undo_actions: &[ClusterOperation],
+    has_show_link: bool,
 ) -> bool {
-    let theme = Theme::of(ui);
-    let back = if scene.abilities.break_things {
-        back
+    let theme = ColorTheme::of(ui);
+    let undo_actions = if view.abilities.break_things {
+        undo_actions
     } else {
         &[]
     };
@@ -247,18 +252,18 @@ pub(super) fn line(
         .corner_radius(CornerRadius::same(radius::CONTROL))
         .inner_margin(Margin::symmetric(space::M as i8, space::XS as i8));
     let buttons = |ui: &mut Ui| {
-        let show = shows.then(|| widgets::link(ui, "show"));
+        let show = has_show_link.then(|| widgets::link(ui, "show"));
         if let Some(show) = &show {
             let name = format!("Show {}", title.replacen('B', "b", 1));
             show.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
         }
-        let fit = ways_that_fit(ui, title, back);
-        for offer in back.iter().take(fit).rev() {
-            let button = widgets::button(ui, &offer.name);
-            let name = format!("Undo: {}", offer.name);
+        let fit = undo_buttons_that_fit(ui, title, undo_actions);
+        for offer in undo_actions.iter().take(fit).rev() {
+            let button = widgets::button(ui, &offer.label);
+            let name = format!("Undo: {}", offer.label);
             button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
             if button.clicked() {
-                perform(scene, offer);
+                perform(view, offer);
             }
         }
         let left_to_right = egui::Layout::left_to_right(egui::Align::Center);
@@ -266,13 +271,13 @@ pub(super) fn line(
             let heading = RichText::new(title).font(theme::heading());
             ui.add(Label::new(heading.color(color)));
             let room = ui.available_width() - space::S;
-            let line = widgets::fitting(ui, told, theme::body(), theme.text, room);
-            let words = told.first().map_or("", String::as_str);
-            let cut = line.elided || line.text() != words;
+            let line = widgets::first_that_fits(ui, variants, theme::body(), theme.text, room);
+            let detail = variants.first().map_or("", String::as_str);
+            let is_truncated = line.elided || line.text() != detail;
             let shown = ui.add(Label::new(line));
-            shown.widget_info(|| WidgetInfo::labeled(Role::Label, true, words));
-            if cut {
-                shown.on_hover_text(words);
+            shown.widget_info(|| WidgetInfo::labeled(Role::Label, true, detail));
+            if is_truncated {
+                shown.on_hover_text(detail);
             }
         });
         show.is_some_and(|show| show.clicked())
@@ -286,49 +291,52 @@ pub(super) fn line(
     drawn.inner
 }
 
-/// How many of the ways back have room beside a title; the first one always has.
-fn ways_that_fit(ui: &Ui, title: &str, back: &[Offer]) -> usize {
+/// How many undo buttons fit beside a title; always at least one.
+fn undo_buttons_that_fit(ui: &Ui, title: &str, undo_actions: &[ClusterOperation]) -> usize {
     let width = |text: &str, font| {
         let laid = ui
             .painter()
-            .layout_no_wrap(text.to_owned(), font, Theme::of(ui).text);
+            .layout_no_wrap(text.to_owned(), font, ColorTheme::of(ui).text);
         laid.size().x + ui.spacing().item_spacing.x
     };
     let mut room = ui.available_width() - width(title, theme::heading()) - space::L;
-    let fit = back.iter().take(WAYS_BACK).take_while(|offer| {
-        room -= width(&offer.name, theme::body()) + 2.0 * ui.spacing().button_padding.x;
-        room >= 0.0
-    });
+    let fit = undo_actions
+        .iter()
+        .take(MAX_UNDO_BUTTONS)
+        .take_while(|offer| {
+            room -= width(&offer.label, theme::body()) + 2.0 * ui.spacing().button_padding.x;
+            room >= 0.0
+        });
     fit.count().max(1)
 }
 
-/// `Broker 2 killed`, `Brokers 2 and 3 down`.
-fn title(down: &[&BrokerSnapshot]) -> String {
+/// A title such as `Broker 2 killed` or `Brokers 2 and 3 down`.
+fn brokers_down_title(down: &[&BrokerSnapshot]) -> String {
     match down {
-        [one] => format!("Broker {} {}", one.id, state_word(&one.state)),
+        [one] => format!("Broker {} {}", one.id, broker_state_label(&one.state)),
         _ => {
             let ids: Vec<_> = down.iter().map(|broker| broker.id).collect();
-            let names = replicas::brokers(&ids);
+            let names = replicas::brokers_text(&ids);
             format!("{} down", names.replacen('b', "B", 1))
         }
     }
 }
 
-fn sentence(
-    scene: &Scene<'_>,
-    picture: &ClusterSnapshot,
+fn brokers_down_text(
+    view: &ViewContext<'_>,
+    snapshot: &ClusterSnapshot,
     down: &[&BrokerSnapshot],
-    ills: &Ailing,
+    problems: &ProblemsByTopicKind,
 ) -> String {
     let mut parts = Vec::new();
     if let [one] = down {
-        if let Some(time) = replicas::ended_at(picture, one.id) {
-            parts.push(format::ago(scene.now, time));
+        if let Some(time) = replicas::down_since(snapshot, one.id) {
+            parts.push(format::ago(view.now, time));
         }
         if let BrokerState::Crashed { message } = &one.state {
             parts.push(message.clone());
         }
-        let read = picture.partitions();
+        let read = snapshot.partitions();
         let mut read = read.flat_map(|partition| &partition.replicas);
         if read.any(|replica| replica.broker == one.id && replica.from_files) {
             parts.push("its logs are read from its files".to_owned());
@@ -336,12 +344,12 @@ fn sentence(
             parts.push("its logs are as last reported".to_owned());
         }
     }
-    let words = ills.words();
-    let unnoticed = replicas::counted_in_sync(picture, down);
-    if !words.is_empty() {
-        parts.push(words.join(", "));
+    let detail = problems.labels();
+    let unnoticed = replicas::count_isrs_containing(snapshot, down);
+    if !detail.is_empty() {
+        parts.push(detail.join(", "));
     } else if unnoticed > 0 {
-        let partitions = format::counted(unnoticed as u64, "partition");
+        let partitions = format::pluralize(unnoticed as u64, "partition");
         parts.push(format!(
             "not noticed yet: {partitions} still counted in sync"
         ));

@@ -3,21 +3,21 @@
 use egui::{Align, Color32, Label, Layout, RichText, ScrollArea, Ui, vec2};
 use klar_inspect::{CopyProgress, CopyState, one_line};
 
-use super::transfers::{bar, close_button, frame};
+use super::transfers::{close_button, frame, progress_bar};
 use crate::actions::copying::{can_copy, is_unfinished, open};
-use crate::scene::Scene;
-use crate::state::{ClusterWish, CopyLine, CopyStart};
-use crate::theme::{self, Theme, size, space};
+use crate::state::{ClusterListRequest, CopyDialogMode, CopyStatusLine};
+use crate::theme::{self, ColorTheme, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// A longer outcome scrolls, points.
+/// The height, in points, beyond which the result text scrolls.
 const OUTCOME_HEIGHT: f32 = 72.0;
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let mut closed = None;
-    for (index, line) in scene.state.copies.lines.clone().iter().enumerate() {
+    for (index, line) in view.state.copies.lines.clone().iter().enumerate() {
         let state = line.copying.state();
-        let (verb, color) = verb(ui, &state);
+        let (verb, color) = title_prefix_and_color(ui, &state);
         let title = format!(
             "{verb} {} to {}",
             line.order.plan.subject(),
@@ -29,23 +29,23 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
                 if state.has_ended() && close_button(ui, &title).clicked() {
                     closed = Some(index);
                 }
-                button(ui, scene, index, line);
+                draw_action_button(ui, view, index, line);
                 ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
                     let heading = RichText::new(one_line(&title)).font(theme::heading());
                     ui.add(Label::new(heading.color(color)).truncate());
                 });
             });
-            ui.push_id(index, |ui| details(ui, line, &state));
+            ui.push_id(index, |ui| draw_details(ui, line, &state));
         });
         ui.add_space(space::S);
     }
     if let Some(index) = closed {
-        scene.state.copies.lines.remove(index);
+        view.state.copies.lines.remove(index);
     }
 }
 
-fn verb(ui: &Ui, state: &CopyState) -> (&'static str, Color32) {
-    let theme = Theme::of(ui);
+fn title_prefix_and_color(ui: &Ui, state: &CopyState) -> (&'static str, Color32) {
+    let theme = ColorTheme::of(ui);
     match state {
         CopyState::Checking(_) => ("Checking the copy of", theme.accent),
         CopyState::Complete(report) if report.warnings.is_empty() => ("Copied", theme.ok),
@@ -56,8 +56,13 @@ fn verb(ui: &Ui, state: &CopyState) -> (&'static str, Color32) {
     }
 }
 
-/// Cancel, Resume, or the way to the copied topics.
-fn button(ui: &mut Ui, scene: &mut Scene<'_>, index: usize, line: &CopyLine) {
+/// Draws Cancel, Resume, or a button that leads to the copied topics.
+fn draw_action_button(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    index: usize,
+    line: &CopyStatusLine,
+) {
     let target = &line.order.to.name;
     if line.is_running() {
         if widgets::button(ui, "Cancel")
@@ -67,32 +72,34 @@ fn button(ui: &mut Ui, scene: &mut Scene<'_>, index: usize, line: &CopyLine) {
             line.copying.cancel();
         }
     } else if is_unfinished(line) {
-        if can_copy(scene) && widgets::button(ui, "Resume").clicked() {
-            open(scene, CopyStart::Resume(index));
+        if can_copy(view) && widgets::button(ui, "Resume").clicked() {
+            open(view, CopyDialogMode::Resume(index));
         }
-    } else if !scene
+    } else if !view
         .state
         .clusters
         .iter()
         .any(|one| one.shown && one.name == *target)
     {
         if widgets::button(ui, "Show the cluster").clicked() {
-            scene.state.cluster_wish = Some(ClusterWish::Show(target.clone()));
+            view.state.cluster_request = Some(ClusterListRequest::Show(target.clone()));
         }
     } else if let [topic] = &line.order.plan.topics[..]
         && widgets::button(ui, "Open the topic").clicked()
     {
-        scene.state.opening = Some(topic.to.clone());
-        scene.ctx.request_repaint();
+        view.state.topic_to_open = Some(topic.to.clone());
+        view.ctx.request_repaint();
     }
 }
 
-fn details(ui: &mut Ui, line: &CopyLine, state: &CopyState) {
+fn draw_details(ui: &mut Ui, line: &CopyStatusLine, state: &CopyState) {
     let outcome = match state {
         CopyState::Planning { .. } | CopyState::Planned(_) => {
-            return progress(ui, CopyProgress::default());
+            return draw_progress(ui, CopyProgress::default());
         }
-        CopyState::Copying(so_far) | CopyState::Checking(so_far) => return progress(ui, *so_far),
+        CopyState::Copying(so_far) | CopyState::Checking(so_far) => {
+            return draw_progress(ui, *so_far);
+        }
         CopyState::Complete(report) => report.sentence(),
         CopyState::Cancelled if line.is_locked_out => {
             "To resume, both clusters must be open and the target unlocked.".to_owned()
@@ -109,9 +116,9 @@ fn details(ui: &mut Ui, line: &CopyLine, state: &CopyState) {
     ui.add_space(space::XS);
 }
 
-fn progress(ui: &mut Ui, progress: CopyProgress) {
+fn draw_progress(ui: &mut Ui, progress: CopyProgress) {
     ui.horizontal(|ui| {
-        bar(ui, progress.share(), "the copy");
+        progress_bar(ui, progress.fraction(), "the copy");
         ui.label(progress.to_string());
     });
 }

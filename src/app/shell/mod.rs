@@ -2,136 +2,142 @@
 
 mod banner;
 mod copies;
-mod dropping;
-mod followed;
+mod file_drop;
+mod followed_key;
+mod glossary_popup;
 mod nav;
 mod notices;
-mod pace;
-mod past;
 mod playhead;
 mod presenter;
 mod remote;
+mod replay_bar;
+mod time_controls;
 mod timeline;
 mod topbar;
 mod transfers;
-mod words;
 
-pub use dropping::dropping;
 use egui::{CentralPanel, Frame, Margin, Panel, Rect, Ui, Vec2, vec2};
-pub use notices::notices;
-pub use presenter::keys_and_clicks;
-pub use words::words;
+pub use file_drop::handle_file_drop;
+pub use glossary_popup::draw_glossary_popup;
+pub use notices::draw_notices;
+pub use presenter::draw_keys_and_clicks;
 
-use super::input::hands::Places;
-use super::input::steady;
-use super::scene::Scene;
+use super::input::click_guard;
+use super::input::shortcut_scope::ScopeRegions;
 use super::state::FormPanel;
-use super::theme::{Theme, size, space};
-use super::views::View;
+use super::theme::{ColorTheme, size, space};
+use super::view_context::ViewContext;
+use super::views::MainView;
 use super::{inspector, panels};
 use crate::query::reported;
 use crate::views::connection;
 
-/// Draws the whole window but for dialogs and notices.
-pub fn draw(ui: &mut Ui, views: &mut [Box<dyn View>], scene: &mut Scene<'_>) {
-    scene.sight_selection();
-    if presenter::draw(ui, views, scene) {
+/// Draws the whole window except for dialogs and notices.
+pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext<'_>) {
+    view.mark_selection_visible();
+    if presenter::draw(ui, views, view) {
         return;
     }
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let panel = |x: f32, y: f32| {
         Frame::new()
             .fill(theme.panel)
             .inner_margin(Margin::symmetric(x as i8, y as i8))
     };
-    let band = past::height(scene);
+    let band = replay_bar::height(view);
     Panel::top("top")
         .exact_size(size::TOP_BAR + band)
         .frame(panel(space::M, 0.0))
-        .show(ui, |ui| past::below(ui, scene, size::TOP_BAR, topbar::draw));
-    if scene.state.remembered.timeline_open {
+        .show(ui, |ui| {
+            replay_bar::draw_below(ui, view, size::TOP_BAR, topbar::draw)
+        });
+    if view.state.preferences.timeline_open {
         let drawn = Panel::bottom("timeline")
             .resizable(true)
-            .default_size(scene.state.remembered.timeline_height)
+            .default_size(view.state.preferences.timeline_height)
             .size_range(size::TIMELINE_RANGE)
             .frame(panel(space::M, space::S))
-            .show(ui, |ui| timeline::draw(ui, scene));
-        scene.state.remembered.timeline_height = drawn.response.rect.height().round();
+            .show(ui, |ui| timeline::draw(ui, view));
+        view.state.preferences.timeline_height = drawn.response.rect.height().round();
     }
     let drawn = Panel::left("nav")
-        .default_size(scene.state.remembered.nav_width)
+        .default_size(view.state.preferences.nav_width)
         .size_range(size::NAV_RANGE)
         .frame(panel(space::S, space::S))
-        .show(ui, |ui| nav::draw(ui, views, scene));
-    scene.state.remembered.nav_width = drawn.response.rect.width().round();
+        .show(ui, |ui| nav::draw(ui, views, view));
+    view.state.preferences.nav_width = drawn.response.rect.width().round();
     let listed = drawn.inner;
     let mut form = None;
-    if scene.state.remembered.inspector_open {
-        let has_form = scene.state.form_panel.is_some();
+    if view.state.preferences.inspector_open {
+        let has_form = view.state.form_panel.is_some();
         let drawn = Panel::right("inspector")
-            .default_size(scene.state.remembered.inspector_width)
+            .default_size(view.state.preferences.inspector_width)
             .size_range(size::INSPECTOR_RANGE)
             .frame(panel(space::L, space::M))
-            .show(ui, |ui| beside(ui, scene));
-        scene.state.remembered.inspector_width = drawn.response.rect.width().round();
+            .show(ui, |ui| draw_side_panel(ui, view));
+        view.state.preferences.inspector_width = drawn.response.rect.width().round();
         form = has_form.then_some(drawn.response.rect);
     }
     let room = vec2(space::L, space::M);
-    middle(ui, views, scene, room, form, |ui, scene| {
-        steady::height(ui, "banner", |ui| {
-            banner::draw(ui, scene);
-            transfers::draw(ui, scene);
-            copies::draw(ui, scene);
+    draw_central_area(ui, views, view, room, form, |ui, view| {
+        click_guard::with_stable_height(ui, "banner", |ui| {
+            banner::draw(ui, view);
+            transfers::draw(ui, view);
+            copies::draw(ui, view);
         });
     });
     // Last, so that the view's own rows take priority.
     listed
         .into_iter()
-        .for_each(|topic| scene.sight_topic(topic));
+        .for_each(|topic| view.mark_topic_visible(topic));
 }
 
-/// Draws the view that is shown, `above` it what concerns all views, and notes where the hands are.
-fn middle(
+/// Draws the current view with the shared banners `above` it, and tracks which area receives shortcuts.
+fn draw_central_area(
     ui: &mut Ui,
-    views: &mut [Box<dyn View>],
-    scene: &mut Scene<'_>,
+    views: &mut [Box<dyn MainView>],
+    context: &mut ViewContext<'_>,
     room: Vec2,
     form: Option<Rect>,
-    above: impl FnOnce(&mut Ui, &mut Scene<'_>),
+    above: impl FnOnce(&mut Ui, &mut ViewContext<'_>),
 ) {
     let frame = Frame::new()
-        .fill(Theme::of(ui).window)
+        .fill(ColorTheme::of(ui).window)
         .inner_margin(Margin::symmetric(room.x as i8, room.y as i8));
-    scene.state.has_inline_form = false;
+    context.state.has_inline_form = false;
     let drawn = CentralPanel::no_frame().frame(frame).show(ui, |ui| {
-        above(ui, scene);
-        if let Some(remote) = scene.remote().filter(|_| reported::is_blank(scene.picture)) {
-            return connection::draw(ui, scene, remote);
+        above(ui, context);
+        if let Some(remote) = context
+            .remote()
+            .filter(|_| reported::has_never_connected(context.snapshot))
+        {
+            return connection::draw(ui, context, remote);
         }
-        let shown = scene.state.view;
+        let shown = context.state.view;
         for view in views {
             if view.key() == shown {
-                view.draw(ui, scene)
+                view.draw(ui, context)
             } else {
-                view.hidden(scene)
+                view.on_hidden(context)
             }
         }
     });
     let view = drawn.response.rect;
-    // A panel that a click has opened in this frame is not drawn yet, and keeps the keyboard.
-    if form.is_some() || !scene.state.shows_form_panel() {
-        scene.state.hands = Places { view, form }.follow(scene.ctx, scene.state.hands);
+    // A panel that a click opened in this frame is not drawn yet, and keeps keyboard focus.
+    if form.is_some() || !context.state.shows_form_panel() {
+        context.state.shortcut_scope =
+            ScopeRegions { view, form }.next_scope(context.ctx, context.state.shortcut_scope);
     }
-    scene.state.forget_keys();
+    context.state.clear_key_requests();
 }
 
-/// Draws what stands beside the view: an open form, else the lesson, else the inspector.
-fn beside(ui: &mut Ui, scene: &mut Scene<'_>) {
-    match scene.state.form_panel {
-        Some(FormPanel::Produce) => panels::produce::draw(ui, scene),
-        Some(FormPanel::Consume) => panels::consume::draw(ui, scene),
-        Some(FormPanel::Reset) => panels::reset::draw(ui, scene),
-        None if scene.state.shows_lesson() => panels::lesson::draw(ui, scene),
-        None => inspector::draw(ui, scene),
+/// Draws the panel beside the view: an open form, else the lesson, else the inspector.
+fn draw_side_panel(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    match view.state.form_panel {
+        Some(FormPanel::Produce) => panels::produce::draw(ui, view),
+        Some(FormPanel::Consume) => panels::consume::draw(ui, view),
+        Some(FormPanel::Reset) => panels::reset::draw(ui, view),
+        None if view.state.shows_lesson() => panels::lesson::draw(ui, view),
+        None => inspector::draw(ui, view),
     }
 }

@@ -1,139 +1,142 @@
-//! The left navigation: the views with their live numbers, below them the topics.
+//! The left navigation: the views with their counts, and below them the brokers and the topics.
 
 use egui::{RichText, ScrollArea, Ui};
 use klar_inspect::BrokerState;
 
-use super::followed;
-use crate::input::dropping::takes_files;
+use super::followed_key;
+use crate::input::file_drop::register_drop_target;
 use crate::query::reported;
-use crate::scene::Scene;
-use crate::state::{ClusterWish, Selection, ViewKey};
-use crate::theme::{self, Theme, size, space};
-use crate::views::View;
+use crate::state::{ClusterListRequest, SelectedItem, ViewKey};
+use crate::theme::{self, ColorTheme, size, space};
+use crate::view_context::ViewContext;
+use crate::views::MainView;
 use crate::widgets;
 
-/// The brokers' part of what the views leave of the navigation, at most.
-const BROKERS_SHARE: f32 = 0.6;
+/// The largest share of the height below the views that the broker list takes.
+const MAX_BROKERS_SHARE: f32 = 0.6;
 
-///
-/// Returns the names of the topics in view.
-pub fn draw<'a>(ui: &mut Ui, views: &[Box<dyn View>], scene: &mut Scene<'a>) -> Vec<&'a str> {
-    followed::draw(ui, scene);
+/// Draws the navigation, and returns the names of the visible topics.
+pub fn draw<'a>(
+    ui: &mut Ui,
+    views: &[Box<dyn MainView>],
+    context: &mut ViewContext<'a>,
+) -> Vec<&'a str> {
+    followed_key::draw(ui, context);
     ui.spacing_mut().item_spacing.y = 2.0;
     for view in views {
-        let number = if reported::is_blank(scene.picture) {
+        let number = if reported::has_never_connected(context.snapshot) {
             String::new()
         } else {
-            view.live(scene)
+            view.nav_count(context)
         };
-        let row = widgets::Row {
-            name: view.name_in(scene),
+        let row = widgets::ListRow {
+            name: view.name_for_cluster(context),
             number: &number,
-            selected: scene.state.view == view.key(),
+            selected: context.state.view == view.key(),
             height: size::NAV_ROW,
             dimmed: false,
         };
         if widgets::row(ui, &row).clicked() {
-            go_to(scene, view.key());
+            go_to(context, view.key());
         }
     }
-    // With more clusters, their tabs have this link.
-    if scene.state.clusters.len() == 1 {
-        open_a_cluster(ui, scene);
+    // With several clusters open, the tab bar has this link.
+    if context.state.clusters.len() == 1 {
+        open_cluster_link(ui, context);
     }
-    if scene.picture.brokers.len() > 1 {
-        section(ui, "BROKERS");
-        // Many brokers leave the topics their part.
-        let most = ui.available_height() * BROKERS_SHARE;
+    if context.snapshot.brokers.len() > 1 {
+        section_heading(ui, "BROKERS");
+        // Limit the broker list, so that there is space left for the topics.
+        let most = ui.available_height() * MAX_BROKERS_SHARE;
         ScrollArea::vertical()
             .id_salt("brokers")
             .auto_shrink([false, true])
             .max_height(most)
             .min_scrolled_height(0.0)
-            .show(ui, |ui| brokers(ui, scene));
+            .show(ui, |ui| draw_brokers(ui, context));
     }
     let mut in_view = Vec::new();
-    if !reported::is_blank(scene.picture) {
-        section(ui, "TOPICS");
-        topics(ui, scene, &mut in_view);
+    if !reported::has_never_connected(context.snapshot) {
+        section_heading(ui, "TOPICS");
+        draw_topics(ui, context, &mut in_view);
     }
     in_view
 }
 
-fn open_a_cluster(ui: &mut Ui, scene: &mut Scene<'_>) {
+fn open_cluster_link(ui: &mut Ui, view: &mut ViewContext<'_>) {
     ui.horizontal(|ui| {
         ui.add_space(10.0);
         if widgets::link(ui, "Open a cluster…").clicked() {
-            scene.state.cluster_wish = Some(ClusterWish::List);
+            view.state.cluster_request = Some(ClusterListRequest::List);
         }
     });
 }
 
-fn section(ui: &mut Ui, name: &str) {
+fn section_heading(ui: &mut Ui, name: &str) {
     ui.add_space(space::M);
     ui.horizontal(|ui| {
         ui.add_space(10.0);
         ui.add(egui::Label::new(
             RichText::new(name)
                 .font(theme::small_heading())
-                .color(Theme::of(ui).muted),
+                .color(ColorTheme::of(ui).muted),
         ));
     });
     ui.add_space(space::XS);
 }
 
-/// Every broker with what it is: its state if it does not run, else what it does for the cluster.
-fn brokers(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let picture = scene.picture.clone();
-    for broker in &picture.brokers {
-        let runs = broker.state == BrokerState::Running;
+/// Draws every broker with its state if it is down, and otherwise with its role or port.
+fn draw_brokers(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let snapshot = view.snapshot.clone();
+    for broker in &snapshot.brokers {
+        let is_running = broker.state == BrokerState::Running;
         let fenced = broker.registration.is_some_and(|one| one.fenced);
-        let word = match runs {
-            false => reported::broker_word(&picture, broker).to_owned(),
-            true if reported::is_unreachable(&picture, broker) => "unreachable".to_owned(),
-            true if picture.controller == Some(broker.id) => "controller".to_owned(),
+        let word = match is_running {
+            false => reported::broker_status_label(&snapshot, broker).to_owned(),
+            true if reported::is_unreachable(&snapshot, broker) => "unreachable".to_owned(),
+            true if snapshot.controller == Some(broker.id) => "controller".to_owned(),
             true if fenced => "fenced".to_owned(),
             // Remote brokers usually share one port.
-            true if scene.is_remote() => String::new(),
+            true if view.is_remote() => String::new(),
             true => format!(":{}", broker.port),
         };
         let name = format!("Broker {}", broker.id);
-        let row = widgets::Row {
+        let row = widgets::ListRow {
             name: &name,
             number: &word,
-            selected: scene.state.selection == Selection::Broker(broker.id),
+            selected: view.state.selection == SelectedItem::Broker(broker.id),
             height: size::NAV_TOPIC_ROW,
-            dimmed: !runs,
+            dimmed: !is_running,
         };
         let response = widgets::row(ui, &row);
         if response.clicked() {
-            scene.state.select(Selection::Broker(broker.id));
+            view.state.select(SelectedItem::Broker(broker.id));
         }
-        // With one page open, the others are a click away.
-        let is_page = scene.state.view == ViewKey::Cluster && scene.state.open_broker.is_some();
+        // While a broker's page is open, a single click opens another broker's page.
+        let is_page = view.state.view == ViewKey::Cluster && view.state.open_broker.is_some();
         if response.double_clicked() || (response.clicked() && is_page) {
-            scene.state.open_broker(broker.id);
+            view.state.open_broker(broker.id);
         }
     }
 }
 
-/// A click on a view's name shows it from its beginning.
-fn go_to(scene: &mut Scene<'_>, key: ViewKey) {
-    if key == ViewKey::Topics && scene.state.view == ViewKey::Topics {
-        scene.state.open_topic = None;
+/// Switches to a view. A click on the current view's name closes its open page.
+fn go_to(view: &mut ViewContext<'_>, key: ViewKey) {
+    if key == ViewKey::Topics && view.state.view == ViewKey::Topics {
+        view.state.open_topic = None;
     }
-    if key == ViewKey::Groups && scene.state.view == ViewKey::Groups {
-        scene.state.open_group = None;
+    if key == ViewKey::Groups && view.state.view == ViewKey::Groups {
+        view.state.open_group = None;
     }
-    if key == ViewKey::Cluster && scene.state.view == ViewKey::Cluster {
-        scene.state.open_broker = None;
+    if key == ViewKey::Cluster && view.state.view == ViewKey::Cluster {
+        view.state.open_broker = None;
     }
-    scene.state.go_to(key);
+    view.state.go_to(key);
 }
 
-fn topics<'a>(ui: &mut Ui, scene: &mut Scene<'a>, in_view: &mut Vec<&'a str>) {
-    let census = scene.census();
-    let shown: Vec<_> = if scene.state.remembered.internal_topics {
+fn draw_topics<'a>(ui: &mut Ui, view: &mut ViewContext<'a>, in_view: &mut Vec<&'a str>) {
+    let census = view.partition_stats();
+    let shown: Vec<_> = if view.state.preferences.internal_topics {
         census.topics_with(|_| true).collect()
     } else {
         census.topics_with(|tally| !tally.internal).collect()
@@ -143,7 +146,7 @@ fn topics<'a>(ui: &mut Ui, scene: &mut Scene<'a>, in_view: &mut Vec<&'a str>) {
             ui.add_space(10.0);
             widgets::small(
                 ui,
-                if scene.is_remote() {
+                if view.is_remote() {
                     "none listed"
                 } else {
                     "none yet"
@@ -154,35 +157,35 @@ fn topics<'a>(ui: &mut Ui, scene: &mut Scene<'a>, in_view: &mut Vec<&'a str>) {
     }
     ScrollArea::vertical()
         .auto_shrink([false, false])
-        // However little is left: the followed key stands below.
+        // Shrink however little space is left, because the followed key's chip is below.
         .min_scrolled_height(0.0)
         .show_rows(ui, size::NAV_TOPIC_ROW, shown.len(), |ui, rows| {
             for topic in &shown[rows] {
                 in_view.push(&topic.name);
-                let number = scene.written(topic).unwrap_or_default();
-                let row = widgets::Row {
+                let number = view.write_rate_text(topic).unwrap_or_default();
+                let row = widgets::ListRow {
                     name: &topic.name,
                     number: &number,
-                    selected: is_current(scene, &topic.name),
+                    selected: is_current(view, &topic.name),
                     height: size::NAV_TOPIC_ROW,
-                    dimmed: scene.is_deleting(&topic.name),
+                    dimmed: view.is_deleting(&topic.name),
                 };
                 let response = widgets::row(ui, &row);
-                takes_files(ui, response.rect, &topic.name);
+                register_drop_target(ui, response.rect, &topic.name);
                 if response.clicked() {
-                    scene.state.open_topic(&topic.name);
+                    view.state.open_topic(&topic.name);
                 }
             }
         });
 }
 
-fn is_current(scene: &Scene<'_>, topic: &str) -> bool {
-    match scene.state.view {
-        ViewKey::Topics if scene.state.open_topic.is_some() => {
-            scene.state.open_topic.as_deref() == Some(topic)
+fn is_current(view: &ViewContext<'_>, topic: &str) -> bool {
+    match view.state.view {
+        ViewKey::Topics if view.state.open_topic.is_some() => {
+            view.state.open_topic.as_deref() == Some(topic)
         }
         _ => {
-            matches!(&scene.state.selection, selection if Selection::topic(selection) == Some(topic))
+            matches!(&view.state.selection, selection if SelectedItem::topic(selection) == Some(topic))
         }
     }
 }

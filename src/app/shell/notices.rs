@@ -1,63 +1,63 @@
-//! Notices in the lower right corner of the middle view, and an undo chip for each topic that is going
-//! away. They cover neither the inspector's buttons nor those below the log lanes.
+//! Notices in the lower right corner of the central area, and an undo chip for each topic that is about to be deleted.
+//! They cover neither the inspector's buttons nor those below the log lanes.
 
 use egui::{Align2, Area, Button, CornerRadius, Frame, Id, Margin, Order, RichText, Ui, vec2};
-use klar_inspect::{Command, Severity};
+use klar_inspect::{Command, EventSeverity};
 
-use super::presenter::TIMELINE;
-use crate::scene::Scene;
-use crate::state::notices::Notice;
-use crate::theme::{self, Theme, radius, size, space};
+use super::presenter::TIMELINE_HEIGHT;
+use crate::state::notices::CornerNotice;
+use crate::theme::{self, ColorTheme, radius, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Points a notice is wide where the middle view has room for it.
+/// A notice's width in points, if the central area is wide enough.
 const WIDTH: f32 = 380.0;
-/// The row of controls at the foot of a view.
-const FOOTER: f32 = size::CONTROL + 2.0 * space::S;
+/// The height of the row of controls at the bottom of a view.
+const FOOTER_HEIGHT: f32 = size::CONTROL + 2.0 * space::S;
 
-/// Draws them above the timeline.
-pub fn notices(ctx: &egui::Context, scene: &mut Scene<'_>) {
-    // What is undone is done now, not in the past that may be shown.
-    let now = scene.present.is_none();
-    let undo = now && (scene.state.undo.is_some() || !scene.picture.deleting.is_empty());
-    if scene.notices.shown().is_empty() && !undo {
+/// Draws the notices above the timeline.
+pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
+    // Undo acts on the present, so it is not offered while the past is shown.
+    let now = view.present.is_none();
+    let undo = now && (view.state.undo.is_some() || !view.snapshot.deleting.is_empty());
+    if view.notices.shown().is_empty() && !undo {
         return;
     }
-    let presents = scene.state.presenting.is_on;
-    // The audience is shown the keys that were pressed; only what went wrong is worth more room.
-    let is_bad = |notice: &Notice| notice.severity == Severity::Bad;
-    if presents && !scene.notices.shown().iter().any(is_bad) {
+    let is_presenting = view.state.presenter.is_on;
+    // Presenter mode already shows the pressed keys, so only errors are worth the space.
+    let is_bad = |notice: &CornerNotice| notice.severity == EventSeverity::Bad;
+    if is_presenting && !view.notices.shown().iter().any(is_bad) {
         return;
     }
-    let remembered = &scene.state.remembered;
-    let below = if presents {
-        TIMELINE
+    let remembered = &view.state.preferences;
+    let below = if is_presenting {
+        TIMELINE_HEIGHT
     } else if remembered.timeline_open {
         remembered.timeline_height
     } else {
         0.0
     };
     let right = match remembered.inspector_open {
-        true if presents && scene.state.shows_lesson() => size::INSPECTOR,
-        true if !presents => remembered.inspector_width,
+        true if is_presenting && view.state.shows_lesson() => size::INSPECTOR,
+        true if !is_presenting => remembered.inspector_width,
         _ => 0.0,
     };
     let middle = ctx.content_rect().width() - right - remembered.nav_width;
     let width = (middle - 2.0 * space::M).min(WIDTH);
-    let corner = vec2(-right - space::M, -below - FOOTER - space::M);
+    let corner = vec2(-right - space::M, -below - FOOTER_HEIGHT - space::M);
     Area::new(Id::unique("notices"))
         .order(Order::Foreground)
         .anchor(Align2::RIGHT_BOTTOM, corner)
         .show(ctx, |ui| {
             ui.set_width(width);
             if undo {
-                undo_chips(ui, scene, width);
+                undo_chips(ui, view, width);
             }
-            outcomes(ui, scene, width);
+            draw_notice_cards(ui, view, width);
         });
 }
 
-pub fn frame(theme: &Theme, edge: egui::Color32) -> Frame {
+pub fn frame(theme: &ColorTheme, edge: egui::Color32) -> Frame {
     Frame::new()
         .fill(theme.card)
         .stroke(egui::Stroke::new(size::LINE, edge))
@@ -65,28 +65,33 @@ pub fn frame(theme: &Theme, edge: egui::Color32) -> Frame {
         .inner_margin(Margin::symmetric(space::M as i8, space::S as i8))
 }
 
-fn undo_chips(ui: &mut Ui, scene: &mut Scene<'_>, width: f32) {
-    let picture = scene.picture.clone();
-    for (topic, goes) in &picture.deleting {
-        let left = goes.since_us(scene.now) / 1_000;
+fn undo_chips(ui: &mut Ui, view: &mut ViewContext<'_>, width: f32) {
+    let snapshot = view.snapshot.clone();
+    for (topic, deadline) in &snapshot.deleting {
+        let left = deadline.since_us(view.now) / 1_000;
         let text = format!("Topic {topic} goes in {}", format::duration_ms(left));
         let name = format!("Undo the deletion of {topic}");
         if undo_chip(ui, &text, &name, width) {
             let name = topic.clone();
-            scene.send(Command::UndoDelete { name });
+            view.send(Command::UndoDelete { name });
         }
     }
-    if let Some(undo) = scene.state.undo.clone()
-        && undo_chip(ui, &undo.what, &format!("Undo: {}", undo.what), width)
+    if let Some(undo) = view.state.undo.clone()
+        && undo_chip(
+            ui,
+            &undo.description,
+            &format!("Undo: {}", undo.description),
+            width,
+        )
     {
-        scene.state.undo = None;
-        scene.send(undo.command);
+        view.state.undo = None;
+        view.send(undo.command);
     }
 }
 
-/// What was done, and a button that takes it back; true when that was clicked.
+/// Draws what was done, with an Undo button. Returns true if that was clicked.
 fn undo_chip(ui: &mut Ui, text: &str, name: &str, width: f32) -> bool {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let chip = frame(theme, theme.warning).show(ui, |ui| {
         ui.set_width(width - 2.0 * space::M);
         ui.horizontal(|ui| {
@@ -105,10 +110,10 @@ fn undo_chip(ui: &mut Ui, text: &str, name: &str, width: f32) -> bool {
     chip.inner
 }
 
-fn outcomes(ui: &mut Ui, scene: &mut Scene<'_>, width: f32) {
+fn draw_notice_cards(ui: &mut Ui, view: &mut ViewContext<'_>, width: f32) {
     let mut closed = None;
-    for (index, notice) in scene.notices.shown().iter().enumerate() {
-        let theme = Theme::of(ui);
+    for (index, notice) in view.notices.shown().iter().enumerate() {
+        let theme = ColorTheme::of(ui);
         let edge = theme.severity(notice.severity);
         frame(theme, edge).show(ui, |ui| {
             ui.set_width(width - 2.0 * space::M);
@@ -118,14 +123,14 @@ fn outcomes(ui: &mut Ui, scene: &mut Scene<'_>, width: f32) {
                     ui.set_width(width - 2.0 * space::M - 34.0);
                     ui.add(
                         egui::Label::new(
-                            RichText::new(scene.with_data_dir(&notice.title))
+                            RichText::new(view.with_data_dir(&notice.title))
                                 .font(theme::heading())
                                 .color(theme.text),
                         )
                         .wrap(),
                     );
                     if !notice.text.is_empty() {
-                        widgets::paragraph(ui, &scene.with_data_dir(&notice.text));
+                        widgets::paragraph(ui, &view.with_data_dir(&notice.text));
                     }
                 });
                 let close = ui.add(
@@ -143,6 +148,6 @@ fn outcomes(ui: &mut Ui, scene: &mut Scene<'_>, width: f32) {
         });
     }
     if let Some(index) = closed {
-        scene.notices.close(index);
+        view.notices.close(index);
     }
 }

@@ -2,50 +2,61 @@
 
 use egui::{Align2, CursorIcon, Painter, Rect, Response, Stroke, pos2, vec2};
 
-use super::timeline::Axis;
-use crate::actions::past::look_at;
+use super::timeline::TimelineAxis;
+use crate::actions::replay::seek_to;
 use crate::format;
-use crate::scene::Scene;
-use crate::theme::{self, Theme, radius, size, space};
+use crate::theme::{self, ColorTheme, radius, size, space};
+use crate::view_context::ViewContext;
 use crate::widgets;
 
-/// Height of the stripe that says of which time pictures are kept.
-const STRIPE: f32 = 3.0;
+/// The height of the stripe that marks the time for which snapshots are kept.
+const STRIPE_HEIGHT: f32 = 3.0;
 
-/// Follows a hand that drags along the timeline, or clicks where no event is while the past is shown.
-pub fn follow(scene: &mut Scene<'_>, axis: &Axis, response: &Response, on_event: bool) {
-    let clicked = response.clicked() && !on_event && scene.state.looking.is_some();
-    if scene.kept.is_empty() || !(response.dragged() || clicked) {
+/// Moves the playhead when the user drags along the timeline, or clicks between events while the past is shown.
+pub fn handle_scrubbing(
+    view: &mut ViewContext<'_>,
+    axis: &TimelineAxis,
+    response: &Response,
+    on_event: bool,
+) {
+    let clicked = response.clicked() && !on_event && view.state.playback.is_some();
+    if view.recording.is_empty() || !(response.dragged() || clicked) {
         return;
     }
     if let Some(pointer) = response.interact_pointer_pos() {
-        look_at(scene, axis.time(pointer.x));
+        seek_to(view, axis.time_at(pointer.x));
     }
 }
 
-/// Draws what is kept while somebody may want it, and where the shown moment is.
-pub fn draw(painter: &Painter, theme: &Theme, scene: &Scene<'_>, axis: &Axis, pointed: bool) {
-    if !pointed && scene.state.looking.is_none() {
+/// Draws the recorded range while the timeline is hovered or the past is shown, and the playhead.
+pub fn draw(
+    painter: &Painter,
+    theme: &ColorTheme,
+    view: &ViewContext<'_>,
+    axis: &TimelineAxis,
+    is_hovered: bool,
+) {
+    if !is_hovered && view.state.playback.is_none() {
         return;
     }
-    let top = axis.base - STRIPE / 2.0;
-    for (from, to) in scene.kept.stretches() {
+    let top = axis.baseline - STRIPE_HEIGHT / 2.0;
+    for (from, to) in view.recording.covered_ranges() {
         let (from, to) = (axis.x(from).max(axis.rect.left()), axis.x(to));
         if to > from {
-            let stripe = Rect::from_min_max(pos2(from, top), pos2(to, top + STRIPE));
+            let stripe = Rect::from_min_max(pos2(from, top), pos2(to, top + STRIPE_HEIGHT));
             painter.rect_filled(stripe, 0.0, theme.past);
         }
     }
-    let Some(looking) = scene.state.looking else {
+    let Some(looking) = view.state.playback else {
         return;
     };
     let x = axis.x(looking.at).max(axis.rect.left()).round();
     let line = Stroke::new(size::LINE_STRONG, theme.past);
-    painter.vline(x, axis.rect.top()..=axis.base, line);
+    painter.vline(x, axis.rect.top()..=axis.baseline, line);
     let text = format::time_of_day(looking.at.as_ms());
     let text = painter.layout_no_wrap(text, theme::mono_small(), theme.on_past);
     let room = text.size() + vec2(2.0 * space::XS, 2.0);
-    // At the edges it stays in sight as a whole.
+    // Keep the whole label visible at the edges.
     let left = (x - room.x / 2.0).clamp(
         axis.rect.left(),
         (axis.rect.right() - room.x).max(axis.rect.left()),
@@ -56,14 +67,14 @@ pub fn draw(painter: &Painter, theme: &Theme, scene: &Scene<'_>, axis: &Axis, po
     painter.galley(at.min, text, theme.on_past);
 }
 
-/// Says over an empty place which moment it is, and that it can be looked at.
-pub fn hint(scene: &Scene<'_>, axis: &Axis, response: Response) {
+/// Between events, shows a tooltip with the time under the pointer and a hint that it can be replayed.
+pub fn show_hover_hint(view: &ViewContext<'_>, axis: &TimelineAxis, response: Response) {
     let pointer = response.hover_pos().filter(|_| !response.dragged());
-    let time = pointer.map(|pointer| axis.time(pointer.x));
-    let Some(time) = time.filter(|time| scene.kept.nth_at(*time).is_some()) else {
+    let time = pointer.map(|pointer| axis.time_at(pointer.x));
+    let Some(time) = time.filter(|time| view.recording.index_at(*time).is_some()) else {
         return;
     };
-    if time >= scene.newest().now {
+    if time >= view.newest().now {
         return;
     }
     response

@@ -1,9 +1,9 @@
-//! Presenter mode: the view, large enough for the last row, between a line that says how healthy the cluster is and the
-//! timeline. An experiment's text appears beside it. Keys and clicks are shown to the audience.
+//! Presenter mode: the view, large enough for the back of a room, between a status line with the cluster's health and
+//! the timeline. A lesson's text appears beside it. Key presses and clicks are shown to the audience.
 //!
-//! The whole window is enlarged until it is [`HEIGHT`] points high. Its smallest letters then are a seventieth of the
-//! screen's height, as `tests/window/presenter.rs` checks: eight minutes of arc from six screen heights away, where the
-//! last row of a room sits.
+//! The whole window is zoomed until it is [`ZOOMED_HEIGHT`] points high. Its smallest letters then are a seventieth of
+//! the screen's height, as `tests/window/presenter.rs` checks: eight minutes of arc from six screen heights away, where
+//! the last row of a room sits.
 
 use std::time::Duration;
 
@@ -12,45 +12,52 @@ use egui::{
     Panel, RichText, Sense, Stroke, Ui, ViewportCommand, vec2,
 };
 
-use super::{beside, middle, past, timeline, topbar};
-use crate::query::pace;
-use crate::scene::Scene;
-use crate::theme::{self, Theme, radius, size, space};
-use crate::views::View;
+use super::{draw_central_area, draw_side_panel, replay_bar, timeline, topbar};
+use crate::query::time_control;
+use crate::theme::{self, ColorTheme, radius, size, space};
+use crate::view_context::ViewContext;
+use crate::views::MainView;
 use crate::widgets;
 
 /// Height of the enlarged window, points.
-const HEIGHT: f32 = 560.0;
-/// Heights of the line above and of the timeline, points.
-const LINE: f32 = 34.0;
-pub const TIMELINE: f32 = 92.0;
-/// Radius of a click's ring when it appears and when it goes, points.
-const RING: [f32; 2] = [8.0, 24.0];
+const ZOOMED_HEIGHT: f32 = 560.0;
+const STATUS_LINE_HEIGHT: f32 = 34.0;
+pub const TIMELINE_HEIGHT: f32 = 92.0;
+/// The radius of a click's ring when it appears and when it fades, in points.
+const CLICK_RING_RADII: [f32; 2] = [8.0, 24.0];
 
-/// How the window was before.
+/// The window's state before presenter mode, to be restored afterwards.
 #[derive(Debug, Clone, Copy)]
-struct Before {
+struct SavedWindowState {
     zoom: f32,
-    is_full: bool,
+    is_fullscreen: bool,
 }
 
-/// Enlarges the window while somebody presents, and has it as it was afterwards.
-fn follow(ctx: &Context, is_on: bool) {
+/// Zooms the window to full screen in presenter mode, and restores it afterwards.
+fn sync_window_state(ctx: &Context, is_on: bool) {
     let id = Id::unique("before presenting");
-    let before = ctx.data(|kept| kept.get_temp::<Before>(id));
+    let before = ctx.data(|kept| kept.get_temp::<SavedWindowState>(id));
     match (is_on, before) {
         (false, None) => {}
         (true, Some(_)) => enlarge(ctx),
         (true, None) => {
-            let is_full = ctx.input(|input| input.viewport().fullscreen) == Some(true);
+            let is_fullscreen = ctx.input(|input| input.viewport().fullscreen) == Some(true);
             let zoom = ctx.zoom_factor();
-            ctx.data_mut(|kept| kept.insert_temp(id, Before { zoom, is_full }));
+            ctx.data_mut(|kept| {
+                kept.insert_temp(
+                    id,
+                    SavedWindowState {
+                        zoom,
+                        is_fullscreen,
+                    },
+                )
+            });
             ctx.send_viewport_cmd(ViewportCommand::Fullscreen(true));
             enlarge(ctx);
         }
         (false, Some(before)) => {
-            ctx.data_mut(|kept| kept.remove::<Before>(id));
-            ctx.send_viewport_cmd(ViewportCommand::Fullscreen(before.is_full));
+            ctx.data_mut(|kept| kept.remove::<SavedWindowState>(id));
+            ctx.send_viewport_cmd(ViewportCommand::Fullscreen(before.is_fullscreen));
             ctx.set_zoom_factor(before.zoom);
         }
     }
@@ -58,58 +65,60 @@ fn follow(ctx: &Context, is_on: bool) {
 
 fn enlarge(ctx: &Context) {
     let height = ctx.content_rect().height() * ctx.zoom_factor();
-    let zoom = (height / HEIGHT).max(1.0);
+    let zoom = (height / ZOOMED_HEIGHT).max(1.0);
     if (zoom - ctx.zoom_factor()).abs() > 0.01 {
         ctx.set_zoom_factor(zoom);
     }
 }
 
-/// Draws the whole window but for dialogs and notices; false while nobody presents.
-pub fn draw(ui: &mut Ui, views: &mut [Box<dyn View>], scene: &mut Scene<'_>) -> bool {
-    let is_on = scene.state.presenting.is_on;
-    follow(ui.ctx(), is_on);
+/// Draws the whole window except for dialogs and notices. Returns false if presenter mode is off.
+pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext<'_>) -> bool {
+    let is_on = view.state.presenter.is_on;
+    sync_window_state(ui.ctx(), is_on);
     if !is_on {
         return false;
     }
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let panel = |x: f32, y: f32| {
         let margin = Margin::symmetric(x as i8, y as i8);
         Frame::new().fill(theme.panel).inner_margin(margin)
     };
-    let band = past::height(scene);
+    let band = replay_bar::height(view);
     Panel::top("presenter line")
-        .exact_size(LINE + band)
+        .exact_size(STATUS_LINE_HEIGHT + band)
         .frame(panel(space::M, 0.0))
         .show(ui, |ui| {
-            past::below(ui, scene, LINE, |ui, scene| line(ui, scene))
+            replay_bar::draw_below(ui, view, STATUS_LINE_HEIGHT, |ui, view| {
+                draw_status_line(ui, view)
+            })
         });
     Panel::bottom("presenter timeline")
-        .exact_size(TIMELINE)
+        .exact_size(TIMELINE_HEIGHT)
         .frame(panel(space::M, space::XS))
-        .show(ui, |ui| timeline::strip(ui, scene));
-    let (has_form, mut form) = (scene.state.form_panel.is_some(), None);
-    if has_form || scene.state.shows_lesson() {
+        .show(ui, |ui| timeline::draw_strip(ui, view));
+    let (has_form, mut form) = (view.state.form_panel.is_some(), None);
+    if has_form || view.state.shows_lesson() {
         let drawn = Panel::right("presenter lesson")
             .exact_size(size::INSPECTOR)
             .resizable(false)
             .frame(panel(space::M, space::S))
-            .show(ui, |ui| beside(ui, scene));
+            .show(ui, |ui| draw_side_panel(ui, view));
         form = has_form.then_some(drawn.response.rect);
     }
     let room = vec2(space::M, space::S);
-    middle(ui, views, scene, room, form, |_, _| {});
+    draw_central_area(ui, views, view, room, form, |_, _| {});
     true
 }
 
-/// How the cluster is, and how fast its time passes.
-fn line(ui: &mut Ui, scene: &Scene<'_>) {
-    let theme = Theme::of(ui);
-    let (color, words, _) = topbar::health(scene, theme);
-    let pace = &scene.picture.pace;
+/// Draws the cluster's health and the speed of its time.
+fn draw_status_line(ui: &mut Ui, view: &ViewContext<'_>) {
+    let theme = ColorTheme::of(ui);
+    let (color, words, _) = topbar::health(view, theme);
+    let pace = &view.snapshot.pace;
     let speed = if pace.paused {
         "time stands still".to_owned()
     } else {
-        format!("speed {}", pace::speed(pace.slowdown))
+        format!("speed {}", time_control::speed_label(pace.slowdown))
     };
     let ink = if pace.is_real() {
         theme.muted
@@ -132,10 +141,10 @@ fn line(ui: &mut Ui, scene: &Scene<'_>) {
     });
 }
 
-/// Shows the audience the keys that were pressed, in the lower left corner, and a ring at each click. That corner has the
-/// oldest of the timeline, which is missed least.
-pub fn keys_and_clicks(ctx: &Context, scene: &mut Scene<'_>) {
-    let presenting = &mut scene.state.presenting;
+/// Shows the audience the pressed keys in the lower left corner, and a ring at each click. That corner covers only the
+/// oldest part of the timeline.
+pub fn draw_keys_and_clicks(ctx: &Context, view: &mut ViewContext<'_>) {
+    let presenting = &mut view.state.presenter;
     if !presenting.is_on {
         return;
     }
@@ -145,27 +154,27 @@ pub fn keys_and_clicks(ctx: &Context, scene: &mut Scene<'_>) {
         (input.time, clicked.flatten())
     });
     if let Some(at) = clicked {
-        presenting.click(at, now);
+        presenting.show_click(at, now);
     }
-    presenting.forget(now);
-    let theme = Theme::for_mode(scene.dark);
+    presenting.expire(now);
+    let theme = ColorTheme::for_mode(view.is_dark);
     let layer = LayerId::new(Order::Tooltip, Id::unique("clicks"));
-    let mut moves = false;
+    let mut is_animating = false;
     for (at, part) in presenting.clicked(now) {
-        let radius = if scene.state.remembered.reduce_motion {
-            RING[1]
+        let radius = if view.state.preferences.reduce_motion {
+            CLICK_RING_RADII[1]
         } else {
-            RING[0] + (RING[1] - RING[0]) * part
+            CLICK_RING_RADII[0] + (CLICK_RING_RADII[1] - CLICK_RING_RADII[0]) * part
         };
         let ink = theme.accent.gamma_multiply(1.0 - part * 0.7);
         let stroke = Stroke::new(size::LINE_STRONG + 1.0, ink);
         ctx.layer_painter(layer).circle_stroke(at, radius, stroke);
-        moves = true;
+        is_animating = true;
     }
-    if moves {
+    if is_animating {
         ctx.request_repaint();
     }
-    let Some(seconds) = presenting.changes_in(now) else {
+    let Some(seconds) = presenting.next_expiry_in(now) else {
         return;
     };
     ctx.request_repaint_after(Duration::from_secs_f64(seconds));
@@ -176,14 +185,14 @@ pub fn keys_and_clicks(ctx: &Context, scene: &mut Scene<'_>) {
         .show(ctx, |ui| {
             ui.spacing_mut().item_spacing.y = space::XS;
             for key in presenting.pressed() {
-                pressed(ui, &key.keys, &key.does);
+                draw_pressed_key(ui, &key.keys, &key.description);
             }
         });
 }
 
-/// `K  kill broker 2`.
-fn pressed(ui: &mut Ui, keys: &str, does: &str) {
-    let theme = Theme::of(ui);
+/// Draws a key and its action, such as `K  kill broker 2`.
+fn draw_pressed_key(ui: &mut Ui, keys: &str, does: &str) {
+    let theme = ColorTheme::of(ui);
     let card = Frame::new()
         .fill(theme.card)
         .stroke(theme.hairline())

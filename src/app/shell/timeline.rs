@@ -1,8 +1,8 @@
-//! The bottom timeline: one tick per event, the throughput curve behind it.
+//! The timeline at the bottom of the window: one tick per event, with the throughput curve behind it.
 //!
-//! Hovering names an event, a click selects what it concerns, and dragging shows the past, where a click on an event leads
-//! to its moment, too. It always reaches up to now, whatever moment the views show. The curve comes from the window's own
-//! history, so any source has one. Its text alternative is the Timeline view's list.
+//! Hovering names an event, a click selects what it concerns, and dragging shows the past; there, a click on an event
+//! also jumps to its time. The timeline always extends to the present, whatever moment the views show. The curve comes
+//! from the window's own history, so every source has one. The Timeline view's list is its accessible form.
 
 use std::sync::Arc;
 
@@ -11,20 +11,20 @@ use egui::{
     WidgetInfo, pos2,
 };
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::{ClusterSnapshot, Event, EventKind};
+use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind};
 
 use super::playhead;
-use crate::actions::past::look_at_event;
-use crate::history::{History, Point};
-use crate::query::internal;
-use crate::query::replicas::brokers;
+use crate::actions::replay::seek_to_event;
+use crate::history::{MetricsHistory, ThroughputPoint};
+use crate::query::internal_topics;
+use crate::query::replicas::brokers_text;
 use crate::query::reported;
-use crate::scene::Scene;
-use crate::state::Selection;
-use crate::theme::{self, Theme, size, space};
+use crate::state::SelectedItem;
+use crate::theme::{self, ColorTheme, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Seconds the timeline can show, and how the choice is named.
+/// The selectable time spans in seconds, with their labels.
 const SPANS: [(u32, &str); 4] = [
     (60, "1 min"),
     (300, "5 min"),
@@ -32,40 +32,39 @@ const SPANS: [(u32, &str); 4] = [
     (3_600, "1 h"),
 ];
 /// Share of the width left of "now".
-const NOW_AT: f32 = 0.93;
-/// Points around a tick that belong to it.
-const REACH: f32 = 6.0;
-/// Points below the line of events: a row of labels and a row of times.
-const BELOW: f32 = 36.0;
-/// Labels drawn beside ticks at most.
-const LABELS: usize = 8;
+const NOW_POSITION: f32 = 0.93;
+/// How far from a tick, in points, the pointer still hits it.
+const HIT_RADIUS: f32 = 6.0;
+/// The height below the baseline, for a row of labels and a row of times.
+const LABEL_AREA_HEIGHT: f32 = 36.0;
+const MAX_LABELS: usize = 8;
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
-    header(ui, scene);
-    strip(ui, scene);
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    draw_header(ui, view);
+    draw_strip(ui, view);
 }
 
-/// The ticks and the curve, without what can be chosen of them.
-pub fn strip(ui: &mut Ui, scene: &mut Scene<'_>) {
+/// Draws the ticks and the curve, without the header.
+pub fn draw_strip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let sense = Sense::click_and_drag();
     let (rect, response) = ui.allocate_exact_size(ui.available_size(), sense);
-    let newest = scene.newest();
-    let axis = Axis::new(rect, newest.now, scene.state.remembered.timeline_span_s);
-    let theme = Theme::of(ui);
+    let newest = view.newest();
+    let axis = TimelineAxis::new(rect, newest.now, view.state.preferences.timeline_span_s);
+    let theme = ColorTheme::of(ui);
     let painter = ui.painter_at(rect);
-    axis.draw_grid(&painter, theme, if newest.runs { "now" } else { "end" });
-    curve(&painter, theme, &axis, newest.history);
-    let internal = scene.state.remembered.internal_topics;
-    let ticks = ticks(&axis, newest.picture, internal);
+    axis.draw_grid(&painter, theme, if newest.is_live { "now" } else { "end" });
+    draw_throughput(&painter, theme, &axis, newest.history);
+    let internal = view.state.preferences.internal_topics;
+    let ticks = visible_ticks(&axis, newest.snapshot, internal);
     draw_ticks(ui, &painter, theme, &axis, &ticks);
-    playhead::draw(&painter, theme, scene, &axis, response.contains_pointer());
-    let events = newest.picture.events.len();
-    let per_s = format::rate(scene.rates().records_in);
+    playhead::draw(&painter, theme, view, &axis, response.contains_pointer());
+    let events = newest.snapshot.events.len();
+    let per_s = format::rate(view.rates().records_in);
     response.widget_info(|| {
         WidgetInfo::labeled(
             Role::Image,
             true,
-            if scene.is_remote() {
+            if view.is_remote() {
                 format!("Timeline: {events} events")
             } else {
                 format!("Timeline: {events} events, {per_s} records written")
@@ -73,45 +72,47 @@ pub fn strip(ui: &mut Ui, scene: &mut Scene<'_>) {
         )
     });
     let pointer = response.hover_pos();
-    let pointed = pointer.and_then(|pointer| nearest(&ticks, pointer));
-    playhead::follow(scene, &axis, &response, pointed.is_some());
+    let hovered = pointer.and_then(|pointer| nearest_tick(&ticks, pointer));
+    playhead::handle_scrubbing(view, &axis, &response, hovered.is_some());
     if pointer.is_none() {
         return;
     }
     if response.contains_pointer() {
-        zoom(ui, scene);
+        handle_zoom(ui, view);
     }
-    if let Some((x, event)) = pointed {
+    if let Some((x, event)) = hovered {
         painter.circle_stroke(
-            pos2(x, axis.base),
+            pos2(x, axis.baseline),
             size::DOT + 3.0,
             Stroke::new(size::LINE, theme.text),
         );
         if response.clicked() {
-            scene
-                .state
-                .select(Selection::of_event(newest.picture, &event));
-            if scene.state.looking.is_some() {
-                look_at_event(scene, &event);
+            view.state
+                .select(SelectedItem::for_event(newest.snapshot, &event));
+            if view.state.playback.is_some() {
+                seek_to_event(view, &event);
             }
         }
         response.on_hover_ui_at_pointer(|ui| {
             let time = format::date_time(event.time.as_ms());
-            widgets::small(ui, &format!("{}{time}", reported::about(newest.picture)));
+            widgets::small(
+                ui,
+                &format!("{}{time}", reported::approx_prefix(newest.snapshot)),
+            );
             ui.label(event.kind.sentence());
         });
     } else {
-        playhead::hint(scene, &axis, response);
+        playhead::show_hover_hint(view, &axis, response);
     }
 }
 
-fn header(ui: &mut Ui, scene: &mut Scene<'_>) {
+fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>) {
     ui.horizontal(|ui| {
         widgets::heading(ui, "Timeline");
         ui.add_space(space::S);
         for (seconds, name) in SPANS {
-            let chosen = scene.state.remembered.timeline_span_s == seconds;
-            let theme = Theme::of(ui);
+            let chosen = view.state.preferences.timeline_span_s == seconds;
+            let theme = ColorTheme::of(ui);
             let color = if chosen { theme.text } else { theme.muted };
             let text = RichText::new(name).font(theme::small()).color(color);
             let button = ui.add(egui::Button::new(text).frame(false).selected(false));
@@ -126,15 +127,15 @@ fn header(ui: &mut Ui, scene: &mut Scene<'_>) {
                 );
             }
             if button.clicked() {
-                scene.state.remembered.timeline_span_s = seconds;
+                view.state.preferences.timeline_span_s = seconds;
             }
         }
-        let rates = scene.rates();
+        let rates = view.rates();
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
-            if let Some(remote) = scene.remote() {
-                return super::remote::budget(ui, scene, remote);
+            if let Some(remote) = view.remote() {
+                return super::remote::draw_budget(ui, view, remote);
             }
-            let color = Theme::of(ui).muted;
+            let color = ColorTheme::of(ui).muted;
             let mut number = |text: String| {
                 ui.add(egui::Label::new(
                     RichText::new(text).font(theme::mono_small()).color(color),
@@ -151,24 +152,24 @@ fn header(ui: &mut Ui, scene: &mut Scene<'_>) {
     });
 }
 
-/// Where times lie on screen.
-pub(super) struct Axis {
+/// Maps times to positions on the screen.
+pub(super) struct TimelineAxis {
     pub rect: Rect,
     now: Time,
     span_us: i64,
     now_x: f32,
-    /// The line events stand on.
-    pub base: f32,
+    /// The y coordinate of the line that carries the events.
+    pub baseline: f32,
 }
 
-impl Axis {
-    fn new(rect: Rect, now: Time, span_s: u32) -> Axis {
-        Axis {
+impl TimelineAxis {
+    fn new(rect: Rect, now: Time, span_s: u32) -> TimelineAxis {
+        TimelineAxis {
             rect,
             now,
             span_us: i64::from(span_s.max(1)) * 1_000_000,
-            now_x: (rect.left() + rect.width() * NOW_AT).round(),
-            base: (rect.bottom() - BELOW).round(),
+            now_x: (rect.left() + rect.width() * NOW_POSITION).round(),
+            baseline: (rect.bottom() - LABEL_AREA_HEIGHT).round(),
         }
     }
 
@@ -177,8 +178,7 @@ impl Axis {
         self.now_x - (back * f64::from(self.now_x - self.rect.left())) as f32
     }
 
-    /// The moment that lies there.
-    pub fn time(&self, x: f32) -> Time {
+    pub fn time_at(&self, x: f32) -> Time {
         let back = f64::from((self.now_x - x) / (self.now_x - self.rect.left()).max(1.0));
         Time(self.now.0 - (back * self.span_us as f64) as i64)
     }
@@ -187,20 +187,24 @@ impl Axis {
         Time(self.now.0 - self.span_us)
     }
 
-    /// `last` says what the line at the right is.
-    fn draw_grid(&self, painter: &Painter, theme: &Theme, last: &str) {
-        painter.hline(self.rect.x_range(), self.base, theme.hairline());
+    /// `last` is the label of the line at the right end.
+    fn draw_grid(&self, painter: &Painter, theme: &ColorTheme, last: &str) {
+        painter.hline(self.rect.x_range(), self.baseline, theme.hairline());
         let step = (self.span_us / 5).max(1);
         let mut mark = self.now.0 - self.now.0.rem_euclid(step);
         while mark > self.earliest().0 {
             let x = self.x(Time(mark)).round();
             if self.now_x - x > 70.0 && x - self.rect.left() > 30.0 {
-                painter.vline(x, self.base..=self.base + space::XS, theme.hairline());
+                painter.vline(
+                    x,
+                    self.baseline..=self.baseline + space::XS,
+                    theme.hairline(),
+                );
                 let text = format::time_of_day(Time(mark).as_ms());
                 painter.text(
                     pos2(x, self.rect.bottom()),
                     Align2::CENTER_BOTTOM,
-                    text.get(..SECONDS).unwrap_or(&text),
+                    text.get(..TIME_OF_DAY_LEN).unwrap_or(&text),
                     theme::mono_small(),
                     theme.muted,
                 );
@@ -222,49 +226,61 @@ impl Axis {
     }
 }
 
-/// Characters of a time of day up to its seconds.
-const SECONDS: usize = "22:17:05".len();
+/// The length of a time of day without fractions of a second.
+const TIME_OF_DAY_LEN: usize = "22:17:05".len();
 
-/// Records written a second, as a line whose top is the highest value on screen.
-fn curve(painter: &Painter, theme: &Theme, axis: &Axis, history: &History) {
+/// Draws the records produced and consumed per second, scaled to the highest visible value.
+fn draw_throughput(
+    painter: &Painter,
+    theme: &ColorTheme,
+    axis: &TimelineAxis,
+    history: &MetricsHistory,
+) {
     let earliest = axis.earliest();
-    let visible: Vec<&Point> = history
+    let visible: Vec<&ThroughputPoint> = history
         .points()
         .filter(|point| point.time >= earliest)
         .collect();
     let top = axis.rect.top() + space::S;
     for (value, color) in [
         (
-            (|point: &Point| point.records_out_per_s) as fn(&Point) -> f64,
+            (|point: &ThroughputPoint| point.records_out_per_s) as fn(&ThroughputPoint) -> f64,
             theme.faint,
         ),
-        (|point: &Point| point.records_in_per_s, theme.accent),
+        (
+            |point: &ThroughputPoint| point.records_in_per_s,
+            theme.accent,
+        ),
     ] {
         let highest = visible
             .iter()
             .map(|point| point.records_in_per_s.max(point.records_out_per_s))
             .fold(1.0, f64::max);
-        let height = f64::from(axis.base - top);
+        let height = f64::from(axis.baseline - top);
         let line: Vec<Pos2> = visible
             .iter()
             .map(|point| {
                 let share = value(point) / highest;
-                pos2(axis.x(point.time), axis.base - (share * height) as f32)
+                pos2(axis.x(point.time), axis.baseline - (share * height) as f32)
             })
             .collect();
         painter.add(Shape::line(line, Stroke::new(1.5, color)));
     }
 }
 
-/// Events on screen with their place, one for each point of width, the gravest first.
-fn ticks(axis: &Axis, picture: &ClusterSnapshot, internal: bool) -> Vec<(f32, Arc<Event>)> {
+/// The visible events with their x positions. Of the events that share a position, only the most severe is kept.
+fn visible_ticks(
+    axis: &TimelineAxis,
+    snapshot: &ClusterSnapshot,
+    internal: bool,
+) -> Vec<(f32, Arc<ClusterEvent>)> {
     let earliest = axis.earliest();
-    let mut ticks: Vec<(f32, Arc<Event>)> = Vec::new();
-    for event in picture.events.iter().rev() {
+    let mut ticks: Vec<(f32, Arc<ClusterEvent>)> = Vec::new();
+    for event in snapshot.events.iter().rev() {
         if event.time < earliest {
             break;
         }
-        if !internal && internal::is_about(picture, event) {
+        if !internal && internal_topics::is_internal_event(snapshot, event) {
             continue;
         }
         let x = axis.x(event.time).round();
@@ -280,36 +296,48 @@ fn ticks(axis: &Axis, picture: &ClusterSnapshot, internal: bool) -> Vec<(f32, Ar
     ticks
 }
 
-fn draw_ticks(ui: &Ui, painter: &Painter, theme: &Theme, axis: &Axis, ticks: &[(f32, Arc<Event>)]) {
+fn draw_ticks(
+    ui: &Ui,
+    painter: &Painter,
+    theme: &ColorTheme,
+    axis: &TimelineAxis,
+    ticks: &[(f32, Arc<ClusterEvent>)],
+) {
     for (x, event) in ticks {
         let color = theme.severity(event.kind.severity());
-        dotted(painter, *x, axis.rect.top() + space::S, axis.base, color);
-        painter.circle_filled(pos2(*x, axis.base), size::DOT, color);
+        dotted_vline(
+            painter,
+            *x,
+            axis.rect.top() + space::S,
+            axis.baseline,
+            color,
+        );
+        painter.circle_filled(pos2(*x, axis.baseline), size::DOT, color);
     }
     // Newest first: where labels collide, the newer one is the one worth reading.
     let mut free_until = axis.now_x;
-    for (nth, (x, event)) in ticks.iter().take(LABELS).enumerate() {
+    for (nth, (x, event)) in ticks.iter().take(MAX_LABELS).enumerate() {
         let text = widgets::elided(
             ui,
-            &label(event),
+            &short_label(event),
             theme::small(),
             theme.muted,
             axis.rect.width() / 5.0,
         );
         let mut left = *x;
         if x + text.size().x > free_until {
-            // The newest is always named: it has no room right of it until time has passed.
+            // The newest event always gets a label, on its left until there is space on its right.
             if nth > 0 {
                 continue;
             }
             left = x - text.size().x;
         }
         free_until = left - space::M;
-        painter.galley(pos2(left, axis.base + 6.0), text, theme.muted);
+        painter.galley(pos2(left, axis.baseline + 6.0), text, theme.muted);
     }
 }
 
-fn dotted(painter: &Painter, x: f32, top: f32, bottom: f32, color: Color32) {
+fn dotted_vline(painter: &Painter, x: f32, top: f32, bottom: f32, color: Color32) {
     painter.extend(Shape::dotted_line(
         &[pos2(x, top), pos2(x, bottom)],
         color.gamma_multiply(0.7),
@@ -320,7 +348,7 @@ fn dotted(painter: &Painter, x: f32, top: f32, bottom: f32, color: Color32) {
 
 /// An event in a few words.
 #[expect(clippy::too_many_lines, reason = "a table: one arm per kind of event")]
-fn label(event: &Event) -> String {
+fn short_label(event: &ClusterEvent) -> String {
     use EventKind::*;
     let place = match event.kind.topic() {
         Some((topic, Some(partition))) => format!("{topic}-{partition}"),
@@ -364,13 +392,19 @@ fn label(event: &Event) -> String {
         BrokerUnfenced { subject, .. } => format!("broker {subject} unfenced"),
         ShutdownBegan { subject, .. } => format!("broker {subject} stops"),
         ControllerChanged { from, epoch, .. } => {
-            format!("controller {} · epoch {epoch}", moved(*from, event.broker))
+            format!(
+                "controller {} · epoch {epoch}",
+                format_broker_change(*from, event.broker)
+            )
         }
         LeaderElected {
             from, to, epoch, ..
-        } => format!("{place} leader {} · epoch {epoch}", moved(*from, *to)),
+        } => format!(
+            "{place} leader {} · epoch {epoch}",
+            format_broker_change(*from, *to)
+        ),
         FirstProduceAcked { epoch, .. } => format!("{place} written · epoch {epoch}"),
-        IsrChanged { from, to, .. } => format!("{place} ISR {}", in_sync(from, to)),
+        IsrChanged { from, to, .. } => format!("{place} ISR {}", format_isr_change(from, to)),
         ReassignmentBegan { .. } => format!("{place} moves"),
         ReassignmentEnded { .. } => format!("{place} has moved"),
         MorePartitionsChanged { count, .. } => format!("{count} more partitions changed"),
@@ -417,20 +451,20 @@ fn label(event: &Event) -> String {
     }
 }
 
-/// How an ISR changed: `3→2`, or who came for whom where it has as many as before.
-fn in_sync(from: &[BrokerId], to: &[BrokerId]) -> String {
+/// Formats an ISR change as `3→2`, or names which broker replaced which if the size is unchanged.
+fn format_isr_change(from: &[BrokerId], to: &[BrokerId]) -> String {
     if from.len() != to.len() {
         return format!("{}→{}", from.len(), to.len());
     }
     let without = |all: &[BrokerId], others: &[BrokerId]| {
         let rest = all.iter().filter(|id| !others.contains(id));
-        brokers(&rest.copied().collect::<Vec<_>>())
+        brokers_text(&rest.copied().collect::<Vec<_>>())
     };
     format!("has {} for {}", without(to, from), without(from, to))
 }
 
-/// From one broker to another: `2→3`.
-fn moved(from: Option<BrokerId>, to: Option<BrokerId>) -> String {
+/// Formats a change from one broker to another: `2→3`.
+fn format_broker_change(from: Option<BrokerId>, to: Option<BrokerId>) -> String {
     let name = |id: Option<BrokerId>| id.map_or_else(|| "none".to_owned(), |id| id.to_string());
     if from == to || from.is_none() {
         name(to)
@@ -439,20 +473,23 @@ fn moved(from: Option<BrokerId>, to: Option<BrokerId>) -> String {
     }
 }
 
-fn nearest(ticks: &[(f32, Arc<Event>)], pointer: Pos2) -> Option<(f32, Arc<Event>)> {
+fn nearest_tick(
+    ticks: &[(f32, Arc<ClusterEvent>)],
+    pointer: Pos2,
+) -> Option<(f32, Arc<ClusterEvent>)> {
     ticks
         .iter()
-        .filter(|(x, _)| (x - pointer.x).abs() <= REACH)
+        .filter(|(x, _)| (x - pointer.x).abs() <= HIT_RADIUS)
         .min_by(|a, b| (a.0 - pointer.x).abs().total_cmp(&(b.0 - pointer.x).abs()))
         .cloned()
 }
 
-fn zoom(ui: &Ui, scene: &mut Scene<'_>) {
+fn handle_zoom(ui: &Ui, view: &mut ViewContext<'_>) {
     let scrolled = ui.input(|input| input.smooth_scroll_delta().y);
     if scrolled.abs() < 1.0 {
         return;
     }
-    let span = &mut scene.state.remembered.timeline_span_s;
+    let span = &mut view.state.preferences.timeline_span_s;
     let factor = (-f64::from(scrolled) / 200.0).exp();
     *span = ((f64::from(*span) * factor).round() as u32).clamp(10, 3_600);
 }

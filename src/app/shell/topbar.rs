@@ -5,26 +5,25 @@ use egui::{
 };
 use klar_inspect::{BrokerState, open_to_others};
 
-use super::pace;
 use super::remote;
-use crate::actions::{Keys, everywhere};
-use crate::query::replicas::{is_up, state_word};
+use super::time_controls;
+use crate::actions::{KeyShortcut, global};
+use crate::query::replicas::{broker_state_label, is_up};
 use crate::query::reported;
-use crate::scene::Scene;
-use crate::state::{Dialog, ThemeChoice};
-use crate::theme::{self, Theme, radius, size, space};
+use crate::state::{DialogKind, ThemeChoice};
+use crate::theme::{self, ColorTheme, radius, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// What the buttons at the right take, points.
-const BUTTONS_ROOM: f32 = 330.0;
-/// The least the health's words take, points.
-const HEALTH_LEAST: f32 = 90.0;
-/// In a narrower bar the word "Bootstrap" gives way to the speed slider, points.
-const NAMED_FROM: f32 = 1_000.0;
+/// The width of the buttons at the right, in points.
+const BUTTONS_WIDTH: f32 = 330.0;
+const HEALTH_MIN_WIDTH: f32 = 90.0;
+/// In a bar narrower than this, in points, the label "Bootstrap" is dropped to make space for the speed slider.
+const BOOTSTRAP_LABEL_MIN_WIDTH: f32 = 1_000.0;
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
-        let theme = Theme::of(ui);
+        let theme = ColorTheme::of(ui);
         ui.add(egui::Label::new(
             RichText::new("klar")
                 .font(egui::FontId::new(
@@ -34,33 +33,33 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
                 .color(theme.text),
         ));
         ui.add_space(space::XS);
-        let is_recording = scene.is_recording();
-        if scene.has_snippets() {
-            bootstrap(ui, scene);
+        let is_recording = view.is_recording();
+        if view.has_snippets() {
+            bootstrap_chip(ui, view);
         }
-        health_chip(ui, scene);
-        if scene.picture.listens_beyond_loopback && !is_recording {
-            beyond_chip(ui, scene);
+        health_chip(ui, view);
+        if view.snapshot.listens_beyond_loopback && !is_recording {
+            exposure_warning_chip(ui, view);
         }
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
-            theme_button(ui, scene);
-            search_button(ui, scene);
-            remote::lock(ui, scene);
-            if scene.has_snippets()
+            theme_button(ui, view);
+            search_button(ui, view);
+            remote::draw_lock(ui, view);
+            if view.has_snippets()
                 && widgets::button(ui, "Connect")
                     .on_hover_text("Bootstrap string and snippets for client languages")
                     .clicked()
             {
-                scene.state.dialog = Some(Dialog::Connect);
+                view.state.dialog = Some(DialogKind::Connect);
             }
             let room = ui.available_width();
-            pace::draw(ui, scene, room);
+            time_controls::draw(ui, view, room);
         });
     });
 }
 
 pub(super) fn chip<R>(ui: &mut Ui, content: impl FnOnce(&mut Ui) -> R) -> egui::InnerResponse<R> {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     Frame::new()
         .fill(theme.card)
         .stroke(theme.hairline())
@@ -74,109 +73,112 @@ pub(super) fn chip<R>(ui: &mut Ui, content: impl FnOnce(&mut Ui) -> R) -> egui::
 
 /// Text that can be clicked, no taller than the text beside it.
 fn text_button(ui: &mut Ui, text: &str) -> egui::Response {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let label = egui::Label::new(RichText::new(text).font(theme::body()).color(theme.accent));
     ui.add(label.sense(Sense::click()))
         .on_hover_cursor(egui::CursorIcon::PointingHand)
 }
 
-fn bootstrap(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let is_named = ui.available_width() >= NAMED_FROM || scene.picture.brokers.len() == 1;
+fn bootstrap_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let is_named =
+        ui.available_width() >= BOOTSTRAP_LABEL_MIN_WIDTH || view.snapshot.brokers.len() == 1;
     chip(ui, |ui| {
         if is_named {
             widgets::muted_term(ui, "Bootstrap", theme::body());
         }
         ui.add(
             egui::Label::new(
-                RichText::new(format::bootstrap(&scene.picture.bootstrap))
+                RichText::new(format::bootstrap(&view.snapshot.bootstrap))
                     .font(theme::mono())
-                    .color(Theme::of(ui).text),
+                    .color(ColorTheme::of(ui).text),
             )
             .selectable(true),
         )
-        .on_hover_text(&scene.picture.bootstrap);
+        .on_hover_text(&view.snapshot.bootstrap);
         let copy = text_button(ui, "copy").on_hover_text("Copy the bootstrap string (B)");
         copy.widget_info(|| WidgetInfo::labeled(Role::Button, true, "Copy the bootstrap string"));
         if copy.clicked() {
-            let text = scene.picture.bootstrap.clone();
-            scene.copy(text, "Bootstrap string copied");
+            let text = view.snapshot.bootstrap.clone();
+            view.copy(text, "Bootstrap string copied");
         }
     });
 }
 
-/// A picture's health: its colour, a few words for the bar, and a sentence with the reasons.
-pub fn health(scene: &Scene<'_>, theme: &Theme) -> (Color32, String, String) {
-    if let Some(said) = scene
+/// The cluster's health: its colour, a short summary for the bar, and a text with the reasons.
+pub fn health(view: &ViewContext<'_>, theme: &ColorTheme) -> (Color32, String, String) {
+    if let Some(message) = view
         .remote()
-        .and_then(|one| remote::unanswered(one, theme))
+        .and_then(|one| remote::connection_health(one, theme))
     {
-        return said;
+        return message;
     }
-    let picture = scene.picture;
-    // A remote cluster may keep its controller to itself.
+    let snapshot = view.snapshot;
+    // A remote cluster may not report its controller.
     let lacks_controller =
-        picture.controller.is_none() && (picture.remote.is_none() || picture.quorum.is_some());
-    let is_partial = picture
+        snapshot.controller.is_none() && (snapshot.remote.is_none() || snapshot.quorum.is_some());
+    let is_partial = snapshot
         .brokers
         .iter()
-        .any(|one| reported::is_unreachable(picture, one));
-    let all = picture.brokers.len();
-    let states = || picture.brokers.iter().map(|broker| &broker.state);
+        .any(|one| reported::is_unreachable(snapshot, one));
+    let all = snapshot.brokers.len();
+    let states = || snapshot.brokers.iter().map(|broker| &broker.state);
     let up = states().filter(|state| is_up(state)).count();
-    let ills = scene.census().ailing;
-    let mut words = vec![match picture.brokers.first() {
+    let problems = view.partition_stats().problems;
+    let mut summary = vec![match snapshot.brokers.first() {
         Some(broker) if all == 1 => match &broker.state {
             BrokerState::Running => "1 broker up".to_owned(),
             BrokerState::Starting => "1 broker starting".to_owned(),
-            state => format!("1 broker, {}", state_word(state)),
+            state => format!("1 broker, {}", broker_state_label(state)),
         },
         _ => format!("{up} of {all} brokers"),
     }];
-    if all > 1 && (picture.controller.is_some() || lacks_controller) {
-        words.push(match picture.controller {
+    if all > 1 && (snapshot.controller.is_some() || lacks_controller) {
+        summary.push(match snapshot.controller {
             Some(id) => format!("controller {id}"),
             None => "no controller".to_owned(),
         });
     }
-    words.extend(ills.words());
+    summary.extend(problems.labels());
     let starting = states().any(|state| *state == BrokerState::Starting);
     let color = if up == 0 && starting {
         theme.warning
-    } else if up == 0 || ills.is_grave() {
+    } else if up == 0 || problems.is_severe() {
         theme.bad
-    } else if up < all || ills.is_thin() || lacks_controller || is_partial {
+    } else if up < all || problems.is_under_replicated() || lacks_controller || is_partial {
         theme.warning
     } else {
         theme.ok
     };
-    (color, words.join(" · "), reasons(scene))
+    (color, summary.join(" · "), health_reasons(view))
 }
 
-fn reasons(scene: &Scene<'_>) -> String {
-    let picture = scene.picture;
+fn health_reasons(view: &ViewContext<'_>) -> String {
+    let snapshot = view.snapshot;
     let mut lines = Vec::new();
-    for broker in &picture.brokers {
+    for broker in &snapshot.brokers {
         let state = match &broker.state {
             BrokerState::Running
-                if scene.is_remote() && !reported::is_unreachable(picture, broker) =>
+                if view.is_remote() && !reported::is_unreachable(snapshot, broker) =>
             {
                 continue;
             }
-            _ if scene.is_remote() => reported::broker_word(picture, broker).to_owned(),
+            _ if view.is_remote() => reported::broker_status_label(snapshot, broker).to_owned(),
             BrokerState::Running => format!(
                 "running since {}",
                 format::date_time(broker.started.as_ms())
             ),
             BrokerState::Crashed { message } => format!("crashed: {message}"),
-            state => state_word(state).to_owned(),
+            state => broker_state_label(state).to_owned(),
         };
         lines.push(format!("Broker {}: {state}.", broker.id));
         if !broker.recovery.is_empty() {
             lines.push(broker.recovery.clone());
         }
     }
-    let hurt = scene.census().topics_with(|tally| tally.ills.hurt > 0);
-    let troubles = hurt.flat_map(|topic| {
+    let affected = view
+        .partition_stats()
+        .topics_with(|tally| tally.problems.damaged > 0);
+    let troubles = affected.flat_map(|topic| {
         topic.partitions.iter().filter_map(move |partition| {
             let trouble = partition.trouble.as_ref()?;
             Some(format!("{}-{}: {trouble}", topic.name, partition.index))
@@ -186,24 +188,30 @@ fn reasons(scene: &Scene<'_>) -> String {
     lines.join("\n")
 }
 
-fn health_chip(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let (color, words, reasons) = health(scene, Theme::of(ui));
-    // The words give way to the speed slider: all of them are a hover away.
-    let free = ui.available_width() - BUTTONS_ROOM;
-    let room = if scene.is_remote() {
-        free - remote::LOCK / 2.0
-    } else if free - pace::WIDE >= HEALTH_LEAST {
-        free - pace::WIDE
+fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let (color, summary, reasons) = health(view, ColorTheme::of(ui));
+    // The summary is shortened to make space for the speed slider; the tooltip has all of it.
+    let free = ui.available_width() - BUTTONS_WIDTH;
+    let room = if view.is_remote() {
+        free - remote::LOCK_WIDTH / 2.0
+    } else if free - time_controls::FULL_WIDTH >= HEALTH_MIN_WIDTH {
+        free - time_controls::FULL_WIDTH
     } else {
-        free - pace::NARROW
+        free - time_controls::NARROW_WIDTH
     };
     let drawn = chip(ui, |ui| {
         let (rect, _) =
             ui.allocate_exact_size(vec2(2.0 * size::DOT, size::CONTROL - 2.0), Sense::hover());
         ui.painter().circle_filled(rect.center(), size::DOT, color);
-        let text = Theme::of(ui).text;
-        let ways = shorter_and_shorter(&words);
-        let line = widgets::fitting(ui, &ways, theme::body(), text, room.max(HEALTH_LEAST));
+        let text = ColorTheme::of(ui).text;
+        let variants = health_text_variants(&summary);
+        let line = widgets::first_that_fits(
+            ui,
+            &variants,
+            theme::body(),
+            text,
+            room.max(HEALTH_MIN_WIDTH),
+        );
         ui.add(egui::Label::new(line));
     });
     let response = ui
@@ -212,46 +220,48 @@ fn health_chip(ui: &mut Ui, scene: &mut Scene<'_>) {
             ui.scope_id().with("health"),
             Sense::click(),
         )
-        .on_hover_text(format!("{words}\n{reasons}"));
-    response.widget_info(|| WidgetInfo::labeled(Role::Button, true, format!("Health: {words}")));
-    // What is wrong is worth more than what is well.
-    let brokers = &scene.picture.brokers;
+        .on_hover_text(format!("{summary}\n{reasons}"));
+    response.widget_info(|| WidgetInfo::labeled(Role::Button, true, format!("Health: {summary}")));
+    // A click selects a broker that is down, if there is one.
+    let brokers = &view.snapshot.brokers;
     let down = brokers.iter().find(|broker| !is_up(&broker.state));
     if response.clicked()
         && let Some(broker) = down.or(brokers.first())
     {
-        scene
-            .state
-            .select(crate::state::Selection::Broker(broker.id));
+        view.state
+            .select(crate::state::SelectedItem::Broker(broker.id));
     }
 }
 
-/// The health's words, then with fewer phrases: the controller's id gives way first, because it is no bad news.
-fn shorter_and_shorter(words: &str) -> Vec<String> {
-    let phrases = words.split(" · ");
-    let news: Vec<&str> = phrases
+/// The health summary, followed by versions with fewer phrases. The controller's id is dropped first, because it is not
+/// a problem.
+fn health_text_variants(summary: &str) -> Vec<String> {
+    let phrases = summary.split(" · ");
+    let essential: Vec<&str> = phrases
         .filter(|one| !one.starts_with("controller"))
         .collect();
-    let fewer = (1..=news.len()).rev().map(|kept| news[..kept].join(" · "));
-    std::iter::once(words.to_owned()).chain(fewer).collect()
+    let fewer = (1..=essential.len())
+        .rev()
+        .map(|kept| essential[..kept].join(" · "));
+    std::iter::once(summary.to_owned()).chain(fewer).collect()
 }
 
-/// Said in red, always in sight: nobody is asked for a password.
-fn beyond_chip(ui: &mut Ui, scene: &Scene<'_>) {
-    let color = Theme::of(ui).bad;
-    let open = open_to_others(&scene.picture.listeners);
+/// Warns, in red and always visibly, that klar is reachable from the network without authentication.
+fn exposure_warning_chip(ui: &mut Ui, view: &ViewContext<'_>) {
+    let color = ColorTheme::of(ui).bad;
+    let open = open_to_others(&view.snapshot.listeners);
     let short = "Open to the network";
-    // What is open is said where it fits, and a hover away otherwise.
+    // The open listeners are named in the chip if they fit, and otherwise in its tooltip.
     let whole = open.as_ref().map(|open| format!("{short}: {open}"));
-    let room = ui.available_width() - BUTTONS_ROOM - pace::NARROW;
+    let room = ui.available_width() - BUTTONS_WIDTH - time_controls::NARROW_WIDTH;
     let fits = |text: &String| {
         let (text, font) = (text.clone(), theme::body());
         ui.painter().layout_no_wrap(text, font, color).size().x + 2.0 * space::S <= room
     };
-    let said = whole.filter(fits).unwrap_or_else(|| short.to_owned());
+    let message = whole.filter(fits).unwrap_or_else(|| short.to_owned());
     let open = open.unwrap_or_else(|| "klar listens beyond this machine".to_owned());
     chip(ui, |ui| {
-        ui.label(RichText::new(said).color(color));
+        ui.label(RichText::new(message).color(color));
     })
     .response
     .on_hover_text(format!(
@@ -259,14 +269,14 @@ fn beyond_chip(ui: &mut Ui, scene: &Scene<'_>) {
     ));
 }
 
-fn search_button(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let theme = Theme::of(ui);
+fn search_button(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let theme = ColorTheme::of(ui);
     let mac = ui.ctx().os().is_mac();
-    let keys = everywhere::ACTIONS
+    let keys = global::ACTIONS
         .iter()
         .find(|action| action.name == "Search everything")
-        .and_then(|action| action.keys)
-        .map(|keys: Keys| keys.label(mac))
+        .and_then(|action| action.shortcut)
+        .map(|keys: KeyShortcut| keys.label(mac))
         .unwrap_or_default();
     let response = ui.add(
         Button::new(RichText::new("Search").color(theme.muted))
@@ -279,12 +289,12 @@ fn search_button(ui: &mut Ui, scene: &mut Scene<'_>) {
     );
     response.widget_info(|| WidgetInfo::labeled(Role::Button, true, "Search"));
     if response.clicked() {
-        scene.state.dialog = Some(Dialog::Palette);
+        view.state.dialog = Some(DialogKind::Palette);
     }
 }
 
-fn theme_button(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let (name, other) = if scene.dark {
+fn theme_button(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let (name, other) = if view.is_dark {
         ("Dark", ThemeChoice::Light)
     } else {
         ("Light", ThemeChoice::Dark)
@@ -293,6 +303,6 @@ fn theme_button(ui: &mut Ui, scene: &mut Scene<'_>) {
         .on_hover_text("Switch between dark and light (T)")
         .clicked()
     {
-        scene.state.remembered.theme = other;
+        view.state.preferences.theme = other;
     }
 }

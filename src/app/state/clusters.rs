@@ -1,26 +1,25 @@
-//! The clusters that are open in this window, as each of them sees the list.
+//! The list of clusters that are open in this window, and requests to change it.
 
-use klar_access::Access;
+use klar_access::ClusterAccess;
 
 /// A cluster that is open in this window.
 #[derive(Debug, Clone)]
 pub struct OpenCluster {
     /// Unique in the window.
     pub name: String,
-    pub access: Access,
-    /// Marked as production.
-    pub marked: bool,
+    pub access: ClusterAccess,
+    pub is_production: bool,
     /// klar may only read it.
     pub locked: bool,
-    /// klar runs its brokers.
-    pub own: bool,
+    /// This is the local cluster, whose brokers klar runs.
+    pub is_local: bool,
     /// The views show this one.
     pub shown: bool,
 }
 
-/// What the user asks of the list of clusters. The window carries it out after the frame.
+/// A request to the list of clusters. The window executes it after the frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ClusterWish {
+pub enum ClusterListRequest {
     /// Shows the list, or the empty form if klar's own cluster is the only one.
     List,
     /// Shows an empty *Open a cluster* dialog.

@@ -6,38 +6,39 @@ use std::time::{Duration, Instant};
 
 use klar_base::ids::Time;
 use klar_inspect::ClusterSnapshot;
-use klar_source::copying::{CopyOrder, Copying};
+use klar_source::copying::{CopyHandle, CopyRequest};
 use klar_source::remote::RemoteBackend;
 
 use super::OpenCluster;
 
-/// Copies that have a line above the view; no more run at a time.
+/// The maximum number of status lines above the view, and so of concurrent copies.
 pub const MAX_COPIES: usize = 3;
 
 #[derive(Debug, Clone, Default)]
-pub struct Copies {
+pub struct CopyList {
     /// The data directory of klar's own cluster. Journals are kept there; without it nothing can be copied.
     pub data_dir: Option<PathBuf>,
-    /// Takes the journals of copies between two remote clusters, which must outlive a temporary `data_dir`.
+    /// Holds the journals of copies between two remote clusters, which must outlive a temporary `data_dir`.
     pub remote_journal_dir: Option<PathBuf>,
     /// Plans copies and lists unfinished ones. The whole window sets it; a lone `App` has none.
     pub backend: Option<RemoteBackend>,
-    pub lines: Vec<CopyLine>,
-    /// When each cluster locks again, in its time and in ours. A minimised window draws no frame, so the copies get these.
-    unlocks: BTreeMap<String, (Time, Instant)>,
+    pub lines: Vec<CopyStatusLine>,
+    /// When each cluster becomes read-only again, in cluster time and as an `Instant`. The copies are given this
+    /// deadline, because a minimised window draws no frames.
+    unlock_deadlines: BTreeMap<String, (Time, Instant)>,
 }
 
 #[derive(Debug, Clone)]
-pub struct CopyLine {
-    pub order: CopyOrder,
-    pub copying: Copying,
+pub struct CopyStatusLine {
+    pub order: CopyRequest,
+    pub copying: CopyHandle,
     /// Its target is locked, or one of its clusters is closed.
     pub is_locked_out: bool,
 }
 
-/// What the copy dialog begins with.
+/// The initial content of the copy dialog.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum CopyStart {
+pub enum CopyDialogMode {
     /// Topics of the shown cluster to another one, with this topic chosen.
     Move(Option<String>),
     /// Records of this topic to klar's own cluster.
@@ -46,7 +47,7 @@ pub enum CopyStart {
     Resume(usize),
 }
 
-impl CopyLine {
+impl CopyStatusLine {
     pub fn is_running(&self) -> bool {
         !self.copying.state().has_ended()
     }
@@ -58,7 +59,7 @@ impl CopyLine {
     }
 }
 
-impl Copies {
+impl CopyList {
     /// Where a copy keeps its journal.
     pub fn journal_dir(&self, uses_own_cluster: bool) -> Option<PathBuf> {
         let lasting = self.remote_journal_dir.clone();
@@ -67,15 +68,15 @@ impl Copies {
             .or_else(|| self.data_dir.clone())
     }
 
-    pub fn has_room(&self) -> bool {
+    pub fn has_capacity(&self) -> bool {
         self.lines.iter().filter(|line| line.is_running()).count() < MAX_COPIES
     }
 
     /// Confirms a planned copy. Its line replaces that of its earlier run, or else the oldest ended one.
-    pub fn begin(&mut self, line: CopyLine) {
+    pub fn begin(&mut self, line: CopyStatusLine) {
         line.copying.confirm();
         let is_same =
-            |old: &CopyOrder| old.plan == line.order.plan && old.to.name == line.order.to.name;
+            |old: &CopyRequest| old.plan == line.order.plan && old.to.name == line.order.to.name;
         self.lines
             .retain(|old| old.is_running() || !is_same(&old.order));
         let ended = self.lines.iter().position(|old| !old.is_running());
@@ -86,12 +87,12 @@ impl Copies {
     }
 
     /// Stops the copies whose target is locked, or whose source or target is closed. Once a frame.
-    pub fn see(&mut self, clusters: &[OpenCluster], picture: &ClusterSnapshot) {
+    pub fn observe(&mut self, clusters: &[OpenCluster], snapshot: &ClusterSnapshot) {
         let is_open = |name: &String| clusters.iter().any(|one| one.name == *name);
-        self.note_unlock(picture);
-        self.unlocks.retain(|name, _| is_open(name));
+        self.note_unlock(snapshot);
+        self.unlock_deadlines.retain(|name, _| is_open(name));
         for line in &mut self.lines {
-            if let Some((_, deadline)) = self.unlocks.get(&line.order.to.name) {
+            if let Some((_, deadline)) = self.unlock_deadlines.get(&line.order.to.name) {
                 line.copying.cancel_at(*deadline);
             }
             line.is_locked_out = !line.may_write(clusters) || !is_open(&line.order.from.name);
@@ -101,17 +102,19 @@ impl Copies {
         }
     }
 
-    /// A cluster is unlocked while it is shown, so its pictures pass here.
-    fn note_unlock(&mut self, picture: &ClusterSnapshot) {
-        if let Some(remote) = &picture.remote
+    /// Records a cluster's unlock deadline. A cluster can only be unlocked while it is shown, so its snapshots pass
+    /// through here.
+    fn note_unlock(&mut self, snapshot: &ClusterSnapshot) {
+        if let Some(remote) = &snapshot.remote
             && let Some(until) = remote.unlocked_until
             && self
-                .unlocks
+                .unlock_deadlines
                 .get(&remote.name)
                 .is_none_or(|known| known.0 != until)
         {
-            let deadline = Instant::now() + Duration::from_micros(until.since_us(picture.time));
-            self.unlocks.insert(remote.name.clone(), (until, deadline));
+            let deadline = Instant::now() + Duration::from_micros(until.since_us(snapshot.time));
+            self.unlock_deadlines
+                .insert(remote.name.clone(), (until, deadline));
         }
     }
 

@@ -1,531 +1,562 @@
 //! The running lesson: when it begins, which part is shown, and what follows it.
 //!
 //! The engine (`klar_source::lessons`) sees each picture once a frame and sends its commands itself. The panel and the keys
-//! only [`Ask`].
+//! only [`LessonInput`].
 
 use std::sync::{Arc, LazyLock};
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_inspect::{ClusterSnapshot, Command, CommandId};
-use klar_source::lessons::{self, Act, Beside, Lesson, Phase, Run};
+use klar_source::lessons::{self, Lesson, LessonAction, LessonPhase, LessonRun, LessonView};
 
-use super::traces::{TRIES, Traces};
-use super::{Selection, TopicTab, UiState, ViewKey};
-use crate::forms::sent::Sent;
-use crate::query::lessons::{Halt, Obstacle, lacks_brokers};
+use super::lesson_leftovers::{LessonLeftovers, MAX_CLEANUP_ATTEMPTS};
+use super::{SelectedItem, TopicTab, UiState, ViewKey};
+use crate::forms::sent_command::SentCommand;
+use crate::query::lessons::{LessonObstacle, LessonStall, lacks_brokers};
 
 /// All lessons, in their order.
-pub static ALL: LazyLock<Vec<Arc<Lesson>>> =
+pub static ALL_LESSONS: LazyLock<Vec<Arc<Lesson>>> =
     LazyLock::new(|| lessons::all().into_iter().map(Arc::new).collect());
 
-/// Milliseconds a cluster has to come to rest after a lesson, before the window removes what is left itself.
-const SETTLES_MS: i64 = 2_000;
+/// How long the cluster gets to settle after a lesson, before the window removes the leftovers itself.
+const SETTLE_MS: i64 = 2_000;
 
 /// Sends a command; `None` when it has to wait.
-type Send<'a> = &'a mut dyn FnMut(Command) -> Option<CommandId>;
+type SendCommand<'a> = &'a mut dyn FnMut(Command) -> Option<CommandId>;
 
-/// What somebody can ask of the lesson in sight.
+/// User input to the visible lesson.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ask {
-    /// Choose an answer by its place, or press the step's only button.
+pub enum LessonInput {
+    /// Chooses an answer by its index, or presses the step's only button.
     Guess(usize),
-    GoOn,
+    Continue,
     TryAgain,
     StartOver,
     Leave,
-    /// Begin it although others feel it.
-    Anyway,
-    /// Begin it in another klar, on a cluster that nobody else uses.
-    Elsewhere,
+    /// Starts the lesson although it affects other users of the cluster.
+    StartAnyway,
+    /// Starts the lesson in another klar instance, on a cluster that nobody else uses.
+    StartElsewhere,
 }
 
-/// The place of a lesson, by its name or its number from 1.
+/// The index of a lesson, given its name or its 1-based number.
 ///
 /// # Errors
-/// There is none: which ones there are.
+/// If there is no such lesson. The message lists the existing ones.
 pub fn find(wanted: &str) -> Result<usize, String> {
     let number = wanted.parse().ok().and_then(|n: usize| n.checked_sub(1));
     let is_it = |lesson: &Arc<Lesson>| lesson.name.eq_ignore_ascii_case(wanted);
-    let found = number.filter(|nth| *nth < ALL.len());
-    let found = found.or_else(|| ALL.iter().position(is_it));
+    let found = number.filter(|nth| *nth < ALL_LESSONS.len());
+    let found = found.or_else(|| ALL_LESSONS.iter().position(is_it));
     found.ok_or_else(|| {
-        let all = ALL.iter().zip(1..);
+        let all = ALL_LESSONS.iter().zip(1..);
         let all = all.map(|(lesson, number)| format!("\n  {number}  {}", lesson.name));
         let all: String = all.collect();
         format!("no experiment is called \u{201c}{wanted}\u{201d}. There are:{all}")
     })
 }
 
-/// A lesson that has begun.
+/// A lesson that has started.
 #[derive(Debug, Clone)]
-pub struct Course {
-    /// Its place among all.
-    pub nth: usize,
-    pub run: Run,
-    /// The phase the panel shows. What comes within a second of a click waits, so that nothing moves under the hand.
-    pub shown: Phase,
-    /// Number of the newest event when this step's acts began.
-    pub acted: Option<u64>,
+pub struct ActiveLesson {
+    /// Its index in [`ALL_LESSONS`].
+    pub index: usize,
+    pub run: LessonRun,
+    /// The phase that the panel shows. A change within a second of a click is delayed, so that nothing moves under the
+    /// pointer.
+    pub shown_phase: LessonPhase,
+    /// The number of the newest event when this step's actions started.
+    pub event_at_action_start: Option<u64>,
     newest_event: u64,
     /// The step whose view was opened.
-    opened: Option<usize>,
-    /// The step and phase whose marks were looked up in that view.
-    looked: Option<(usize, Phase)>,
+    opened_step: Option<usize>,
+    /// The step and phase whose highlights were selected in that view.
+    highlighted_at: Option<(usize, LessonPhase)>,
 }
 
-/// A lesson that was asked for and has not begun.
+/// A lesson that was requested and has not started.
 #[derive(Debug, Clone)]
-pub struct Next {
-    /// Its place among all.
-    pub nth: usize,
-    pub obstacle: Option<Obstacle>,
-    /// Begin whatever yields.
-    anyway: bool,
-    /// It goes on in another klar.
+pub struct PendingLesson {
+    /// Its index in [`ALL_LESSONS`].
+    pub index: usize,
+    pub obstacle: Option<LessonObstacle>,
+    /// Ignore obstacles that can be overridden.
+    start_anyway: bool,
+    /// It continues in another klar instance.
     pub elsewhere: bool,
-    /// Its panel closes once no hand is there.
-    over: bool,
+    /// Its panel closes once the click guard has expired.
+    is_dismissed: bool,
 }
 
-/// The lesson under way and the next one.
+/// The running lesson and the pending one.
 #[derive(Debug, Clone, Default)]
-pub struct Lessons {
-    course: Option<Course>,
-    next: Option<Next>,
-    /// Why it does not go on by itself. Within a second of a click that stays as it is.
-    halt: Option<Halt>,
-    /// A lesson that another klar is to begin.
+pub struct LessonController {
+    active: Option<ActiveLesson>,
+    pending: Option<PendingLesson>,
+    /// Why the lesson cannot continue by itself. Not updated within a second of a click.
+    stall: Option<LessonStall>,
+    /// A lesson that another klar instance should start.
     elsewhere: Option<usize>,
-    /// A command that removes what a lesson left.
-    removal: Option<(Command, Sent)>,
-    /// From when on the window removes that itself.
-    settled: Time,
-    /// Looks at groups that could not be removed.
-    tries: u32,
-    /// What is selected may have gone with the last lesson.
-    is_untidy: bool,
+    /// The pending command that removes a lesson's leftovers.
+    removal: Option<(Command, SentCommand)>,
+    /// The time from which the window removes leftovers itself.
+    settled_at: Time,
+    /// How often groups that could not be removed yet were checked.
+    cleanup_attempts: u32,
+    /// The selection may refer to something that the last lesson removed.
+    selection_may_be_stale: bool,
     /// A lesson has run in this window.
     has_run: bool,
 }
 
-impl Course {
-    fn begin(nth: usize, picture: &Arc<ClusterSnapshot>) -> Course {
-        Course {
-            nth,
-            run: Run::begin(Arc::clone(&ALL[nth]), picture),
-            shown: Phase::Preparing,
-            acted: None,
-            newest_event: picture.event_number,
-            opened: None,
-            looked: None,
+impl ActiveLesson {
+    fn begin(index: usize, snapshot: &Arc<ClusterSnapshot>) -> ActiveLesson {
+        ActiveLesson {
+            index,
+            run: LessonRun::begin(Arc::clone(&ALL_LESSONS[index]), snapshot),
+            shown_phase: LessonPhase::Preparing,
+            event_at_action_start: None,
+            newest_event: snapshot.event_number,
+            opened_step: None,
+            highlighted_at: None,
         }
     }
 
-    /// It is at its last step.
     pub fn is_last_step(&self) -> bool {
-        self.run.at() + 1 == self.run.lesson().steps.len()
+        self.run.step_index() + 1 == self.run.lesson().steps.len()
     }
 
-    /// What the lesson did is being taken back, or was.
+    /// Whether the lesson's changes are being rolled back or have been.
     fn is_leaving(&self) -> bool {
-        matches!(self.run.phase(), Phase::Leaving | Phase::Left)
+        matches!(self.run.phase(), LessonPhase::Leaving | LessonPhase::Left)
     }
 
-    fn can(&self, ask: Ask) -> bool {
+    fn accepts(&self, input: LessonInput) -> bool {
         let guesses = self.run.step().guesses.len().max(1);
-        match ask {
-            Ask::Guess(nth) => {
-                let is_open = self.shown == Phase::Asking && self.run.missing().is_none();
+        match input {
+            LessonInput::Guess(nth) => {
+                let is_open =
+                    self.shown_phase == LessonPhase::Asking && self.run.missing_broker().is_none();
                 is_open && nth < guesses
             }
-            Ask::GoOn => self.shown == Phase::Answered && !self.is_leaving(),
-            Ask::TryAgain => self.run.failure().is_some(),
-            Ask::StartOver | Ask::Leave => !self.is_leaving(),
-            Ask::Anyway | Ask::Elsewhere => false,
+            LessonInput::Continue => {
+                self.shown_phase == LessonPhase::Answered && !self.is_leaving()
+            }
+            LessonInput::TryAgain => self.run.failure().is_some(),
+            LessonInput::StartOver | LessonInput::Leave => !self.is_leaving(),
+            LessonInput::StartAnyway | LessonInput::StartElsewhere => false,
         }
     }
 
-    fn see(&mut self, picture: &Arc<ClusterSnapshot>, is_held: bool, send: Send<'_>) {
-        self.run.see(picture, send);
-        self.newest_event = picture.event_number;
+    fn observe(
+        &mut self,
+        snapshot: &Arc<ClusterSnapshot>,
+        is_guarded: bool,
+        send: SendCommand<'_>,
+    ) {
+        self.run.advance(snapshot, send);
+        self.newest_event = snapshot.event_number;
         let phase = self.run.phase();
-        let rests = matches!(phase, Phase::Asking | Phase::Answered | Phase::Left);
-        if !is_held || !rests {
-            self.shown = phase;
+        let is_idle = matches!(
+            phase,
+            LessonPhase::Asking | LessonPhase::Answered | LessonPhase::Left
+        );
+        if !is_guarded || !is_idle {
+            self.shown_phase = phase;
         }
         if self.is_leaving() {
-            (self.opened, self.looked, self.acted) = (None, None, None);
+            (
+                self.opened_step,
+                self.highlighted_at,
+                self.event_at_action_start,
+            ) = (None, None, None);
         }
     }
 
-    /// What to look at, as far as it may be known: partitions, brokers, groups.
-    pub fn marks(&self) -> Vec<Selection> {
-        let is_answered = self.shown == Phase::Answered;
-        if !is_answered && !matches!(self.shown, Phase::Asking | Phase::Acting) {
+    /// The partitions, brokers and groups to highlight, except those that would give away the answer.
+    pub fn highlights(&self) -> Vec<SelectedItem> {
+        let is_answered = self.shown_phase == LessonPhase::Answered;
+        if !is_answered && !matches!(self.shown_phase, LessonPhase::Asking | LessonPhase::Acting) {
             return Vec::new();
         }
         let step = self.run.step();
         let in_acts = step.acts.iter().flat_map(|act| match act {
-            Act::Until(findings) => findings.as_slice(),
+            LessonAction::Until(findings) => findings.as_slice(),
             _ => &[],
         });
         let found_later = in_acts.chain(&step.until);
         let found_later: Vec<String> = found_later
             .filter_map(|finding| Some(format!("{{{}}}", finding.name.as_ref()?)))
             .collect();
-        // Before the answer, what only the acts find out would give it away.
-        let tells = |text: &&String| {
+        // Before the answer, names that only the step's actions discover would give it away.
+        let is_safe_to_show = |text: &&String| {
             is_answered || !found_later.iter().any(|name| text.contains(name.as_str()))
         };
-        let texts = step.show.iter().filter(tells);
+        let texts = step.show.iter().filter(is_safe_to_show);
         texts
-            .filter_map(|text| mark(&self.run.text(text)))
+            .filter_map(|text| parse_highlight(&self.run.text(text)))
             .collect()
     }
 }
 
-/// `broker 2`, `group alerts`, `cars-1`, `cars`.
-fn mark(text: &str) -> Option<Selection> {
+/// Parses `broker 2`, `group alerts`, `cars-1` or `cars`.
+fn parse_highlight(text: &str) -> Option<SelectedItem> {
     if text.contains('{') {
         return None;
     }
     if let Some(id) = text.strip_prefix("broker ") {
-        return id.parse().ok().map(|id| Selection::Broker(BrokerId(id)));
+        return id.parse().ok().map(|id| SelectedItem::Broker(BrokerId(id)));
     }
     if let Some(group) = text.strip_prefix("group ") {
-        return Some(Selection::Group(group.to_owned()));
+        return Some(SelectedItem::Group(group.to_owned()));
     }
     let partition = text.rsplit_once('-').and_then(|(topic, index)| {
         let index = PartitionIndex(index.parse().ok()?);
-        Some(Selection::Partition(topic.to_owned(), index))
+        Some(SelectedItem::Partition(topic.to_owned(), index))
     });
-    Some(partition.unwrap_or_else(|| Selection::Topic(text.to_owned())))
+    Some(partition.unwrap_or_else(|| SelectedItem::Topic(text.to_owned())))
 }
 
-impl Next {
-    fn new(nth: usize) -> Next {
-        Next {
-            nth,
+impl PendingLesson {
+    fn new(index: usize) -> PendingLesson {
+        PendingLesson {
+            index,
             obstacle: None,
-            anyway: false,
+            start_anyway: false,
             elsewhere: false,
-            over: false,
+            is_dismissed: false,
         }
     }
 
-    fn can(&self, ask: Ask) -> bool {
-        let obstacle = self.obstacle.as_ref().filter(|_| !self.over);
-        match ask {
-            Ask::Anyway => obstacle.is_some_and(|obstacle| obstacle.yields),
-            Ask::Elsewhere => obstacle.is_some(),
-            Ask::Leave => !self.over,
+    fn accepts(&self, input: LessonInput) -> bool {
+        let obstacle = self.obstacle.as_ref().filter(|_| !self.is_dismissed);
+        match input {
+            LessonInput::StartAnyway => obstacle.is_some_and(|obstacle| obstacle.can_override),
+            LessonInput::StartElsewhere => obstacle.is_some(),
+            LessonInput::Leave => !self.is_dismissed,
             _ => false,
         }
     }
 }
 
-impl Lessons {
-    /// The lesson that has begun.
-    pub fn course(&self) -> Option<&Course> {
-        self.course.as_ref()
+impl LessonController {
+    pub fn active(&self) -> Option<&ActiveLesson> {
+        self.active.as_ref()
     }
 
-    /// The one that begins once nothing is in its way.
-    pub fn next(&self) -> Option<&Next> {
-        self.next.as_ref()
+    /// The lesson that starts once it has no obstacle.
+    pub fn pending(&self) -> Option<&PendingLesson> {
+        self.pending.as_ref()
     }
 
-    /// Why the one in sight does not go on by itself.
-    pub fn halt(&self) -> Option<&Halt> {
-        self.halt.as_ref()
+    /// Why the visible lesson cannot continue by itself.
+    pub fn stall(&self) -> Option<&LessonStall> {
+        self.stall.as_ref()
     }
 
-    /// Looks for what it waits for in vain.
-    fn find_halt(&self, picture: &ClusterSnapshot) -> Option<Halt> {
-        let run = self.course.as_ref().map(|course| &course.run);
-        let missing = run.and_then(Run::missing);
-        let waits = match (run, &self.next) {
+    /// Checks whether the lesson waits for something that cannot happen.
+    fn find_stall(&self, snapshot: &ClusterSnapshot) -> Option<LessonStall> {
+        let run = self.active.as_ref().map(|active| &active.run);
+        let missing = run.and_then(LessonRun::missing_broker);
+        let waits = match (run, &self.pending) {
             (Some(run), _) => {
-                missing.is_some() || !matches!(run.phase(), Phase::Asking | Phase::Answered)
+                missing.is_some()
+                    || !matches!(run.phase(), LessonPhase::Asking | LessonPhase::Answered)
             }
-            (None, Some(next)) => next.obstacle.is_none() && !next.over,
+            (None, Some(next)) => next.obstacle.is_none() && !next.is_dismissed,
             (None, None) => false,
         };
-        if waits && picture.pace.paused {
-            return Some(Halt::of_time());
+        if waits && snapshot.pace.paused {
+            return Some(LessonStall::time_paused());
         }
-        missing.map(|broker| Halt::of_broker(broker, picture))
+        missing.map(|broker| LessonStall::broker_unavailable(broker, snapshot))
     }
 
-    /// The place of the lesson in sight.
-    pub fn nth(&self) -> Option<usize> {
-        let course = self.course.as_ref().map(|course| course.nth);
-        course.or(self.next.as_ref().map(|next| next.nth))
+    /// The index of the visible lesson.
+    pub fn visible_index(&self) -> Option<usize> {
+        let active = self.active.as_ref().map(|active| active.index);
+        active.or(self.pending.as_ref().map(|next| next.index))
     }
 
-    /// Whether this can be asked now.
-    pub fn can(&self, ask: Ask) -> bool {
-        match (&self.course, &self.next) {
-            // Its answers are not in sight.
-            (Some(_), _) if matches!(ask, Ask::Guess(_)) && self.halt.is_some() => false,
-            (Some(course), _) => course.can(ask),
-            (None, Some(next)) => next.can(ask),
+    /// Whether this input is accepted now.
+    pub fn accepts(&self, input: LessonInput) -> bool {
+        match (&self.active, &self.pending) {
+            // The answers are hidden while the lesson is stalled.
+            (Some(_), _) if matches!(input, LessonInput::Guess(_)) && self.stall.is_some() => false,
+            (Some(active), _) => active.accepts(input),
+            (None, Some(next)) => next.accepts(input),
             (None, None) => false,
         }
     }
 
-    /// Does what was asked, if it can be asked now.
-    pub fn ask(&mut self, ask: Ask) {
-        if !self.can(ask) {
+    /// Handles the input, if it is accepted now.
+    pub fn handle_input(&mut self, input: LessonInput) {
+        if !self.accepts(input) {
             return;
         }
-        if let Some(course) = &mut self.course {
-            // At once: by the next frame the run may be further than the panel may show.
-            course.shown = match ask {
-                Ask::Guess(_) => Phase::Acting,
-                Ask::GoOn if !course.is_last_step() => Phase::Preparing,
-                Ask::GoOn | Ask::StartOver | Ask::Leave => Phase::Leaving,
-                _ => course.shown,
+        if let Some(active) = &mut self.active {
+            // Update the phase at once: by the next frame the run may be further than the panel may show.
+            active.shown_phase = match input {
+                LessonInput::Guess(_) => LessonPhase::Acting,
+                LessonInput::Continue if !active.is_last_step() => LessonPhase::Preparing,
+                LessonInput::Continue | LessonInput::StartOver | LessonInput::Leave => {
+                    LessonPhase::Leaving
+                }
+                _ => active.shown_phase,
             };
-            match ask {
-                Ask::Guess(nth) => {
-                    course.acted = Some(course.newest_event);
-                    course.run.guess(nth);
+            match input {
+                LessonInput::Guess(nth) => {
+                    active.event_at_action_start = Some(active.newest_event);
+                    active.run.guess(nth);
                 }
-                Ask::GoOn => {
-                    if course.is_last_step() {
-                        let after = course.nth + 1;
-                        self.next = (after < ALL.len()).then(|| Next::new(after));
+                LessonInput::Continue => {
+                    if active.is_last_step() {
+                        let after = active.index + 1;
+                        self.pending =
+                            (after < ALL_LESSONS.len()).then(|| PendingLesson::new(after));
                     }
-                    course.acted = None;
-                    course.run.go_on();
+                    active.event_at_action_start = None;
+                    active.run.next_step();
                 }
-                Ask::TryAgain => course.run.try_again(),
-                Ask::StartOver => course.run.start_over(),
-                Ask::Leave => course.run.leave(),
-                Ask::Anyway | Ask::Elsewhere => {}
+                LessonInput::TryAgain => active.run.try_again(),
+                LessonInput::StartOver => active.run.start_over(),
+                LessonInput::Leave => active.run.leave(),
+                LessonInput::StartAnyway | LessonInput::StartElsewhere => {}
             }
-        } else if let Some(next) = &mut self.next {
-            next.anyway |= ask == Ask::Anyway;
-            next.elsewhere |= ask == Ask::Elsewhere;
-            next.over |= ask != Ask::Anyway;
-            self.elsewhere = next.elsewhere.then_some(next.nth);
+        } else if let Some(next) = &mut self.pending {
+            next.start_anyway |= input == LessonInput::StartAnyway;
+            next.elsewhere |= input == LessonInput::StartElsewhere;
+            next.is_dismissed |= input != LessonInput::StartAnyway;
+            self.elsewhere = next.elsewhere.then_some(next.index);
         }
     }
 
-    /// The lesson that another klar is to begin, once.
+    /// Takes the lesson that another klar instance should start.
     pub fn take_elsewhere(&mut self) -> Option<usize> {
         self.elsewhere.take()
     }
 
-    /// It goes on without anybody's doing, so the window must look again.
+    /// Whether the lesson advances without user input, so that the window must keep repainting.
     pub fn is_busy(&self) -> bool {
-        let course = self.course.as_ref().is_some_and(|course| {
-            let phase = course.run.phase();
-            let rests = matches!(phase, Phase::Asking | Phase::Answered);
-            let is_told = course.run.missing().is_some() == self.halt.is_some();
-            course.shown != phase || !is_told || !rests && course.run.failure().is_none()
+        let active = self.active.as_ref().is_some_and(|active| {
+            let phase = active.run.phase();
+            let is_idle = matches!(phase, LessonPhase::Asking | LessonPhase::Answered);
+            let is_stall_current = active.run.missing_broker().is_some() == self.stall.is_some();
+            active.shown_phase != phase
+                || !is_stall_current
+                || !is_idle && active.run.failure().is_none()
         });
-        let next = self.next.as_ref();
-        course
+        let next = self.pending.as_ref();
+        active
             || self.removal.is_some()
-            || self.tries > 0
-            || next.is_some_and(|n| n.over || n.obstacle.is_none())
+            || self.cleanup_attempts > 0
+            || next.is_some_and(|n| n.is_dismissed || n.obstacle.is_none())
     }
 
-    /// Removes what lessons left, one thing after another.
-    fn sweep(&mut self, now: Time, traces: &mut Traces, picture: &ClusterSnapshot, send: Send<'_>) {
+    /// Removes the leftovers of lessons, one command at a time.
+    fn remove_leftovers(
+        &mut self,
+        now: Time,
+        leftovers: &mut LessonLeftovers,
+        snapshot: &ClusterSnapshot,
+        send: SendCommand<'_>,
+    ) {
         if let Some((command, sent)) = &mut self.removal {
-            sent.see(picture);
-            if sent.is_waiting() && !sent.is_missed(picture) {
+            sent.observe(snapshot);
+            if sent.is_pending() && !sent.is_missed(snapshot) {
                 return;
             }
-            // Whatever came of it: asking for ever would help nobody.
-            traces.forget(command);
+            // Forget it whatever the result, rather than retrying forever.
+            leftovers.forget(command);
             self.removal = None;
         }
-        if let Some(command) = traces.removal(picture) {
+        if let Some(command) = leftovers.next_removal(snapshot) {
             let id = send(command.clone());
-            self.removal = id.map(|id| (command, Sent::new(id)));
-        } else if !traces.is_empty() {
-            self.tries += 1;
-            self.settled = now.plus_ms(SETTLES_MS);
-            if self.tries >= TRIES {
-                traces.groups.clear();
+            self.removal = id.map(|id| (command, SentCommand::new(id)));
+        } else if !leftovers.is_empty() {
+            self.cleanup_attempts += 1;
+            self.settled_at = now.plus_ms(SETTLE_MS);
+            if self.cleanup_attempts >= MAX_CLEANUP_ATTEMPTS {
+                leftovers.groups.clear();
             }
         }
     }
 
     /// Begins the next lesson if nothing is in its way.
-    fn begin_next(&mut self, picture: &Arc<ClusterSnapshot>, is_held: bool) {
-        let Some(next) = &mut self.next else {
+    fn start_pending(&mut self, snapshot: &Arc<ClusterSnapshot>, is_guarded: bool) {
+        let Some(next) = &mut self.pending else {
             return;
         };
-        if next.over {
-            if !is_held {
-                self.next = None;
+        if next.is_dismissed {
+            if !is_guarded {
+                self.pending = None;
             }
             return;
         }
-        // What was in the way went by itself: the panel changes once no hand is there.
-        if next.obstacle.is_some() && is_held && !next.anyway {
+        // If the obstacle went away by itself, the panel changes only after the click guard has expired.
+        if next.obstacle.is_some() && is_guarded && !next.start_anyway {
             return;
         }
-        let obstacle = Obstacle::of(&ALL[next.nth], picture);
-        next.obstacle = obstacle.filter(|obstacle| !(obstacle.yields && next.anyway));
+        let obstacle = LessonObstacle::find(&ALL_LESSONS[next.index], snapshot);
+        next.obstacle = obstacle.filter(|obstacle| !(obstacle.can_override && next.start_anyway));
         if next.obstacle.is_none() {
-            self.course = Some(Course::begin(next.nth, picture));
-            self.next = None;
+            self.active = Some(ActiveLesson::begin(next.index, snapshot));
+            self.pending = None;
             self.has_run = true;
         }
     }
 }
 
 impl UiState {
-    /// Begins a lesson, once the one under way is left. That one itself comes back into sight.
+    /// Starts a lesson, after leaving the running one. If that is the same lesson, it is just shown again.
     pub fn begin_lesson(&mut self, nth: usize) {
         self.show_lesson();
-        if let Some(course) = &mut self.lessons.course {
-            if course.nth == nth && !course.is_leaving() {
-                course.opened = None;
+        if let Some(active) = &mut self.lessons.active {
+            if active.index == nth && !active.is_leaving() {
+                active.opened_step = None;
                 return;
             }
-            course.run.leave();
+            active.run.leave();
         }
-        self.lessons.next = Some(Next::new(nth));
+        self.lessons.pending = Some(PendingLesson::new(nth));
     }
 
-    /// Gives the lesson in sight the inspector's place back. It is about what happens now.
+    /// Shows the lesson in the inspector's place again, and returns to the present.
     pub fn show_lesson(&mut self) {
-        self.looking = None;
+        self.playback = None;
         self.close_panels();
-        self.remembered.inspector_open = true;
+        self.preferences.inspector_open = true;
     }
 
-    /// Does what was asked of the lesson in sight. The mark on an answer goes with its question.
-    pub fn ask_lesson(&mut self, ask: Ask) {
-        self.presenting.answer = 0;
-        self.lessons.ask(ask);
+    /// Passes input to the visible lesson and resets presenter mode's marked answer.
+    pub fn send_lesson_input(&mut self, input: LessonInput) {
+        self.presenter.marked_answer = 0;
+        self.lessons.handle_input(input);
     }
 
     /// Whether the inspector's place shows a lesson.
     pub fn shows_lesson(&self) -> bool {
-        let is_covered = self.form_panel.is_some() || self.looking.is_some();
-        self.lessons.nth().is_some() && self.remembered.inspector_open && !is_covered
+        let is_covered = self.form_panel.is_some() || self.playback.is_some();
+        self.lessons.visible_index().is_some() && self.preferences.inspector_open && !is_covered
     }
 
-    /// Follows the lesson under way. Once a frame; `is_held` within a second of a click.
-    pub fn see_lesson(
+    /// Advances the running lesson. Call once per frame; `is_guarded` is true within a second of a click.
+    pub fn advance_lesson(
         &mut self,
         now: Time,
-        picture: &Arc<ClusterSnapshot>,
-        is_held: bool,
-        send: Send<'_>,
+        snapshot: &Arc<ClusterSnapshot>,
+        is_guarded: bool,
+        send: SendCommand<'_>,
     ) {
-        let mut traces = self.remembered.take_traces(&picture.cluster_id);
-        if let Some(course) = &mut self.lessons.course {
-            course.see(picture, is_held, send);
-            if course.is_leaving() {
-                traces.forget_gone(picture, true);
-                let run = &course.run;
+        let mut leftovers = self.preferences.take_leftovers(&snapshot.cluster_id);
+        if let Some(active) = &mut self.lessons.active {
+            active.observe(snapshot, is_guarded, send);
+            if active.is_leaving() {
+                leftovers.forget_deleted(snapshot, true);
+                let run = &active.run;
                 self.fault_cards.forget(|fault| run.has_caused(fault));
             } else {
-                traces.note(course.run.lesson(), picture);
+                leftovers.record(active.run.lesson(), snapshot);
             }
-            self.follow(now, is_held);
-        } else if picture.controller.is_some() {
-            // By the second look all groups are read.
-            let saw_groups = self.lessons.has_run || self.lessons.tries > 1;
-            traces.forget_gone(picture, saw_groups);
-            // While time stands still nothing can be removed.
-            if now >= self.lessons.settled && !picture.pace.paused {
-                self.lessons.sweep(now, &mut traces, picture, send);
+            self.sync_views_with_lesson(now, is_guarded);
+        } else if snapshot.controller.is_some() {
+            // By the second attempt, all groups have been loaded.
+            let saw_groups = self.lessons.has_run || self.lessons.cleanup_attempts > 1;
+            leftovers.forget_deleted(snapshot, saw_groups);
+            // Nothing can be removed while time is paused.
+            if now >= self.lessons.settled_at && !snapshot.pace.paused {
+                self.lessons
+                    .remove_leftovers(now, &mut leftovers, snapshot, send);
             }
-            if traces.is_empty() {
-                self.lessons.tries = 0;
+            if leftovers.is_empty() {
+                self.lessons.cleanup_attempts = 0;
             }
-            // Brokers that were just started again are still to be told from those that are missing.
-            let returns = now < self.lessons.settled && lacks_brokers(picture);
-            if traces.is_empty() && !returns {
-                self.lessons.begin_next(picture, is_held);
+            // Give brokers that were just restarted time to come back before counting them as missing.
+            let brokers_are_returning = now < self.lessons.settled_at && lacks_brokers(snapshot);
+            if leftovers.is_empty() && !brokers_are_returning {
+                self.lessons.start_pending(snapshot, is_guarded);
             }
         }
-        self.remembered.put_traces(traces);
-        if self.lessons.is_untidy && self.lessons.course.is_none() {
-            while !self.selection.is_there(picture) {
-                self.selection = self.selection.up();
+        self.preferences.put_leftovers(leftovers);
+        if self.lessons.selection_may_be_stale && self.lessons.active.is_none() {
+            while !self.selection.exists_in(snapshot) {
+                self.selection = self.selection.parent();
             }
-            self.lessons.is_untidy = now < self.lessons.settled;
+            self.lessons.selection_may_be_stale = now < self.lessons.settled_at;
         }
-        if !is_held {
-            self.lessons.halt = self.lessons.find_halt(picture);
+        if !is_guarded {
+            self.lessons.stall = self.lessons.find_stall(snapshot);
         }
     }
 
-    /// Shows where the lesson is: its step's view, what to look at there, or its end.
-    fn follow(&mut self, now: Time, is_held: bool) {
-        let Some(course) = &mut self.lessons.course else {
+    /// Brings the views in line with the lesson: opens its step's view, selects its highlights, or handles its end.
+    fn sync_views_with_lesson(&mut self, now: Time, is_guarded: bool) {
+        let Some(active) = &mut self.lessons.active else {
             return;
         };
-        let (at, shown) = (course.run.at(), course.shown);
-        if course.run.phase() == Phase::Left {
-            // What was chosen for its topics goes with them.
-            for name in &course.run.lesson().names {
-                self.remembered.topics.remove(name);
+        let (at, shown) = (active.run.step_index(), active.shown_phase);
+        if active.run.phase() == LessonPhase::Left {
+            // The saved options of its topics are removed with them.
+            for name in &active.run.lesson().names {
+                self.preferences.topics.remove(name);
             }
-            let has_next = self.lessons.next.is_some();
-            if has_next || !is_held {
-                self.lessons.course = None;
-                self.lessons.settled = now.plus_ms(SETTLES_MS);
-                self.lessons.is_untidy = true;
+            let has_next = self.lessons.pending.is_some();
+            if has_next || !is_guarded {
+                self.lessons.active = None;
+                self.lessons.settled_at = now.plus_ms(SETTLE_MS);
+                self.lessons.selection_may_be_stale = true;
             }
-            if !has_next && !is_held {
+            if !has_next && !is_guarded {
                 self.go_to(ViewKey::Start);
             }
             return;
         }
-        if course.is_leaving() {
+        if active.is_leaving() {
             return;
         }
-        if shown == Phase::Answered && course.is_last_step() {
-            let name = &course.run.lesson().name;
-            if !self.remembered.lessons_seen.contains(name) {
-                self.remembered.lessons_seen.insert(name.clone());
+        if shown == LessonPhase::Answered && active.is_last_step() {
+            let name = &active.run.lesson().name;
+            if !self.preferences.lessons_seen.contains(name) {
+                self.preferences.lessons_seen.insert(name.clone());
             }
         }
-        let opens = (course.opened != Some(at)).then(|| course.run.step().view);
-        let rests = matches!(shown, Phase::Asking | Phase::Answered);
-        let looks = rests && course.looked != Some((at, shown));
-        let marks = if looks { course.marks() } else { Vec::new() };
-        let in_files = looks && course.run.step().view == Beside::Segments;
-        course.opened = Some(at);
+        let opens = (active.opened_step != Some(at)).then(|| active.run.step().view);
+        let is_idle = matches!(shown, LessonPhase::Asking | LessonPhase::Answered);
+        let looks = is_idle && active.highlighted_at != Some((at, shown));
+        let marks = if looks {
+            active.highlights()
+        } else {
+            Vec::new()
+        };
+        let in_files = looks && active.run.step().view == LessonView::Segments;
+        active.opened_step = Some(at);
         if looks {
-            course.looked = Some((at, shown));
+            active.highlighted_at = Some((at, shown));
         }
         if let Some(view) = opens {
-            self.stand_beside(view);
+            self.open_lesson_view(view);
         }
-        self.look_at(&marks);
+        self.select_highlights(&marks);
         if let Some(topic) = self.open_topic.clone().filter(|_| in_files) {
-            let mut choices = self.choices(&topic);
+            let mut choices = self.topic_options(&topic);
             choices.tab = TopicTab::Segments;
-            self.set_choices(&topic, choices);
+            self.set_topic_options(&topic, choices);
         }
     }
 
-    fn stand_beside(&mut self, view: Beside) {
+    fn open_lesson_view(&mut self, view: LessonView) {
         self.open_broker = None;
         self.go_to(match view {
-            Beside::Cluster => ViewKey::Cluster,
-            Beside::Topics | Beside::Segments => ViewKey::Topics,
-            Beside::Groups => ViewKey::Groups,
-            Beside::Storage => ViewKey::Storage,
-            Beside::Timeline => ViewKey::Timeline,
+            LessonView::Cluster => ViewKey::Cluster,
+            LessonView::Topics | LessonView::Segments => ViewKey::Topics,
+            LessonView::Groups => ViewKey::Groups,
+            LessonView::Storage => ViewKey::Storage,
+            LessonView::Timeline => ViewKey::Timeline,
         });
     }
 
-    /// Opens and selects what is marked, where the view does not mark it itself.
-    fn look_at(&mut self, marks: &[Selection]) {
+    /// Opens and selects the highlights, in views that do not draw them themselves.
+    fn select_highlights(&mut self, marks: &[SelectedItem]) {
         let topic = marks.iter().find(|mark| mark.topic().is_some());
         let mut groups = marks.iter().filter(|mark| mark.group().is_some());
         match self.view {
@@ -557,24 +588,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_are_named_as_lessons_name_them() {
-        assert_eq!(mark("broker 2"), Some(Selection::Broker(BrokerId(2))));
+    fn highlights_are_parsed_from_lesson_text() {
         assert_eq!(
-            mark("group alerts"),
-            Some(Selection::Group("alerts".into()))
+            parse_highlight("broker 2"),
+            Some(SelectedItem::Broker(BrokerId(2)))
         );
-        let partition = Selection::Partition("a-b".into(), PartitionIndex(1));
-        assert_eq!(mark("a-b-1"), Some(partition));
-        assert_eq!(mark("cars"), Some(Selection::Topic("cars".into())));
-        assert_eq!(mark("cars-{p}"), None);
+        assert_eq!(
+            parse_highlight("group alerts"),
+            Some(SelectedItem::Group("alerts".into()))
+        );
+        let partition = SelectedItem::Partition("a-b".into(), PartitionIndex(1));
+        assert_eq!(parse_highlight("a-b-1"), Some(partition));
+        assert_eq!(
+            parse_highlight("cars"),
+            Some(SelectedItem::Topic("cars".into()))
+        );
+        assert_eq!(parse_highlight("cars-{p}"), None);
     }
 
     #[test]
     fn a_lesson_is_found_by_its_number_and_by_its_name() {
         assert_eq!(find("1"), Ok(0));
-        let last = ALL.len() - 1;
-        assert_eq!(find(&ALL[last].name.to_uppercase()), Ok(last));
+        let last = ALL_LESSONS.len() - 1;
+        assert_eq!(find(&ALL_LESSONS[last].name.to_uppercase()), Ok(last));
         let error = find("0").unwrap_err();
-        assert!(error.contains(&ALL[last].name), "{error}");
+        assert!(error.contains(&ALL_LESSONS[last].name), "{error}");
     }
 }

@@ -1,17 +1,17 @@
-//! What the user has selected, opened, typed and chosen, shared by all views.
+//! The UI state shared by all views: what the user has selected, opened, typed and chosen.
 //!
-//! Views change it through the scene.
+//! Views change it through their `ViewContext`.
 
 mod clusters;
 mod copies;
 mod fault_cards;
+mod lesson_leftovers;
 pub mod lessons;
-mod looking;
 pub mod notices;
-mod presenting;
-mod remembered;
+mod playback_position;
+mod preferences;
+mod presenter;
 mod selection;
-mod traces;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -21,31 +21,31 @@ use klar_inspect::{
     BrowseQuery, ClusterSnapshot, Command, CommandId, EventFilter, GroupSnapshot, ProduceOne,
 };
 
-pub use self::clusters::{ClusterWish, OpenCluster};
-pub use self::copies::{Copies, CopyLine, CopyStart, MAX_COPIES};
+pub use self::clusters::{ClusterListRequest, OpenCluster};
+pub use self::copies::{CopyDialogMode, CopyList, CopyStatusLine, MAX_COPIES};
 pub use self::fault_cards::FaultCards;
-use self::lessons::Lessons;
-pub use self::looking::{Looking, SLOWDOWNS};
-pub use self::presenting::Presenting;
-pub use self::remembered::*;
-pub use self::selection::Selection;
-pub use self::traces::Traces;
+pub use self::lesson_leftovers::LessonLeftovers;
+use self::lessons::LessonController;
+pub use self::playback_position::{PLAYBACK_SLOWDOWNS, PlaybackPosition};
+pub use self::preferences::*;
+pub use self::presenter::PresenterState;
+pub use self::selection::SelectedItem;
 use super::forms::consume::ConsumeForm;
-use super::forms::produce::{Mode, ProduceForm};
-pub use super::forms::records::{BrowseStart, RecordsChoices};
-use super::forms::reset::{How, ResetForm};
-use super::forms::sent::Sent;
-use super::input::hands::Hands;
-use super::input::steady::Doubles;
-use super::query::keys::RecordKeys;
-use super::query::moves::{self, Watched};
-use super::query::scenes::StartScene;
+use super::forms::produce::{ProduceForm, ProduceMode};
+pub use super::forms::records::{BrowseStart, RecordSearchOptions};
+use super::forms::reset::{OffsetResetForm, ResetStrategy};
+use super::forms::sent_command::SentCommand;
+use super::input::click_guard::DuplicateCommandFilter;
+use super::input::shortcut_scope::ShortcutScope;
+use super::query::key_colours::KeyPalette;
+use super::query::reassignment::{self, TrackedReassignment};
+use super::query::scenes::DemoScene;
 use super::query::undo;
-pub use super::query::undo::Undo;
+pub use super::query::undo::UndoOffer;
 
-/// Something shown over the views.
+/// The dialog that is shown over the views.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Dialog {
+pub enum DialogKind {
     /// Search over topics, brokers and every action.
     Palette,
     /// All shortcuts.
@@ -54,54 +54,55 @@ pub enum Dialog {
     Connect,
     /// The list of clusters or one of its forms. The window draws it above this cluster's views.
     Clusters,
-    /// What this term of Kafka's means.
-    Word(&'static str),
+    /// The glossary entry of this term.
+    Glossary(&'static str),
     /// A new topic's name, partitions and settings.
     CreateTopic,
     /// More partitions for this topic.
     AddPartitions(String),
-    /// Whether to delete every record of this topic.
+    /// Confirms deleting every record of this topic.
     EmptyTopic(String),
-    /// Whether to delete at once what this topic's retention has given up.
+    /// Confirms deleting this topic's expired segments now.
     ApplyRetention(String),
-    /// Whether to remove at once what the cleaner would remove of this topic.
+    /// Confirms compacting this topic now.
     CompactNow(String),
     /// This topic's configuration.
     TopicSettings(String),
-    /// Where this partition's replicas shall be, beginning with these brokers.
+    /// Chooses this partition's replicas, starting from these brokers.
     Reassign(String, PartitionIndex, Vec<BrokerId>),
-    /// Who shall lead this partition.
+    /// Chooses this partition's leader.
     MoveLeader(String, PartitionIndex),
-    /// This file's records, to be written to this topic; either may be chosen there.
+    /// Imports a file into a topic; both can also be chosen in the dialog.
     ImportRecords(Option<PathBuf>, Option<String>),
-    /// A file for this topic's records, or for what this search finds.
+    /// Exports this topic's records, or the matches of this search.
     ExportRecords(String, Option<Box<BrowseQuery>>),
     /// A copy between two clusters.
-    Copy(CopyStart),
-    /// A file for the events that the timeline shows.
+    Copy(CopyDialogMode),
+    /// Exports the events that the timeline shows.
     ExportEvents,
-    /// A file for the pictures of the last minutes.
+    /// Saves the snapshots of the last minutes.
     SaveRecording,
     /// A start file to apply.
     OpenStartFile,
     /// A start file to write.
     SaveStartFile,
-    /// Whether everything that is not synced shall be lost.
-    PullPlug,
-    /// Whether this broker shall leave the cluster.
+    /// Confirms a power loss, which discards everything that is not synced.
+    PowerLoss,
+    /// Confirms removing this broker from the cluster.
     RemoveBroker(BrokerId),
-    /// Whether this group shall be deleted with its offsets.
+    /// Confirms deleting this group with its offsets.
     DeleteGroup(String),
-    /// Asks for a name before [`UiState::held`] goes to the remote cluster with this bootstrap string.
-    Destroy(String),
+    /// Asks for a name before [`UiState::awaiting_confirmation`] is sent to the remote cluster with this bootstrap
+    /// string.
+    ConfirmDestructive(String),
     /// Asks for how long a remote cluster may be changed.
     Unlock,
-    /// Whether what this group committed for a partition shall be forgotten.
+    /// Confirms deleting a group's committed offset for a partition.
     DeleteOffset(String, String, PartitionIndex),
-    /// Whether the transaction of this transactional id shall be aborted.
+    /// Confirms aborting the transaction of this transactional id.
     AbortTransaction(String),
-    /// Whether what this producer left open, and no coordinator knows, shall be aborted.
-    AbortStray(ProducerId),
+    /// Confirms aborting this producer's hanging transaction.
+    AbortHanging(ProducerId),
 }
 
 /// A form that takes the inspector's place.
@@ -113,7 +114,7 @@ pub enum FormPanel {
     Reset,
 }
 
-/// A way to move the log lanes.
+/// A pan or zoom of the log lanes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LaneMove {
     Follow,
@@ -166,23 +167,23 @@ pub enum GroupTab {
 #[derive(Debug, Clone, Default)]
 pub struct UiState {
     pub view: ViewKey,
-    pub selection: Selection,
+    pub selection: SelectedItem,
     /// The topic whose page is open in the Topics view; `None` is the list.
     pub open_topic: Option<String>,
-    /// The broker whose page is open in the Cluster view; `None` is the picture of all.
+    /// The broker whose page is open in the Cluster view; `None` is the diagram of all brokers.
     pub open_broker: Option<BrokerId>,
     pub broker_tab: BrokerTab,
-    /// Of a remote cluster; `None` until its size or the user has chosen one.
+    /// The tab of a remote cluster; `None` until the user or the cluster's size has selected one.
     pub cluster_tab: Option<ClusterTab>,
-    /// Destructive commands that wait for [`Dialog::Destroy`].
-    pub held: Vec<Command>,
+    /// Destructive commands that wait for [`DialogKind::ConfirmDestructive`].
+    pub awaiting_confirmation: Vec<Command>,
     pub clients_tab: ClientsTab,
     /// The group whose page is open in the Groups view; `None` is the list.
     pub open_group: Option<String>,
     pub group_tab: GroupTab,
-    pub dialog: Option<Dialog>,
+    pub dialog: Option<DialogKind>,
     /// The moment of the past that is shown; `None` is the present.
-    pub looking: Option<Looking>,
+    pub playback: Option<PlaybackPosition>,
     /// Which events the Timeline view shows.
     pub timeline: EventFilter,
     pub form_panel: Option<FormPanel>,
@@ -193,58 +194,58 @@ pub struct UiState {
     /// What is typed in the consume panel; kept while it is closed.
     pub consume: ConsumeForm,
     /// The newest command sent from the consume panel, whose outcome it shows.
-    pub consume_sent: Option<Sent>,
+    pub consume_sent: Option<SentCommand>,
     /// What is chosen in the reset panel; kept while it is closed.
-    pub reset: ResetForm,
+    pub reset: OffsetResetForm,
     /// The newest command sent from the produce panel, whose outcome it shows.
-    pub produce_sent: Option<Sent>,
+    pub produce_sent: Option<SentCommand>,
     /// The command the open dialog sent: it closes when that succeeds, and shows why it did not.
-    pub dialog_sent: Option<Sent>,
-    /// The scene that is being filled in or removed, and the command that does it.
-    pub scene_sent: Option<(&'static StartScene, Sent)>,
-    /// The lesson under way, which takes the inspector's place.
-    pub lessons: Lessons,
-    /// What was done last and can be taken back.
-    pub undo: Option<Undo>,
-    /// What faults did, until it is dismissed.
+    pub dialog_sent: Option<SentCommand>,
+    /// The demo scene that is being loaded or removed, and the command that does it.
+    pub scene_sent: Option<(&'static DemoScene, SentCommand)>,
+    /// The running lesson, which takes the inspector's place.
+    pub lessons: LessonController,
+    /// The undo of the last operation.
+    pub undo: Option<UndoOffer>,
+    /// The reports of faults that have not been dismissed.
     pub fault_cards: FaultCards,
-    /// Moves of replicas begun here that have not ended.
-    pub moves: Vec<Watched>,
+    /// Reassignments started in this window that have not completed.
+    pub reassignments: Vec<TrackedReassignment>,
     /// Which keys have a colour of their own, and the one that is followed.
-    pub record_keys: RecordKeys,
-    /// A topic that was created here: its page opens in the first picture that has it.
-    pub opening: Option<String>,
-    pub copies: Copies,
-    /// Imports and exports whose lines were closed.
-    pub closed_transfers: BTreeSet<u64>,
-    /// The Records tab searches again, whatever it has found before.
-    pub search_anew: bool,
-    /// Set by `/`: the view's filter field takes the keyboard in this frame.
+    pub key_palette: KeyPalette,
+    /// A topic created in this window. Its page opens with the first snapshot that contains it.
+    pub topic_to_open: Option<String>,
+    pub copies: CopyList,
+    /// Imports and exports whose status lines were dismissed.
+    pub dismissed_transfers: BTreeSet<u64>,
+    /// Makes the Records tab repeat its search.
+    pub restart_search: bool,
+    /// Set by `/`: the view's filter field gets the keyboard focus in this frame.
     pub focus_filter: bool,
-    /// The produce panel was opened, and its first field takes the keyboard when it is drawn.
+    /// The produce panel was just opened; its first field gets the keyboard focus when it is drawn.
     pub focus_produce: bool,
     /// Set by the keys that move the log lanes, for this frame.
     pub lane_move: Option<LaneMove>,
-    /// Set by the arrow keys: the list in sight moves its selection by so many rows in this frame.
+    /// Set by the arrow keys: the visible list moves its selection by this many rows in this frame.
     pub row_step: i32,
-    /// What was used last: which shortcuts may act.
-    pub hands: Hands,
-    /// Somebody presents: what the audience is shown beside the picture.
-    pub presenting: Presenting,
-    /// The newest change that was asked for: a double click asks for it once.
-    pub doubles: Doubles,
+    /// Where the user last interacted, which decides which shortcuts may fire.
+    pub shortcut_scope: ShortcutScope,
+    /// The state of presenter mode.
+    pub presenter: PresenterState,
+    /// Keeps a double click from sending a command twice.
+    pub duplicate_filter: DuplicateCommandFilter,
     /// The clusters that are open in this window, this one included.
     pub clusters: Vec<OpenCluster>,
-    pub cluster_wish: Option<ClusterWish>,
-    pub remembered: Remembered,
+    pub cluster_request: Option<ClusterListRequest>,
+    pub preferences: UiPreferences,
 }
 
 impl UiState {
-    /// The state of a window that opens with these choices.
-    pub fn new(remembered: Remembered) -> UiState {
+    /// The initial state of a window with these preferences.
+    pub fn new(preferences: UiPreferences) -> UiState {
         UiState {
-            view: remembered.view,
-            remembered,
+            view: preferences.view,
+            preferences,
             ..UiState::default()
         }
     }
@@ -253,74 +254,77 @@ impl UiState {
     pub fn go_to(&mut self, view: ViewKey) {
         self.view = view;
         if view != ViewKey::Start {
-            self.remembered.view = view;
+            self.preferences.view = view;
         }
     }
 
-    /// Waits for the end of a command that fills a scene in or removes it.
-    pub fn await_scene(&mut self, scene: &'static StartScene, command: CommandId) {
-        self.scene_sent = Some((scene, Sent::new(command)));
+    /// Tracks the command that loads or removes a demo scene.
+    pub fn await_scene(&mut self, scene: &'static DemoScene, command: CommandId) {
+        self.scene_sent = Some((scene, SentCommand::new(command)));
     }
 
-    /// Selects something without leaving the view. The inspector shows it: the produce panel gives way
-    /// and keeps what is typed.
-    pub fn select(&mut self, selection: Selection) {
+    /// Selects something without leaving the view. An open form panel closes, keeping its input, so that the inspector
+    /// shows the selection.
+    pub fn select(&mut self, selection: SelectedItem) {
         self.selection = selection;
         self.close_panels();
     }
 
-    /// Shows a moment of the past. Panels that change something give way and keep what is typed.
-    pub fn look_back(&mut self, looking: Looking) {
+    /// Shows a moment of the past. Form panels close and keep their input.
+    pub fn show_past(&mut self, position: PlaybackPosition) {
         self.close_panels();
-        self.looking = Some(looking);
+        self.playback = Some(position);
     }
 
-    /// The inspector has its place back; true if a panel had it.
+    /// Closes the form panel, which uncovers the inspector. Returns true if one was open.
     fn close_panels(&mut self) -> bool {
         self.form_panel.take().is_some()
     }
 
-    /// Takes what is awaited from the picture. Once a frame, before it is drawn.
-    pub fn see(&mut self, now: Time, picture: &ClusterSnapshot) {
-        let undo = self.undo.take().filter(|undo| now < undo.until);
-        self.undo = moves::see(&mut self.moves, now, picture).or(undo);
-        self.undo = self.reset.see(now, picture).or(self.undo.take());
-        self.undo = self.undo.take().filter(|undo| undo.still_holds(picture));
+    /// Picks up awaited results from the snapshot. Call once per frame, before drawing.
+    pub fn observe(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        let undo = self.undo.take().filter(|undo| now < undo.expires_at);
+        self.undo = reassignment::observe_tracked(&mut self.reassignments, now, snapshot).or(undo);
+        self.undo = self.reset.observe(now, snapshot).or(self.undo.take());
+        self.undo = self
+            .undo
+            .take()
+            .filter(|undo| undo.is_still_valid(snapshot));
         let sent = [
             &mut self.produce_sent,
             &mut self.consume_sent,
             &mut self.dialog_sent,
         ];
         for sent in sent.into_iter().flatten() {
-            sent.see(picture);
+            sent.observe(snapshot);
         }
-        self.see_scene(now, picture);
-        self.copies.see(&self.clusters, picture);
-        let has_transfer = |id: &u64| picture.transfers.iter().any(|one| one.id == *id);
-        self.closed_transfers.retain(has_transfer);
-        if let Some(topic) = &self.opening
-            && picture.topic(topic).is_some()
+        self.observe_scene_command(now, snapshot);
+        self.copies.observe(&self.clusters, snapshot);
+        let has_transfer = |id: &u64| snapshot.transfers.iter().any(|one| one.id == *id);
+        self.dismissed_transfers.retain(has_transfer);
+        if let Some(topic) = &self.topic_to_open
+            && snapshot.topic(topic).is_some()
         {
             let topic = topic.clone();
             self.open_topic(&topic);
         }
     }
 
-    /// What was filled in is looked at, and can be taken back there.
-    fn see_scene(&mut self, now: Time, picture: &ClusterSnapshot) {
+    /// Once a demo scene has loaded, shows the cluster and offers to undo it.
+    fn observe_scene_command(&mut self, now: Time, snapshot: &ClusterSnapshot) {
         let Some((scene, sent)) = &mut self.scene_sent else {
             return;
         };
-        sent.see(picture);
-        if sent.is_waiting() && !sent.is_missed(picture) {
+        sent.observe(snapshot);
+        if sent.is_pending() && !sent.is_missed(snapshot) {
             return;
         }
-        let is_filled_in = sent.failure().is_none() && scene.is_there(picture);
-        let undo = is_filled_in.then(|| Undo {
-            what: format!("{} filled in", scene.name),
-            command: scene.remove(),
-            until: now.plus_ms(undo::SCENE_MS),
-            moved: Vec::new(),
+        let is_filled_in = sent.failure().is_none() && scene.is_there(snapshot);
+        let undo = is_filled_in.then(|| UndoOffer {
+            description: format!("{} filled in", scene.name),
+            command: scene.remove_command(),
+            expires_at: now.plus_ms(undo::SCENE_MS),
+            reset_rows: Vec::new(),
         });
         self.scene_sent = None;
         if undo.is_some() {
@@ -329,7 +333,7 @@ impl UiState {
         }
     }
 
-    /// Shows the cluster to somebody who has just put something into it from the Start view.
+    /// Switches from the Start view to the Cluster view, after the user has put something into the cluster.
     pub fn leave_start(&mut self) {
         if self.view == ViewKey::Start {
             self.open_broker = None;
@@ -337,8 +341,8 @@ impl UiState {
         }
     }
 
-    /// Keys that nothing in sight took are over with their frame: later they would act elsewhere.
-    pub fn forget_keys(&mut self) {
+    /// Discards this frame's unhandled key requests, which would otherwise act on another view later.
+    pub fn clear_key_requests(&mut self) {
         self.focus_filter = false;
         self.lane_move = None;
         self.row_step = 0;
@@ -347,10 +351,10 @@ impl UiState {
     /// Opens a topic's page and selects the topic, or keeps what is selected inside it.
     pub fn open_topic(&mut self, topic: &str) {
         self.go_to(ViewKey::Topics);
-        self.opening = None;
+        self.topic_to_open = None;
         self.open_topic = Some(topic.to_owned());
         if self.selection.topic() != Some(topic) {
-            self.selection = Selection::Topic(topic.to_owned());
+            self.selection = SelectedItem::Topic(topic.to_owned());
         }
     }
 
@@ -358,7 +362,7 @@ impl UiState {
     pub fn open_broker(&mut self, broker: BrokerId) {
         self.go_to(ViewKey::Cluster);
         self.open_broker = Some(broker);
-        self.select(Selection::Broker(broker));
+        self.select(SelectedItem::Broker(broker));
     }
 
     /// Opens a group's page and selects the group, or keeps what is selected inside it.
@@ -366,7 +370,7 @@ impl UiState {
         self.go_to(ViewKey::Groups);
         self.open_group = Some(group.to_owned());
         if self.selection.group() != Some(group) {
-            self.select(Selection::Group(group.to_owned()));
+            self.select(SelectedItem::Group(group.to_owned()));
         }
     }
 
@@ -381,36 +385,36 @@ impl UiState {
         let selection = self.selection.clone();
         self.open_topic(topic);
         self.selection = selection;
-        let mut choices = self.choices(topic);
+        let mut choices = self.topic_options(topic);
         choices.tab = tab;
-        self.set_choices(topic, choices);
+        self.set_topic_options(topic, choices);
     }
 
-    /// Whether something in sight says how long a transaction is open.
+    /// Whether something visible shows how long a transaction has been open.
     pub fn shows_transactions(&self) -> bool {
         let in_topic = matches!(self.tab(), Some(TopicTab::Log | TopicTab::Transactions));
         match self.view {
             _ if self.form_panel == Some(FormPanel::Produce) => true,
             _ if self.selection.is_transaction() => true,
-            _ if matches!(self.selection, Selection::Producer(_)) => true,
+            _ if matches!(self.selection, SelectedItem::Producer(_)) => true,
             ViewKey::Topics => in_topic,
             ViewKey::Clients => self.clients_tab == ClientsTab::Transactions,
             _ => false,
         }
     }
 
-    /// Opens the panel that moves a group's offsets, with what was chosen for it last.
+    /// Opens the offset reset panel, with the last input if it is for the same group.
     pub fn open_reset(&mut self, group: &str) {
         if self.reset.group != group {
-            self.reset = ResetForm::of(group);
+            self.reset = OffsetResetForm::for_group(group);
         }
         self.show_form(FormPanel::Reset);
     }
 
-    /// Opens the same panel with everything moved to the beginning.
+    /// Opens the offset reset panel, set to the earliest offsets.
     pub fn open_reset_to_start(&mut self, group: &str) {
         self.open_reset(group);
-        self.reset.how = How::Earliest;
+        self.reset.strategy = ResetStrategy::Earliest;
     }
 
     /// Opens the produce panel on the topic that is open or selected, with what is typed in it.
@@ -434,8 +438,8 @@ impl UiState {
             Some(topic) => self.produce_into(topic),
             None => self.open_produce_panel(),
         }
-        self.produce.mode = Mode::AtRate;
-        self.produce.transactions.on = true;
+        self.produce.mode = ProduceMode::AtRate;
+        self.produce.transactions.enabled = true;
     }
 
     fn show_produce_panel(&mut self) {
@@ -443,46 +447,46 @@ impl UiState {
         self.focus_produce = true;
     }
 
-    /// What is typed next is meant for the form, wherever the last click was.
+    /// Opens a form panel and directs the following keys to it, wherever the last click was.
     fn show_form(&mut self, panel: FormPanel) {
         self.form_panel = Some(panel);
-        self.remembered.inspector_open = true;
-        self.hands = Hands::InForm;
+        self.preferences.inspector_open = true;
+        self.shortcut_scope = ShortcutScope::Form;
     }
 
     pub fn shows_form_panel(&self) -> bool {
-        self.form_panel.is_some() && (self.remembered.inspector_open || self.presenting.is_on)
+        self.form_panel.is_some() && (self.preferences.inspector_open || self.presenter.is_on)
     }
 
     /// Opens the produce panel filled with this record.
     pub fn open_produce(&mut self, record: ProduceOne) {
-        self.produce.fill(record);
+        self.produce.load_record(record);
         self.produce_sent = None;
         self.show_produce_panel();
     }
 
-    /// Opens the consume panel with what is typed in it, or with what is open: a group to join, a topic to read.
-    pub fn open_consume_panel(&mut self, picture: &ClusterSnapshot) {
+    /// Opens the consume panel, prefilled with the open or selected group or topic if there is one.
+    pub fn open_consume_panel(&mut self, snapshot: &ClusterSnapshot) {
         let group = self.open_group.as_deref().or(self.selection.group());
         let group = group.filter(|_| self.view == ViewKey::Groups);
         let topic = self.open_topic.as_deref().or(self.selection.topic());
-        if let Some(group) = group.and_then(|group| picture.group(group)) {
-            self.consume.join(group);
+        if let Some(group) = group.and_then(|group| snapshot.group(group)) {
+            self.consume.prefill_for_group(group);
         } else if let Some(topic) = topic.map(str::to_owned) {
-            self.consume.read(&topic);
+            self.consume.prefill_for_topic(&topic);
         }
         self.show_consume_panel();
     }
 
     /// Opens the consume panel on this topic.
     pub fn consume_from(&mut self, topic: &str) {
-        self.consume.read(topic);
+        self.consume.prefill_for_topic(topic);
         self.show_consume_panel();
     }
 
     /// Opens the consume panel for one more member of this group.
     pub fn add_member(&mut self, group: &GroupSnapshot) {
-        self.consume.join(group);
+        self.consume.prefill_for_group(group);
         self.show_consume_panel();
     }
 
@@ -491,13 +495,14 @@ impl UiState {
         self.consume_sent = None;
     }
 
-    /// Begins to present, or ends it. The pictures are what an audience came for: other views stay a key away.
-    pub fn turn_presenting(&mut self) {
-        self.presenting.is_on ^= true;
-        if self.presenting.is_on {
+    /// Turns presenter mode on or off. Turning it on shows the lesson, or leaves the Start view for the cluster
+    /// diagram.
+    pub fn toggle_presenter_mode(&mut self) {
+        self.presenter.is_on ^= true;
+        if self.presenter.is_on {
             self.close_panels();
-            self.presenting.answer = 0;
-            if self.lessons.nth().is_some() {
+            self.presenter.marked_answer = 0;
+            if self.lessons.visible_index().is_some() {
                 self.show_lesson();
             } else if self.view == ViewKey::Start {
                 self.go_to(ViewKey::Cluster);
@@ -505,16 +510,16 @@ impl UiState {
         }
     }
 
-    /// `Esc`: follows no key any more, else closes the dialog or the produce panel, ends a presentation or goes up one
-    /// level.
-    pub fn up(&mut self) {
-        if self.record_keys.unfollow() {
+    /// Handles `Esc`: stops following a key, else closes the dialog or form panel, else ends presenter mode, else goes
+    /// up one level.
+    pub fn navigate_up(&mut self) {
+        if self.key_palette.unfollow() {
             return;
         }
         if self.dialog.take().is_some() | self.close_panels() {
             return;
         }
-        if std::mem::take(&mut self.presenting.is_on) {
+        if std::mem::take(&mut self.presenter.is_on) {
             return;
         }
         if let Some(broker) = self.open_broker.filter(|_| self.view == ViewKey::Cluster) {
@@ -531,40 +536,41 @@ impl UiState {
             && self.view == ViewKey::Topics
             && self.selection.is_transaction()
         {
-            self.selection = Selection::Topic(topic.clone());
+            self.selection = SelectedItem::Topic(topic.clone());
             return;
         }
-        match self.selection.up() {
-            Selection::Nothing if self.open_topic.is_some() && self.view == ViewKey::Topics => {
+        match self.selection.parent() {
+            SelectedItem::Nothing if self.open_topic.is_some() && self.view == ViewKey::Topics => {
                 self.open_topic = None;
-                self.selection = Selection::Nothing;
+                self.selection = SelectedItem::Nothing;
             }
             above => self.selection = above,
         }
     }
 
-    /// From what is selected on a broker's page to the broker, from there to the picture of all, where it stays selected.
+    /// Goes up from a selection on a broker's page to the broker, and from there to the diagram, where it stays
+    /// selected.
     fn leave_broker(&mut self, broker: BrokerId) {
-        if self.selection == Selection::Broker(broker) {
+        if self.selection == SelectedItem::Broker(broker) {
             self.open_broker = None
         } else {
-            self.selection = Selection::Broker(broker)
+            self.selection = SelectedItem::Broker(broker)
         }
     }
 
-    /// From what is selected on a group's page to the group, from there to the list, where it stays selected.
+    /// Goes up from a selection on a group's page to the group, and from there to the list, where it stays selected.
     fn leave_group(&mut self, group: String) {
-        let itself = Selection::Group(group);
-        if self.selection == itself {
+        let group_selection = SelectedItem::Group(group);
+        if self.selection == group_selection {
             self.open_group = None
         } else {
-            self.selection = itself
+            self.selection = group_selection
         }
     }
 
-    /// What was chosen for `topic`; remembered once changed.
-    pub fn choices(&self, topic: &str) -> TopicChoices {
-        self.remembered
+    /// The saved view options of `topic`, or the defaults.
+    pub fn topic_options(&self, topic: &str) -> TopicViewOptions {
+        self.preferences
             .topics
             .get(topic)
             .cloned()
@@ -574,19 +580,19 @@ impl UiState {
     /// The tab of the open topic; `None` while no topic is open.
     pub fn tab(&self) -> Option<TopicTab> {
         let topic = self.open_topic.as_deref()?;
-        let choices = self.remembered.topics.get(topic);
+        let choices = self.preferences.topics.get(topic);
         Some(choices.map_or_else(TopicTab::default, |choices| choices.tab))
     }
 
-    /// Remembers choices for `topic`, forgetting another topic's when there are too many.
-    pub fn set_choices(&mut self, topic: &str, choices: TopicChoices) {
-        let kept = &mut self.remembered.topics;
-        if choices == TopicChoices::default() {
+    /// Saves the view options of `topic`, evicting another topic's if there are too many.
+    pub fn set_topic_options(&mut self, topic: &str, choices: TopicViewOptions) {
+        let kept = &mut self.preferences.topics;
+        if choices == TopicViewOptions::default() {
             kept.remove(topic);
             return;
         }
         kept.insert(topic.to_owned(), choices);
-        while kept.len() > REMEMBERED_TOPICS {
+        while kept.len() > MAX_SAVED_TOPICS {
             let Some(other) = kept.keys().find(|name| *name != topic).cloned() else {
                 return;
             };
@@ -600,85 +606,85 @@ mod tests {
     use klar_base::ids::Offset;
 
     use super::*;
-    use crate::query::keys::RecordKey;
+    use crate::query::key_colours::RecordKey;
 
     #[test]
     fn escape_goes_up_one_level_at_a_time() {
         let mut state = UiState::default();
         state.open_topic("orders");
-        state.select(Selection::Record(
+        state.select(SelectedItem::Record(
             "orders".into(),
             PartitionIndex(1),
             Offset(9),
         ));
-        state.dialog = Some(Dialog::Palette);
-        state.record_keys.follow(RecordKey::of(b"car-17"));
-        state.up();
-        assert_eq!(state.record_keys.followed(), None);
-        assert_eq!(state.dialog, Some(Dialog::Palette));
-        state.up();
+        state.dialog = Some(DialogKind::Palette);
+        state.key_palette.follow(RecordKey::from_bytes(b"car-17"));
+        state.navigate_up();
+        assert_eq!(state.key_palette.followed(), None);
+        assert_eq!(state.dialog, Some(DialogKind::Palette));
+        state.navigate_up();
         assert_eq!(state.dialog, None);
-        state.up();
+        state.navigate_up();
         assert_eq!(
             state.selection,
-            Selection::Partition("orders".into(), PartitionIndex(1))
+            SelectedItem::Partition("orders".into(), PartitionIndex(1))
         );
-        state.up();
-        assert_eq!(state.selection, Selection::Topic("orders".into()));
+        state.navigate_up();
+        assert_eq!(state.selection, SelectedItem::Topic("orders".into()));
         assert_eq!(state.open_topic.as_deref(), Some("orders"));
-        state.up();
-        assert_eq!(state.selection, Selection::Nothing);
+        state.navigate_up();
+        assert_eq!(state.selection, SelectedItem::Nothing);
         assert_eq!(state.open_topic, None);
-        state.up();
+        state.navigate_up();
     }
 
     #[test]
-    fn start_is_shown_but_another_window_does_not_begin_with_it() {
+    fn the_start_view_is_not_saved_as_a_preference() {
         let mut state = UiState::default();
         state.go_to(ViewKey::Groups);
         state.go_to(ViewKey::Start);
         assert_eq!(state.view, ViewKey::Start);
-        assert_eq!(UiState::new(state.remembered).view, ViewKey::Groups);
+        assert_eq!(UiState::new(state.preferences).view, ViewKey::Groups);
     }
 
     #[test]
-    fn escape_leaves_a_broker_by_way_of_the_broker() {
+    fn escape_selects_the_broker_before_closing_its_page() {
         let mut state = UiState::default();
         state.open_broker(BrokerId(2));
         assert_eq!(state.view, ViewKey::Cluster);
-        state.select(Selection::Partition("orders".into(), PartitionIndex(1)));
-        state.up();
-        assert_eq!(state.selection, Selection::Broker(BrokerId(2)));
+        state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
+        state.navigate_up();
+        assert_eq!(state.selection, SelectedItem::Broker(BrokerId(2)));
         assert_eq!(state.open_broker, Some(BrokerId(2)));
-        state.up();
+        state.navigate_up();
         assert_eq!(state.open_broker, None);
-        assert_eq!(state.selection, Selection::Broker(BrokerId(2)));
+        assert_eq!(state.selection, SelectedItem::Broker(BrokerId(2)));
     }
 
     #[test]
     fn opening_a_topic_keeps_what_is_selected_in_it() {
         let mut state = UiState::default();
-        let record = Selection::Record("orders".into(), PartitionIndex(1), Offset(9));
+        let record = SelectedItem::Record("orders".into(), PartitionIndex(1), Offset(9));
         state.select(record.clone());
         state.open_topic("orders");
         assert_eq!(state.selection, record);
         state.open_topic("clicks");
-        assert_eq!(state.selection, Selection::Topic("clicks".into()));
+        assert_eq!(state.selection, SelectedItem::Topic("clicks".into()));
     }
 
     #[test]
-    fn remembered_choices_have_a_limit_and_defaults_cost_nothing() {
+    fn saved_topic_options_are_bounded_and_defaults_are_not_stored() {
         let mut state = UiState::default();
-        state.set_choices("plain", TopicChoices::default());
-        assert!(state.remembered.topics.is_empty());
-        for n in 0..REMEMBERED_TOPICS + 5 {
-            let choices = TopicChoices {
+        state.set_topic_options("plain", TopicViewOptions::default());
+        assert!(state.preferences.topics.is_empty());
+        for n in 0..MAX_SAVED_TOPICS + 5 {
+            let choices = TopicViewOptions {
                 tab: TopicTab::Records,
-                ..TopicChoices::default()
+                ..TopicViewOptions::default()
             };
-            state.set_choices(&format!("t{n}"), choices);
+            state.set_topic_options(&format!("t{n}"), choices);
         }
-        assert_eq!(state.remembered.topics.len(), REMEMBERED_TOPICS);
-        assert_eq!(state.choices("t1004").tab, TopicTab::Records);
+        assert_eq!(state.preferences.topics.len(), MAX_SAVED_TOPICS);
+        assert_eq!(state.topic_options("t1004").tab, TopicTab::Records);
     }
 }

@@ -1,25 +1,24 @@
-//! Outcomes of commands as notices in the corner.
+//! Notices in the corner of the window, mostly the outcomes of commands.
 //!
-//! Every command sent through the scene ends in one notice. So does the first failure of each of klar's own producers
-//! and consumers, and a start on other ports than requested. A success disappears by itself, a failure stays until it
-//! is closed.
+//! Every command sent through `ViewContext` results in one notice. So does the first failure of each built-in producer
+//! and consumer, and a start on other ports than requested. A success disappears by itself, a failure stays until it is
+//! closed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::Time;
 use klar_inspect::{
-    ClusterSnapshot, CommandId, ConsumerState, EventKind, Failure, OUTCOMES_KEPT, Severity,
+    ClusterSnapshot, CommandId, ConsumerState, EventKind, EventSeverity, Failure, OUTCOMES_KEPT,
 };
 
-/// Milliseconds a good notice stays.
-const GOOD_STAYS_MS: i64 = 5_000;
-/// Notices kept; older ones go first.
-const NOTICES_KEPT: usize = 5;
+/// How long a success notice stays.
+const SUCCESS_DURATION_MS: i64 = 5_000;
+/// The maximum number of notices; the oldest is dropped first.
+const MAX_NOTICES: usize = 5;
 
-/// One notice.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Notice {
-    pub severity: Severity,
+pub struct CornerNotice {
+    pub severity: EventSeverity,
     /// One line: what happened, or the error's name with its code.
     pub title: String,
     /// What happened here and what to do; empty for a success.
@@ -29,52 +28,52 @@ pub struct Notice {
 
 /// Notices on screen and commands whose outcome is awaited.
 #[derive(Debug, Default)]
-pub struct Notices {
-    shown: Vec<Notice>,
-    /// Commands whose outcome is awaited, and what of it is said.
-    awaited: BTreeMap<CommandId, Say>,
-    /// Producers whose failure was said.
-    failing: BTreeSet<u64>,
-    /// Consumers whose failure was said.
-    failed: BTreeSet<u64>,
-    /// Topics and groups of the lesson under way: what fails there is its subject.
-    quiet: BTreeSet<String>,
-    /// That ports were taken was said.
-    ports_said: bool,
+pub struct NoticeQueue {
+    shown: Vec<CornerNotice>,
+    /// Commands whose outcome is awaited, and which outcomes to show.
+    awaited: BTreeMap<CommandId, NoticePolicy>,
+    /// Producers whose failure was already shown.
+    notified_producers: BTreeSet<u64>,
+    /// Consumers whose failure was already shown.
+    notified_consumers: BTreeSet<u64>,
+    /// The running lesson's topics and groups. Failures there are intended and raise no notice.
+    muted_names: BTreeSet<String>,
+    /// The notice about taken ports was already shown.
+    ports_notified: bool,
     queue_full: bool,
 }
 
 /// Which outcomes of a command become a notice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Say {
-    Everything,
-    /// A success shows by itself.
-    Failures,
+pub enum NoticePolicy {
+    Always,
+    /// A success is visible elsewhere in the window.
+    FailuresOnly,
 }
 
-impl Notices {
-    /// Shows this command's outcome once a picture has it.
-    pub fn expect(&mut self, id: CommandId, say: Say) {
-        self.awaited.insert(id, say);
+impl NoticeQueue {
+    /// Shows this command's outcome once a snapshot reports it.
+    pub fn await_outcome(&mut self, id: CommandId, policy: NoticePolicy) {
+        self.awaited.insert(id, policy);
     }
 
-    /// Says nothing of producers and consumers that fail on these topics and groups.
-    pub fn be_quiet_about(&mut self, names: Option<&BTreeSet<String>>) {
+    /// Suppresses notices about producers and consumers that fail on these topics and groups.
+    pub fn mute(&mut self, names: Option<&BTreeSet<String>>) {
         match names {
-            Some(names) if self.quiet != *names => self.quiet.clone_from(names),
+            Some(names) if self.muted_names != *names => self.muted_names.clone_from(names),
             Some(_) => {}
-            None => self.quiet.clear(),
+            None => self.muted_names.clear(),
         }
     }
 
     /// The source refused a command because its queue is full.
-    pub fn queue_is_full(&mut self) {
+    pub fn notify_queue_full(&mut self) {
         self.queue_full = true;
     }
 
-    /// A command was given while the past, or a recording, is shown.
-    pub fn is_past(&mut self, now: Time, runs: bool) {
-        let (what, what_to_do) = if runs {
+    /// Tells the user that a command cannot be sent while the past or a recording is shown.
+    pub fn notify_past_is_read_only(&mut self, now: Time, is_live: bool) {
+        let (what, what_to_do) = if is_live {
             (
                 "Nothing can be changed in it.",
                 "Go back to now first: Esc.",
@@ -87,59 +86,57 @@ impl Notices {
             what: what.into(),
             what_to_do: what_to_do.into(),
         };
-        // Said once, however often it is tried.
+        // Show it only once, however often the user tries.
         if !self.shown.iter().any(|one| one.title == failure.name) {
-            self.fail(now, &failure);
+            self.show_failure(now, &failure);
         }
     }
 
-    /// Shows a notice.
-    pub fn show(&mut self, notice: Notice) {
+    pub fn show(&mut self, notice: CornerNotice) {
         self.shown.push(notice);
-        if self.shown.len() > NOTICES_KEPT {
+        if self.shown.len() > MAX_NOTICES {
             self.shown.remove(0);
         }
     }
 
     /// Shows a short confirmation, such as "Copied".
     pub fn confirm(&mut self, now: Time, title: impl Into<String>) {
-        self.show(Notice {
-            severity: Severity::Good,
+        self.show(CornerNotice {
+            severity: EventSeverity::Good,
             title: title.into(),
             text: String::new(),
             since: now,
         });
     }
 
-    /// Shows a failure.
-    pub fn fail(&mut self, now: Time, failure: &Failure) {
-        self.show(Notice {
-            severity: Severity::Bad,
+    pub fn show_failure(&mut self, now: Time, failure: &Failure) {
+        self.show(CornerNotice {
+            severity: EventSeverity::Bad,
             title: failure.name.clone(),
             text: failure.sentence(),
             since: now,
         });
     }
 
-    /// Takes outcomes from the picture and drops notices whose time is over. Once a frame.
-    pub fn see(&mut self, now: Time, picture: &ClusterSnapshot) {
-        for outcome in &picture.outcomes {
-            let Some(say) = self.awaited.remove(&outcome.id) else {
+    /// Picks up outcomes from the snapshot and drops expired notices. Call once per frame.
+    pub fn observe(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        for outcome in &snapshot.outcomes {
+            let Some(policy) = self.awaited.remove(&outcome.id) else {
                 continue;
             };
             match &outcome.result {
-                Ok(_) if say == Say::Failures => {}
+                Ok(_) if policy == NoticePolicy::FailuresOnly => {}
                 Ok(done) => self.confirm(now, done.sentence.clone()),
-                Err(failure) if has_line(failure, picture) => {}
-                Err(failure) => self.fail(now, failure),
+                Err(failure) if is_shown_by_transfer(failure, snapshot) => {}
+                Err(failure) => self.show_failure(now, failure),
             }
         }
-        self.see_missed(now, picture);
-        self.see_producers(now, picture);
-        self.see_consumers(now, picture);
-        self.see_ports(now, picture);
+        self.check_missed_outcomes(now, snapshot);
+        self.check_producers(now, snapshot);
+        self.check_consumers(now, snapshot);
+        self.check_ports(now, snapshot);
         if std::mem::take(&mut self.queue_full) {
-            self.fail(
+            self.show_failure(
                 now,
                 &Failure {
                     name: "Busy".into(),
@@ -149,24 +146,24 @@ impl Notices {
             );
         }
         self.shown.retain(|notice| {
-            notice.severity == Severity::Bad
-                || now.since_us(notice.since) < GOOD_STAYS_MS as u64 * 1_000
+            notice.severity == EventSeverity::Bad
+                || now.since_us(notice.since) < SUCCESS_DURATION_MS as u64 * 1_000
         });
     }
 
     /// A window that was not drawn for a while may find only outcomes newer than one it awaits.
-    fn see_missed(&mut self, now: Time, picture: &ClusterSnapshot) {
-        if picture.outcomes.len() < OUTCOMES_KEPT {
+    fn check_missed_outcomes(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        if snapshot.outcomes.len() < OUTCOMES_KEPT {
             return;
         }
-        let Some(oldest) = picture.outcomes.iter().map(|outcome| outcome.id).min() else {
+        let Some(oldest) = snapshot.outcomes.iter().map(|outcome| outcome.id).min() else {
             return;
         };
         let before = self.awaited.len();
         self.awaited.retain(|id, _| *id >= oldest);
         if self.awaited.len() < before {
-            self.show(Notice {
-                severity: Severity::Warning,
+            self.show(CornerNotice {
+                severity: EventSeverity::Warning,
                 title: "An outcome was missed".into(),
                 text: format!(
                     "More than {OUTCOMES_KEPT} commands ended at once. The timeline shows what happened."
@@ -176,59 +173,59 @@ impl Notices {
         }
     }
 
-    /// Says once that a producer's records fail; nobody may be looking at it.
-    fn see_producers(&mut self, now: Time, picture: &ClusterSnapshot) {
-        for producer in &picture.producers {
+    /// Reports once that a producer's records fail, because the producer may not be in view.
+    fn check_producers(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        for producer in &snapshot.producers {
             let (true, Some(error)) = (producer.failed > 0, &producer.last_error) else {
                 continue;
             };
-            let is_quiet = self.quiet.contains(&producer.plan.topic);
-            if self.failing.insert(producer.id) && !is_quiet {
-                self.show(Notice {
-                    severity: Severity::Bad,
+            let is_quiet = self.muted_names.contains(&producer.plan.topic);
+            if self.notified_producers.insert(producer.id) && !is_quiet {
+                self.show(CornerNotice {
+                    severity: EventSeverity::Bad,
                     title: format!("{}: {}", producer.plan.name, error.name),
                     text: error.sentence(),
                     since: now,
                 });
             }
         }
-        let there = |id: &u64| picture.producers.iter().any(|p| p.id == *id);
-        self.failing.retain(there);
+        let there = |id: &u64| snapshot.producers.iter().any(|p| p.id == *id);
+        self.notified_producers.retain(there);
     }
 
-    /// Says once that a consumer has ended by itself.
-    fn see_consumers(&mut self, now: Time, picture: &ClusterSnapshot) {
-        for consumer in &picture.consumers {
+    /// Reports once that a consumer has failed.
+    fn check_consumers(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        for consumer in &snapshot.consumers {
             let (ConsumerState::Failed, Some(error)) = (consumer.state, &consumer.last_error)
             else {
                 continue;
             };
             let group = consumer.plan.group();
-            let is_quiet = group.is_some_and(|group| self.quiet.contains(group));
-            if self.failed.insert(consumer.id) && !is_quiet {
-                self.show(Notice {
-                    severity: Severity::Bad,
+            let is_quiet = group.is_some_and(|group| self.muted_names.contains(group));
+            if self.notified_consumers.insert(consumer.id) && !is_quiet {
+                self.show(CornerNotice {
+                    severity: EventSeverity::Bad,
                     title: format!("Consumer {}: {}", consumer.id, error.name),
                     text: error.sentence(),
                     since: now,
                 });
             }
         }
-        let there = |id: &u64| picture.consumers.iter().any(|one| one.id == *id);
-        self.failed.retain(there);
+        let there = |id: &u64| snapshot.consumers.iter().any(|one| one.id == *id);
+        self.notified_consumers.retain(there);
     }
 
-    /// Says once that clients find the cluster elsewhere. It happens before there is a window.
-    fn see_ports(&mut self, now: Time, picture: &ClusterSnapshot) {
-        let taken = |event: &&std::sync::Arc<klar_inspect::Event>| {
+    /// Reports once that the requested ports were taken. That happens before the window exists.
+    fn check_ports(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        let taken = |event: &&std::sync::Arc<klar_inspect::ClusterEvent>| {
             matches!(event.kind, EventKind::PortsTaken { .. })
         };
-        let (false, Some(event)) = (self.ports_said, picture.events.iter().find(taken)) else {
+        let (false, Some(event)) = (self.ports_notified, snapshot.events.iter().find(taken)) else {
             return;
         };
-        self.ports_said = true;
-        self.show(Notice {
-            severity: Severity::Bad,
+        self.ports_notified = true;
+        self.show(CornerNotice {
+            severity: EventSeverity::Bad,
             title: "Ports were taken".into(),
             text: event.kind.sentence(),
             since: now,
@@ -236,41 +233,40 @@ impl Notices {
     }
 
     /// The notices on screen, oldest first.
-    pub fn shown(&self) -> &[Notice] {
+    pub fn shown(&self) -> &[CornerNotice] {
         &self.shown
     }
 
-    /// Closes a notice.
     pub fn close(&mut self, index: usize) {
         if index < self.shown.len() {
             self.shown.remove(index);
         }
     }
 
-    /// True while a notice will go by itself: the window must look again.
-    pub fn is_waiting(&self) -> bool {
+    /// True while a notice is due to expire, so that the window must keep repainting.
+    pub fn has_expiring_notice(&self) -> bool {
         self.shown
             .iter()
-            .any(|notice| notice.severity != Severity::Bad)
+            .any(|notice| notice.severity != EventSeverity::Bad)
     }
 }
 
-/// The line of an import or export says it already.
-fn has_line(failure: &Failure, picture: &ClusterSnapshot) -> bool {
-    let told = failure.sentence();
-    picture.transfers.iter().any(|one| one.outcome == told)
+/// Whether a transfer's status line already shows this failure.
+fn is_shown_by_transfer(failure: &Failure, snapshot: &ClusterSnapshot) -> bool {
+    let message = failure.sentence();
+    snapshot.transfers.iter().any(|one| one.outcome == message)
 }
 
 #[cfg(test)]
 mod tests {
-    use klar_inspect::Event;
+    use klar_inspect::ClusterEvent;
 
     use super::*;
 
     #[test]
-    fn taken_ports_are_said_once_and_until_it_is_closed() {
-        let mut picture = ClusterSnapshot::default();
-        let event = Event {
+    fn the_taken_ports_notice_is_shown_once_and_stays_until_closed() {
+        let mut snapshot = ClusterSnapshot::default();
+        let event = ClusterEvent {
             number: 1,
             time: Time(0),
             broker: None,
@@ -279,10 +275,10 @@ mod tests {
                 bootstrap: "127.0.0.1:9093".into(),
             },
         };
-        picture.events.push(event.into());
-        let mut notices = Notices::default();
-        notices.see(Time(0), &picture);
-        notices.see(Time::from_ms(60_000), &picture);
+        snapshot.events.push(event.into());
+        let mut notices = NoticeQueue::default();
+        notices.observe(Time(0), &snapshot);
+        notices.observe(Time::from_ms(60_000), &snapshot);
         let [notice] = notices.shown() else {
             panic!("one notice: {:?}", notices.shown());
         };
@@ -291,7 +287,7 @@ mod tests {
             "Port 9092 is taken by another program, so clients connect to 127.0.0.1:9093."
         );
         notices.close(0);
-        notices.see(Time::from_ms(60_000), &picture);
+        notices.observe(Time::from_ms(60_000), &snapshot);
         assert!(notices.shown().is_empty());
     }
 }

@@ -1,23 +1,23 @@
-//! The one thing that is selected, in every view at once.
+//! The selection, which all views share.
 
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, ProducerId, Time};
-use klar_inspect::{ClusterSnapshot, Event, EventGroup, EventSubject};
+use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory, EventSubject};
 
-use crate::query::words::Here;
+use crate::query::glossary::ExampleContext;
 
-/// The one thing that is selected, in every view at once.
+/// The one selected item.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum Selection {
+pub enum SelectedItem {
     #[default]
     Nothing,
     Broker(BrokerId),
-    /// Between two brokers, the lower number first.
+    /// The link between two brokers, lower id first.
     Link(BrokerId, BrokerId),
     Topic(String),
     Partition(String, PartitionIndex),
     Segment(String, PartitionIndex, Offset),
     Record(String, PartitionIndex, Offset),
-    /// Numbered by each broker on its own.
+    /// Connection ids are unique only within a broker.
     Connection(BrokerId, ConnectionId),
     /// One of klar's own producers, by its id.
     Producer(u64),
@@ -30,48 +30,49 @@ pub enum Selection {
     Member(String, String),
     /// A transactional id with its newest transaction.
     Transaction(String),
-    /// What a producer left open where no coordinator knows of it.
-    Stray(ProducerId),
+    /// A producer's open transaction that no coordinator knows.
+    OrphanedTransaction(ProducerId),
 }
 
-impl Selection {
+impl SelectedItem {
     /// One level up: a record's partition, a partition's topic, then nothing.
-    pub fn up(&self) -> Selection {
+    pub fn parent(&self) -> SelectedItem {
         match self {
-            Selection::Record(topic, partition, _) | Selection::Segment(topic, partition, _) => {
-                Selection::Partition(topic.clone(), *partition)
+            SelectedItem::Record(topic, partition, _)
+            | SelectedItem::Segment(topic, partition, _) => {
+                SelectedItem::Partition(topic.clone(), *partition)
             }
-            Selection::Partition(topic, _) => Selection::Topic(topic.clone()),
-            Selection::Member(group, _) => Selection::Group(group.clone()),
-            _ => Selection::Nothing,
+            SelectedItem::Partition(topic, _) => SelectedItem::Topic(topic.clone()),
+            SelectedItem::Member(group, _) => SelectedItem::Group(group.clone()),
+            _ => SelectedItem::Nothing,
         }
     }
 
-    /// Whether the picture has it. Events go sooner than what is known of them.
-    pub fn is_there(&self, picture: &ClusterSnapshot) -> bool {
-        let has_broker = |id: &BrokerId| picture.broker(*id).is_some();
+    /// Whether the snapshot contains the item. A selected event always counts, although it may have been evicted.
+    pub fn exists_in(&self, snapshot: &ClusterSnapshot) -> bool {
+        let has_broker = |id: &BrokerId| snapshot.broker(*id).is_some();
         match self {
-            Selection::Nothing | Selection::Event(_) => true,
-            Selection::Broker(id) => has_broker(id),
-            Selection::Link(a, b) => has_broker(a) && has_broker(b),
-            Selection::Topic(topic) => picture.topic(topic).is_some(),
-            Selection::Partition(topic, index)
-            | Selection::Segment(topic, index, _)
-            | Selection::Record(topic, index, _) => picture.partition(topic, *index).is_some(),
-            Selection::Connection(broker, id) => {
-                let mut connections = picture.connections.iter();
+            SelectedItem::Nothing | SelectedItem::Event(_) => true,
+            SelectedItem::Broker(id) => has_broker(id),
+            SelectedItem::Link(a, b) => has_broker(a) && has_broker(b),
+            SelectedItem::Topic(topic) => snapshot.topic(topic).is_some(),
+            SelectedItem::Partition(topic, index)
+            | SelectedItem::Segment(topic, index, _)
+            | SelectedItem::Record(topic, index, _) => snapshot.partition(topic, *index).is_some(),
+            SelectedItem::Connection(broker, id) => {
+                let mut connections = snapshot.connections.iter();
                 connections.any(|one| (one.broker, one.id) == (*broker, *id))
             }
-            Selection::Producer(id) => picture.producer(*id).is_some(),
-            Selection::Consumer(id) => picture.consumer(*id).is_some(),
-            Selection::Group(group) => picture.group(group).is_some(),
-            Selection::Member(group, member) => {
-                let group = picture.group(group);
+            SelectedItem::Producer(id) => snapshot.producer(*id).is_some(),
+            SelectedItem::Consumer(id) => snapshot.consumer(*id).is_some(),
+            SelectedItem::Group(group) => snapshot.group(group).is_some(),
+            SelectedItem::Member(group, member) => {
+                let group = snapshot.group(group);
                 group.is_some_and(|group| group.members.iter().any(|one| one.id == *member))
             }
-            Selection::Transaction(id) => picture.transaction(id).is_some(),
-            Selection::Stray(producer) => {
-                let mut open = picture.partitions().flat_map(|p| &p.open_transactions);
+            SelectedItem::Transaction(id) => snapshot.transaction(id).is_some(),
+            SelectedItem::OrphanedTransaction(producer) => {
+                let mut open = snapshot.partitions().flat_map(|p| &p.open_transactions);
                 open.any(|one| one.producer_id == *producer)
             }
         }
@@ -80,10 +81,10 @@ impl Selection {
     /// The topic this is about, if it is about one.
     pub fn topic(&self) -> Option<&str> {
         match self {
-            Selection::Topic(topic)
-            | Selection::Partition(topic, _)
-            | Selection::Segment(topic, _, _)
-            | Selection::Record(topic, _, _) => Some(topic),
+            SelectedItem::Topic(topic)
+            | SelectedItem::Partition(topic, _)
+            | SelectedItem::Segment(topic, _, _)
+            | SelectedItem::Record(topic, _, _) => Some(topic),
             _ => None,
         }
     }
@@ -91,123 +92,132 @@ impl Selection {
     /// The group this is about, if it is about one.
     pub fn group(&self) -> Option<&str> {
         match self {
-            Selection::Group(group) | Selection::Member(group, _) => Some(group),
+            SelectedItem::Group(group) | SelectedItem::Member(group, _) => Some(group),
             _ => None,
         }
     }
 
-    /// It is a transaction, whoever knows it.
     pub fn is_transaction(&self) -> bool {
-        matches!(self, Selection::Transaction(_) | Selection::Stray(_))
+        matches!(
+            self,
+            SelectedItem::Transaction(_) | SelectedItem::OrphanedTransaction(_)
+        )
     }
 
-    /// What events can be asked for that are about it.
+    /// The subject by which the timeline can filter events about this item.
     pub fn subject(&self) -> Option<EventSubject> {
         match (self, self.topic(), self.partition()) {
-            (Selection::Broker(id), ..) => Some(EventSubject::Broker(*id)),
-            (Selection::Link(a, b), ..) => Some(EventSubject::Link(*a, *b)),
-            (Selection::Group(group) | Selection::Member(group, _), ..) => {
+            (SelectedItem::Broker(id), ..) => Some(EventSubject::Broker(*id)),
+            (SelectedItem::Link(a, b), ..) => Some(EventSubject::Link(*a, *b)),
+            (SelectedItem::Group(group) | SelectedItem::Member(group, _), ..) => {
                 Some(EventSubject::Group(group.clone()))
             }
-            (Selection::Transaction(id), ..) => Some(EventSubject::Transaction(id.clone())),
+            (SelectedItem::Transaction(id), ..) => Some(EventSubject::Transaction(id.clone())),
             (_, Some(topic), Some(index)) => Some(EventSubject::Partition(topic.to_owned(), index)),
             (_, Some(topic), None) => Some(EventSubject::Topic(topic.to_owned())),
             _ => None,
         }
     }
 
-    /// What an action does, said of what is selected: `Kill this broker` is `kill broker 2`.
-    pub fn in_place_of_this(&self, does: &str) -> String {
+    /// Substitutes the selection into an action's name: `Kill this broker` becomes `kill broker 2`.
+    pub fn substitute_into(&self, action_name: &str) -> String {
         let own = match self {
-            Selection::Broker(id) => Some(("this broker", format!("broker {id}"))),
-            Selection::Link(a, b) => Some(("this link", format!("link {a}–{b}"))),
-            Selection::Topic(topic) => Some(("this topic", topic.clone())),
-            Selection::Partition(topic, index) => {
+            SelectedItem::Broker(id) => Some(("this broker", format!("broker {id}"))),
+            SelectedItem::Link(a, b) => Some(("this link", format!("link {a}–{b}"))),
+            SelectedItem::Topic(topic) => Some(("this topic", topic.clone())),
+            SelectedItem::Partition(topic, index) => {
                 Some(("this partition", format!("{topic}-{index}")))
             }
-            Selection::Group(group) => Some(("this group", group.clone())),
-            Selection::Transaction(id) => Some(("this transaction", id.clone())),
+            SelectedItem::Group(group) => Some(("this group", group.clone())),
+            SelectedItem::Transaction(id) => Some(("this transaction", id.clone())),
             _ => None,
         };
-        let said = own.map_or_else(|| does.to_owned(), |(this, name)| does.replace(this, &name));
-        let mut letters = said.chars();
+        let text = own.map_or_else(
+            || action_name.to_owned(),
+            |(this, name)| action_name.replace(this, &name),
+        );
+        let mut letters = text.chars();
         let first = letters.next().into_iter().flat_map(char::to_lowercase);
         first.chain(letters).collect()
     }
 
-    /// What terms take their examples from.
-    pub fn here<'a>(&'a self, picture: &'a ClusterSnapshot, now: Time) -> Here<'a> {
+    /// The context for glossary examples.
+    pub fn example_context<'a>(
+        &'a self,
+        snapshot: &'a ClusterSnapshot,
+        now: Time,
+    ) -> ExampleContext<'a> {
         let broker = match self {
-            Selection::Broker(id) | Selection::Connection(id, _) => Some(*id),
+            SelectedItem::Broker(id) | SelectedItem::Connection(id, _) => Some(*id),
             _ => None,
         };
         let member = match self {
-            Selection::Member(_, member) => Some(member.as_str()),
+            SelectedItem::Member(_, member) => Some(member.as_str()),
             _ => None,
         };
         let consumer = match self {
-            Selection::Consumer(id) => Some(*id),
+            SelectedItem::Consumer(id) => Some(*id),
             _ => None,
         };
-        Here {
+        ExampleContext {
             broker,
             topic: self.topic(),
             partition: self.partition(),
             group: self.group(),
             member,
             consumer,
-            ..Here::new(picture, now)
+            ..ExampleContext::new(snapshot, now)
         }
     }
 
     /// The partition this is about, if it is about one.
     pub fn partition(&self) -> Option<PartitionIndex> {
         match self {
-            Selection::Partition(_, partition)
-            | Selection::Segment(_, partition, _)
-            | Selection::Record(_, partition, _) => Some(*partition),
+            SelectedItem::Partition(_, partition)
+            | SelectedItem::Segment(_, partition, _)
+            | SelectedItem::Record(_, partition, _) => Some(*partition),
             _ => None,
         }
     }
 
     /// What an event is about, as far as it still exists; else the event itself.
-    pub fn of_event(picture: &ClusterSnapshot, event: &Event) -> Selection {
+    pub fn for_event(snapshot: &ClusterSnapshot, event: &ClusterEvent) -> SelectedItem {
         if let Some((name, partition)) = event.kind.topic()
-            && let Some(topic) = picture.topic(name)
+            && let Some(topic) = snapshot.topic(name)
         {
             return match partition {
                 Some(index) if topic.partition(index).is_some() => {
-                    Selection::Partition(name.to_owned(), index)
+                    SelectedItem::Partition(name.to_owned(), index)
                 }
-                _ => Selection::Topic(name.to_owned()),
+                _ => SelectedItem::Topic(name.to_owned()),
             };
         }
-        if let Some(group) = event.kind.of_group()
-            && picture.group(group).is_some()
+        if let Some(group) = event.kind.group_id()
+            && snapshot.group(group).is_some()
         {
-            return Selection::Group(group.to_owned());
+            return SelectedItem::Group(group.to_owned());
         }
-        if let Some(id) = event.kind.of_transaction()
-            && picture.transaction(id).is_some()
+        if let Some(id) = event.kind.transactional_id()
+            && snapshot.transaction(id).is_some()
         {
-            return Selection::Transaction(id.to_owned());
+            return SelectedItem::Transaction(id.to_owned());
         }
-        let is_known = |id: &BrokerId| picture.broker(*id).is_some();
-        let teller = event.broker.filter(is_known);
+        let is_known = |id: &BrokerId| snapshot.broker(*id).is_some();
+        let reporter = event.broker.filter(is_known);
         if let Some(EventSubject::Link(a, b)) = EventSubject::link_of(event)
             && is_known(&a)
             && is_known(&b)
         {
-            return Selection::Link(a, b);
+            return SelectedItem::Link(a, b);
         }
         let of_broker = matches!(
             event.kind.group(),
-            EventGroup::Brokers | EventGroup::Elections | EventGroup::Faults
+            EventCategory::Brokers | EventCategory::Elections | EventCategory::Faults
         );
         let about = match event.kind.subject() {
             Some(subject) => Some(subject).filter(is_known),
-            None => teller.filter(|_| of_broker && event.kind.topic().is_none()),
+            None => reporter.filter(|_| of_broker && event.kind.topic().is_none()),
         };
-        about.map_or(Selection::Event(event.number), Selection::Broker)
+        about.map_or(SelectedItem::Event(event.number), SelectedItem::Broker)
     }
 }

@@ -1,16 +1,16 @@
-//! A broker's page: what it is, what it holds, what it is set to, who is connected, and what is left of a dead one.
+//! Tests of a broker's page: its facts, replicas, settings and connections, and the files that a dead broker left.
 
 use egui::Key;
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{BrokerTab, Selection, ViewKey};
+use klar_app::state::{BrokerTab, SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
-use klar_inspect::{BrokerFiles, Command, DirectoryFiles, FileKind, LeftFile};
-use klar_source::Source as _;
+use klar_inspect::{BrokerFile, BrokerFiles, Command, DirectoryFiles, FileKind};
+use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, orders, palette, show, troubled};
 use crate::fixture::Fixture;
-use crate::numbers::Watched;
-use crate::rig::{SIZES, Window, double_click, open, pictures};
+use crate::harness::{SIZES, Window, check_every_theme_and_size, double_click, open};
+use crate::numbers::CheckedWindow;
 use crate::three_brokers::{self, DEAD};
 
 fn page(fixture: &Fixture, broker: BrokerId) -> Window {
@@ -21,29 +21,29 @@ fn open_page(window: &mut Window) -> Option<BrokerId> {
     window.state_mut().state_mut().open_broker
 }
 
-fn selected(window: &mut Window) -> Selection {
+fn selected(window: &mut Window) -> SelectedItem {
     window.state_mut().state_mut().selection.clone()
 }
 
 #[test]
 fn a_controller_in_every_theme_and_size() {
-    pictures("broker-page", &three_brokers::shop(), |window| {
+    check_every_theme_and_size("broker-page", &three_brokers::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_broker(BrokerId(1));
-        state.select(Selection::Partition("orders".into(), PartitionIndex(1)));
+        state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
     });
 }
 
 #[test]
 fn a_dead_broker_in_every_theme_and_size() {
-    pictures("broker-page-dead", &three_brokers::shop(), |window| {
+    check_every_theme_and_size("broker-page-dead", &three_brokers::shop(), |window| {
         window.state_mut().state_mut().open_broker(DEAD);
     });
 }
 
 #[test]
 fn settings_in_every_theme_and_size() {
-    pictures("broker-page-settings", &healthy(orders(), 3, 3), |window| {
+    check_every_theme_and_size("broker-page-settings", &healthy(orders(), 3, 3), |window| {
         let state = window.state_mut().state_mut();
         state.open_broker(BrokerId(2));
         state.broker_tab = BrokerTab::Settings;
@@ -52,7 +52,7 @@ fn settings_in_every_theme_and_size() {
 
 #[test]
 fn connections_of_a_broker_with_faulty_links_in_every_theme_and_size() {
-    pictures("broker-page-connections", &troubled(), |window| {
+    check_every_theme_and_size("broker-page-connections", &troubled(), |window| {
         let state = window.state_mut().state_mut();
         state.open_broker(BrokerId(1));
         state.broker_tab = BrokerTab::Connections;
@@ -61,14 +61,14 @@ fn connections_of_a_broker_with_faulty_links_in_every_theme_and_size() {
 
 #[test]
 fn a_crash_in_every_theme_and_size() {
-    pictures("broker-page-crashed", &troubled(), |window| {
+    check_every_theme_and_size("broker-page-crashed", &troubled(), |window| {
         window.state_mut().state_mut().open_broker(BrokerId(6));
     });
 }
 
 #[test]
 fn one_broker_alone_in_every_theme_and_size() {
-    pictures("broker-page-alone", &Fixture::shop(), |window| {
+    check_every_theme_and_size("broker-page-alone", &Fixture::shop(), |window| {
         window.state_mut().state_mut().open_broker(BrokerId(1));
     });
 }
@@ -85,17 +85,17 @@ fn enter_opens_the_selected_broker_and_escape_goes_back_to_all() {
     window.key_press(Key::Enter);
     window.run();
     assert_eq!(open_page(&mut window), Some(BrokerId(1)));
-    // The arrows now walk through what it holds.
+    // The arrow keys now move through its replicas.
     window.key_press(Key::ArrowDown);
     window.run();
-    let first = Selection::Partition("orders".into(), PartitionIndex(0));
+    let first = SelectedItem::Partition("orders".into(), PartitionIndex(0));
     assert_eq!(selected(&mut window), first);
     for _ in 0..2 {
         window.key_press(Key::Escape);
         window.run();
     }
     assert_eq!(open_page(&mut window), None);
-    assert_eq!(selected(&mut window), Selection::Broker(BrokerId(1)));
+    assert_eq!(selected(&mut window), SelectedItem::Broker(BrokerId(1)));
     window.get_by_label_contains("Broker 3 in the cluster: running");
 }
 
@@ -120,11 +120,11 @@ fn a_page_is_opened_by_palette_inspector_and_double_click() {
 }
 
 #[test]
-fn what_a_dead_broker_holds_is_read_from_its_files() {
+fn a_dead_brokers_replicas_are_read_from_its_files() {
     let fixture = three_brokers::shop();
     let window = page(&fixture, DEAD);
-    let picture = fixture.latest();
-    let p = &picture.topics[3].partitions[1];
+    let snapshot = fixture.latest();
+    let p = &snapshot.topics[3].partitions[1];
     let replica = p.replicas.iter().find(|r| r.broker == DEAD).unwrap();
     let said = format!("orders-1 on broker 2: offline, log end {}", replica.log_end);
     window.get_by_label_contains(&said);
@@ -141,11 +141,11 @@ fn a_crashed_broker_keeps_its_last_message() {
 }
 
 #[test]
-fn the_others_and_the_links_to_them_are_a_click_away() {
+fn other_brokers_and_the_links_to_them_are_a_click_away() {
     let mut window = page(&troubled(), BrokerId(1));
     window.get_by_label("Link between broker 1 and broker 4: nothing arrives from 1 at 4, nothing arrives from 4 at 1").click();
     window.run();
-    let link = Selection::Link(BrokerId(1), BrokerId(4));
+    let link = SelectedItem::Link(BrokerId(1), BrokerId(4));
     assert_eq!(selected(&mut window), link);
     assert_eq!(open_page(&mut window), Some(BrokerId(1)));
 }
@@ -174,23 +174,23 @@ fn connections_are_those_to_this_broker() {
     window.run();
     let selected = selected(&mut window);
     assert!(
-        matches!(selected, Selection::Connection(BrokerId(2), _)),
+        matches!(selected, SelectedItem::Connection(BrokerId(2), _)),
         "{selected:?}"
     );
 }
 
-/// A file of a dead broker; a segment has offsets.
-fn left(name: &str, bytes: u64, offsets: Option<(i64, i64)>) -> LeftFile {
-    LeftFile {
+/// A file of a dead broker. Segments have offsets.
+fn left_file(name: &str, bytes: u64, offsets: Option<(i64, i64)>) -> BrokerFile {
+    BrokerFile {
         name: name.into(),
-        kind: FileKind::of(name),
+        kind: FileKind::from_name(name),
         bytes,
         offsets: offsets.map(|(from, to)| (Offset(from), Some(Offset(to)))),
         trouble: None,
     }
 }
 
-fn directory(name: &str, files: Vec<LeftFile>) -> DirectoryFiles {
+fn directory(name: &str, files: Vec<BrokerFile>) -> DirectoryFiles {
     DirectoryFiles {
         name: name.into(),
         bytes: files.iter().map(|file| file.bytes).sum(),
@@ -203,20 +203,20 @@ fn directory(name: &str, files: Vec<LeftFile>) -> DirectoryFiles {
 /// The shop with what its dead broker left on disk.
 fn shop_with_files() -> Fixture {
     let files = std::sync::Arc::new(files());
-    three_brokers::shop_and(move |picture| picture.files = Some(files.clone()))
+    three_brokers::shop_with(move |snapshot| snapshot.files = Some(files.clone()))
 }
 
-/// Of some directories there are more files than are listed, of some not all can be read.
+/// Some directories have more files than are listed, and some have files that cannot be read.
 fn files() -> BrokerFiles {
     let log = |end: i64| {
         vec![
-            left("00000000000000000000.index", 1_288, None),
-            left("00000000000000000000.log", 1_043_000, Some((0, 6_144))),
-            left("00000000000000000000.timeindex", 1_032, None),
-            left("00000000000000006144.log", 402_113, Some((6_144, end))),
-            left("00000000000000006144.snapshot", 52, None),
-            left("leader-epoch-checkpoint", 36, None),
-            left("partition.metadata", 40, None),
+            left_file("00000000000000000000.index", 1_288, None),
+            left_file("00000000000000000000.log", 1_043_000, Some((0, 6_144))),
+            left_file("00000000000000000000.timeindex", 1_032, None),
+            left_file("00000000000000006144.log", 402_113, Some((6_144, end))),
+            left_file("00000000000000006144.snapshot", 52, None),
+            left_file("leader-epoch-checkpoint", 36, None),
+            left_file("partition.metadata", 40, None),
         ]
     };
     let mut hurt = log(8_211);
@@ -231,15 +231,15 @@ fn files() -> BrokerFiles {
             directory(
                 "",
                 vec![
-                    left("recovery-point-offset-checkpoint", 412, None),
-                    left("recovery-point-offset-checkpoint.tmp", 96, None),
+                    left_file("recovery-point-offset-checkpoint", 412, None),
+                    left_file("recovery-point-offset-checkpoint.tmp", 96, None),
                 ],
             ),
             directory(
                 "__cluster_metadata-0",
                 vec![
-                    left("00000000000000000000.log", 18_204, Some((0, 101))),
-                    left("00000000000000000088-0000000007.checkpoint", 9_120, None),
+                    left_file("00000000000000000000.log", 18_204, Some((0, 101))),
+                    left_file("00000000000000000088-0000000007.checkpoint", 9_120, None),
                 ],
             ),
             directory("orders-0", log(8_940)),
@@ -260,10 +260,10 @@ fn show_files(window: &mut Window) {
 
 #[test]
 fn files_of_a_dead_broker_in_every_theme_and_size() {
-    pictures("broker-page-files", &shop_with_files(), show_files);
+    check_every_theme_and_size("broker-page-files", &shop_with_files(), show_files);
 }
 
-/// The files of which the name or that of their directory has this in it.
+/// A window that lists the files whose name or directory name contains this text.
 fn filtered(text: &str) -> Window {
     let mut window = page(&shop_with_files(), DEAD);
     show_files(&mut window);
@@ -275,7 +275,7 @@ fn filtered(text: &str) -> Window {
 }
 
 #[test]
-fn every_file_of_a_dead_broker_is_told() {
+fn every_file_of_a_dead_broker_is_listed() {
     let mut window = page(&shop_with_files(), DEAD);
     show_files(&mut window);
     for said in [
@@ -289,7 +289,7 @@ fn every_file_of_a_dead_broker_is_told() {
     }
     window.get_by_label("orders-0, 7 files, 1.4 MiB").click();
     window.run();
-    let orders = Selection::Partition("orders".into(), PartitionIndex(0));
+    let orders = SelectedItem::Partition("orders".into(), PartitionIndex(0));
     assert_eq!(selected(&mut window), orders);
     let mut window = filtered("ORDERS-1");
     window.get_by_label("orders-1/00000000000000006144.log may not be read by klar's user.");
@@ -304,8 +304,8 @@ fn every_file_of_a_dead_broker_is_told() {
 
 #[test]
 fn where_there_is_nothing_to_list_a_sentence_says_why() {
-    let fixture = three_brokers::shop_and(|picture| {
-        picture.files = Some(std::sync::Arc::new(BrokerFiles {
+    let fixture = three_brokers::shop_with(|snapshot| {
+        snapshot.files = Some(std::sync::Arc::new(BrokerFiles {
             directories: Vec::new(),
             trouble: Some("/data/broker-2 is not there.".into()),
             ..files()
@@ -328,19 +328,19 @@ fn where_there_is_nothing_to_list_a_sentence_says_why() {
 }
 
 #[test]
-fn the_files_of_a_broker_come_with_its_end_and_go_with_its_start() {
+fn files_are_listed_when_a_broker_stops_and_cleared_when_it_starts() {
     let dir = tempfile::tempdir().unwrap();
-    let mut watched = Watched::open(dir.path());
+    let mut watched = CheckedWindow::open(dir.path());
     watched.run(crate::numbers::topic(crate::numbers::TOPIC, 3, 3));
     let broker = BrokerId(2);
     watched.run(Command::KillBroker { broker });
-    let page = |watched: &mut Watched| {
+    let page = |watched: &mut CheckedWindow| {
         let state = watched.window.state_mut().state_mut();
         state.open_broker(broker);
         state.broker_tab = BrokerTab::Files;
     };
     page(&mut watched);
-    watched.says("__cluster_metadata-0/00000000000000000000.log, segment, ");
+    watched.wait_for_text("__cluster_metadata-0/00000000000000000000.log, segment, ");
     let shown = watched.source.latest().files.clone().unwrap();
     for directory in &shown.directories {
         for file in &directory.files {
@@ -357,9 +357,9 @@ fn the_files_of_a_broker_come_with_its_end_and_go_with_its_start() {
         }
     }
     watched.run(Command::RestartBroker { broker });
-    watched.says("It runs, so its files change");
+    watched.wait_for_text("It runs, so its files change");
     assert_eq!(watched.source.latest().files, None);
     watched.run(Command::KillBroker { broker });
-    watched.says("__cluster_metadata-0/00000000000000000000.log, segment, ");
+    watched.wait_for_text("__cluster_metadata-0/00000000000000000000.log, segment, ");
     watched.close();
 }

@@ -1,32 +1,33 @@
-//! Compacted topics: the cleaner at work on the Segments tab, lanes with gaps where it was, and *Compact now*.
+//! Tests of compacted topics: the cleaner's state on the Segments tab, lanes with gaps after cleaning, and *Compact
+//! now*.
 
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{Dialog, Selection, TopicTab, UiState};
+use klar_app::state::{DialogKind, SelectedItem, TopicTab, UiState};
 use klar_base::ids::*;
 use klar_inspect::*;
 
-use crate::fixture::{Fixture, NOW_MS, made, scatter};
-use crate::rig::{SIZES, open, pictures};
+use crate::fixture::{Fixture, NOW_MS, fake_topic, scatter};
+use crate::harness::{SIZES, check_every_theme_and_size, open};
 
-/// Below it the cleaner has been.
+/// The log is clean below this offset.
 const FIRST_DIRTY: Offset = Offset(700);
-/// Share of the records below that are the newest of their key: one in so many.
+/// In the clean part, one in this many records is the newest of its key.
 const KEPT_ONE_IN: u32 = 13;
 
-/// A topic that keeps the last position of each car; the cleaner is `progress` thousandths through it.
+/// A topic that keeps the last position of each car. `progress` is the cleaner's progress in thousandths.
 fn cars(progress: Option<u16>) -> Fixture {
-    let fixture = Fixture::new(vec![made("cars", 3, 1_042, 50.0)]);
-    fixture.edit(move |picture| {
-        let cars = Arc::make_mut(&mut picture.topics[0]);
+    let fixture = Fixture::new(vec![fake_topic("cars", 3, 1_042, 50.0)]);
+    fixture.edit(move |snapshot| {
+        let cars = Arc::make_mut(&mut snapshot.topics[0]);
         let configs = Arc::make_mut(&mut cars.configs);
         configs[0].value = "compact".into();
         for partition in &mut cars.partitions {
             compact(partition, progress);
         }
-        for lane in &mut picture.lanes {
-            let stays = |cell: &Cell| {
+        for lane in &mut snapshot.lanes {
+            let stays = |cell: &RecordCell| {
                 cell.offset >= FIRST_DIRTY || scatter(cell.offset.0).is_multiple_of(KEPT_ONE_IN)
             };
             Arc::make_mut(lane).cells.retain(stays);
@@ -59,55 +60,55 @@ fn compact(partition: &mut PartitionSnapshot, progress: Option<u16>) {
 
 fn segments(state: &mut UiState) {
     state.open_topic("cars");
-    let mut choices = state.choices("cars");
+    let mut choices = state.topic_options("cars");
     choices.tab = TopicTab::Segments;
-    state.set_choices("cars", choices);
+    state.set_topic_options("cars", choices);
 }
 
 #[test]
 fn the_cleaner_in_every_theme_and_size() {
-    pictures("cleaner", &cars(None), |window| {
+    check_every_theme_and_size("cleaner", &cars(None), |window| {
         segments(window.state_mut().state_mut());
     });
-    pictures("cleaner-at-work", &cars(Some(420)), |window| {
+    check_every_theme_and_size("cleaner-at-work", &cars(Some(420)), |window| {
         segments(window.state_mut().state_mut());
     });
-    pictures("compacted-lanes", &cars(None), |window| {
+    check_every_theme_and_size("compacted-lanes", &cars(None), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("cars");
-        state.select(Selection::Record(
+        state.select(SelectedItem::Record(
             "cars".into(),
             PartitionIndex(0),
             Offset(640),
         ));
     });
-    pictures("compact-now", &cars(None), |window| {
+    check_every_theme_and_size("compact-now", &cars(None), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("cars");
-        state.dialog = Some(Dialog::CompactNow("cars".into()));
+        state.dialog = Some(DialogKind::CompactNow("cars".into()));
     });
 }
 
 #[test]
-fn the_cleaner_says_how_far_it_is_and_what_it_may_not_touch() {
+fn the_cleaner_shows_its_progress_and_the_uncleanable_range() {
     let window = open(&cars(None), SIZES[0], true, segments);
     window.get_by_label("cars-0: 60 % dirty, so the cleaner comes soon");
     window.get_by_label("from 923 on: still written to");
     window.get_by_label_contains("12,000 records became 40, 1.2 MiB became 3.9 KiB, in 30 ms");
     let window = open(&cars(Some(420)), SIZES[0], true, segments);
     window.get_by_label("cars-0: at work, 42 % looked through");
-    // What is not compacted has no cleaner.
+    // A topic that is not compacted shows no cleaner.
     let window = open(&Fixture::shop(), SIZES[0], true, |state| {
         state.open_topic("orders");
-        let mut choices = state.choices("orders");
+        let mut choices = state.topic_options("orders");
         choices.tab = TopicTab::Segments;
-        state.set_choices("orders", choices);
+        state.set_topic_options("orders", choices);
     });
     assert!(window.query_by_label("Compact now").is_none());
 }
 
 #[test]
-fn a_topic_is_compacted_at_once_after_a_question() {
+fn a_topic_is_compacted_now_after_confirmation() {
     let fixture = cars(None);
     let mut window = open(&fixture, SIZES[0], true, segments);
     window.get_by_label("Compact now").click();

@@ -1,17 +1,19 @@
-//! The cluster as one picture: cards, lanes, links, requests, and what is told of each in words.
+//! Tests of the cluster diagram: cards, lanes, links, requests, and the accessibility text of each.
 
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
 use klar_app::App;
-use klar_app::state::{Dialog, Selection, ViewKey};
+use klar_app::state::{DialogKind, SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar_inspect::*;
-use klar_source::Source as _;
+use klar_source::SnapshotSource as _;
 
-use crate::fixture::{Fixture, NOW_MS, made};
-use crate::rig::{SIZES, Window, a_second_later, open, pictures, press_on_view};
-use crate::story::Stage;
+use crate::failover_story::LiveWindow;
+use crate::fixture::{Fixture, NOW_MS, fake_topic};
+use crate::harness::{
+    SIZES, Window, a_second_later, check_every_theme_and_size, open, press_on_view,
+};
 use crate::three_brokers::{self, DEAD};
 
 pub fn show(window: &mut Window) {
@@ -21,41 +23,41 @@ pub fn show(window: &mut Window) {
     }
 }
 
-/// A cluster of `brokers` on which every partition of these topics has `factor` replicas, all well.
-pub fn healthy(topics: Vec<crate::fixture::Made>, brokers: i32, factor: i32) -> Fixture {
-    healthy_and(topics, brokers, factor, |_| {})
+/// A healthy cluster of `brokers` on which every partition of these topics has `factor` replicas.
+pub fn healthy(topics: Vec<crate::fixture::FakeTopic>, brokers: i32, factor: i32) -> Fixture {
+    healthy_with(topics, brokers, factor, |_| {})
 }
 
-/// The same with something else changed.
-pub fn healthy_and(
-    topics: Vec<crate::fixture::Made>,
+/// Like [`healthy`], with a further change.
+pub fn healthy_with(
+    topics: Vec<crate::fixture::FakeTopic>,
     brokers: i32,
     factor: i32,
     change: impl Fn(&mut ClusterSnapshot) + 'static,
 ) -> Fixture {
     let fixture = Fixture::new(topics);
-    fixture.edit(move |picture| {
-        let first = picture.brokers[0].clone();
-        picture.brokers = (1..=brokers).map(|id| running(&first, id)).collect();
-        picture.quorum = Some(three_brokers::quorum());
-        picture.bootstrap = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094".into();
-        for topic in &mut picture.topics {
+    fixture.edit(move |snapshot| {
+        let first = snapshot.brokers[0].clone();
+        snapshot.brokers = (1..=brokers).map(|id| running(&first, id)).collect();
+        snapshot.quorum = Some(three_brokers::quorum());
+        snapshot.bootstrap = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094".into();
+        for topic in &mut snapshot.topics {
             let topic = Arc::make_mut(topic);
             topic.replication_factor = factor as i16;
             for p in &mut topic.partitions {
-                place(p, brokers, factor);
+                assign_replicas(p, brokers, factor);
             }
         }
-        picture.in_flight = fetches(&picture.topics);
-        connect(picture, brokers);
-        change(picture);
+        snapshot.in_flight = fetches(&snapshot.topics);
+        connect(snapshot, brokers);
+        change(snapshot);
     });
     fixture
 }
 
-/// The clients are connected to the brokers they write to and read from; one of them waits for an answer.
-fn connect(picture: &mut ClusterSnapshot, brokers: i32) {
-    let shown = std::mem::take(&mut picture.connections);
+/// Connects the clients to the brokers they produce to and consume from. One of them awaits a response.
+fn connect(snapshot: &mut ClusterSnapshot, brokers: i32) {
+    let shown = std::mem::take(&mut snapshot.connections);
     for connection in shown {
         for id in (1..=brokers).map(BrokerId) {
             let mut other = connection.clone();
@@ -63,15 +65,15 @@ fn connect(picture: &mut ClusterSnapshot, brokers: i32) {
             if connection.client_id == "kcat" {
                 other.last_api = "Fetch v11".into();
             }
-            picture.connections.push(other);
+            snapshot.connections.push(other);
         }
     }
-    picture.in_flight.push(InFlight {
-        from: Asker::Client(klar_base::ids::ConnectionId(2)),
+    snapshot.in_flight.push(InFlightRequest {
+        from: Requester::Client(klar_base::ids::ConnectionId(2)),
         to: BrokerId(1),
         api: "Fetch v11".into(),
         since: Time::from_ms(NOW_MS - 90),
-        waits_for: WaitsFor::Records,
+        waits_for: WaitReason::Records,
         partitions: Vec::new(),
     });
 }
@@ -86,8 +88,8 @@ fn running(first: &BrokerSnapshot, id: i32) -> BrokerSnapshot {
     broker
 }
 
-/// Puts a partition's replicas on brokers in turn, all with everything.
-fn place(p: &mut PartitionSnapshot, brokers: i32, factor: i32) {
+/// Assigns a partition's replicas to brokers round-robin, all fully caught up.
+fn assign_replicas(p: &mut PartitionSnapshot, brokers: i32, factor: i32) {
     let on = |nth: i32| BrokerId(1 + (p.index.0 + nth) % brokers);
     let replicas: Vec<BrokerId> = (0..factor).map(on).collect();
     p.isr.clone_from(&replicas);
@@ -112,7 +114,7 @@ fn place(p: &mut PartitionSnapshot, brokers: i32, factor: i32) {
 }
 
 /// Each follower's fetch waits at its leader, as in a cluster where nothing is written.
-fn fetches(topics: &[Arc<TopicSnapshot>]) -> Vec<InFlight> {
+fn fetches(topics: &[Arc<TopicSnapshot>]) -> Vec<InFlightRequest> {
     let mut pairs = std::collections::BTreeMap::new();
     for topic in topics {
         for p in &topic.partitions {
@@ -125,64 +127,64 @@ fn fetches(topics: &[Arc<TopicSnapshot>]) -> Vec<InFlight> {
     }
     let fetch = |((from, to), mut about): ((BrokerId, BrokerId), Vec<_>)| {
         about.truncate(IN_FLIGHT_PARTITIONS);
-        InFlight {
-            from: Asker::Broker(from),
+        InFlightRequest {
+            from: Requester::Broker(from),
             to,
             api: "Fetch v18".into(),
             since: Time::from_ms(NOW_MS - 312),
-            waits_for: WaitsFor::Records,
+            waits_for: WaitReason::Records,
             partitions: about,
         }
     };
     pairs.into_iter().map(fetch).collect()
 }
 
-pub fn orders() -> Vec<crate::fixture::Made> {
+pub fn orders() -> Vec<crate::fixture::FakeTopic> {
     vec![
-        made("orders", 3, 1_042, 50.0),
-        made("payments", 1, 311, 12.0),
+        fake_topic("orders", 3, 1_042, 50.0),
+        fake_topic("payments", 1, 311, 12.0),
     ]
 }
 
 #[test]
 fn the_window_opens_with_the_cluster() {
     let app = App::new(Box::new(Fixture::shop()), None);
-    let mut app = app.with_still_clock();
+    let mut app = app.with_frozen_clock();
     assert_eq!(app.state_mut().view, ViewKey::Cluster);
 }
 
 #[test]
 fn a_healthy_cluster() {
-    pictures("cluster", &healthy(orders(), 3, 3), |window| {
+    check_every_theme_and_size("cluster", &healthy(orders(), 3, 3), |window| {
         show(window);
         window
             .state_mut()
             .state_mut()
-            .select(Selection::Partition("orders".into(), PartitionIndex(1)));
+            .select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
     });
 }
 
 #[test]
 fn a_killed_broker_a_laggard_and_faulty_links() {
     let fixture = three_brokers::shop();
-    pictures("cluster-faults", &fixture, |window| {
+    check_every_theme_and_size("cluster-faults", &fixture, |window| {
         show(window);
         window
             .state_mut()
             .state_mut()
-            .select(Selection::Broker(DEAD));
+            .select(SelectedItem::Broker(DEAD));
     });
 }
 
-/// What becomes of a partition whose replicas on these brokers are away.
-fn without(p: &mut PartitionSnapshot, gone: &[BrokerId]) {
-    p.isr.retain(|id| !gone.contains(id));
+/// Updates a partition as if its replicas on these brokers were offline.
+fn take_offline(p: &mut PartitionSnapshot, offline: &[BrokerId]) {
+    p.isr.retain(|id| !offline.contains(id));
     p.leader = p.isr.first().copied();
     for replica in &mut p.replicas {
         replica.in_sync = p.isr.contains(&replica.broker);
         replica.state = match (replica.in_sync, replica.broker == BrokerId(4)) {
             (true, _) if p.leader == Some(replica.broker) => ReplicaState::Leader,
-            // Fenced, yet it runs.
+            // This broker is fenced but still running.
             (true, _) | (false, true) => ReplicaState::Follower,
             (false, false) => ReplicaState::Offline,
         };
@@ -198,9 +200,9 @@ pub fn troubled() -> Fixture {
     let fixture = healthy(orders(), 6, 3);
     let base = fixture.latest();
     let fixture = Fixture::new(orders());
-    fixture.edit(move |picture| {
-        let lanes = std::mem::take(&mut picture.lanes);
-        *picture = ClusterSnapshot {
+    fixture.edit(move |snapshot| {
+        let lanes = std::mem::take(&mut snapshot.lanes);
+        *snapshot = ClusterSnapshot {
             lanes,
             ..(*base).clone()
         };
@@ -214,17 +216,17 @@ pub fn troubled() -> Fixture {
                 message: "index out of bounds: the len is 4 but the index is 4".into(),
             },
         ];
-        for (broker, state) in picture.brokers.iter_mut().zip(states) {
+        for (broker, state) in snapshot.brokers.iter_mut().zip(states) {
             broker.state = state;
         }
         for id in [3, 4, 5, 6] {
-            if let Some(one) = &mut picture.brokers[id - 1].registration {
+            if let Some(one) = &mut snapshot.brokers[id - 1].registration {
                 one.fenced = true;
             }
         }
-        for topic in &mut picture.topics {
+        for topic in &mut snapshot.topics {
             for p in &mut Arc::make_mut(topic).partitions {
-                without(p, &[BrokerId(3), BrokerId(4), BrokerId(5), BrokerId(6)]);
+                take_offline(p, &[BrokerId(3), BrokerId(4), BrokerId(5), BrokerId(6)]);
             }
         }
         let link = |from, to, cut, delay_ms| LinkSnapshot {
@@ -233,7 +235,7 @@ pub fn troubled() -> Fixture {
             cut,
             delay_ms,
         };
-        picture.links = vec![
+        snapshot.links = vec![
             link(1, 4, true, 0),
             link(4, 1, true, 0),
             link(1, 2, false, 200),
@@ -246,17 +248,17 @@ pub fn troubled() -> Fixture {
 
 #[test]
 fn six_brokers_in_every_state() {
-    pictures("cluster-states", &troubled(), |window| {
+    check_every_theme_and_size("cluster-states", &troubled(), |window| {
         show(window);
         window
             .state_mut()
             .state_mut()
-            .select(Selection::Link(BrokerId(1), BrokerId(4)));
+            .select(SelectedItem::Link(BrokerId(1), BrokerId(4)));
     });
 }
 
 #[test]
-fn every_state_and_link_is_said_in_words() {
+fn every_state_and_link_has_a_text_description() {
     let mut window = open(&troubled(), SIZES[0], true, |_| {});
     show(&mut window);
     for said in [
@@ -275,7 +277,7 @@ fn every_state_and_link_is_said_in_words() {
 }
 
 #[test]
-fn a_narrow_card_says_its_brokers_state_in_whole_words() {
+fn a_narrow_card_shows_its_brokers_state_in_whole_words() {
     let mut window = open(&troubled(), SIZES[1], true, |_| {});
     show(&mut window);
     for said in ["stopped", "starting · fenced", "crashed", "fenced"] {
@@ -286,24 +288,24 @@ fn a_narrow_card_says_its_brokers_state_in_whole_words() {
 
 #[test]
 fn ten_brokers_with_three_hundred_partitions() {
-    let topics = vec![made("load", 300, 1_000_000, 50_000.0)];
-    pictures("cluster-ten", &healthy(topics, 10, 3), show);
+    let topics = vec![fake_topic("load", 300, 1_000_000, 50_000.0)];
+    check_every_theme_and_size("cluster-ten", &healthy(topics, 10, 3), show);
 }
 
 #[test]
 fn bars_on_three_brokers() {
-    let topics = vec![made("load", 36, 9_000, 5_000.0)];
-    pictures("cluster-bars", &healthy(topics, 3, 3), show);
+    let topics = vec![fake_topic("load", 36, 9_000, 5_000.0)];
+    check_every_theme_and_size("cluster-bars", &healthy(topics, 3, 3), show);
 }
 
 #[test]
 fn one_broker_alone() {
-    pictures("cluster-alone", &Fixture::shop(), show);
+    check_every_theme_and_size("cluster-alone", &Fixture::shop(), show);
 }
 
 #[test]
 fn a_cluster_without_topics() {
-    pictures("cluster-empty", &healthy(Vec::new(), 3, 3), show);
+    check_every_theme_and_size("cluster-empty", &healthy(Vec::new(), 3, 3), show);
 }
 
 #[test]
@@ -313,11 +315,11 @@ fn the_first_thing_to_do_is_offered_where_the_window_opens() {
     window.get_by_label("Create topic").click();
     window.run();
     let dialog = window.state_mut().state_mut().dialog.clone();
-    assert_eq!(dialog, Some(Dialog::CreateTopic));
+    assert_eq!(dialog, Some(DialogKind::CreateTopic));
 }
 
 #[test]
-fn lanes_say_what_their_shapes_show_and_a_click_selects() {
+fn lanes_have_text_descriptions_and_a_click_selects() {
     let fixture = three_brokers::shop();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
@@ -325,8 +327,8 @@ fn lanes_say_what_their_shapes_show_and_a_click_selects() {
     window.run();
     window.get_by_label("Filter by topic").type_text("orders");
     window.run();
-    let picture = fixture.latest();
-    let p = &picture.topics[3].partitions[1];
+    let snapshot = fixture.latest();
+    let p = &snapshot.topics[3].partitions[1];
     let lane = format!(
         "orders-1 on broker 3: leader, log end {}, high watermark {}, leader epoch 5",
         klar_app::format::signed(p.log_end.0),
@@ -343,12 +345,12 @@ fn lanes_say_what_their_shapes_show_and_a_click_selects() {
     );
     window.get_by_label(&lane).click();
     window.run();
-    let selected = Selection::Partition("orders".into(), PartitionIndex(1));
+    let selected = SelectedItem::Partition("orders".into(), PartitionIndex(1));
     assert_eq!(window.state_mut().state_mut().selection, selected);
 }
 
 #[test]
-fn requests_between_brokers_are_told_as_the_picture_has_them() {
+fn requests_between_brokers_match_the_snapshot() {
     let fixture = healthy(orders(), 3, 3);
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
@@ -358,12 +360,12 @@ fn requests_between_brokers_are_told_as_the_picture_has_them() {
         .click();
     window.run();
     let selected = window.state_mut().state_mut().selection.clone();
-    assert_eq!(selected, Selection::Link(BrokerId(1), BrokerId(2)));
+    assert_eq!(selected, SelectedItem::Link(BrokerId(1), BrokerId(2)));
     window.get_by_label("Requests without an answer");
 }
 
 #[test]
-fn clients_stand_beside_the_brokers_where_there_is_room() {
+fn clients_are_drawn_beside_the_brokers_if_they_fit() {
     let mut window = open(&healthy(orders(), 3, 3), SIZES[0], true, |_| {});
     show(&mut window);
     let said = "Client kcat, connected to brokers 1, 2 and 3, last Fetch v11 · librdkafka 2.0.2";
@@ -372,7 +374,7 @@ fn clients_stand_beside_the_brokers_where_there_is_room() {
     let selected = window.state_mut().state_mut().selection.clone();
     assert_eq!(
         selected,
-        Selection::Connection(BrokerId(1), klar_base::ids::ConnectionId(2))
+        SelectedItem::Connection(BrokerId(1), klar_base::ids::ConnectionId(2))
     );
     window.get_by_label_contains("Fetch v11 to broker 1, waits there for records");
     let mut window = open(&healthy(orders(), 3, 3), SIZES[1], true, |_| {});
@@ -385,7 +387,7 @@ fn clients_stand_beside_the_brokers_where_there_is_room() {
 }
 
 #[test]
-fn pictures_are_asked_for_the_records_in_sight_of_every_topic() {
+fn the_visible_records_of_every_topic_are_requested() {
     let fixture = healthy(orders(), 3, 3);
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
@@ -398,14 +400,14 @@ fn pictures_are_asked_for_the_records_in_sight_of_every_topic() {
 }
 
 #[test]
-fn brokers_are_killed_and_brought_back_from_the_picture_by_key_and_from_the_palette() {
+fn brokers_are_killed_and_restarted_from_the_diagram_by_key_and_from_the_palette() {
     let fixture = three_brokers::shop();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
     let broker = BrokerId(3);
     window.get_by_label("Kill broker 3").click();
     window.run();
-    // From nothing to the first broker, and on to the third.
+    // The selection moves from nothing to the first broker, and on to the third.
     for _ in 0..3 {
         window.key_press(egui::Key::ArrowDown);
         window.run();
@@ -420,7 +422,7 @@ fn brokers_are_killed_and_brought_back_from_the_picture_by_key_and_from_the_pale
         window.run();
     }
     palette(&mut window, "restart broker 2");
-    // What is broken says so and has its way back, in every view.
+    // Every view shows the fault and offers to undo it.
     window.state_mut().state_mut().go_to(ViewKey::Storage);
     window.run();
     window.get_by_label("Undo: Restart").click();
@@ -454,7 +456,10 @@ fn links_are_cut_slowed_and_healed_and_a_broker_is_added() {
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
     let (a, b) = (BrokerId(1), BrokerId(3));
-    window.state_mut().state_mut().select(Selection::Link(a, b));
+    window
+        .state_mut()
+        .state_mut()
+        .select(SelectedItem::Link(a, b));
     window.run();
     window.get_by_label("Cut 1→3 of link 1–3").click();
     window.run();
@@ -463,10 +468,10 @@ fn links_are_cut_slowed_and_healed_and_a_broker_is_added() {
     window.run();
     window.get_by_label("Undo: Heal all links").click();
     window.run();
-    // One of them alone: on the picture, by key, from the palette.
+    // A single link, from the diagram, by key and from the palette.
     window.get_by_label("Heal link 4–5").click();
     window.run();
-    let slow = Selection::Link(BrokerId(1), BrokerId(2));
+    let slow = SelectedItem::Link(BrokerId(1), BrokerId(2));
     window.state_mut().state_mut().select(slow);
     window.run();
     window.key_press(egui::Key::H);
@@ -503,7 +508,7 @@ fn links_are_cut_slowed_and_healed_and_a_broker_is_added() {
 }
 
 #[test]
-fn the_plug_is_pulled_once_that_was_confirmed() {
+fn a_power_loss_happens_only_after_confirmation() {
     let fixture = three_brokers::shop();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
@@ -529,7 +534,7 @@ fn another_leader_is_elected_among_those_in_sync() {
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
     let partition = PartitionIndex(1);
-    let selection = Selection::Partition("orders".into(), partition);
+    let selection = SelectedItem::Partition("orders".into(), partition);
     window.state_mut().state_mut().select(selection);
     window.run();
     window.get_by_label("Move leader").click();
@@ -565,7 +570,7 @@ fn another_leader_is_elected_among_those_in_sync() {
 fn a_failover_is_timed_in_the_inspector() {
     let mut window = open(&three_brokers::shop(), SIZES[0], true, |_| {});
     show(&mut window);
-    let broker = Selection::Broker(DEAD);
+    let broker = SelectedItem::Broker(DEAD);
     window.state_mut().state_mut().select(broker);
     window.run();
     let fenced = "fenced +3,000 ms: 2,998 ms later, a third of broker.session.timeout.ms = 9000: ";
@@ -575,11 +580,11 @@ fn a_failover_is_timed_in_the_inspector() {
     window.get_by_label(acked).click();
     window.run();
     let selected = window.state_mut().state_mut().selection.clone();
-    assert!(matches!(selected, Selection::Event(_)), "{selected:?}");
+    assert!(matches!(selected, SelectedItem::Event(_)), "{selected:?}");
 }
 
 #[test]
-fn metrics_say_what_they_were_before_the_last_fault() {
+fn metrics_show_their_values_from_before_the_last_fault() {
     let mut window = open(&three_brokers::shop(), SIZES[0], true, |_| {});
     show(&mut window);
     for said in [
@@ -593,7 +598,7 @@ fn metrics_say_what_they_were_before_the_last_fault() {
     ] {
         window.get_by_label(said);
     }
-    // Where there is little room those that say nothing give way.
+    // If space is short, metrics that are zero are left out.
     let mut window = open(&three_brokers::shop(), SIZES[1], true, |_| {});
     show(&mut window);
     window.get_by_label("Offline 0 → 4");
@@ -601,10 +606,10 @@ fn metrics_say_what_they_were_before_the_last_fault() {
 }
 
 #[test]
-fn what_just_happened_to_a_partition_begins_with_its_broker() {
+fn a_partitions_recent_events_begin_with_its_broker() {
     let mut window = open(&three_brokers::shop(), SIZES[0], true, |_| {});
     show(&mut window);
-    let selection = Selection::Partition("orders".into(), PartitionIndex(1));
+    let selection = SelectedItem::Partition("orders".into(), PartitionIndex(1));
     window.state_mut().state_mut().select(selection);
     window.run();
     for said in [
@@ -616,38 +621,38 @@ fn what_just_happened_to_a_partition_begins_with_its_broker() {
     }
 }
 
-/// On a real cluster: the dialog has the broker stopped first, then it leaves the cluster and the picture.
+/// On a real cluster: the dialog first stops the broker, which then leaves the cluster and the diagram.
 #[test]
-fn an_added_broker_is_removed_by_way_of_its_dialog() {
-    let mut stage = Stage::open(3);
+fn an_added_broker_is_removed_through_its_dialog() {
+    let mut stage = LiveWindow::open(3);
     let added = BrokerId(4);
     stage.send(Command::AddBroker);
-    let state = move |picture: &ClusterSnapshot| {
-        let mut brokers = picture.brokers.iter();
+    let state = move |snapshot: &ClusterSnapshot| {
+        let mut brokers = snapshot.brokers.iter();
         let found = brokers.find(|broker| broker.id == added);
         found.map(|broker| broker.state.clone())
     };
-    stage.until("another broker", |picture| {
-        let registered = picture.brokers.iter().any(|broker| {
+    stage.wait_until("another broker", |snapshot| {
+        let registered = snapshot.brokers.iter().any(|broker| {
             let one = broker.registration.filter(|one| !one.fenced);
             broker.id == added && one.is_some()
         });
-        registered && state(picture) == Some(BrokerState::Running)
+        registered && state(snapshot) == Some(BrokerState::Running)
     });
     let shown = stage.window.state_mut().state_mut();
     shown.go_to(ViewKey::Cluster);
-    shown.select(Selection::Broker(added));
+    shown.select(SelectedItem::Broker(added));
     stage.click("Remove broker 4");
-    stage.until_said("It has to be stopped first.");
+    stage.wait_for_text("It has to be stopped first.");
     stage.click("Stop broker");
-    stage.until("its end", |picture| {
-        state(picture) == Some(BrokerState::Stopped)
+    stage.wait_until("its end", |snapshot| {
+        state(snapshot) == Some(BrokerState::Stopped)
     });
-    stage.until_said("The cluster forgets it (UnregisterBroker)");
+    stage.wait_for_text("The cluster forgets it (UnregisterBroker)");
     a_second_later(&mut stage.window);
     stage.click("Remove broker");
-    stage.until("a cluster without it", |picture| state(picture).is_none());
-    stage.until_said("3 of 3 brokers");
+    stage.wait_until("a cluster without it", |snapshot| state(snapshot).is_none());
+    stage.wait_for_text("3 of 3 brokers");
     a_second_later(&mut stage.window);
     assert_eq!(stage.window.state_mut().state_mut().dialog, None);
     let card = stage

@@ -15,20 +15,20 @@ use std::{fs, io};
 use egui::{Key, Modifiers, Role, UiBuilder, Vec2};
 use egui_kittest::Harness;
 use egui_kittest::kittest::Queryable as _;
-use klar_access::Profile;
+use klar_access::ConnectionProfile;
 use klar_app::state::{ThemeChoice, UiState, ViewKey};
-use klar_app::{App, Clusters, Described, Saved, theme};
-use klar_system::Keyring;
+use klar_app::{App, ClusterConnectionConfig, MainWindow, SavedClusters, theme};
+use klar_system::DesktopKeyring;
 
 use self::mock::{Mock, only};
 use crate::fixture::Fixture;
+use crate::harness;
 use crate::raster::Raster;
-use crate::rig;
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 static SECRETS: Mutex<BTreeMap<String, Vec<u8>>> = Mutex::new(BTreeMap::new());
-const IN_MEMORY: Keyring = Keyring {
+const IN_MEMORY: DesktopKeyring = DesktopKeyring {
     get: |account| Ok(SECRETS.lock().unwrap().get(account).cloned()),
     set: |account, secret| {
         SECRETS
@@ -42,23 +42,23 @@ const IN_MEMORY: Keyring = Keyring {
         Ok(())
     },
 };
-const ABSENT: Keyring = Keyring {
+const ABSENT: DesktopKeyring = DesktopKeyring {
     get: |_| Err(io::Error::other("there is none")),
     set: |_, _| Err(io::Error::other("there is none")),
     delete: |_| Err(io::Error::other("there is none")),
 };
 
-struct User(Harness<'static, Clusters>);
+struct WindowDriver(Harness<'static, MainWindow>);
 
-impl User {
-    fn at(home: &Path, keyring: Keyring) -> User {
-        User::with_size(home, keyring, rig::SIZES[0])
+impl WindowDriver {
+    fn at(home: &Path, keyring: DesktopKeyring) -> WindowDriver {
+        WindowDriver::with_size(home, keyring, harness::SIZES[0])
     }
 
-    fn with_size(home: &Path, keyring: Keyring, size: Vec2) -> User {
+    fn with_size(home: &Path, keyring: DesktopKeyring, size: Vec2) -> WindowDriver {
         let settings = Some(home.join("window.json"));
-        let own = App::new(Box::new(Fixture::shop()), settings).with_still_clock();
-        let draw = |ui: &mut egui::Ui, clusters: &mut Clusters| {
+        let own = App::new(Box::new(Fixture::shop()), settings).with_frozen_clock();
+        let draw = |ui: &mut egui::Ui, clusters: &mut MainWindow| {
             let whole = ui.ctx().content_rect();
             let mut all = ui.new_child(UiBuilder::new().max_rect(whole));
             all.set_clip_rect(whole);
@@ -69,9 +69,9 @@ impl User {
             .with_render_cursor(false)
             .with_context_setup(theme::install)
             .renderer(Raster::default());
-        User(window.build_ui_state(
+        WindowDriver(window.build_ui_state(
             draw,
-            Clusters::new(
+            MainWindow::new(
                 own,
                 saved(home),
                 keyring,
@@ -107,10 +107,10 @@ impl User {
     }
 
     #[track_caller]
-    fn until(&mut self, holds: impl Fn(&User) -> bool) {
+    fn wait_until(&mut self, holds: impl Fn(&WindowDriver) -> bool) {
         let begun = Instant::now();
         while !holds(self) {
-            assert!(begun.elapsed() < PATIENCE, "{:#?}", self.0);
+            assert!(begun.elapsed() < TIMEOUT, "{:#?}", self.0);
             std::thread::sleep(Duration::from_millis(10));
             self.0.step();
         }
@@ -118,8 +118,8 @@ impl User {
     }
 
     #[track_caller]
-    fn until_title(&mut self, title: &str) {
-        self.until(|user| user.0.state().title() == title);
+    fn wait_for_title(&mut self, title: &str) {
+        self.wait_until(|user| user.0.state().title() == title);
     }
 
     fn state(&mut self) -> &mut UiState {
@@ -127,24 +127,24 @@ impl User {
     }
 
     fn connect(&mut self, name: &str, marked: bool, address: &str) {
-        let cluster = described(name, marked, address);
+        let cluster = cluster_config(name, marked, address);
         let access = cluster.profile.access(&BTreeMap::new()).ok();
         let ctx = self.0.ctx.clone();
-        self.0.state_mut().begin_with(&ctx, cluster, access);
+        self.0.state_mut().open_initial(&ctx, cluster, access);
         self.0.run_steps(3);
     }
 }
 
-fn saved(home: &Path) -> Saved {
-    Saved::beside(Some(&home.join("window.json")))
+fn saved(home: &Path) -> SavedClusters {
+    SavedClusters::load_beside(Some(&home.join("window.json")))
 }
 
-fn described(name: &str, marked: bool, address: &str) -> Described {
-    let profile = Profile {
+fn cluster_config(name: &str, marked: bool, address: &str) -> ClusterConnectionConfig {
+    let profile = ConnectionProfile {
         connect: address.into(),
-        ..Profile::default()
+        ..ConnectionProfile::default()
     };
-    Described {
+    ClusterConnectionConfig {
         name: name.into(),
         marked,
         profile,
@@ -166,53 +166,53 @@ fn assert_no_secret_in(home: &Path) {
 #[test]
 fn a_cluster_is_opened_saved_opened_again_and_forgotten() {
     let home = tempfile::tempdir().unwrap();
-    let mut user = User::at(home.path(), IN_MEMORY);
+    let mut user = WindowDriver::at(home.path(), IN_MEMORY);
     user.click("Open a cluster…");
     user.fill("Broker address", &guarded());
     user.press(Modifiers::NONE, Key::Enter);
-    user.until(|user| user.sees("expects SASL with PLAIN"));
+    user.wait_until(|user| user.sees("expects SASL with PLAIN"));
     user.click("SASL_PLAINTEXT");
     user.fill("User name", "alice");
     user.fill("Password", "wrong-secret");
     user.fill("Cluster name", "billing");
     user.click("Production: mark the window red");
     user.click("Open");
-    user.until(|user| user.sees("rejected the login of alice"));
+    user.wait_until(|user| user.sees("rejected the login of alice"));
     assert!(!format!("{:?}", user.0).contains("-secret"));
     assert!(saved(home.path()).clusters.is_empty());
     user.fill("Password", "alice-secret");
     user.click("Open");
-    user.until_title("billing · PRODUCTION – klar");
-    user.until(|_| SECRETS.lock().unwrap().len() == 1);
+    user.wait_for_title("billing · PRODUCTION – klar");
+    user.wait_until(|_| SECRETS.lock().unwrap().len() == 1);
     user.0.state_mut().close();
     assert_no_secret_in(home.path());
 
-    let mut user = User::at(home.path(), IN_MEMORY);
+    let mut user = WindowDriver::at(home.path(), IN_MEMORY);
     user.press(Modifiers::COMMAND, Key::T);
     user.click("Open: billing");
-    user.until_title("billing · PRODUCTION – klar");
+    user.wait_for_title("billing · PRODUCTION – klar");
     user.click("Open a cluster…");
     user.click("Edit: billing");
     // This one would accept the saved password, but must not get it.
     user.fill("Broker address", &guarded());
     user.click("Reconnect");
-    user.until(|user| user.sees("The password of \"alice\" is needed"));
+    user.wait_until(|user| user.sees("The password of \"alice\" is needed"));
     user.fill("Password", "alice-secret");
     user.click("Reconnect");
-    user.until(|user| !user.sees("Production: mark the window red"));
+    user.wait_until(|user| !user.sees("Production: mark the window red"));
     user.click("Open a cluster…");
     user.click("Edit: billing");
     user.fill("Cluster name", "staging");
     user.click("Production: mark the window red");
     user.click("Reconnect");
-    user.until_title("staging – klar");
+    user.wait_for_title("staging – klar");
     assert_eq!(user.state().clusters.len(), 2);
     user.click("Open a cluster…");
     user.click("Close: staging");
     user.click("Forget: staging");
     assert_eq!(saved(home.path()).clusters.len(), 1);
     user.click("Forget it");
-    user.until(|_| SECRETS.lock().unwrap().is_empty());
+    user.wait_until(|_| SECRETS.lock().unwrap().is_empty());
     assert!(saved(home.path()).clusters.is_empty());
     assert_eq!(user.0.state().title(), "klar");
 }
@@ -223,44 +223,47 @@ fn without_a_keyring_the_password_is_asked_for_each_time() {
     let (file, address) = (home.path().join("kcat.conf"), guarded());
     let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanisms=PLAIN\nsasl.username=alice";
     fs::write(&file, format!("bootstrap.servers={address}\n{login}")).unwrap();
-    let mut user = User::at(home.path(), ABSENT);
+    let mut user = WindowDriver::at(home.path(), ABSENT);
     user.click("Open a cluster…");
     user.click("Read a file");
     user.fill("Configuration file", file.to_str().unwrap());
     user.click("Open");
-    user.until(|user| user.sees("The password of \"alice\" is needed"));
+    user.wait_until(|user| user.sees("The password of \"alice\" is needed"));
     user.fill("Password", "alice-secret");
     user.press(Modifiers::NONE, Key::Enter);
-    user.until(|user| user.sees("The password was not saved"));
+    user.wait_until(|user| user.sees("The password was not saved"));
     user.click(&format!("Close {address}"));
     user.click("Open a cluster…");
     user.click(&format!("Open: {address}"));
-    user.until(|user| user.sees("The password of \"alice\" is needed"));
+    user.wait_until(|user| user.sees("The password of \"alice\" is needed"));
     assert_no_secret_in(home.path());
 }
 
 #[test]
 fn each_cluster_keeps_its_view_and_the_theme_follows_the_user() {
     let home = tempfile::tempdir().unwrap();
-    let mut user = User::at(home.path(), ABSENT);
+    let mut user = WindowDriver::at(home.path(), ABSENT);
     user.state().open_topic("orders");
     user.connect("a", false, &guarded());
     user.connect("b", true, &guarded());
     assert_eq!(user.state().open_topic, None);
     let locks = user.state().clusters.iter().map(|one| one.locked);
     assert_eq!(locks.collect::<Vec<_>>(), [false, true, true]);
-    user.state().remembered.theme = ThemeChoice::Light;
+    user.state().preferences.theme = ThemeChoice::Light;
     user.click("Close a");
     assert_eq!(user.0.state().title(), "b · PRODUCTION – klar");
     user.press(Modifiers::COMMAND, Key::J);
     assert_eq!(user.state().open_topic.as_deref(), Some("orders"));
-    // Shortcuts rest while the list is open.
+    // Shortcuts are disabled while the list is open.
     user.click("Open a cluster…");
     user.press(Modifiers::NONE, Key::Num3);
     assert_eq!(user.state().view, ViewKey::Topics);
     user.click("Show: b");
     user.0.state_mut().close();
-    let theme = User::at(home.path(), ABSENT).state().remembered.theme;
+    let theme = WindowDriver::at(home.path(), ABSENT)
+        .state()
+        .preferences
+        .theme;
     assert_eq!(theme, ThemeChoice::Light);
 }
 
@@ -268,14 +271,14 @@ fn each_cluster_keeps_its_view_and_the_theme_follows_the_user() {
 fn the_saved_list_survives_a_second_window_and_a_later_version() {
     let home = tempfile::tempdir().unwrap();
     let (mut one, mut two) = (saved(home.path()), saved(home.path()));
-    let billing = described("billing", true, "a:1,b:2");
+    let billing = cluster_config("billing", true, "a:1,b:2");
     one.replace(None, Some(&billing)).unwrap();
-    two.replace(None, Some(&described("test", false, "c:3")))
+    two.replace(None, Some(&cluster_config("test", false, "c:3")))
         .unwrap();
-    let meant = |address| saved(home.path()).meant_by(described("", false, address).profile);
+    let meant = |address| saved(home.path()).resolve(cluster_config("", false, address).profile);
     assert_eq!(meant("billing"), billing);
     assert_eq!(meant("c:3").name, "test");
-    assert_eq!(meant("b:2"), described("", true, "b:2"));
+    assert_eq!(meant("b:2"), cluster_config("", true, "b:2"));
     assert!(!meant("b:3").marked);
     let file = home.path().join("clusters.json");
     for (text, why) in [("{\"version\":2}", "version 2"), ("{\"vers", "line 1")] {
@@ -288,24 +291,30 @@ fn the_saved_list_survives_a_second_window_and_a_later_version() {
 
 #[test]
 fn the_longest_form_keeps_its_buttons_and_its_failure_in_the_window() {
-    let all = rig::SIZES.into_iter().rev();
+    let all = harness::SIZES.into_iter().rev();
     let all = all.flat_map(|size| [(size, true), (size, false)]);
-    for (size, dark) in all.take(if rig::pictures_are_wanted() { 6 } else { 1 }) {
+    for (size, dark) in all.take(if harness::screenshots_are_wanted() {
+        6
+    } else {
+        1
+    }) {
         let home = tempfile::tempdir().unwrap();
-        let long = described(
+        let long = cluster_config(
             &"analytics-".repeat(8),
             true,
             &"kafka.example:9093,".repeat(6),
         );
         saved(home.path()).replace(None, Some(&long)).unwrap();
-        let mut user = User::with_size(home.path(), ABSENT, size);
-        let look = |user: &mut User, name| {
-            if rig::pictures_are_wanted() {
-                let picture = user.0.render().unwrap();
-                picture.save(rig::file(name, dark, size)).unwrap();
+        let mut user = WindowDriver::with_size(home.path(), ABSENT, size);
+        let look = |user: &mut WindowDriver, name| {
+            if harness::screenshots_are_wanted() {
+                let snapshot = user.0.render().unwrap();
+                snapshot
+                    .save(harness::screenshot_path(name, dark, size))
+                    .unwrap();
             }
         };
-        user.state().remembered.theme = if dark {
+        user.state().preferences.theme = if dark {
             ThemeChoice::Dark
         } else {
             ThemeChoice::Light
@@ -321,7 +330,7 @@ fn the_longest_form_keeps_its_buttons_and_its_failure_in_the_window() {
         user.fill("User name", "alice");
         user.fill("Password", "alice-secret");
         user.click("Open");
-        user.until(|user| user.sees("Certificate not trusted"));
+        user.wait_until(|user| user.sees("Certificate not trusted"));
         user.click("Present a client certificate");
         look(&mut user, "clusters-form");
         let failure = user.0.get_by_label_contains("was issued by").rect();

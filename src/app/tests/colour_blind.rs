@@ -1,5 +1,5 @@
-//! The cluster's picture as people see it who lack one kind of cone: each two marks that mean different things must
-//! still look different, by shape, letter or colour.
+//! Tests of the cluster diagram as seen by people who lack one kind of cone: any two marks with different meanings must
+//! still differ in shape, letter or colour.
 //!
 //! Simulated as in Machado, Oliveira and Fernandes, "A Physiologically-based Model for Simulation of Color Vision
 //! Deficiency", IEEE TVCG 15(6), 2009, table 1: the matrices of severity 1.0, applied to linear sRGB.
@@ -7,34 +7,34 @@
 use egui::{Color32, Painter, Pos2, Rect, Shape, Ui, UiBuilder, Vec2, pos2, vec2};
 use egui_kittest::Harness;
 use image::{Rgba, RgbaImage};
-use klar_app::query::keys::{HUES, Shade};
-use klar_app::query::links::{Link, Way};
-use klar_app::query::replicas::ReplicaRole;
-use klar_app::state::Selection;
-use klar_app::theme::{self, DARK, LIGHT, Theme};
-use klar_app::views::cluster::curve::Curve;
-use klar_app::views::cluster::{heatmap, lanes, state_mark, wires};
-use klar_app::widgets::lane::{Form, Ink, Quad};
+use klar_app::query::key_colours::{HUES, KeyShade};
+use klar_app::query::links::{BrokerPairLink, LinkDirectionState};
+use klar_app::query::replicas::ReplicaDisplayRole;
+use klar_app::state::SelectedItem;
+use klar_app::theme::{self, ColorTheme, DARK, LIGHT};
+use klar_app::views::cluster::curve::LinkCurve;
+use klar_app::views::cluster::{heatmap, lanes, link_lines, state_icon};
+use klar_app::widgets::lane::{ColorRole, LaneQuad, QuadStyle};
 use klar_app::widgets::lane_paint;
 use klar_base::ids::BrokerId;
 use klar_inspect::BrokerState;
 
 use crate::cluster::show;
 use crate::fixture::Fixture;
+use crate::harness::{SIZES, open, screenshot_path};
 use crate::raster::Raster;
-use crate::rig::{SIZES, file, open};
 use crate::three_brokers::{self, DEAD};
 
 /// CIE76 difference from which two colours are taken for different at a glance; 2.3 can just be noticed.
-const APART: f64 = 20.0;
-/// From here on a pixel does not look like the ground.
-const DRAWN: f64 = 5.0;
-/// Share of the pixels of two marks that must be apart.
-const SHARE: f64 = 0.1;
+const MIN_DISTINCT_DIFFERENCE: f64 = 20.0;
+/// From this difference on, a pixel does not look like the background.
+const MIN_FOREGROUND_DIFFERENCE: f64 = 5.0;
+/// The share of two marks' pixels that must look different.
+const MIN_DISTINCT_SHARE: f64 = 0.1;
 
 type Matrix = [[f64; 3]; 3];
 
-/// Ways to see, by name; the first is what most people have.
+/// The kinds of colour vision by name. The first is normal vision.
 const VISIONS: [(&str, Matrix); 4] = [
     (
         "trichromacy",
@@ -66,8 +66,8 @@ const VISIONS: [(&str, Matrix); 4] = [
     ),
 ];
 
-/// What is seen of a colour, linear sRGB from 0 to 1.
-fn seen(color: [u8; 3], vision: &Matrix) -> [f64; 3] {
+/// The colour as perceived with this vision, in linear sRGB from 0 to 1.
+fn perceived(color: [u8; 3], vision: &Matrix) -> [f64; 3] {
     let linear = color.map(|part| {
         let part = f64::from(part) / 255.0;
         if part <= 0.04045 {
@@ -108,63 +108,63 @@ fn lab([r, g, b]: [f64; 3]) -> [f64; 3] {
 
 /// How different two colours look (CIE76).
 fn difference(a: [u8; 3], b: [u8; 3], vision: &Matrix) -> f64 {
-    let (a, b) = (lab(seen(a, vision)), lab(seen(b, vision)));
+    let (a, b) = (lab(perceived(a, vision)), lab(perceived(b, vision)));
     let squares = a.iter().zip(b).map(|(a, b)| (a - b).powi(2));
     squares.sum::<f64>().sqrt()
 }
 
-type Draw = Box<dyn Fn(&Ui, Rect, &'static Theme)>;
+type Draw = Box<dyn Fn(&Ui, Rect, &'static ColorTheme)>;
 
-/// Marks of one kind: each two of them mean something else.
-struct Kind {
+/// A family of marks that all have different meanings.
+struct MarkFamily {
     name: String,
     size: Vec2,
     marks: Vec<(String, Draw)>,
 }
 
-fn badges() -> Kind {
-    let marks = ReplicaRole::ALL.map(|role| {
-        let draw = move |ui: &Ui, rect: Rect, theme: &Theme| {
+fn badges() -> MarkFamily {
+    let marks = ReplicaDisplayRole::ALL.map(|role| {
+        let draw = move |ui: &Ui, rect: Rect, theme: &ColorTheme| {
             let metrics = lane_paint::metrics(1.0);
             let mesh = lane_paint::mesh(&[lanes::badge(role, rect)], &metrics, theme);
             ui.painter().add(Shape::mesh(mesh));
             let ink = match role {
-                ReplicaRole::Leader => theme.on_leader,
+                ReplicaDisplayRole::Leader => theme.on_leader,
                 role => lane_paint::role_color(role, theme),
             };
             let centred = egui::Align2::CENTER_CENTER;
             let font = theme::small_heading();
             ui.painter()
-                .text(rect.center(), centred, lanes::letter(role), font, ink);
+                .text(rect.center(), centred, lanes::badge_letter(role), font, ink);
         };
-        (role.word().to_owned(), Box::new(draw) as Draw)
+        (role.label().to_owned(), Box::new(draw) as Draw)
     });
-    Kind {
+    MarkFamily {
         name: "badge".to_owned(),
         size: theme::cluster::BADGE.into(),
         marks: marks.into(),
     }
 }
 
-fn tiles(side: f32, level: u8) -> Kind {
-    let marks = ReplicaRole::ALL.map(|role| {
-        let draw = move |ui: &Ui, rect: Rect, theme: &Theme| {
+fn tiles(side: f32, level: u8) -> MarkFamily {
+    let marks = ReplicaDisplayRole::ALL.map(|role| {
+        let draw = move |ui: &Ui, rect: Rect, theme: &ColorTheme| {
             let mut quads = Vec::new();
-            heatmap::shape(&mut quads, (role, Ink::Replica(role)), level, rect);
+            heatmap::push_tile(&mut quads, (role, ColorRole::Replica(role)), level, rect);
             let metrics = lane_paint::metrics(1.0);
             ui.painter()
                 .add(Shape::mesh(lane_paint::mesh(&quads, &metrics, theme)));
         };
-        (role.word().to_owned(), Box::new(draw) as Draw)
+        (role.label().to_owned(), Box::new(draw) as Draw)
     });
-    Kind {
+    MarkFamily {
         name: format!("tile of {side} points and brightness {level}"),
         size: Vec2::splat(side),
         marks: marks.into(),
     }
 }
 
-fn states() -> Kind {
+fn states() -> MarkFamily {
     let states = [
         ("running", BrokerState::Running, false),
         ("fenced", BrokerState::Running, true),
@@ -175,28 +175,28 @@ fn states() -> Kind {
         ("killed", BrokerState::Killed, false),
     ];
     let marks = states.map(|(name, state, fenced)| {
-        let draw = move |ui: &Ui, rect: Rect, theme: &Theme| {
+        let draw = move |ui: &Ui, rect: Rect, theme: &ColorTheme| {
             let painter: &Painter = ui.painter();
-            state_mark::paint(painter, rect, &state, fenced, theme);
+            state_icon::paint(painter, rect, &state, fenced, theme);
         };
         (name.to_owned(), Box::new(draw) as Draw)
     });
-    Kind {
+    MarkFamily {
         name: "broker".to_owned(),
         size: Vec2::splat(theme::size::DOT * 2.5),
         marks: marks.into(),
     }
 }
 
-fn links() -> Kind {
+fn links() -> MarkFamily {
     let (good, cut) = (
-        Way::default(),
-        Way {
+        LinkDirectionState::default(),
+        LinkDirectionState {
             cut: true,
             delay_ms: 0,
         },
     );
-    let slow = Way {
+    let slow = LinkDirectionState {
         cut: false,
         delay_ms: 200,
     };
@@ -207,37 +207,37 @@ fn links() -> Kind {
         ("down", good, Some("broker 2 is killed".to_owned())),
     ];
     let marks = links.map(|(name, way, down)| {
-        let draw = move |ui: &Ui, rect: Rect, _: &Theme| {
-            let link = Link {
+        let draw = move |ui: &Ui, rect: Rect, _: &ColorTheme| {
+            let link = BrokerPairLink {
                 a: BrokerId(1),
                 b: BrokerId(2),
-                there: way,
-                back: way,
+                a_to_b: way,
+                b_to_a: way,
                 down: down.clone(),
             };
             let (top, bottom) = (rect.center_top(), rect.center_bottom());
-            let curve = Curve::bent(
+            let curve = LinkCurve::cubic_bezier(
                 top,
                 top + (bottom - top) / 3.0,
                 bottom - (bottom - top) / 3.0,
                 bottom,
             );
-            wires::line(ui, &link, &curve, false, false);
+            link_lines::draw_link(ui, &link, &curve, false, false);
         };
         (name.to_owned(), Box::new(draw) as Draw)
     });
-    Kind {
+    MarkFamily {
         name: "link".to_owned(),
         size: vec2(11.0, 120.0),
         marks: marks.into(),
     }
 }
 
-/// From one mark to the next.
+/// The distance from one mark to the next.
 const PITCH: Vec2 = Vec2::new(24.0, 130.0);
 
 /// The pixels of each mark of a kind.
-fn drawn(kind: Kind, dark: bool) -> Vec<(String, Vec<[u8; 3]>)> {
+fn render_marks(kind: MarkFamily, dark: bool) -> Vec<(String, Vec<[u8; 3]>)> {
     let names: Vec<String> = kind.marks.iter().map(|(name, _)| name.clone()).collect();
     let (size, marks) = (kind.size, kind.marks);
     let place = move |nth: usize| Rect::from_min_size(pos2(4.0 + PITCH.x * nth as f32, 4.0), size);
@@ -251,7 +251,7 @@ fn drawn(kind: Kind, dark: bool) -> Vec<(String, Vec<[u8; 3]>)> {
         .with_context_setup(theme::install)
         .renderer(Raster::default())
         .build_ui(move |ui| {
-            let theme = Theme::for_mode(dark);
+            let theme = ColorTheme::for_mode(dark);
             let whole = ui.ctx().content_rect();
             let mut all = ui.new_child(UiBuilder::new().max_rect(whole));
             all.set_clip_rect(whole);
@@ -281,24 +281,24 @@ fn drawn(kind: Kind, dark: bool) -> Vec<(String, Vec<[u8; 3]>)> {
         .collect()
 }
 
-/// Whether enough of two marks on the same ground looks different.
-fn told_apart(a: &[[u8; 3]], b: &[[u8; 3]], ground: [u8; 3], vision: &Matrix) -> bool {
-    let is_drawn = |pixel| difference(pixel, ground, vision) >= DRAWN;
+/// Whether enough pixels of two marks on the same background look different.
+fn are_distinguishable(a: &[[u8; 3]], b: &[[u8; 3]], background: [u8; 3], vision: &Matrix) -> bool {
+    let is_drawn = |pixel| difference(pixel, background, vision) >= MIN_FOREGROUND_DIFFERENCE;
     let pairs = a.iter().zip(b);
     let drawn = pairs.filter(|(a, b)| is_drawn(**a) || is_drawn(**b));
     let differences: Vec<f64> = drawn.map(|(a, b)| difference(*a, *b, vision)).collect();
     let apart = differences
         .iter()
-        .filter(|difference| **difference >= APART);
-    apart.count() as f64 >= (differences.len() as f64 * SHARE).max(1.0)
+        .filter(|difference| **difference >= MIN_DISTINCT_DIFFERENCE);
+    apart.count() as f64 >= (differences.len() as f64 * MIN_DISTINCT_SHARE).max(1.0)
 }
 
 #[test]
-fn marks_that_mean_something_else_look_different_to_everybody() {
+fn marks_with_different_meanings_look_different_to_everybody() {
     let mut alike = Vec::new();
     for dark in [true, false] {
-        let card = Theme::for_mode(dark).card;
-        let ground = [card.r(), card.g(), card.b()];
+        let card = ColorTheme::for_mode(dark).card;
+        let background = [card.r(), card.g(), card.b()];
         let sizes = [
             (2.0, 1),
             (2.0, 9),
@@ -312,11 +312,11 @@ fn marks_that_mean_something_else_look_different_to_everybody() {
         let tiles = sizes.map(|(side, level)| tiles(side, level));
         for kind in [badges(), states(), links()].into_iter().chain(tiles) {
             let name = kind.name.clone();
-            let marks = drawn(kind, dark);
+            let marks = render_marks(kind, dark);
             for (vision, matrix) in &VISIONS {
                 for (nth, (a, of_a)) in marks.iter().enumerate() {
                     for (b, of_b) in &marks[nth + 1..] {
-                        if !told_apart(of_a, of_b, ground, matrix) {
+                        if !are_distinguishable(of_a, of_b, background, matrix) {
                             alike.push(format!("{name}, dark {dark}, {vision}: {a} and {b}"));
                         }
                     }
@@ -332,8 +332,8 @@ fn marks_that_mean_something_else_look_different_to_everybody() {
     );
 }
 
-/// CIE76 difference that keys beside each other have at least, also without a kind of cone.
-const KEYS_APART: f64 = 12.0;
+/// The minimum CIE76 difference between key colours, with any kind of vision.
+const MIN_KEY_DIFFERENCE: f64 = 12.0;
 
 #[test]
 fn no_two_keys_look_alike_to_anybody() {
@@ -343,8 +343,8 @@ fn no_two_keys_look_alike_to_anybody() {
         let colors: Vec<[u8; 3]> = colors.map(|c| [c.r(), c.g(), c.b()]).collect();
         for (vision, matrix) in &VISIONS {
             let least = match *vision {
-                "trichromacy" => APART,
-                _ => KEYS_APART,
+                "trichromacy" => MIN_DISTINCT_DIFFERENCE,
+                _ => MIN_KEY_DIFFERENCE,
             };
             for (nth, a) in colors.iter().enumerate() {
                 for b in &colors[nth + 1..] {
@@ -360,23 +360,31 @@ fn no_two_keys_look_alike_to_anybody() {
     }
 }
 
-/// A record of each hue, and one that steps back because another key is followed.
-fn records() -> Kind {
-    let shades = (0..HUES).map(Shade::Hue).chain([Shade::Back]);
+/// A record of each hue, and one that is dimmed because another key is followed.
+fn records() -> MarkFamily {
+    let shades = (0..HUES).map(KeyShade::Hue).chain([KeyShade::Dimmed]);
     let marks = shades.map(|shade| {
-        let draw = move |ui: &Ui, rect: Rect, theme: &Theme| {
-            let ink = Ink::Key {
+        let draw = move |ui: &Ui, rect: Rect, theme: &ColorTheme| {
+            let color_role = ColorRole::Key {
                 shade,
                 committed: true,
             };
-            let form = Form::Round;
+            let style = QuadStyle::Round;
             let metrics = lane_paint::metrics(1.0);
-            let mesh = lane_paint::mesh(&[Quad { rect, ink, form }], &metrics, theme);
+            let mesh = lane_paint::mesh(
+                &[LaneQuad {
+                    rect,
+                    color_role,
+                    style,
+                }],
+                &metrics,
+                theme,
+            );
             ui.painter().add(Shape::mesh(mesh));
         };
         (format!("{shade:?}"), Box::new(draw) as Draw)
     });
-    Kind {
+    MarkFamily {
         name: "record".to_owned(),
         size: vec2(theme::lane::CELL, theme::lane::MARK_HEIGHT),
         marks: marks.collect(),
@@ -386,13 +394,13 @@ fn records() -> Kind {
 #[test]
 fn records_of_a_followed_key_stand_out_to_everybody() {
     for dark in [true, false] {
-        let card = Theme::for_mode(dark).card;
-        let ground = [card.r(), card.g(), card.b()];
-        let marks = drawn(records(), dark);
+        let card = ColorTheme::for_mode(dark).card;
+        let background = [card.r(), card.g(), card.b()];
+        let marks = render_marks(records(), dark);
         let (_, back) = &marks[HUES];
         for (name, pixels) in &marks[..HUES] {
             for (vision, matrix) in &VISIONS {
-                let apart = told_apart(pixels, back, ground, matrix);
+                let apart = are_distinguishable(pixels, back, background, matrix);
                 assert!(apart, "{name}, {vision}, dark {dark}");
             }
         }
@@ -400,11 +408,11 @@ fn records_of_a_followed_key_stand_out_to_everybody() {
 }
 
 #[test]
-fn more_heat_is_further_from_the_ground_to_everybody() {
+fn more_heat_differs_more_from_the_background_for_everybody() {
     for theme in [&DARK, &LIGHT] {
         for (vision, matrix) in &VISIONS {
             let lightness =
-                |color: Color32| lab(seen([color.r(), color.g(), color.b()], matrix))[0];
+                |color: Color32| lab(perceived([color.r(), color.g(), color.b()], matrix))[0];
             let levels = (0..=9).map(|level| lightness(theme.heat(level as f32 / 9.0)));
             let away: Vec<f64> = levels
                 .map(|light| (light - lightness(theme.card)).abs())
@@ -419,7 +427,7 @@ fn more_heat_is_further_from_the_ground_to_everybody() {
 fn a_simulation_keeps_greys_and_confuses_what_it_should() {
     let [grey, red, green] = [[128; 3], [0xEF, 0x5B, 0x5B], [0x3F, 0xB6, 0x8B]];
     for (name, matrix) in &VISIONS {
-        let same = encoded(seen(grey, matrix));
+        let same = encoded(perceived(grey, matrix));
         assert!(
             same.iter().all(|part| part.abs_diff(128) <= 1),
             "{name}: {same:?}"
@@ -430,7 +438,7 @@ fn a_simulation_keeps_greys_and_confuses_what_it_should() {
 }
 
 /// Writes how the cluster looks to those who lack a kind of cone.
-fn act(name: &str, fixture: &Fixture, selection: &Selection) {
+fn save_screenshots(name: &str, fixture: &Fixture, selection: &SelectedItem) {
     for dark in [true, false] {
         let mut window = open(fixture, SIZES[0], dark, |_| {});
         show(&mut window);
@@ -440,10 +448,10 @@ fn act(name: &str, fixture: &Fixture, selection: &Selection) {
         for (vision, matrix) in &VISIONS[1..] {
             let mut image: RgbaImage = image.clone();
             for Rgba([r, g, b, _]) in image.pixels_mut() {
-                [*r, *g, *b] = encoded(seen([*r, *g, *b], matrix));
+                [*r, *g, *b] = encoded(perceived([*r, *g, *b], matrix));
             }
             image
-                .save(file(&format!("{name}-{vision}"), dark, SIZES[0]))
+                .save(screenshot_path(&format!("{name}-{vision}"), dark, SIZES[0]))
                 .unwrap();
         }
     }
@@ -451,9 +459,9 @@ fn act(name: &str, fixture: &Fixture, selection: &Selection) {
 
 #[test]
 #[ignore = "only writes screenshots for a person to judge: make pictures runs it"]
-fn pictures_of_the_cluster_as_others_see_it() {
-    let dead = Selection::Broker(DEAD);
-    act("cluster-faults", &three_brokers::shop(), &dead);
-    let nothing = Selection::Nothing;
-    act("cluster-heatmap", &crate::heatmap::thousands(), &nothing);
+fn screenshots_of_the_cluster_with_colour_blindness() {
+    let dead = SelectedItem::Broker(DEAD);
+    save_screenshots("cluster-faults", &three_brokers::shop(), &dead);
+    let nothing = SelectedItem::Nothing;
+    save_screenshots("cluster-heatmap", &crate::heatmap::thousands(), &nothing);
 }

@@ -7,7 +7,7 @@ use klar_base::ids::Time;
 use klar_inspect::{Failure, shell_word};
 
 use crate::groups;
-use crate::rig::{SIZES, Window, open, pictures};
+use crate::harness::{SIZES, Window, check_every_theme_and_size, open};
 
 const DATA_DIR: &str = "/srv/team's data";
 
@@ -37,10 +37,10 @@ fn a_command_that_a_notice_suggests_names_the_data_directory() {
         what: "It was killed".into(),
         what_to_do: "Start it again: `klar ctl restart 2`".into(),
     };
-    pictures("notice-command", &groups::shop(), |window: &mut Window| {
+    check_every_theme_and_size("notice-command", &groups::shop(), |window: &mut Window| {
         in_data_dir(window.state_mut().state_mut());
         let now = Time::from_ms(crate::fixture::NOW_MS);
-        window.state_mut().notices_mut().fail(now, &failure);
+        window.state_mut().notices_mut().show_failure(now, &failure);
         window.run();
         let dir = shell_word(DATA_DIR);
         window.get_by_label_contains(&format!("`klar ctl --data-dir {dir} restart 2`"));

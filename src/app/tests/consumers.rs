@@ -1,26 +1,27 @@
-//! klar's own consumers: the consume panel, their marks in their groups, and who leaves before a reset.
+//! Tests of klar's own consumers: the consume panel, how they are marked in their groups, and stopping them before an
+//! offset reset.
 
 use std::sync::Arc;
 
 use egui::Key;
 use egui_kittest::kittest::Queryable;
-use klar_app::forms::consume::Page;
-use klar_app::state::{FormPanel, Selection, ViewKey};
+use klar_app::forms::consume::ConsumePanelPage;
+use klar_app::state::{FormPanel, SelectedItem, ViewKey};
 use klar_base::ids::*;
 use klar_inspect::*;
 
 use crate::cluster::palette;
-use crate::fixture::{Fixture, NOW_MS, made};
+use crate::failover_story::LiveWindow;
+use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups;
-use crate::legible::is_in_sight;
-use crate::rig::{SIZES, Window, open, pictures};
-use crate::story::Stage;
+use crate::harness::{SIZES, Window, check_every_theme_and_size, open};
+use crate::legibility::is_fully_visible;
 
 fn plan() -> ConsumerPlan {
     ConsumerPlan {
-        reads: ConsumerReads::Group(MemberPlan {
+        reads: ConsumerMode::Group(MemberPlan {
             group: "billing".into(),
-            subscription: Subscribed::Topics(vec!["orders".into()]),
+            subscription: TopicSubscription::Topics(vec!["orders".into()]),
             protocol: MemberProtocol::Classic {
                 assignor: ClassicAssignor::Range,
                 session_timeout_ms: 10_000,
@@ -34,15 +35,15 @@ fn plan() -> ConsumerPlan {
     }
 }
 
-/// What a group knows a consumer by.
+/// The member id of a consumer.
 fn member_id(id: u64) -> String {
     format!("klar-consumer-{id}-0c1b7c62-2f0e-4f3a-8a51-00000000000{id}")
 }
 
-/// One that reads a partition of orders and is so far behind.
-fn consumer(picture: &ClusterSnapshot, id: u64, state: ConsumerState) -> ConsumerSnapshot {
+/// A consumer that reads a partition of orders, with some lag.
+fn consumer(snapshot: &ClusterSnapshot, id: u64, state: ConsumerState) -> ConsumerSnapshot {
     let partition = PartitionIndex(id as i32 - 1);
-    let orders = picture.topics.iter().find(|t| t.name == "orders").unwrap();
+    let orders = snapshot.topics.iter().find(|t| t.name == "orders").unwrap();
     let end = orders.partitions[partition.0 as usize].high_watermark;
     let next = Offset(end.0 - 12 * id as i64);
     let newest = (1..=RECORDS_SHOWN as i64).map(|back| ConsumedRecord {
@@ -56,7 +57,7 @@ fn consumer(picture: &ClusterSnapshot, id: u64, state: ConsumerState) -> Consume
     });
     // Ten records a second.
     let since = match state {
-        ConsumerState::Running => (picture.time.as_ms() - NOW_MS) / 100,
+        ConsumerState::Running => (snapshot.time.as_ms() - NOW_MS) / 100,
         _ => 0,
     };
     ConsumerSnapshot {
@@ -93,10 +94,10 @@ fn consumer(picture: &ClusterSnapshot, id: u64, state: ConsumerState) -> Consume
 /// A group of three consumers in these states.
 fn three(states: [ConsumerState; 3]) -> Fixture {
     let topics = vec![
-        made("orders", 3, 41_042, 50.0),
-        made("payments", 2, 9_311, 12.0),
+        fake_topic("orders", 3, 41_042, 50.0),
+        fake_topic("payments", 2, 9_311, 12.0),
     ];
-    Fixture::new(topics).with_groups(move |picture| {
+    Fixture::new(topics).with_groups(move |snapshot| {
         let ids = [1, 2, 3];
         let members = ids.map(|id| {
             let name = format!("klar-consumer-{id}");
@@ -107,14 +108,14 @@ fn three(states: [ConsumerState; 3]) -> Fixture {
             member
         });
         let mut billing = groups::group("billing", members.into());
-        groups::commit(picture, &mut billing, "orders", |p| {
+        groups::commit(snapshot, &mut billing, "orders", |p| {
             12 * i64::from(p + 1) + 4
         });
-        picture.groups = vec![Arc::new(billing)];
-        picture.consumers = ids
+        snapshot.groups = vec![Arc::new(billing)];
+        snapshot.consumers = ids
             .into_iter()
             .zip(states)
-            .map(|(id, state)| consumer(picture, id, state))
+            .map(|(id, state)| consumer(snapshot, id, state))
             .collect();
     })
 }
@@ -126,7 +127,7 @@ pub fn running() -> Fixture {
 fn panel(fixture: &Fixture) -> Window {
     open(fixture, SIZES[0], true, |state| {
         state.form_panel = Some(FormPanel::Consume);
-        state.consume.page = Page::Running;
+        state.consume.page = ConsumePanelPage::Running;
     })
 }
 
@@ -134,12 +135,12 @@ fn open_running(window: &mut Window) {
     let state = window.state_mut().state_mut();
     state.open_group("billing");
     state.form_panel = Some(FormPanel::Consume);
-    state.consume.page = Page::Running;
+    state.consume.page = ConsumePanelPage::Running;
 }
 
 #[test]
 fn the_empty_form_in_every_theme_and_size() {
-    pictures("consume-form", &Fixture::shop(), |window| {
+    check_every_theme_and_size("consume-form", &Fixture::shop(), |window| {
         window.state_mut().state_mut().open_topic("orders");
         window.run();
         window.key_press(Key::C);
@@ -149,13 +150,13 @@ fn the_empty_form_in_every_theme_and_size() {
 
 #[test]
 fn three_members_in_every_theme_and_size() {
-    pictures("consume-running", &running(), open_running);
+    check_every_theme_and_size("consume-running", &running(), open_running);
 }
 
 #[test]
 fn a_crashed_member_in_every_theme_and_size() {
     use ConsumerState::{Crashed, Paused, Running};
-    pictures(
+    check_every_theme_and_size(
         "consume-crashed",
         &three([Running, Crashed, Paused]),
         open_running,
@@ -164,16 +165,16 @@ fn a_crashed_member_in_every_theme_and_size() {
 
 #[test]
 fn a_consumer_in_the_inspector_in_every_theme_and_size() {
-    pictures("consumer", &running(), |window| {
+    check_every_theme_and_size("consumer", &running(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Clients);
-        state.select(Selection::Consumer(2));
+        state.select(SelectedItem::Consumer(2));
     });
 }
 
 #[test]
 fn a_reset_stops_klars_own_members_in_every_theme_and_size() {
-    pictures("group-reset-own", &running(), |window| {
+    check_every_theme_and_size("group-reset-own", &running(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.open_reset("billing");
@@ -206,8 +207,8 @@ fn members_are_started_from_the_keyboard() {
         what: "64 consumers run already".into(),
         what_to_do: "Stop one first.".into(),
     };
-    fixture.edit(move |picture| {
-        picture.outcomes = vec![Outcome {
+    fixture.edit(move |snapshot| {
+        snapshot.outcomes = vec![CommandOutcome {
             id: CommandId(1),
             result: Err(refused.clone()),
         }];
@@ -238,7 +239,7 @@ fn a_standalone_consumer_is_started_from_the_form() {
     window.get_by_label("Start reading").click();
     window.run();
     let plan = ConsumerPlan {
-        reads: ConsumerReads::Standalone {
+        reads: ConsumerMode::Standalone {
             topic: "payments".into(),
             partition: Some(PartitionIndex(1)),
             from: ReadFrom::Earliest,
@@ -264,7 +265,7 @@ fn buttons_pause_crash_and_remove() {
         window.run();
         assert_eq!(fixture.commands().last(), Some(&command));
     }
-    // Whoever ended can be followed by another one.
+    // A consumer that has ended can be started again.
     window
         .get_by_label("Undo: Consumer 1 leaves; undo starts another")
         .click();
@@ -282,20 +283,23 @@ fn a_consumer_can_be_removed_without_scrolling() {
     for size in SIZES {
         let mut window = open(&fixture, size, true, |state| {
             state.form_panel = Some(FormPanel::Consume);
-            state.consume.page = Page::Running;
+            state.consume.page = ConsumePanelPage::Running;
         });
-        assert!(is_in_sight(&window, "Remove"), "panel, {size:?}");
-        let member = Selection::Member("billing".into(), member_id(2));
-        for selection in [Selection::Consumer(2), member] {
+        assert!(is_fully_visible(&window, "Remove"), "panel, {size:?}");
+        let member = SelectedItem::Member("billing".into(), member_id(2));
+        for selection in [SelectedItem::Consumer(2), member] {
             window.state_mut().state_mut().select(selection.clone());
             window.run();
-            assert!(is_in_sight(&window, "Remove"), "{selection:?}, {size:?}");
+            assert!(
+                is_fully_visible(&window, "Remove"),
+                "{selection:?}, {size:?}"
+            );
         }
     }
 }
 
 #[test]
-fn a_card_says_what_its_consumer_says() {
+fn a_card_shows_its_consumers_state() {
     use ConsumerState::{Crashed, Paused, Running};
     let fixture = three([Running, Crashed, Paused]);
     let mut window = panel(&fixture);
@@ -369,11 +373,11 @@ fn a_reset_stops_klars_own_members_and_starts_them_again() {
     window.run();
     let stops = [1, 2, 3].map(|id| Command::StopConsumer { id });
     assert_eq!(fixture.commands(), stops);
-    fixture.edit(|picture| {
-        for one in &mut picture.consumers {
+    fixture.edit(|snapshot| {
+        for one in &mut snapshot.consumers {
             one.state = ConsumerState::Stopped;
         }
-        let group = Arc::make_mut(&mut picture.groups[0]);
+        let group = Arc::make_mut(&mut snapshot.groups[0]);
         group.members = vec![groups::member("c9", &["orders"], &[("orders", &[0, 1, 2])])];
     });
     window.run();
@@ -390,18 +394,18 @@ fn a_reset_stops_klars_own_members_and_starts_them_again() {
     );
 }
 
-/// On a real cluster: two members are started from the form, one crashes, both are gone before the offsets move, and
-/// what they had read is read again.
+/// On a real cluster: two members are started from the form, one crashes, both have left before the offsets are reset,
+/// and what they had read is read again.
 #[test]
 fn members_share_crash_and_make_way_for_a_reset() {
-    let mut stage = Stage::open(1);
+    let mut stage = LiveWindow::open(1);
     stage.send(Command::CreateTopic {
         name: "orders".into(),
         partitions: 2,
         replication_factor: 1,
         configs: Vec::new(),
     });
-    stage.until("a topic", |p| p.topics.iter().any(|t| t.name == "orders"));
+    stage.wait_until("a topic", |p| p.topics.iter().any(|t| t.name == "orders"));
     for partition in [0, 1].map(PartitionIndex) {
         stage.send(Command::Produce(ProduceOne {
             topic: "orders".into(),
@@ -418,35 +422,35 @@ fn members_share_crash_and_make_way_for_a_reset() {
     state.consume_from("orders");
     state.consume.group = "billing".into();
     state.consume.members = 2;
-    // The shortest that a coordinator takes.
+    // This is the shortest timeout that a coordinator accepts.
     state.consume.session_timeout = "6000".into();
     stage.click("Start 2 members");
-    // Whoever joined first may have read both partitions before they were shared.
-    stage.until("a partition each, and both records read", |p| {
+    // The first member to join may have read both partitions before the rebalance.
+    stage.wait_until("a partition each, and both records read", |p| {
         let read: u64 = p.consumers.iter().map(|one| one.records).sum();
         let shared = p.consumers.iter().all(|one| one.partitions.len() == 1);
         p.consumers.len() == 2 && shared && read >= 2
     });
-    stage.until_said("billing · stable");
+    stage.wait_for_text("billing · stable");
     stage.click("Crash consumer 1");
-    stage.until("a crash", |p| {
+    stage.wait_until("a crash", |p| {
         p.consumers[0].state == ConsumerState::Crashed
     });
-    stage.until_said("not missed yet");
-    stage.until("the other one has both", |p| {
+    stage.wait_for_text("not missed yet");
+    stage.wait_until("the other one has both", |p| {
         p.consumers[1].partitions.len() == 2
     });
     let state = stage.window.state_mut().state_mut();
     state.open_group("billing");
     state.open_reset("billing");
     stage.click("Stop klar's 1 member");
-    stage.until("nobody", |p| {
+    stage.wait_until("nobody", |p| {
         p.group("billing").is_some_and(|g| g.members.is_empty())
     });
     stage.click("Apply to 2 partitions");
-    stage.until_said("Set 2 offsets of group billing.");
+    stage.wait_for_text("Set 2 offsets of group billing.");
     stage.click("Start klar's 1 member again");
-    stage.until("both again", |p| {
+    stage.wait_until("both again", |p| {
         p.consumers
             .iter()
             .any(|one| one.state.is_alive() && one.records == 2)

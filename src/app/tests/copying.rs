@@ -1,31 +1,33 @@
-//! Moving topics and bringing a slice here, between two running clusters.
+//! Tests of moving topics and copying a slice between two running clusters.
 
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
 use egui_kittest::kittest::Queryable as _;
-use klar_access::Access;
+use klar_access::ClusterAccess;
 use klar_app::App;
-use klar_app::state::{CopyLine, CopyStart, Dialog, OpenCluster, ThemeChoice, UiState};
+use klar_app::state::{
+    CopyDialogMode, CopyStatusLine, DialogKind, OpenCluster, ThemeChoice, UiState,
+};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::Cluster;
-use klar_cluster::copying::{CopyEnd, CopyOrder, plan_copy};
+use klar_cluster::copying::{CopyEndpoint, CopyRequest, plan_copy};
 use klar_cluster::sources::LiveSource;
 use klar_inspect::{Command, Compression, CopyPlan, CopyTopic};
 
-use crate::rig::{SIZES, Window, pictures_are_wanted, save, window_on};
+use crate::harness::{SIZES, Window, save_screenshot, screenshots_are_wanted, window_on};
 
 /// A window on `laptop`, with `production` open and unlocked.
-struct Desk {
+struct CopyTestSetup {
     window: Window,
     laptop: Cluster,
     production: Cluster,
     dir: tempfile::TempDir,
 }
 
-impl Desk {
-    fn new(records: usize) -> Desk {
+impl CopyTestSetup {
+    fn new(records: usize) -> CopyTestSetup {
         let [laptop, production] = [1, 1].map(|count| Cluster::with_brokers(count).unwrap());
         laptop.create_topic("orders", 1).unwrap();
         laptop.create_topic("payments", 3).unwrap();
@@ -33,15 +35,15 @@ impl Desk {
             let value = format!(r#"{{"n":{n},"email":"alice@example.org"}}"#);
             laptop.produce("orders", "alice", value).unwrap();
         }
-        let open = |name: &str, cluster: &Cluster, own: bool| OpenCluster {
+        let open = |name: &str, cluster: &Cluster, is_local: bool| OpenCluster {
             name: name.into(),
-            access: Access::plain(vec![
+            access: ClusterAccess::plain(vec![
                 cluster.bootstrap().parse::<SocketAddr>().unwrap().into(),
             ]),
-            marked: false,
+            is_production: false,
             locked: false,
-            own,
-            shown: own,
+            is_local,
+            shown: is_local,
         };
         let dir = tempfile::tempdir().unwrap();
         let mut app = App::new(Box::new(LiveSource::new(laptop.link.clone())), None);
@@ -52,8 +54,8 @@ impl Desk {
         ];
         state.copies.data_dir = Some(dir.path().into());
         state.copies.backend = Some(klar_cluster::sources::REMOTE_BACKEND);
-        state.opening = Some("orders".into());
-        Desk {
+        state.topic_to_open = Some("orders".into());
+        CopyTestSetup {
             window: window_on(app, SIZES[2], true),
             laptop,
             production,
@@ -66,7 +68,7 @@ impl Desk {
     }
 
     #[track_caller]
-    fn sees(&mut self, text: &str) {
+    fn wait_for_text(&mut self, text: &str) {
         let began = Instant::now();
         while self
             .window
@@ -83,13 +85,13 @@ impl Desk {
 
     #[track_caller]
     fn click(&mut self, label: &str) {
-        self.sees(label);
+        self.wait_for_text(label);
         self.window.get_by_label(label).click_accesskit();
         self.window.run_steps(2);
     }
 
     fn type_over(&mut self, field: &str, text: &str) {
-        self.sees(field);
+        self.wait_for_text(field);
         self.window.get_by_label(field).focus();
         self.window.step();
         self.window
@@ -98,24 +100,24 @@ impl Desk {
         self.window.run_steps(2);
     }
 
-    fn pictures(&mut self, name: &str) {
-        for size in SIZES.into_iter().filter(|_| pictures_are_wanted()) {
+    fn screenshots(&mut self, name: &str) {
+        for size in SIZES.into_iter().filter(|_| screenshots_are_wanted()) {
             for (dark, theme) in [(false, ThemeChoice::Light), (true, ThemeChoice::Dark)] {
-                self.state().remembered.theme = theme;
+                self.state().preferences.theme = theme;
                 self.window.set_size(size);
                 self.window.run_steps(4);
-                save(&mut self.window, name, dark, size);
+                save_screenshot(&mut self.window, name, dark, size);
             }
         }
     }
 
-    /// A move of one record a second.
-    fn begin_slowly(&mut self) {
+    /// Starts a move at one record a second.
+    fn start_slow_move(&mut self) {
         let [from, to] = [0, 1].map(|index| {
             let OpenCluster { name, access, .. } = self.state().clusters[index].clone();
-            CopyEnd { name, access }
+            CopyEndpoint { name, access }
         });
-        let order = CopyOrder {
+        let order = CopyRequest {
             from,
             to,
             plan: CopyPlan {
@@ -128,14 +130,14 @@ impl Desk {
             compression: None,
         };
         let copying = plan_copy(order.clone(), Box::new(|| {}));
-        self.state().copies.begin(CopyLine {
+        self.state().copies.begin(CopyStatusLine {
             order,
             copying,
             is_locked_out: false,
         });
         let begun = self
             .production
-            .wait_until("it begins", |picture| picture.topic("orders").is_some());
+            .wait_until("it begins", |snapshot| snapshot.topic("orders").is_some());
         begun.unwrap();
     }
 
@@ -149,7 +151,7 @@ impl Desk {
 
 #[test]
 fn a_move_to_production_needs_the_unlock_and_the_name() {
-    let mut desk = Desk::new(3);
+    let mut desk = CopyTestSetup::new(3);
     let offsets = vec![("orders".into(), PartitionIndex(0), Offset(2))];
     desk.laptop
         .run(Command::CommitOffsets {
@@ -158,26 +160,26 @@ fn a_move_to_production_needs_the_unlock_and_the_name() {
         })
         .unwrap();
     desk.state().clusters[1].locked = true;
-    desk.sees("payments");
+    desk.wait_for_text("payments");
     desk.click("More");
     desk.click("Move to another cluster");
     desk.click("Choose all");
     desk.click("gzip");
-    desk.pictures("copy-move");
+    desk.screenshots("copy-move");
     desk.click("Show the plan");
-    desk.sees("new topic, 1 partition, 1 replica; up to 3 records");
+    desk.wait_for_text("new topic, 1 partition, 1 replica; up to 3 records");
     desk.click("Start the copy");
-    desk.sees("Unlock production first.");
+    desk.wait_for_text("Unlock production first.");
     desk.state().clusters[1].locked = false;
-    desk.state().clusters[1].marked = true;
+    desk.state().clusters[1].is_production = true;
     desk.click("Start the copy");
-    desk.pictures("copy-plan");
+    desk.screenshots("copy-plan");
     assert!(desk.state().copies.lines.is_empty());
     assert!(desk.production.snapshot().unwrap().topics.is_empty());
     desk.type_over("Name of the target", "production");
     desk.click("Start the copy");
-    desk.sees("Copied 3 records and 1 group offset. Count and digest match in 4 of 4");
-    desk.pictures("copy-done");
+    desk.wait_for_text("Copied 3 records and 1 group offset. Count and digest match in 4 of 4");
+    desk.screenshots("copy-done");
     let order = &desk.state().copies.lines[0].order;
     assert_eq!(order.compression, Some(Compression::Gzip));
     desk.assert_moved();
@@ -185,28 +187,28 @@ fn a_move_to_production_needs_the_unlock_and_the_name() {
 
 #[test]
 fn a_slice_begins_only_when_its_rules_fit() {
-    let mut desk = Desk::new(3);
+    let mut desk = CopyTestSetup::new(3);
     desk.click("More");
     desk.click("Bring a slice here");
     desk.type_over("Number of records", "1");
     desk.click("Add a rule");
-    desk.sees("Field 1: write key, value");
+    desk.wait_for_text("Field 1: write key, value");
     desk.type_over("Field 1", "value.mail");
     desk.click("Rule 1: Replace");
     desk.type_over("Replacement 1", "hidden");
-    desk.pictures("copy-slice");
+    desk.screenshots("copy-slice");
     desk.click("Show the plan");
-    desk.sees("No record of the slice has value.mail.");
+    desk.wait_for_text("No record of the slice has value.mail.");
     desk.click("Start the copy");
     desk.click("Back");
     desk.type_over("Field 1", "value.email");
     desk.click("Show the plan");
     let expected = r#"{"n":2,"email":"hidden"}"#;
-    desk.sees(expected);
-    desk.pictures("copy-example");
+    desk.wait_for_text(expected);
+    desk.screenshots("copy-example");
     desk.click("Start the copy");
-    desk.sees("Copied 1 record.");
-    desk.sees("orders-slice");
+    desk.wait_for_text("Copied 1 record.");
+    desk.wait_for_text("orders-slice");
     desk.click("Open the topic");
     assert_eq!(desk.state().open_topic.as_deref(), Some("orders-slice"));
     assert_eq!(
@@ -217,41 +219,43 @@ fn a_slice_begins_only_when_its_rules_fit() {
 
 #[test]
 fn a_copy_stops_on_cancel_or_lock_and_resumes_from_its_line_or_its_journal() {
-    let mut desk = Desk::new(120);
-    desk.begin_slowly();
-    desk.sees("Copying orders to production");
-    desk.pictures("copy-running");
+    let mut desk = CopyTestSetup::new(120);
+    desk.start_slow_move();
+    desk.wait_for_text("Copying orders to production");
+    desk.screenshots("copy-running");
     desk.click("Cancel the copy");
     desk.click("Resume");
-    desk.sees("This resumes an unfinished copy");
+    desk.wait_for_text("This resumes an unfinished copy");
     desk.click("Back");
-    desk.begin_slowly();
+    desk.start_slow_move();
     desk.state().clusters[1].locked = true;
-    desk.sees("and the target unlocked.");
+    desk.wait_for_text("and the target unlocked.");
     desk.state().clusters[1].locked = false;
     desk.click("Close: Stopped copying orders to production");
-    desk.state().dialog = Some(Dialog::Copy(CopyStart::Move(None)));
-    desk.sees("Unfinished: orders to production");
-    desk.pictures("copy-unfinished");
+    desk.state().dialog = Some(DialogKind::Copy(CopyDialogMode::Move(None)));
+    desk.wait_for_text("Unfinished: orders to production");
+    desk.screenshots("copy-unfinished");
     desk.click("Resume");
-    desk.sees("This resumes an unfinished copy");
+    desk.wait_for_text("This resumes an unfinished copy");
     desk.click("Start the copy");
-    desk.sees("Copied 120 records.");
+    desk.wait_for_text("Copied 120 records.");
     desk.assert_moved();
 }
 
 #[test]
 fn only_a_copy_between_remote_clusters_keeps_its_journal_outside_a_temporary_cluster() {
     for is_own in [true, false] {
-        let (mut desk, lasting) = (Desk::new(1), tempfile::tempdir().unwrap());
+        let (mut desk, lasting) = (CopyTestSetup::new(1), tempfile::tempdir().unwrap());
         desk.state().copies.remote_journal_dir = Some(lasting.path().into());
-        desk.state().clusters[0].own = is_own;
-        desk.sees("payments");
-        desk.state().dialog = Some(Dialog::Copy(CopyStart::Move(Some("orders".into()))));
+        desk.state().clusters[0].is_local = is_own;
+        desk.wait_for_text("payments");
+        desk.state().dialog = Some(DialogKind::Copy(CopyDialogMode::Move(Some(
+            "orders".into(),
+        ))));
         desk.click("Show the plan");
-        desk.sees("up to 1 record");
+        desk.wait_for_text("up to 1 record");
         desk.click("Start the copy");
-        desk.sees("Copied 1 record.");
+        desk.wait_for_text("Copied 1 record.");
         assert_eq!(desk.dir.path().join("copies").exists(), is_own);
         assert_eq!(lasting.path().join("copies").exists(), !is_own);
     }

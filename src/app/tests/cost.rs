@@ -6,32 +6,32 @@
 use std::time::{Duration, Instant};
 
 use egui::{RawInput, Rect, vec2};
-use klar_app::query::isolation::SeenBy;
-use klar_app::state::{GroupTab, Selection, UiState, ViewKey};
+use klar_app::query::isolation::LogPerspective;
+use klar_app::state::{GroupTab, SelectedItem, UiState, ViewKey};
 use klar_app::{App, theme};
 use klar_base::ids::PartitionIndex;
 
-use crate::fixture::{Fixture, NOW_MS, made};
+use crate::fixture::{Fixture, NOW_MS, fake_topic};
 
 /// What a frame may cost at its 99th percentile.
 const LIMIT: Duration = Duration::from_millis(8);
 /// Frames measured.
 const FRAMES: usize = 300;
-/// Milliseconds between two pictures while records arrive.
-const PICTURE_MS: i64 = 33;
+/// Milliseconds between two snapshots while records arrive.
+const SNAPSHOT_INTERVAL_MS: i64 = 33;
 
-/// Costs of `FRAMES` frames with a new picture each, sorted.
+/// The sorted costs of `FRAMES` frames, each with a new snapshot.
 fn measure(fixture: &Fixture, setup: impl FnOnce(&mut UiState)) -> Vec<Duration> {
     let ctx = egui::Context::default();
     theme::install(&ctx);
-    let mut app = App::new(Box::new(fixture.clone()), None).with_still_clock();
+    let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
     setup(app.state_mut());
-    let start = NOW_MS - FRAMES as i64 * PICTURE_MS;
+    let start = NOW_MS - FRAMES as i64 * SNAPSHOT_INTERVAL_MS;
     let mut costs = Vec::new();
     for frame in 0..FRAMES as i64 {
-        fixture.set_now_ms(start + frame * PICTURE_MS);
-        // Making the picture is the source's cost, not the window's.
-        klar_source::Source::latest(fixture);
+        fixture.set_now_ms(start + frame * SNAPSHOT_INTERVAL_MS);
+        // Building the snapshot is the source's cost, not the window's.
+        klar_source::SnapshotSource::latest(fixture);
         let input = RawInput {
             screen_rect: Some(Rect::from_min_size(egui::Pos2::ZERO, vec2(1440.0, 900.0))),
             time: Some(frame as f64 / 30.0),
@@ -45,13 +45,13 @@ fn measure(fixture: &Fixture, setup: impl FnOnce(&mut UiState)) -> Vec<Duration>
         assert!(!triangles.is_empty());
         output.drop_without_applying_deltas();
     }
-    // The first frames make the fonts.
+    // The first frames build the fonts.
     costs.drain(..5);
     costs.sort();
     costs
 }
 
-fn judge(name: &str, costs: &[Duration]) {
+fn check_costs(name: &str, costs: &[Duration]) {
     let at = |share: f64| costs[((costs.len() - 1) as f64 * share) as usize];
     let (p50, p99) = (at(0.5), at(0.99));
     println!("frame cost, {name}: p50 {p50:.2?}, p99 {p99:.2?}");
@@ -62,52 +62,52 @@ fn judge(name: &str, costs: &[Duration]) {
 
 #[test]
 fn a_frame_while_100_000_records_a_second_arrive_on_50_partitions() {
-    let fixture = Fixture::new(vec![made("load", 50, 20_000_000, 100_000.0)]);
+    let fixture = Fixture::new(vec![fake_topic("load", 50, 20_000_000, 100_000.0)]);
     let costs = measure(&fixture, |state| state.open_topic("load"));
-    judge("100,000 records/s on 50 partitions", &costs);
+    check_costs("100,000 records/s on 50 partitions", &costs);
     let costs = measure(&fixture, |state| {
         state.open_topic("load");
-        state.select(Selection::Partition("load".into(), PartitionIndex(7)));
+        state.select(SelectedItem::Partition("load".into(), PartitionIndex(7)));
     });
-    judge("the same with a partition selected", &costs);
+    check_costs("the same with a partition selected", &costs);
 }
 
 #[test]
 fn a_frame_over_10_000_topics() {
-    let topics = (0..10_000).map(|n| made(&format!("topic-{n:05}"), 1, 40, 1.0));
+    let topics = (0..10_000).map(|n| fake_topic(&format!("topic-{n:05}"), 1, 40, 1.0));
     let fixture = Fixture::new(topics.collect());
-    // Building 10,000 topics is slow in the fixture, not in the window: one picture serves all.
+    // Building 10,000 topics is slow in the fixture, not in the window, so one snapshot serves all frames.
     let fixture = fixture.frozen();
     let costs = measure(&fixture, |state| state.go_to(ViewKey::Topics));
-    judge("10,000 topics", &costs);
+    check_costs("10,000 topics", &costs);
     let costs = measure(&fixture, |state| state.go_to(ViewKey::Cluster));
-    judge("10,000 topics in the cluster", &costs);
+    check_costs("10,000 topics in the cluster", &costs);
 }
 
 #[test]
 fn a_frame_of_ten_brokers_with_hundreds_and_thousands_of_partitions() {
-    let topics = || vec![made("load", 300, 1_000_000, 50_000.0)];
+    let topics = || vec![fake_topic("load", 300, 1_000_000, 50_000.0)];
     let cluster = |state: &mut UiState| state.go_to(ViewKey::Cluster);
     let costs = measure(&crate::cluster::healthy(topics(), 10, 3), cluster);
-    judge("10 brokers with 300 partitions", &costs);
+    check_costs("10 brokers with 300 partitions", &costs);
     let many = crate::heatmap::thousands();
     let costs = measure(&many, cluster);
-    judge("10 brokers with 3,000 partitions as a heatmap", &costs);
+    check_costs("10 brokers with 3,000 partitions as a heatmap", &costs);
     let costs = measure(&many, |state| {
         cluster(state);
-        state.select(Selection::Topic("events".into()));
+        state.select(SelectedItem::Topic("events".into()));
     });
-    judge("the same with a topic selected", &costs);
-    let few = vec![made("load", 9, 1_000_000, 50_000.0)];
+    check_costs("the same with a topic selected", &costs);
+    let few = vec![fake_topic("load", 9, 1_000_000, 50_000.0)];
     let costs = measure(&crate::cluster::healthy(few, 3, 3), cluster);
-    judge("3 brokers with 9 partitions as cells", &costs);
+    check_costs("3 brokers with 9 partitions as cells", &costs);
 }
 
 #[test]
 fn a_frame_of_100_groups_that_read_100_partitions_each() {
     let fixture = crate::groups::many(100, 100, 8);
     let costs = measure(&fixture, |state| state.go_to(ViewKey::Groups));
-    judge("100 groups of 100 partitions", &costs);
+    check_costs("100 groups of 100 partitions", &costs);
     for tab in [
         GroupTab::Assignment,
         GroupTab::Offsets,
@@ -117,7 +117,7 @@ fn a_frame_of_100_groups_that_read_100_partitions_each() {
             state.open_group("group-042");
             state.group_tab = tab;
         });
-        judge(&format!("one of them, {tab:?}"), &costs);
+        check_costs(&format!("one of them, {tab:?}"), &costs);
     }
 }
 
@@ -126,9 +126,9 @@ fn a_frame_of_lanes_full_of_transactions() {
     let fixture = crate::transactions::twelve(crate::transactions::short);
     let costs = measure(&fixture, |state| {
         state.open_topic("payments");
-        let mut choices = state.choices("payments");
-        choices.seen_by = SeenBy::ReadCommitted;
-        state.set_choices("payments", choices);
+        let mut choices = state.topic_options("payments");
+        choices.seen_by = LogPerspective::ReadCommitted;
+        state.set_topic_options("payments", choices);
     });
-    judge("12 partitions full of transactions", &costs);
+    check_costs("12 partitions full of transactions", &costs);
 }

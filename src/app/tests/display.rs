@@ -1,14 +1,14 @@
-//! Opens the real window on made-up pictures: the one test that needs a display and OpenGL.
+//! Opens the real window on made-up snapshots: the only test that needs a display and OpenGL.
 //!
-//! `xvfb-run -s "-screen 0 1440x900x24" cargo test --test display` passes when the window drew, was
-//! idle while nothing changed, and closed. Without a display it must say so instead of failing.
+//! `xvfb-run -s "-screen 0 1440x900x24" cargo test --test display` passes when the window drew, was idle while nothing
+//! changed, and closed. Without a display it must say so instead of failing.
 
 #[allow(dead_code)]
 mod fixture;
 
 use std::time::Duration;
 
-use klar_app::desktop::run::{RunError, WindowOptions, has_display, run};
+use klar_app::desktop::run::{WindowOpenError, WindowOptions, has_display, run};
 
 /// How long the window stays open, milliseconds.
 const OPEN_MS: u64 = 6_000;
@@ -19,7 +19,10 @@ fn main() {
     let fixture = Box::new(fixture::Fixture::shop());
     if !has_display() {
         let outcome = run(fixture, WindowOptions::default());
-        assert!(matches!(outcome, Err(RunError::NoDisplay)), "{outcome:?}");
+        assert!(
+            matches!(outcome, Err(WindowOpenError::NoDisplay)),
+            "{outcome:?}"
+        );
         println!("no display: refused with a sentence");
         return;
     }

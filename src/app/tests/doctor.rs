@@ -8,10 +8,10 @@ use klar_base::ids::*;
 use klar_inspect::*;
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::rig::{SIZES, Window, open, pictures};
+use crate::harness::{SIZES, Window, check_every_theme_and_size, open};
 
-fn api(api: &'static str, version: i16, requests: u64) -> AskedApi {
-    AskedApi {
+fn api(api: &'static str, version: i16, requests: u64) -> ApiUsage {
+    ApiUsage {
         api: api.into(),
         version,
         requests,
@@ -20,7 +20,7 @@ fn api(api: &'static str, version: i16, requests: u64) -> AskedApi {
     }
 }
 
-/// A connection to a broker that came so many seconds ago.
+/// A connection to a broker that was opened `ago_s` seconds ago.
 fn connection(id: u64, broker: i32, client: &str, ago_s: i64) -> ConnectionSnapshot {
     let since = Time::from_ms(NOW_MS - ago_s * 1_000);
     ConnectionSnapshot {
@@ -34,7 +34,7 @@ fn connection(id: u64, broker: i32, client: &str, ago_s: i64) -> ConnectionSnaps
         errors: 0,
         last_api: "Metadata v12".into(),
         own: false,
-        contact: Contact {
+        contact: ConnectionHistory {
             dialed: format!("127.0.0.1:{}", 9091 + broker),
             asked: vec![api("ApiVersions", 4, 1), api("Metadata", 12, 1)],
             isolation: None,
@@ -44,16 +44,16 @@ fn connection(id: u64, broker: i32, client: &str, ago_s: i64) -> ConnectionSnaps
     }
 }
 
-fn told(mut connection: ConnectionSnapshot) -> ConnectionSnapshot {
+fn with_advertised_brokers(mut connection: ConnectionSnapshot) -> ConnectionSnapshot {
     let address = |n| (BrokerId(n), format!("127.0.0.1:{}", 9091 + n));
-    connection.contact.told = Some(Arc::new(Told {
+    connection.contact.told = Some(Arc::new(AdvertisedBrokers {
         at: connection.since.plus_ms(4),
         addresses: (1..=3).map(address).collect(),
     }));
     connection
 }
 
-fn ended(mut connection: ConnectionSnapshot, why: &str) -> ConnectionSnapshot {
+fn closed(mut connection: ConnectionSnapshot, why: &str) -> ConnectionSnapshot {
     connection.contact.ended = Some(ConnectionEnd {
         at: connection.since.plus_ms(900),
         why: why.into(),
@@ -61,25 +61,30 @@ fn ended(mut connection: ConnectionSnapshot, why: &str) -> ConnectionSnapshot {
     connection
 }
 
-/// A client in a container that never arrives, one that works with errors, one that speaks TLS.
-fn clinic() -> Fixture {
+/// A client in a container that never reaches the advertised address, one that works with errors, and one that speaks
+/// TLS.
+fn clients_with_problems() -> Fixture {
     let fixture = Fixture::shop();
-    fixture.edit(|picture| {
-        let lost =
-            (1..4).map(|id| ended(told(connection(id, 1, "billing", 40 - 9 * id as i64)), ""));
+    fixture.edit(|snapshot| {
+        let lost = (1..4).map(|id| {
+            closed(
+                with_advertised_brokers(connection(id, 1, "billing", 40 - 9 * id as i64)),
+                "",
+            )
+        });
         let why = "it spoke TLS, this port speaks Kafka's protocol";
-        let mut tls = ended(connection(9, 1, "", 31), why);
+        let mut tls = closed(connection(9, 1, "", 31), why);
         (tls.requests, tls.software) = (0, String::new());
         tls.contact.asked.clear();
-        picture.gone = lost.chain([tls]).collect();
-        let first = told(connection(21, 1, "orders app", 200));
+        snapshot.gone = lost.chain([tls]).collect();
+        let first = with_advertised_brokers(connection(21, 1, "orders app", 200));
         let mut second = connection(22, 2, "orders app", 199);
         let mut produce = api("Produce", 11, 812);
         (produce.errors, produce.last_error) = (4, Some("NOT_ENOUGH_REPLICAS".into()));
         second.contact.asked.push(produce);
-        let mut well = told(connection(31, 1, "kcat", 64));
+        let mut well = with_advertised_brokers(connection(31, 1, "kcat", 64));
         well.contact.asked.push(api("Fetch", 11, 420));
-        picture.connections = vec![first, second, well];
+        snapshot.connections = vec![first, second, well];
     });
     fixture
 }
@@ -92,12 +97,12 @@ fn show(window: &mut Window) {
 
 #[test]
 fn the_doctor_in_every_theme_and_size() {
-    pictures("clients-doctor", &clinic(), show);
+    check_every_theme_and_size("clients-doctor", &clients_with_problems(), show);
 }
 
 #[test]
-fn the_doctor_says_who_never_arrived_and_what_to_do() {
-    let fixture = clinic();
+fn the_doctor_names_clients_that_never_reached_a_broker_and_a_remedy() {
+    let fixture = clients_with_problems();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.go_to(ViewKey::Clients)
     });

@@ -1,23 +1,23 @@
-//! Transactions for whoever sends and reads with klar itself: the produce and consume panels, a producer's open
-//! transaction, and the offsets that a group gets with the next commit.
+//! Tests of transactions with klar's own clients: the produce and consume panels, a producer's open transaction, and a
+//! group's pending offsets.
 
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
 use klar_app::format::signed;
-use klar_app::forms::consume::Kind;
-use klar_app::forms::produce::{Field, Mode};
-use klar_app::forms::transactions::Ends;
-use klar_app::state::{GroupTab, Selection, UiState, ViewKey};
+use klar_app::forms::consume::ConsumerKind;
+use klar_app::forms::produce::{BytesField, ProduceMode};
+use klar_app::forms::transactions::TransactionEndMode;
+use klar_app::state::{GroupTab, SelectedItem, UiState, ViewKey};
 use klar_base::ids::*;
 use klar_inspect::*;
-use klar_source::Source as _;
+use klar_source::SnapshotSource as _;
 
 use crate::cluster::palette;
-use crate::fixture::{Fixture, NOW_MS, made};
+use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::{commit, group, member};
-use crate::legible::is_in_sight;
-use crate::rig::{SIZES, Window, a_second_later, open, pictures};
+use crate::harness::{SIZES, Window, a_second_later, check_every_theme_and_size, open};
+use crate::legibility::is_fully_visible;
 
 /// A producer whose transaction has been open for 8.2 seconds.
 fn producer() -> ProducerSnapshot {
@@ -57,16 +57,16 @@ fn producer() -> ProducerSnapshot {
 
 fn shop() -> Fixture {
     let fixture = Fixture::shop();
-    fixture.edit(|picture| picture.producers = vec![producer()]);
+    fixture.edit(|snapshot| snapshot.producers = vec![producer()]);
     fixture
 }
 
 fn at_a_rate(state: &mut UiState) {
     state.open_topic("orders");
     state.open_produce_panel();
-    state.produce.mode = Mode::AtRate;
-    state.produce.key = Field::typed("bike-{int 1 20}");
-    state.produce.value = Field::typed("{n}");
+    state.produce.mode = ProduceMode::AtRate;
+    state.produce.key = BytesField::from_text("bike-{int 1 20}");
+    state.produce.value = BytesField::from_text("{n}");
 }
 
 fn scroll_to(window: &mut Window, label: &str) {
@@ -76,26 +76,26 @@ fn scroll_to(window: &mut Window, label: &str) {
 
 #[test]
 fn transactions_in_every_theme_and_size() {
-    pictures("produce-transactions", &Fixture::shop(), |window| {
+    check_every_theme_and_size("produce-transactions", &Fixture::shop(), |window| {
         at_a_rate(window.state_mut().state_mut());
-        window.state_mut().state_mut().produce.transactions.on = true;
+        window.state_mut().state_mut().produce.transactions.enabled = true;
         window.run();
         scroll_to(window, "Aborted transactions");
     });
-    pictures("produce-by-hand", &shop(), |window| {
+    check_every_theme_and_size("produce-by-hand", &shop(), |window| {
         let state = window.state_mut().state_mut();
         at_a_rate(state);
-        state.produce.transactions.on = true;
-        state.produce.transactions.ends = Ends::ByHand;
+        state.produce.transactions.enabled = true;
+        state.produce.transactions.end_mode = TransactionEndMode::Manual;
         window.run();
         scroll_to(window, "by hand");
     });
-    pictures("producer-transactional", &shop(), |window| {
+    check_every_theme_and_size("producer-transactional", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("orders");
-        state.select(Selection::Producer(3));
+        state.select(SelectedItem::Producer(3));
     });
-    pictures("consume-committed", &shop(), |window| {
+    check_every_theme_and_size("consume-committed", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.consume_from("orders");
         state.consume.group = "ledger".into();
@@ -104,7 +104,7 @@ fn transactions_in_every_theme_and_size() {
 }
 
 #[test]
-fn whoever_sends_one_record_reads_nothing_of_transactions() {
+fn the_form_for_one_record_hides_transaction_options() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
         state.open_topic("orders");
         state.open_produce_panel();
@@ -143,7 +143,7 @@ fn an_open_transaction_is_ended_by_hand() {
         let window = open(&fixture, size, true, at_a_rate);
         window.get_by_label("Open for 8.2 s · 12 committed, 1 aborted");
         for word in ["Commit", "Abort", "Crash", "Stop"] {
-            assert!(is_in_sight(&window, word), "{word}, {size:?}");
+            assert!(is_fully_visible(&window, word), "{word}, {size:?}");
         }
     }
     let mut window = open(&fixture, SIZES[0], true, at_a_rate);
@@ -152,7 +152,7 @@ fn an_open_transaction_is_ended_by_hand() {
         a_second_later(&mut window);
     }
     let state = window.state_mut().state_mut();
-    state.select(Selection::Producer(3));
+    state.select(SelectedItem::Producer(3));
     window.run();
     window.get_by_label("open for 8.2 s");
     palette(&mut window, "Commit this producer's transaction");
@@ -165,11 +165,11 @@ fn an_open_transaction_is_ended_by_hand() {
 }
 
 #[test]
-fn readers_of_committed_records_are_started_as_such() {
+fn consumers_are_started_with_read_committed() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.consume_from("orders");
-        state.consume.kind = Kind::Standalone;
+        state.consume.kind = ConsumerKind::Standalone;
     });
     window.get_by_label_contains("Gets every record");
     window.get_by_label("Isolation level").click();
@@ -186,11 +186,11 @@ fn readers_of_committed_records_are_started_as_such() {
 }
 
 /// A group that reads orders and commits its offsets in the transactions of shop-3.
-fn ledger(picture: &mut ClusterSnapshot) {
+fn ledger(snapshot: &mut ClusterSnapshot) {
     let orders = &["orders"];
     let members = vec![member("ledger-1", orders, &[("orders", &[0, 1, 2])])];
     let mut ledger = group("ledger", members);
-    commit(picture, &mut ledger, "orders", |_| 30);
+    commit(snapshot, &mut ledger, "orders", |_| 30);
     let pending = ledger.offsets[..2].iter().map(|offset| PendingOffset {
         producer_id: ProducerId(4_003),
         topic: offset.topic.clone(),
@@ -198,7 +198,7 @@ fn ledger(picture: &mut ClusterSnapshot) {
         offset: offset.committed + 18,
     });
     ledger.pending = pending.collect();
-    picture.transactions = vec![Arc::new(TransactionSnapshot {
+    snapshot.transactions = vec![Arc::new(TransactionSnapshot {
         id: "shop-3".into(),
         coordinator: BrokerId(1),
         producer_id: ProducerId(4_003),
@@ -211,7 +211,7 @@ fn ledger(picture: &mut ClusterSnapshot) {
         partitions: vec![("orders".into(), PartitionIndex(0))],
         partition_count: 1,
     })];
-    picture.groups = vec![Arc::new(ledger)];
+    snapshot.groups = vec![Arc::new(ledger)];
 }
 
 fn offsets(state: &mut UiState) {
@@ -222,20 +222,20 @@ fn offsets(state: &mut UiState) {
 
 #[test]
 fn pending_offsets_in_every_theme_and_size() {
-    let fixture = Fixture::new(vec![made("orders", 3, 1_042, 50.0)]).with_groups(ledger);
-    pictures("group-pending", &fixture, |window| {
+    let fixture = Fixture::new(vec![fake_topic("orders", 3, 1_042, 50.0)]).with_groups(ledger);
+    check_every_theme_and_size("group-pending", &fixture, |window| {
         offsets(window.state_mut().state_mut());
     });
 }
 
 #[test]
-fn what_a_transaction_will_commit_stands_apart_from_what_is_committed() {
-    let fixture = Fixture::new(vec![made("orders", 3, 1_042, 50.0)]).with_groups(ledger);
+fn pending_offsets_are_shown_apart_from_committed_ones() {
+    let fixture = Fixture::new(vec![fake_topic("orders", 3, 1_042, 50.0)]).with_groups(ledger);
     let mut window = open(&fixture, SIZES[0], true, offsets);
     window
         .state_mut()
         .state_mut()
-        .select(Selection::Group("ledger".into()));
+        .select(SelectedItem::Group("ledger".into()));
     window.run();
     let end = fixture.latest().topics[0].partitions[0].high_watermark.0;
     let [committed, pending, end] = [end - 30, end - 12, end].map(signed);
@@ -243,10 +243,10 @@ fn what_a_transaction_will_commit_stands_apart_from_what_is_committed() {
     let moves = format!("orders-0 moves to {pending} once shop-3 commits.");
     window.get_by_label_contains(&moves);
     // Between two transactions the column stays.
-    fixture.edit(|picture| {
-        let mut ledger = picture.groups[0].as_ref().clone();
+    fixture.edit(|snapshot| {
+        let mut ledger = snapshot.groups[0].as_ref().clone();
         ledger.pending.clear();
-        picture.groups = vec![Arc::new(ledger)];
+        snapshot.groups = vec![Arc::new(ledger)];
     });
     window.run();
     window.get_by_label_contains(&format!("orders-0, {committed}, –, {end}, 30"));

@@ -1,40 +1,42 @@
-//! The card that a fault leaves below the cluster's picture, and the gaps of lost records in the lanes.
+//! Tests of the fault card below the cluster diagram, and of the gaps for lost records in the lanes.
 
 use egui::{Rect, Vec2, pos2};
 use egui_kittest::kittest::Queryable;
 use klar_app::query::fault_text::text;
-use klar_app::state::{Selection, ViewKey};
+use klar_app::state::{SelectedItem, ViewKey};
 use klar_app::theme::{cluster, size as measure, space};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar_inspect::*;
 
 use crate::cluster::{palette, show};
 use crate::fixture::{Fixture, NOW_MS};
-use crate::legible::faults_within;
-use crate::rig::{SIZES, Window, a_second_later, double_click, open, pictures, save};
-use crate::three_brokers::{log_of, shop_and};
+use crate::harness::{
+    SIZES, Window, a_second_later, check_every_theme_and_size, double_click, open, save_screenshot,
+};
+use crate::legibility::problems_within;
+use crate::three_brokers::{log_of, shop_with};
 
 const HEADLINE: &str =
     "Broker 2 was killed. Broker 3 took over after 3.0 s. Nothing acknowledged was lost.";
 
 /// One topic on three brokers, of which the second was killed.
 fn killed() -> Fixture {
-    shop_and(|picture| picture.topics.retain(|topic| topic.name == "orders"))
+    shop_with(|snapshot| snapshot.topics.retain(|topic| topic.name == "orders"))
 }
 
-/// Before that, the plug was pulled, and 47 records went of which some offsets were written anew.
-fn plugged() -> Fixture {
-    shop_and(|picture| {
-        picture.topics.retain(|topic| topic.name == "orders");
+/// Like [`killed`], after an earlier power loss that lost 47 records, some of whose offsets were written again.
+fn after_power_loss() -> Fixture {
+    shop_with(|snapshot| {
+        snapshot.topics.retain(|topic| topic.name == "orders");
         let end =
-            |picture: &ClusterSnapshot, index: usize| picture.topics[0].partitions[index].log_end;
+            |snapshot: &ClusterSnapshot, index: usize| snapshot.topics[0].partitions[index].log_end;
         let lost = |index: usize, from: Offset, below: Offset| EventKind::RecordsLost {
             topic: "orders".into(),
             partition: PartitionIndex(index as i32),
             from,
             below,
             committed: 47,
-            cause: PULLED.into(),
+            cause: POWER_LOSS_CAUSE.into(),
         };
         let pulled = EventKind::PlugPulled {
             durability: Durability::Os,
@@ -44,10 +46,10 @@ fn plugged() -> Fixture {
             cause: "somebody asked for it".into(),
         };
         let killed = |id| {
-            let cause = PULLED.to_owned();
+            let cause = POWER_LOSS_CAUSE.to_owned();
             (Some(BrokerId(id)), EventKind::BrokerKilled { cause })
         };
-        let (first, second) = (end(picture, 0), end(picture, 2));
+        let (first, second) = (end(snapshot, 0), end(snapshot, 2));
         let told = [
             killed(1),
             killed(2),
@@ -57,9 +59,9 @@ fn plugged() -> Fixture {
             (None, lost(2, second, second + 47)),
         ];
         for (nth, (broker, kind)) in told.into_iter().enumerate() {
-            picture.event_number += 1;
-            picture.events.push(std::sync::Arc::new(Event {
-                number: picture.event_number,
+            snapshot.event_number += 1;
+            snapshot.events.push(std::sync::Arc::new(ClusterEvent {
+                number: snapshot.event_number,
                 time: Time::from_ms(NOW_MS - 900 + nth as i64),
                 broker,
                 kind,
@@ -75,19 +77,19 @@ fn middle(size: Vec2) -> Rect {
     )
 }
 
-fn says(window: &Window, words: &str) -> bool {
+fn shows_text(window: &Window, words: &str) -> bool {
     window.query_all_by_label_contains(words).next().is_some()
 }
 
-/// The part of the window that the card takes: its headline, and its story for those who cannot see it.
+/// The area that the card takes: its headline and its accessibility text.
 fn card(window: &Window, began: &str) -> Rect {
     let parts = window.query_all_by_label_contains(began);
     let parts = parts.map(|part| part.rect()).reduce(Rect::union);
     parts.expect("a card").expand(8.0)
 }
 
-/// Draws the cluster in every theme and size, with all that the card has to say.
-fn readable(name: &str, began: &str, fixture: &Fixture) {
+/// Draws the cluster in every theme and size, with the card's full text.
+fn check_readable(name: &str, began: &str, fixture: &Fixture) {
     let more = "More of what the fault did";
     for (dark, size) in [true, false]
         .into_iter()
@@ -95,14 +97,14 @@ fn readable(name: &str, began: &str, fixture: &Fixture) {
     {
         let mut window = open(fixture, size, dark, |_| {});
         show(&mut window);
-        save(&mut window, name, dark, size);
-        let faults = faults_within(&window, card(&window, began));
+        save_screenshot(&mut window, name, dark, size);
+        let faults = problems_within(&window, card(&window, began));
         assert_eq!(faults, Vec::<String>::new(), "{name}, {size:?}");
         if window.query_by_label(more).is_some() {
             window.get_by_label(more).click();
             window.run();
-            save(&mut window, &format!("{name}-more"), dark, size);
-            let faults = faults_within(&window, card(&window, began));
+            save_screenshot(&mut window, &format!("{name}-more"), dark, size);
+            let faults = problems_within(&window, card(&window, began));
             assert_eq!(faults, Vec::<String>::new(), "{name}, more, {size:?}");
             window.get_by_label("Less of what the fault did");
         }
@@ -111,21 +113,25 @@ fn readable(name: &str, began: &str, fixture: &Fixture) {
 
 #[test]
 fn a_fault_card_in_every_theme_and_size() {
-    readable("fault-card", "Broker 2 was killed.", &killed());
-    readable("fault-card-lost", "The plug was pulled on", &plugged());
+    check_readable("fault-card", "Broker 2 was killed.", &killed());
+    check_readable(
+        "fault-card-lost",
+        "The plug was pulled on",
+        &after_power_loss(),
+    );
 }
 
 #[test]
 fn brokers_do_not_overlap_below_many_banners() {
-    let fixture = shop_and(|picture| {
-        picture.pace.slowdown = 100;
-        picture.links = vec![LinkSnapshot {
+    let fixture = shop_with(|snapshot| {
+        snapshot.pace.slowdown = 100;
+        snapshot.links = vec![LinkSnapshot {
             from: BrokerId(1),
             to: BrokerId(3),
             cut: true,
             delay_ms: 0,
         }];
-        picture.loading = vec![CoordinatorLoad {
+        snapshot.loading = vec![CoordinatorLoad {
             broker: BrokerId(1),
             topic: "__consumer_offsets".into(),
             partition: PartitionIndex(17),
@@ -133,7 +139,7 @@ fn brokers_do_not_overlap_below_many_banners() {
             of: 2,
         }];
     });
-    pictures("cluster-squeezed", &fixture, show);
+    check_every_theme_and_size("cluster-squeezed", &fixture, show);
     let mut window = open(&fixture, SIZES[2], true, |_| {});
     show(&mut window);
     window.run();
@@ -156,8 +162,8 @@ fn a_fault_card_is_copied_and_dismissed_by_key_button_and_palette() {
     window.get_by_label(HEADLINE).click();
     window.run();
     let selected = window.state_mut().state_mut().selection.clone();
-    assert_eq!(selected, Selection::Broker(BrokerId(2)));
-    // The step of the inspector tells the same.
+    assert_eq!(selected, SelectedItem::Broker(BrokerId(2)));
+    // The step in the inspector shows the same.
     window.get_by_label_contains("fenced +3,000 ms: 2,998 ms later, a third of broker.session");
     a_second_later(&mut window);
     window.key_press_modifiers(egui::Modifiers::SHIFT, egui::Key::J);
@@ -190,13 +196,16 @@ fn dismissals(window: &Window) -> Vec<Rect> {
 
 #[test]
 fn a_double_click_dismisses_one_card_and_moves_no_button() {
-    let mut window = open(&plugged(), SIZES[0], true, |_| {});
+    let mut window = open(&after_power_loss(), SIZES[0], true, |_| {});
     show(&mut window);
-    assert!(says(&window, "The plug was pulled on brokers 1, 2 and 3."));
+    assert!(shows_text(
+        &window,
+        "The plug was pulled on brokers 1, 2 and 3."
+    ));
     let kill = |window: &Window| window.get_by_label("Kill broker 1").rect();
     let (before, dismiss) = (kill(&window), dismissals(&window)[0]);
     double_click(&mut window, dismiss.center());
-    assert!(says(&window, "Broker 3 took over after 3.0 s."));
+    assert!(shows_text(&window, "Broker 3 took over after 3.0 s."));
     assert_eq!(kill(&window), before);
     a_second_later(&mut window);
     window
@@ -210,26 +219,26 @@ fn a_double_click_dismisses_one_card_and_moves_no_button() {
 
 #[test]
 fn lost_records_are_gaps_in_their_lanes_until_the_card_is_dismissed() {
-    let fixture = plugged();
+    let fixture = after_power_loss();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
     let gaps = |window: &Window| window.query_all_by_label_contains("Gap in orders-").count();
-    // orders-0 was written anew: its leader says it. Nobody has what orders-2 lost.
+    // orders-0 was written again, so its leader shows the gap. No replica has what orders-2 lost.
     assert!(gaps(&window) >= 2);
-    let picture = klar_source::Source::latest(&fixture);
-    let end = picture.topics[0].partitions[0].log_end.0;
+    let snapshot = klar_source::SnapshotSource::latest(&fixture);
+    let end = snapshot.topics[0].partitions[0].log_end.0;
     let words = format!(
         "Partition 0: {} to {} lost.",
         klar_app::format::signed(end - 60),
         klar_app::format::signed(end - 14)
     );
-    log_of(&mut window, "orders", Selection::Nothing);
+    log_of(&mut window, "orders", SelectedItem::Nothing);
     for dark in [true, false] {
         for size in SIZES {
             let mut window = open(&fixture, size, dark, |_| {});
-            log_of(&mut window, "orders", Selection::Nothing);
-            save(&mut window, "fault-card-log", dark, size);
-            let faults = faults_within(&window, middle(size));
+            log_of(&mut window, "orders", SelectedItem::Nothing);
+            save_screenshot(&mut window, "fault-card-log", dark, size);
+            let faults = problems_within(&window, middle(size));
             let of_gaps = faults.iter().filter(|fault| fault.contains("lost"));
             assert_eq!(of_gaps.count(), 0, "{size:?}: {faults:?}");
         }
@@ -241,6 +250,6 @@ fn lost_records_are_gaps_in_their_lanes_until_the_card_is_dismissed() {
     window.key_press(egui::Key::D);
     window.run();
     assert_eq!(gaps(&window), 0);
-    log_of(&mut window, "orders", Selection::Nothing);
+    log_of(&mut window, "orders", SelectedItem::Nothing);
     assert!(!said(&window));
 }

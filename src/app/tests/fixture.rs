@@ -1,6 +1,6 @@
-//! A source of made-up but believable pictures, for tests of the window only.
+//! A source of fake but plausible snapshots, for the window's tests only.
 //!
-//! Everything follows from the moment asked for, so that pictures are the same in every run.
+//! Everything is derived from the requested time, so the snapshots are the same in every run.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -8,14 +8,13 @@ use std::sync::Arc;
 
 use klar_base::ids::*;
 use klar_inspect::*;
-use klar_source::{Abilities, Source};
+use klar_source::{SnapshotSource, SourceCapabilities};
 
-/// The moment the pictures end at: 2026-11-21 22:17:05.413 UTC.
+/// The time of the newest snapshot: 2026-11-21 22:17:05.413 UTC.
 pub const NOW_MS: i64 = 1_795_299_425_413;
 
-/// One made-up topic.
 #[derive(Clone)]
-pub struct Made {
+pub struct FakeTopic {
     pub name: String,
     pub partitions: i32,
     /// Records in each partition now.
@@ -25,82 +24,82 @@ pub struct Made {
     pub internal: bool,
 }
 
-/// A made-up cluster: shared between the test and the window.
+/// A fake cluster, shared between the test and the window.
 #[derive(Clone)]
 pub struct Fixture {
-    inner: Rc<Inner>,
+    inner: Rc<FixtureState>,
 }
 
-type Edit = Box<dyn Fn(&mut ClusterSnapshot)>;
+type SnapshotEdit = Box<dyn Fn(&mut ClusterSnapshot)>;
 type MakeGroups = Option<Rc<dyn Fn(&mut ClusterSnapshot)>>;
 
-struct Inner {
-    topics: RefCell<Vec<Made>>,
-    /// The moment the next picture shows, milliseconds since the Unix epoch.
+struct FixtureState {
+    topics: RefCell<Vec<FakeTopic>>,
+    /// The time of the next snapshot, in milliseconds since the Unix epoch.
     now_ms: std::cell::Cell<i64>,
-    focus: RefCell<Focus>,
-    sight: RefCell<Sight>,
+    focus: RefCell<SnapshotFocus>,
+    visible_rows: RefCell<VisibleRows>,
     commands: RefCell<Vec<Command>>,
     frozen: std::cell::Cell<bool>,
-    /// Makes the groups of a picture, and what happened to them.
+    /// Adds the groups and their events to a snapshot.
     groups: RefCell<MakeGroups>,
-    kept: RefCell<Option<Arc<ClusterSnapshot>>>,
-    /// Changes every picture before it is shown.
-    edit: RefCell<Edit>,
+    cached: RefCell<Option<Arc<ClusterSnapshot>>>,
+    /// Changes every snapshot before it is shown.
+    edit: RefCell<SnapshotEdit>,
 }
 
 impl Fixture {
     /// A cluster with these topics.
-    pub fn new(mut topics: Vec<Made>) -> Fixture {
+    pub fn new(mut topics: Vec<FakeTopic>) -> Fixture {
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         Fixture {
-            inner: Rc::new(Inner {
+            inner: Rc::new(FixtureState {
                 topics: RefCell::new(topics),
                 now_ms: std::cell::Cell::new(NOW_MS),
                 focus: RefCell::default(),
-                sight: RefCell::default(),
+                visible_rows: RefCell::default(),
                 commands: RefCell::default(),
                 frozen: std::cell::Cell::default(),
                 groups: RefCell::default(),
-                kept: RefCell::default(),
+                cached: RefCell::default(),
                 edit: RefCell::new(Box::new(|_| {})),
             }),
         }
     }
 
-    /// A small shop: what most pictures show.
+    /// A small shop, which most tests use.
     pub fn shop() -> Fixture {
         Fixture::new(vec![
-            made("orders", 3, 1_042, 50.0),
-            made("payments", 2, 311, 12.0),
-            made("clicks", 12, 98_400, 0.0),
-            made("inventory-changes-from-all-warehouses", 1, 7_201, 3.4),
-            Made {
+            fake_topic("orders", 3, 1_042, 50.0),
+            fake_topic("payments", 2, 311, 12.0),
+            fake_topic("clicks", 12, 98_400, 0.0),
+            fake_topic("inventory-changes-from-all-warehouses", 1, 7_201, 3.4),
+            FakeTopic {
                 internal: true,
-                ..made("__consumer_offsets", 50, 40, 3.0)
+                ..fake_topic("__consumer_offsets", 50, 40, 3.0)
             },
         ])
     }
 
-    /// Nothing yet.
+    /// An empty cluster.
     pub fn fresh() -> Fixture {
         Fixture::new(Vec::new())
     }
 
-    /// Changes every picture from now on.
+    /// Changes every snapshot from now on.
     pub fn edit(&self, edit: impl Fn(&mut ClusterSnapshot) + 'static) {
         *self.inner.edit.borrow_mut() = Box::new(edit);
-        self.inner.kept.take();
+        self.inner.cached.take();
     }
 
-    /// Gives every picture groups, those of the past, too.
+    /// Adds groups to every snapshot, including past ones.
     pub fn with_groups(self, make: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
         *self.inner.groups.borrow_mut() = Some(Rc::new(make));
-        self.inner.kept.take();
+        self.inner.cached.take();
         self
     }
 
-    /// The same cluster whose pictures never change again.
+    /// The same cluster, with a snapshot that never changes again.
     pub fn frozen(&self) -> Fixture {
         let frozen = Fixture::new(self.inner.topics.borrow().clone());
         *frozen.inner.groups.borrow_mut() = self.inner.groups.borrow().clone();
@@ -109,11 +108,11 @@ impl Fixture {
         frozen
     }
 
-    /// Moves the moment pictures show.
+    /// Sets the time of the next snapshots.
     pub fn set_now_ms(&self, now_ms: i64) {
         if !self.inner.frozen.get() {
             self.inner.now_ms.set(now_ms);
-            self.inner.kept.take();
+            self.inner.cached.take();
         }
     }
 
@@ -122,19 +121,19 @@ impl Fixture {
         self.inner.commands.borrow().clone()
     }
 
-    /// What the window said it looks at.
-    pub fn focus(&self) -> Focus {
+    /// The focus that the window last requested.
+    pub fn focus(&self) -> SnapshotFocus {
         self.inner.focus.borrow().clone()
     }
 
-    pub fn sight(&self) -> Sight {
-        self.inner.sight.borrow().clone()
+    pub fn visible_rows(&self) -> VisibleRows {
+        self.inner.visible_rows.borrow().clone()
     }
 
-    /// The picture at a moment, without what the focus asks for.
+    /// The snapshot at a given time, without the data that the focus requests.
     pub fn at(&self, now_ms: i64) -> ClusterSnapshot {
         let topics = self.inner.topics.borrow();
-        let topics: Vec<_> = topics.iter().map(|made| topic(made, now_ms)).collect();
+        let topics: Vec<_> = topics.iter().map(|spec| topic(spec, now_ms)).collect();
         let sum = |of: fn(&PartitionSnapshot) -> u64| {
             topics
                 .iter()
@@ -144,7 +143,7 @@ impl Fixture {
         };
         let records_in = self.records_written(now_ms);
         let events = events(now_ms);
-        let mut picture = ClusterSnapshot {
+        let mut snapshot = ClusterSnapshot {
             event_number: events.last().map_or(0, |event| event.number),
             time: Time::from_ms(now_ms),
             cluster_id: "5L6g3nShT-eMCtK--X86sw".into(),
@@ -168,7 +167,7 @@ impl Fixture {
             links: Vec::new(),
             pace: PaceSnapshot::default(),
             brokers: vec![broker(sum(|p| p.bytes))],
-            totals: Totals {
+            totals: ClusterTotals {
                 records_in,
                 bytes_in: records_in * RECORD_BYTES,
                 records_out: records_in * 3 / 4,
@@ -188,9 +187,9 @@ impl Fixture {
             ..ClusterSnapshot::default()
         };
         if let Some(make) = &*self.inner.groups.borrow() {
-            make(&mut picture);
+            make(&mut snapshot);
         }
-        picture
+        snapshot
     }
 
     /// A counter whose slope waves around the topics' rates.
@@ -200,7 +199,7 @@ impl Fixture {
             .topics
             .borrow()
             .iter()
-            .map(|made| made.rate)
+            .map(|spec| spec.rate)
             .sum();
         let seconds = (now_ms - NOW_MS) as f64 / 1_000.0;
         let wave = 9.0 * (seconds / 23.0).sin() - 2.0 * (seconds / 7.0).cos();
@@ -209,62 +208,62 @@ impl Fixture {
         (1e6 + rate * (seconds + wave - paused)) as u64
     }
 
-    fn picture(&self) -> ClusterSnapshot {
-        let mut picture = self.at(self.inner.now_ms.get());
-        answer_focus(&mut picture, &self.inner.focus.borrow());
+    fn snapshot(&self) -> ClusterSnapshot {
+        let mut snapshot = self.at(self.inner.now_ms.get());
+        add_focused_data(&mut snapshot, &self.inner.focus.borrow());
         let commands = self.inner.commands.borrow();
         let browse = commands.iter().rev().find_map(|command| match command {
             Command::Browse(query) => Some(query.clone()),
             _ => None,
         });
-        picture.browse = browse.map(|query| Arc::new(browsed(&picture, query)));
-        (self.inner.edit.borrow())(&mut picture);
-        picture
+        snapshot.browse = browse.map(|query| Arc::new(search_result(&snapshot, query)));
+        (self.inner.edit.borrow())(&mut snapshot);
+        snapshot
     }
 }
 
-impl Source for Fixture {
+impl SnapshotSource for Fixture {
     fn latest(&self) -> Arc<ClusterSnapshot> {
-        let mut kept = self.inner.kept.borrow_mut();
-        kept.get_or_insert_with(|| Arc::new(self.picture())).clone()
+        let mut kept = self.inner.cached.borrow_mut();
+        kept.get_or_insert_with(|| Arc::new(self.snapshot()))
+            .clone()
     }
 
-    fn set_sight(&self, sight: Sight) {
-        *self.inner.sight.borrow_mut() = sight;
+    fn set_sight(&self, sight: VisibleRows) {
+        *self.inner.visible_rows.borrow_mut() = sight;
     }
 
-    fn set_focus(&self, focus: Focus) {
+    fn set_focus(&self, focus: SnapshotFocus) {
         if self.inner.frozen.get() {
             return;
         }
         *self.inner.focus.borrow_mut() = focus;
-        self.inner.kept.take();
+        self.inner.cached.take();
     }
 
     fn send(&self, command: Command) -> Option<CommandId> {
         let mut commands = self.inner.commands.borrow_mut();
         commands.push(command);
-        self.inner.kept.take();
+        self.inner.cached.take();
         Some(CommandId(commands.len() as u64))
     }
 
-    fn abilities(&self) -> Abilities {
+    fn abilities(&self) -> SourceCapabilities {
         match &self.latest().remote {
-            Some(remote) => Abilities {
+            Some(remote) => SourceCapabilities {
                 change_topics: remote.unlocked_until.is_some(),
                 produce: remote.unlocked_until.is_some(),
-                ..Abilities::NONE
+                ..SourceCapabilities::NONE
             },
-            None => Abilities::ALL,
+            None => SourceCapabilities::ALL,
         }
     }
 
     fn on_news(&self, _wake: Box<dyn Fn() + Send + Sync>) {}
 }
 
-/// A topic in few words.
-pub fn made(name: &str, partitions: i32, records: i64, rate: f64) -> Made {
-    Made {
+pub fn fake_topic(name: &str, partitions: i32, records: i64, rate: f64) -> FakeTopic {
+    FakeTopic {
         name: name.into(),
         partitions,
         records,
@@ -316,24 +315,24 @@ fn connections() -> Vec<ConnectionSnapshot> {
         errors: 0,
         last_api: "Produce v11".into(),
         own: false,
-        contact: Contact {
+        contact: ConnectionHistory {
             dialed: "127.0.0.1:9092".into(),
-            asked: vec![AskedApi {
+            asked: vec![ApiUsage {
                 api: "Produce".into(),
                 version: 11,
                 requests: 812 * id,
                 errors: 0,
                 last_error: None,
             }],
-            ..Contact::default()
+            ..ConnectionHistory::default()
         },
     })
     .collect()
 }
 
-/// What happened by `now_ms`.
+/// The events up to `now_ms`.
 #[expect(clippy::too_many_lines, reason = "a table: one row per event")]
-fn events(now_ms: i64) -> Vec<Arc<Event>> {
+fn events(now_ms: i64) -> Vec<Arc<ClusterEvent>> {
     use EventKind::*;
     let topic = || "orders".to_owned();
     let kinds = [
@@ -404,7 +403,7 @@ fn events(now_ms: i64) -> Vec<Arc<Event>> {
         .into_iter()
         .zip(1u64..)
         .map(|((before, kind), number)| {
-            Arc::new(Event {
+            Arc::new(ClusterEvent {
                 number,
                 time: Time::from_ms(NOW_MS - before),
                 broker: Some(BrokerId(1)),
@@ -415,20 +414,20 @@ fn events(now_ms: i64) -> Vec<Arc<Event>> {
         .collect()
 }
 
-/// Bytes a made-up record takes.
+/// The size of a fake record.
 const RECORD_BYTES: u64 = 187;
-/// Records in a made-up segment.
+/// The number of records in a fake segment.
 const SEGMENT_RECORDS: i64 = 265;
 
-fn topic(made: &Made, now_ms: i64) -> TopicSnapshot {
+fn topic(spec: &FakeTopic, now_ms: i64) -> TopicSnapshot {
     let mut id = [0u8; 16];
-    for (at, byte) in id.iter_mut().zip(made.name.bytes().cycle()) {
+    for (at, byte) in id.iter_mut().zip(spec.name.bytes().cycle()) {
         *at = byte;
     }
     TopicSnapshot {
-        name: made.name.clone(),
+        name: spec.name.clone(),
         id: TopicId(id),
-        internal: made.internal,
+        internal: spec.internal,
         replication_factor: 1,
         configs: Arc::new(vec![
             config(
@@ -462,8 +461,8 @@ fn topic(made: &Made, now_ms: i64) -> TopicSnapshot {
                 "Compression the broker stores, or producer for what arrived.",
             ),
         ]),
-        partitions: (0..made.partitions)
-            .map(|index| partition(made, index, now_ms))
+        partitions: (0..spec.partitions)
+            .map(|index| partition(spec, index, now_ms))
             .collect(),
     }
 }
@@ -477,13 +476,13 @@ fn config(name: &'static str, value: &str, set: bool, doc: &'static str) -> Conf
     }
 }
 
-fn partition(made: &Made, index: i32, now_ms: i64) -> PartitionSnapshot {
+fn partition(spec: &FakeTopic, index: i32, now_ms: i64) -> PartitionSnapshot {
     // A slow wave on top of the rate, so that curves are not straight lines.
     let seconds = (now_ms - NOW_MS) as f64 / 1_000.0;
-    let share = made.rate / f64::from(made.partitions.max(1));
+    let share = spec.rate / f64::from(spec.partitions.max(1));
     let wave = share * 9.0 * ((seconds / 23.0).sin() - (seconds / 7.0).cos() / 3.0);
     let end =
-        made.records - i64::from(index) * (made.records / 30) + (share * seconds + wave) as i64;
+        spec.records - i64::from(index) * (spec.records / 30) + (share * seconds + wave) as i64;
     let end = end.max(0);
     let start = if end > 900 { 128 } else { 0 };
     let mut segments = Vec::new();
@@ -539,16 +538,16 @@ const KEYS: [&str; 12] = [
     "saddle-5", "pump-4", "rack-6", "light-7",
 ];
 
-/// A scatter of 32 bits, so that neighbours differ.
+/// A 32-bit hash that makes neighbouring numbers differ.
 pub fn scatter(number: i64) -> u32 {
     let mixed = (number as u64 ^ 0x5DEE_CE66).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     (mixed >> 32) as u32
 }
 
-/// The key of a made-up record: keys stay in their partition.
+/// The key of a fake record. Each key stays in one partition.
 pub fn key_at(partition: PartitionIndex, offset: Offset, partitions: i32) -> Option<&'static str> {
-    let dice = scatter(offset.0 * 31 + i64::from(partition.0));
-    if dice.is_multiple_of(19) {
+    let rng = scatter(offset.0 * 31 + i64::from(partition.0));
+    if rng.is_multiple_of(19) {
         return None;
     }
     let own: Vec<&str> = KEYS
@@ -557,24 +556,24 @@ pub fn key_at(partition: PartitionIndex, offset: Offset, partitions: i32) -> Opt
         .filter(|(_, n)| n % partitions.min(4) == partition.0 % partitions.min(4))
         .map(|(key, _)| *key)
         .collect();
-    Some(own[dice as usize % own.len()])
+    Some(own[rng as usize % own.len()])
 }
 
 fn key_hash(key: &str) -> u32 {
     murmur2(key.as_bytes())
 }
 
-/// What a broker tells of the keys in a lane.
-fn named(cells: &[Cell]) -> Vec<KeyStart> {
+/// The key prefixes that a broker reports for a lane.
+fn lane_keys(cells: &[RecordCell]) -> Vec<KeyPrefix> {
     let counted = count_keys(cells.iter().filter_map(|cell| cell.key_hash).collect());
     let named = KEYS.iter().filter_map(|key| {
         let hash = key_hash(key);
         let (_, times) = counted.iter().find(|(counted, _)| *counted == hash)?;
         let start = key.as_bytes().to_vec();
         let len = start.len() as u32;
-        Some((*times, KeyStart { hash, start, len }))
+        Some((*times, KeyPrefix { hash, start, len }))
     });
-    let mut named: Vec<(usize, KeyStart)> = named.collect();
+    let mut named: Vec<(usize, KeyPrefix)> = named.collect();
     named.sort_by_key(|(times, key)| (std::cmp::Reverse(*times), key.hash));
     named.into_iter().map(|(_, key)| key).collect()
 }
@@ -599,40 +598,40 @@ pub fn batch_at(offset: Offset) -> (Offset, Offset) {
     }
 }
 
-fn find<'a>(picture: &'a ClusterSnapshot, topic: &str) -> Option<&'a Arc<TopicSnapshot>> {
-    picture.topics.iter().find(|found| found.name == topic)
+fn find<'a>(snapshot: &'a ClusterSnapshot, topic: &str) -> Option<&'a Arc<TopicSnapshot>> {
+    snapshot.topics.iter().find(|found| found.name == topic)
 }
 
-fn answer_focus(picture: &mut ClusterSnapshot, focus: &Focus) {
+fn add_focused_data(snapshot: &mut ClusterSnapshot, focus: &SnapshotFocus) {
     for wanted in &focus.lanes {
-        if let Some(topic) = find(picture, &wanted.topic) {
+        if let Some(topic) = find(snapshot, &wanted.topic) {
             let lanes = wanted.ranges.iter();
             let lanes: Vec<_> = lanes.filter_map(|range| lane(topic, *range)).collect();
-            picture.lanes.extend(lanes);
+            snapshot.lanes.extend(lanes);
         }
     }
     if let Some(wanted) = &focus.record
-        && let Some(topic) = find(picture, &wanted.topic)
+        && let Some(topic) = find(snapshot, &wanted.topic)
     {
-        picture.record = Some(Arc::new(record(topic, wanted)));
+        snapshot.record = Some(Arc::new(record(topic, wanted)));
     }
     if let Some(wanted) = &focus.segment
-        && let Some(topic) = find(picture, &wanted.topic)
+        && let Some(topic) = find(snapshot, &wanted.topic)
     {
-        picture.segment = segment(topic, wanted).map(Arc::new);
+        snapshot.segment = segment(topic, wanted).map(Arc::new);
     }
 }
 
 fn lane(
     topic: &TopicSnapshot,
     (index, from, count): (PartitionIndex, Offset, u32),
-) -> Option<Arc<Lane>> {
+) -> Option<Arc<RecordLane>> {
     let partition = topic.partitions.iter().find(|p| p.index == index)?;
     let first = from.max(partition.log_start);
     let to = (from + i64::from(count)).min(partition.log_end).max(first);
-    let cells: Vec<Cell> = (first.0..to.0)
+    let cells: Vec<RecordCell> = (first.0..to.0)
         .map(Offset)
-        .map(|offset| Cell {
+        .map(|offset| RecordCell {
             offset,
             key_hash: key_at(index, offset, topic.partitions.len() as i32).map(key_hash),
             bytes: 40 + scatter(offset.0) % 160,
@@ -645,13 +644,13 @@ fn lane(
             batches.push(batch_at(cell.offset));
         }
     }
-    Some(Arc::new(Lane {
+    Some(Arc::new(RecordLane {
         transactions: Vec::new(),
         topic: topic.name.clone(),
         partition: index,
         from: first,
         to,
-        keys: named(&cells),
+        keys: lane_keys(&cells),
         cells,
         batches,
     }))
@@ -667,8 +666,8 @@ fn value_at(offset: Offset, key: Option<&str>) -> Vec<u8> {
     .into_bytes()
 }
 
-fn record(topic: &TopicSnapshot, wanted: &RecordFocus) -> RecordAnswer {
-    let absent = |why: &str| RecordAnswer::Absent {
+fn record(topic: &TopicSnapshot, wanted: &RecordFocus) -> RecordLookup {
+    let absent = |why: &str| RecordLookup::Absent {
         partition: wanted.partition,
         offset: wanted.offset,
         why: why.into(),
@@ -699,7 +698,7 @@ fn record(topic: &TopicSnapshot, wanted: &RecordFocus) -> RecordAnswer {
         .rev()
         .find(|segment| segment.base_offset <= wanted.offset);
     let base = segment.map_or(Offset::ZERO, |segment| segment.base_offset);
-    RecordAnswer::Found(Box::new(RecordDetail {
+    RecordLookup::Found(Box::new(RecordDetail {
         topic: topic.name.clone(),
         partition: wanted.partition,
         offset: wanted.offset,
@@ -780,10 +779,10 @@ fn segment(topic: &TopicSnapshot, wanted: &SegmentFocus) -> Option<SegmentDetail
     })
 }
 
-fn browsed(picture: &ClusterSnapshot, query: BrowseQuery) -> Browse {
+fn search_result(snapshot: &ClusterSnapshot, query: BrowseQuery) -> BrowseSnapshot {
     let mut rows = Vec::new();
     let mut of = 0;
-    if let Some(topic) = find(picture, &query.topic) {
+    if let Some(topic) = find(snapshot, &query.topic) {
         let wanted = |index| query.partition.is_none_or(|only| only == index);
         for partition in topic.partitions.iter().filter(|p| wanted(p.index)) {
             of += (partition.log_end - partition.log_start) as u64;
@@ -795,7 +794,7 @@ fn browsed(picture: &ClusterSnapshot, query: BrowseQuery) -> Browse {
     }
     rows.sort_by_key(|row| (-row.timestamp_ms, row.partition));
     rows.truncate(query.limit.max(1));
-    Browse {
+    BrowseSnapshot {
         scanned: rows.len() as u64,
         of,
         bytes_scanned: rows.len() as u64 * RECORD_BYTES,

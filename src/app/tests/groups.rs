@@ -1,24 +1,24 @@
-//! Consumer groups: the list, one group's page, and what it says of members, offsets and rebalances.
+//! Tests of consumer groups: the list, and a group's page with its members, offsets and rebalances.
 
 use std::sync::Arc;
 
 use egui::Key;
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::forms::reset::How;
-use klar_app::state::{GroupTab, Selection, ViewKey};
+use klar_app::forms::reset::ResetStrategy;
+use klar_app::state::{GroupTab, SelectedItem, ViewKey};
 use klar_base::ids::*;
 use klar_inspect::*;
-use klar_source::Source as _;
+use klar_source::SnapshotSource as _;
 
 use crate::cluster::palette;
-use crate::fixture::{Fixture, NOW_MS, made};
-use crate::rig::{SIZES, Window, open, pictures};
+use crate::fixture::{Fixture, NOW_MS, fake_topic};
+use crate::harness::{SIZES, Window, check_every_theme_and_size, open};
 
-/// Milliseconds ago that c2 left the group, and came back.
+/// How many milliseconds ago c2 left the group, and came back.
 const LEFT_MS: i64 = 126_000;
 const BACK_MS: i64 = 84_000;
 
-/// A member in few words: name, what it subscribes to, what it owns.
+/// A member with this name, subscription and assignment.
 pub fn member(name: &str, topics: &[&str], assigned: &[(&str, &[i32])]) -> GroupMember {
     let owned = |(topic, partitions): &(&str, &[i32])| TopicPartitions {
         topic: (*topic).into(),
@@ -64,14 +64,14 @@ pub fn group(name: &str, members: Vec<GroupMember>) -> GroupSnapshot {
     }
 }
 
-/// Commits every partition of a topic, so far behind its end.
+/// Commits every partition of a topic, with the given lag.
 pub fn commit(
-    picture: &ClusterSnapshot,
+    snapshot: &ClusterSnapshot,
     group: &mut GroupSnapshot,
     topic: &str,
     behind: impl Fn(i32) -> i64,
 ) {
-    let topic = picture.topics.iter().find(|t| t.name == topic).unwrap();
+    let topic = snapshot.topics.iter().find(|t| t.name == topic).unwrap();
     for p in &topic.partitions {
         let end = p.high_watermark.0;
         group.offsets.push(GroupOffset {
@@ -80,12 +80,12 @@ pub fn commit(
             committed: Offset((end - behind(p.index.0)).max(0)),
             leader_epoch: LeaderEpoch(4),
             metadata: String::new(),
-            at: Time(picture.time.0 - 1_400_000),
+            at: Time(snapshot.time.0 - 1_400_000),
         });
     }
 }
 
-/// Lag of a partition of orders: a wave, and a hill while c2 was away.
+/// The lag of a partition of orders: a wave, with a peak while c2 was away.
 fn billing_lag(partition: i32, ms: i64) -> i64 {
     let s = ms as f64 / 1_000.0;
     let away = (s + LEFT_MS as f64 / 1_000.0).clamp(0.0, (LEFT_MS - BACK_MS) as f64 / 1_000.0);
@@ -95,9 +95,9 @@ fn billing_lag(partition: i32, ms: i64) -> i64 {
     (hill + wave + [28.0, 24.0, 12.0][partition as usize]) as i64
 }
 
-/// Groups as a shop has them at a moment.
-fn shop_groups(picture: &mut ClusterSnapshot) {
-    let ms = picture.time.as_ms() - NOW_MS;
+/// Adds the shop's groups as they are at the snapshot's time.
+fn shop_groups(snapshot: &mut ClusterSnapshot) {
+    let ms = snapshot.time.as_ms() - NOW_MS;
     let orders = &["orders"];
     let away = (-LEFT_MS..-BACK_MS).contains(&ms);
     let mut c1 = member("c1", orders, &[("orders", &[0, 1])]);
@@ -113,18 +113,18 @@ fn shop_groups(picture: &mut ClusterSnapshot) {
     members.push(c3);
     let mut billing = group("billing", members);
     billing.assignor = "cooperative-sticky".into();
-    commit(picture, &mut billing, "orders", |p| billing_lag(p, ms));
+    commit(snapshot, &mut billing, "orders", |p| billing_lag(p, ms));
     let mut audit = group(
         "audit",
         vec![member("a1", orders, &[("orders", &[0, 1, 2])])],
     );
     audit.offsets_partition = PartitionIndex(3);
-    commit(picture, &mut audit, "orders", |_| 0);
+    commit(snapshot, &mut audit, "orders", |_| 0);
     let mut reports = group("nightly-reports", Vec::new());
-    commit(picture, &mut reports, "payments", |p| {
+    commit(snapshot, &mut reports, "payments", |p| {
         120 + i64::from(p) * 40
     });
-    picture.groups = [audit, billing, reports].map(Arc::new).into();
+    snapshot.groups = [audit, billing, reports].map(Arc::new).into();
     let change = |ago: i64, from: &str, to: &str, generation, members, cause: &str| {
         let kind = EventKind::GroupChanged {
             group: "billing".into(),
@@ -157,10 +157,10 @@ fn shop_groups(picture: &mut ClusterSnapshot) {
         ),
     ];
     for (ms, kind) in changes {
-        if ms <= picture.time.as_ms() {
-            picture.event_number += 1;
-            picture.events.push(Arc::new(Event {
-                number: picture.event_number,
+        if ms <= snapshot.time.as_ms() {
+            snapshot.event_number += 1;
+            snapshot.events.push(Arc::new(ClusterEvent {
+                number: snapshot.event_number,
                 time: Time::from_ms(ms),
                 broker: Some(BrokerId(1)),
                 kind,
@@ -172,17 +172,17 @@ fn shop_groups(picture: &mut ClusterSnapshot) {
 /// The shop with its groups.
 pub fn shop() -> Fixture {
     let topics = vec![
-        made("orders", 3, 41_042, 50.0),
-        made("payments", 2, 9_311, 12.0),
-        made("clicks", 12, 98_400, 0.0),
+        fake_topic("orders", 3, 41_042, 50.0),
+        fake_topic("payments", 2, 9_311, 12.0),
+        fake_topic("clicks", 12, 98_400, 0.0),
     ];
     Fixture::new(topics).with_groups(shop_groups)
 }
 
-/// So many groups, each reading a topic of so many partitions with so many members.
+/// `groups` groups of `members` members, each reading a topic with `partitions` partitions.
 pub fn many(groups: i32, partitions: i32, members: i32) -> Fixture {
-    let topics = vec![made("load", partitions, 2_000_000, 50_000.0)];
-    Fixture::new(topics).with_groups(move |picture| {
+    let topics = vec![fake_topic("load", partitions, 2_000_000, 50_000.0)];
+    Fixture::new(topics).with_groups(move |snapshot| {
         let made = |n: i32| {
             let one = |m: i32| {
                 let mine: Vec<i32> = (0..partitions).filter(|p| p % members == m).collect();
@@ -190,10 +190,10 @@ pub fn many(groups: i32, partitions: i32, members: i32) -> Fixture {
             };
             let mut made = group(&format!("group-{n:03}"), (0..members).map(one).collect());
             let behind = |p: i32| i64::from((p * 37 + n * 11) % 900);
-            commit(picture, &mut made, "load", behind);
+            commit(snapshot, &mut made, "load", behind);
             Arc::new(made)
         };
-        picture.groups = (0..groups).map(made).collect();
+        snapshot.groups = (0..groups).map(made).collect();
     })
 }
 
@@ -209,39 +209,39 @@ fn page(fixture: &Fixture, tab: GroupTab) -> Window {
     })
 }
 
-fn selected(window: &mut Window) -> Selection {
+fn selected(window: &mut Window) -> SelectedItem {
     window.state_mut().state_mut().selection.clone()
 }
 
 #[test]
 fn the_list_in_every_theme_and_size() {
-    pictures("groups", &shop(), |window| {
+    check_every_theme_and_size("groups", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Groups);
-        state.select(Selection::Group("billing".into()));
+        state.select(SelectedItem::Group("billing".into()));
     });
 }
 
 #[test]
 fn an_assignment_in_every_theme_and_size() {
-    pictures("group-assignment", &shop(), |window| {
+    check_every_theme_and_size("group-assignment", &shop(), |window| {
         window.state_mut().state_mut().open_group("billing");
     });
 }
 
 #[test]
 fn offsets_in_every_theme_and_size() {
-    pictures("group-offsets", &shop(), |window| {
+    check_every_theme_and_size("group-offsets", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.group_tab = GroupTab::Offsets;
-        state.select(Selection::Partition("orders".into(), PartitionIndex(1)));
+        state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
     });
 }
 
 #[test]
 fn rebalances_in_every_theme_and_size() {
-    pictures("group-rebalances", &shop(), |window| {
+    check_every_theme_and_size("group-rebalances", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.group_tab = GroupTab::Rebalances;
@@ -250,33 +250,33 @@ fn rebalances_in_every_theme_and_size() {
 
 #[test]
 fn a_hundred_partitions_as_bars_in_every_theme_and_size() {
-    pictures("group-bars", &many(3, 100, 8), |window| {
+    check_every_theme_and_size("group-bars", &many(3, 100, 8), |window| {
         window.state_mut().state_mut().open_group("group-001");
     });
 }
 
 #[test]
 fn twelve_partitions_scroll_in_every_theme_and_size() {
-    pictures("group-scrolls", &many(3, 12, 5), |window| {
+    check_every_theme_and_size("group-scrolls", &many(3, 12, 5), |window| {
         window.state_mut().state_mut().open_group("group-001");
     });
 }
 
 #[test]
 fn no_groups_in_every_theme_and_size() {
-    pictures("groups-empty", &Fixture::shop(), |window| {
+    check_every_theme_and_size("groups-empty", &Fixture::shop(), |window| {
         window.state_mut().state_mut().go_to(ViewKey::Groups);
     });
 }
 
 #[test]
-fn the_list_says_the_lag_its_snapshot_has() {
+fn the_list_shows_the_lag_of_its_snapshot() {
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
-    let picture = fixture.latest();
-    for group in &picture.groups {
-        let lag: i64 = group.lags(&picture).iter().filter_map(|l| l.lag()).sum();
+    let snapshot = fixture.latest();
+    for group in &snapshot.groups {
+        let lag: i64 = group.lags(&snapshot).iter().filter_map(|l| l.lag()).sum();
         let members = group.members.len();
         let name = format!("{}, classic", group.group);
         let row = window.get_by_label_contains(&name);
@@ -295,20 +295,20 @@ fn arrows_enter_and_escape_walk_through_groups() {
         window.key_press(Key::ArrowDown);
         window.run();
     }
-    assert_eq!(selected(&mut window), Selection::Group("billing".into()));
+    assert_eq!(selected(&mut window), SelectedItem::Group("billing".into()));
     window.key_press(Key::Enter);
     window.run();
     let state = window.state_mut().state_mut();
     assert_eq!(state.open_group.as_deref(), Some("billing"));
     window.key_press(Key::ArrowDown);
     window.run();
-    assert!(matches!(selected(&mut window), Selection::Member(group, _) if group == "billing"));
+    assert!(matches!(selected(&mut window), SelectedItem::Member(group, _) if group == "billing"));
     for _ in 0..2 {
         window.key_press(Key::Escape);
         window.run();
     }
     assert_eq!(window.state_mut().state_mut().open_group, None);
-    assert_eq!(selected(&mut window), Selection::Group("billing".into()));
+    assert_eq!(selected(&mut window), SelectedItem::Group("billing".into()));
 }
 
 #[test]
@@ -349,12 +349,12 @@ fn the_list_is_filtered_and_sorted() {
 }
 
 #[test]
-fn cells_members_and_idle_members_are_told_to_those_who_cannot_see_them() {
+fn cells_members_and_idle_members_have_accessibility_text() {
     let fixture = shop();
     let mut window = page(&fixture, GroupTab::Assignment);
-    let picture = fixture.latest();
-    let billing = picture.group("billing").unwrap();
-    for lag in billing.lags(&picture) {
+    let snapshot = fixture.latest();
+    let billing = snapshot.group("billing").unwrap();
+    for lag in billing.lags(&snapshot) {
         let owner = &lag.owner.unwrap().client_id;
         let said = format!("{}-{} read by {owner}: committed", lag.topic, lag.partition);
         let cell = window.get_by_label_contains(&said);
@@ -376,11 +376,11 @@ fn cells_members_and_idle_members_are_told_to_those_who_cannot_see_them() {
 
 #[test]
 fn partitions_nobody_owns_are_shown() {
-    let fixture = Fixture::shop().with_groups(|picture| {
+    let fixture = Fixture::shop().with_groups(|snapshot| {
         let clicks = member("lonely", &["clicks"], &[("clicks", &[0, 1])]);
         let mut lost = group("lost", vec![clicks]);
-        commit(picture, &mut lost, "clicks", |p| i64::from(p) * 10);
-        picture.groups = vec![Arc::new(lost)];
+        commit(snapshot, &mut lost, "clicks", |p| i64::from(p) * 10);
+        snapshot.groups = vec![Arc::new(lost)];
     });
     let mut window = open(&fixture, SIZES[0], true, |state| state.open_group("lost"));
     window.run();
@@ -389,7 +389,7 @@ fn partitions_nobody_owns_are_shown() {
 }
 
 #[test]
-fn bands_say_who_owned_a_partition_when() {
+fn bands_show_who_owned_a_partition_when() {
     let mut window = page(&shop(), GroupTab::Rebalances);
     window.run();
     let band = window.get_by_label_contains("orders-2: c2 since");
@@ -404,18 +404,18 @@ fn bands_say_who_owned_a_partition_when() {
 
 #[test]
 fn flags_in_the_log_in_every_theme_and_size() {
-    pictures("topic-log-flags", &shop(), |window| {
+    check_every_theme_and_size("topic-log-flags", &shop(), |window| {
         window.state_mut().state_mut().open_topic("orders");
     });
 }
 
 #[test]
-fn flags_are_told_to_those_who_cannot_see_them() {
+fn flags_have_accessibility_text() {
     let fixture = shop();
     let window = open(&fixture, SIZES[0], true, |state| state.open_topic("orders"));
-    let picture = fixture.latest();
+    let snapshot = fixture.latest();
     let committed = |group: &str| {
-        let group = picture.group(group).unwrap();
+        let group = snapshot.group(group).unwrap();
         let offset = group.offset("orders", PartitionIndex(1)).unwrap();
         klar_app::format::signed(offset.committed.0)
     };
@@ -429,30 +429,30 @@ fn flags_are_told_to_those_who_cannot_see_them() {
 
 #[test]
 fn flags_on_the_cluster_in_every_theme_and_size() {
-    pictures("cluster-flags", &shop(), |window| {
+    check_every_theme_and_size("cluster-flags", &shop(), |window| {
         window.state_mut().state_mut().go_to(ViewKey::Cluster);
     });
 }
 
-/// The shop whose billing group nobody is in.
+/// The shop with an empty billing group.
 fn stopped() -> Fixture {
     let topics = vec![
-        made("orders", 3, 41_042, 50.0),
-        made("payments", 2, 9_311, 12.0),
-        made("clicks", 12, 98_400, 0.0),
+        fake_topic("orders", 3, 41_042, 50.0),
+        fake_topic("payments", 2, 9_311, 12.0),
+        fake_topic("clicks", 12, 98_400, 0.0),
     ];
-    Fixture::new(topics).with_groups(|picture| {
-        shop_groups(picture);
-        let mut billing = (*picture.groups[1]).clone();
+    Fixture::new(topics).with_groups(|snapshot| {
+        shop_groups(snapshot);
+        let mut billing = (*snapshot.groups[1]).clone();
         billing.members.clear();
         billing.state = "Empty".into();
-        picture.groups[1] = Arc::new(billing);
+        snapshot.groups[1] = Arc::new(billing);
     })
 }
 
 #[test]
 fn reset_of_a_group_with_members_in_every_theme_and_size() {
-    pictures("group-reset-refused", &shop(), |window| {
+    check_every_theme_and_size("group-reset-refused", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.open_reset("billing");
@@ -461,16 +461,16 @@ fn reset_of_a_group_with_members_in_every_theme_and_size() {
 
 #[test]
 fn reset_of_an_empty_group_in_every_theme_and_size() {
-    pictures("group-reset", &stopped(), |window| {
+    check_every_theme_and_size("group-reset", &stopped(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.open_reset("billing");
-        state.reset.how = How::Shift;
+        state.reset.strategy = ResetStrategy::Shift;
     });
 }
 
 #[test]
-fn offsets_are_moved_only_where_nobody_reads() {
+fn offsets_are_reset_only_in_an_empty_group() {
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_group("billing")
@@ -485,15 +485,15 @@ fn offsets_are_moved_only_where_nobody_reads() {
 }
 
 #[test]
-fn a_reset_is_seen_before_and_can_be_taken_back_after() {
+fn a_reset_is_previewed_and_can_be_undone() {
     let fixture = stopped();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_group("billing")
     });
     window.key_press(Key::R);
     window.run();
-    let picture = fixture.latest();
-    let billing = picture.group("billing").unwrap();
+    let snapshot = fixture.latest();
+    let billing = snapshot.group("billing").unwrap();
     let at = |index: i32| billing.offset("orders", PartitionIndex(index)).unwrap();
     let now = klar_app::format::signed(at(1).committed.0);
     let row = format!("orders-1: now {now}, becomes 128");
@@ -513,12 +513,12 @@ fn a_reset_is_seen_before_and_can_be_taken_back_after() {
     };
     let applied = commit(vec![moved(1, Offset(128)), moved(2, Offset(128))]);
     assert_eq!(fixture.commands(), [applied]);
-    fixture.edit(|picture| {
-        picture.outcomes = vec![Outcome {
+    fixture.edit(|snapshot| {
+        snapshot.outcomes = vec![CommandOutcome {
             id: CommandId(1),
-            result: Ok(Done {
+            result: Ok(CommandSuccess {
                 sentence: "Set 2 offsets of group billing.".into(),
-                ..Done::default()
+                ..CommandSuccess::default()
             }),
         }];
     });
@@ -537,7 +537,7 @@ fn a_time_is_looked_up_before_anything_is_moved() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_group("billing");
         state.open_reset("billing");
-        state.reset.how = How::Time;
+        state.reset.strategy = ResetStrategy::Time;
         state.reset.time = "22:15".into();
     });
     window.run();
@@ -549,12 +549,12 @@ fn a_time_is_looked_up_before_anything_is_moved() {
     };
     assert_eq!(fixture.commands(), [asked]);
     let offsets: Vec<_> = all.map(|(topic, p)| (topic, p, Offset(20_000))).collect();
-    fixture.edit(move |picture| {
-        let done = Done {
+    fixture.edit(move |snapshot| {
+        let done = CommandSuccess {
             offsets: offsets.clone(),
-            ..Done::default()
+            ..CommandSuccess::default()
         };
-        picture.outcomes = vec![Outcome {
+        snapshot.outcomes = vec![CommandOutcome {
             id: CommandId(1),
             result: Ok(done),
         }];
@@ -585,13 +585,13 @@ fn deleting_a_group_asks_first() {
 
 #[test]
 fn clients_with_their_groups_in_every_theme_and_size() {
-    pictures("clients-groups", &shop(), |window| {
+    check_every_theme_and_size("clients-groups", &shop(), |window| {
         window.state_mut().state_mut().go_to(ViewKey::Clients);
     });
 }
 
 #[test]
-fn clients_are_found_by_their_group_and_nobody_is_told_where_to_connect() {
+fn clients_are_found_by_group_and_the_empty_list_says_where_to_connect() {
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.go_to(ViewKey::Clients)
@@ -603,39 +603,39 @@ fn clients_are_found_by_their_group_and_nobody_is_told_where_to_connect() {
     window.run();
     window.get_by_label("python app from 127.0.0.1:51823, in billing");
     assert!(window.query_by_label("kcat from 127.0.0.1:51824").is_none());
-    fixture.edit(|picture| picture.connections.clear());
+    fixture.edit(|snapshot| snapshot.connections.clear());
     window.run();
     window.get_by_label("Nobody is connected: clients reach this cluster at 127.0.0.1:9092.");
 }
 
-/// They go on from where they are: the old offsets would have them read it all again.
+/// The members continue from their current offsets; the old ones would make them read everything again.
 #[test]
-fn offsets_are_not_moved_back_under_members() {
+fn a_reset_is_not_undone_while_the_group_has_members() {
     let with = |members: Vec<GroupMember>| ClusterSnapshot {
         groups: vec![std::sync::Arc::new(group("billing", members))],
         ..ClusterSnapshot::default()
     };
     let mut state = klar_app::state::UiState {
-        undo: Some(klar_app::state::Undo {
-            what: "Moved".into(),
+        undo: Some(klar_app::state::UndoOffer {
+            description: "Moved".into(),
             command: Command::CommitOffsets {
                 group: "billing".into(),
                 offsets: Vec::new(),
             },
-            until: Time::from_ms(20_000),
-            moved: Vec::new(),
+            expires_at: Time::from_ms(20_000),
+            reset_rows: Vec::new(),
         }),
         ..Default::default()
     };
-    state.see(Time(0), &with(Vec::new()));
+    state.observe(Time(0), &with(Vec::new()));
     assert!(state.undo.is_some());
-    state.see(Time(1), &with(vec![member("c1", &["orders"], &[])]));
-    state.see(Time(2), &with(Vec::new()));
+    state.observe(Time(1), &with(vec![member("c1", &["orders"], &[])]));
+    state.observe(Time(2), &with(Vec::new()));
     assert_eq!(state.undo, None, "nor once the member has left again");
 }
 
 #[test]
-fn offsets_are_not_moved_back_over_a_later_commit() {
+fn a_reset_is_not_undone_after_a_later_commit() {
     let at = |committed: i64| {
         let mut billing = group("billing", Vec::new());
         billing.offsets = vec![GroupOffset {
@@ -653,24 +653,24 @@ fn offsets_are_not_moved_back_over_a_later_commit() {
     };
     let place = ("orders".to_owned(), PartitionIndex(0));
     let row = ResetRow::new(place, Some(Offset(40)), Offset(0), Offset(90)).to(&ResetTo::Earliest);
-    let undo = klar_app::state::Undo {
-        what: "Moved".into(),
-        command: klar_app::forms::reset::take_back("billing", std::slice::from_ref(&row)),
-        until: Time::from_ms(20_000),
-        moved: vec![row],
+    let undo = klar_app::state::UndoOffer {
+        description: "Moved".into(),
+        command: klar_app::forms::reset::undo_command("billing", std::slice::from_ref(&row)),
+        expires_at: Time::from_ms(20_000),
+        reset_rows: vec![row],
     };
     assert!(
-        undo.still_holds(&at(40)),
+        undo.is_still_valid(&at(40)),
         "the picture is older than the reset"
     );
-    assert!(undo.still_holds(&at(0)));
-    assert!(!undo.still_holds(&at(7)));
+    assert!(undo.is_still_valid(&at(0)));
+    assert!(!undo.is_still_valid(&at(7)));
 }
 
 #[test]
 fn a_partition_belongs_to_its_member_until_it_is_revoked() {
     let mut giving = member("c1", &["orders"], &[("orders", &[0])]);
-    giving.reconciliation = Some(klar_inspect::Reconciliation {
+    giving.reconciliation = Some(klar_inspect::MemberReconciliation {
         state: "UNREVOKED_PARTITIONS".into(),
         revoking: member("c1", &[], &[("orders", &[1])]).assigned,
         target: giving.assigned.clone(),

@@ -1,17 +1,18 @@
-//! Thousands of partitions in the cluster's picture: a tile for each replica, what it says, and how it is reached.
+//! Tests of the cluster diagram with thousands of partitions: a tile for each replica, its description, and how it is
+//! selected.
 
 use std::sync::Arc;
 
 use egui::{Key, Rect};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{Selection, ViewKey};
+use klar_app::state::{SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_inspect::*;
-use klar_source::Source as _;
+use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, show};
-use crate::fixture::{Fixture, made};
-use crate::rig::{SIZES, Window, click_at, open, pictures};
+use crate::fixture::{Fixture, fake_topic};
+use crate::harness::{SIZES, Window, check_every_theme_and_size, click_at, open};
 
 const DEAD: BrokerId = BrokerId(4);
 const BEHIND: BrokerId = BrokerId(7);
@@ -32,19 +33,19 @@ pub fn thousands() -> Fixture {
     })
 }
 
-/// Topics of so many partitions with logs of different size, a topic's times its `scale`.
+/// Topics with these partition counts and logs of different sizes, multiplied by each topic's `scale`.
 fn uneven(topics: &[(&str, i32)], brokers: i32, scale: impl Fn(&str) -> u64) -> Fixture {
     let topics = topics.iter();
-    let topics = topics.map(|(name, partitions)| made(name, *partitions, 200_000, 900.0));
-    let mut picture = ClusterSnapshot::clone(&healthy(topics.collect(), brokers, 3).latest());
-    for topic in &mut picture.topics {
+    let topics = topics.map(|(name, partitions)| fake_topic(name, *partitions, 200_000, 900.0));
+    let mut snapshot = ClusterSnapshot::clone(&healthy(topics.collect(), brokers, 3).latest());
+    for topic in &mut snapshot.topics {
         let topic = Arc::make_mut(topic);
         let scale = scale(&topic.name);
         for partition in &mut topic.partitions {
-            differ(partition, scale);
+            vary_replicas(partition, scale);
         }
     }
-    for broker in &mut picture.brokers {
+    for broker in &mut snapshot.brokers {
         if broker.id == DEAD {
             broker.state = BrokerState::Killed;
         }
@@ -53,14 +54,14 @@ fn uneven(topics: &[(&str, i32)], brokers: i32, scale: impl Fn(&str) -> u64) -> 
     fixture.edit(move |now| {
         *now = ClusterSnapshot {
             time: now.time,
-            ..picture.clone()
+            ..snapshot.clone()
         };
     });
     fixture
 }
 
-/// Gives its replicas sizes that differ, and what is wrong with two of the brokers.
-fn differ(p: &mut PartitionSnapshot, scale: u64) {
+/// Gives the partition's replicas different sizes, and applies the faults of the two brokers.
+fn vary_replicas(p: &mut PartitionSnapshot, scale: u64) {
     let nth = u64::from(p.index.0.unsigned_abs());
     // A few hot partitions, many small ones.
     let bytes = scale * (40 + 1_000 / (1 + nth * 7_919 % 97)) * 1_000_000;
@@ -101,9 +102,9 @@ fn heatmap_of(window: &Window, broker: i32) -> Rect {
 
 #[test]
 fn ten_brokers_with_three_thousand_partitions() {
-    pictures("cluster-heatmap", &thousands(), |window| {
+    check_every_theme_and_size("cluster-heatmap", &thousands(), |window| {
         show(window);
-        let selected = Selection::Partition("orders".into(), PartitionIndex(30));
+        let selected = SelectedItem::Partition("orders".into(), PartitionIndex(30));
         window.state_mut().state_mut().select(selected);
     });
 }
@@ -118,7 +119,7 @@ fn three_brokers_with_a_thousand_partitions() {
         ("views", 108),
     ];
     let fixture = uneven(&topics, 3, |_| 3);
-    pictures("cluster-heatmap-three", &fixture, |window| {
+    check_every_theme_and_size("cluster-heatmap-three", &fixture, |window| {
         show(window);
         window.hover_at(heatmap_of(window, 1).left_top() + egui::vec2(90.0, 45.0));
         for _ in 0..4 {
@@ -128,7 +129,7 @@ fn three_brokers_with_a_thousand_partitions() {
 }
 
 #[test]
-fn a_heatmap_says_in_words_what_it_shows() {
+fn a_heatmap_has_a_text_description() {
     let mut window = open(&thousands(), SIZES[0], true, |_| {});
     show(&mut window);
     window.get_by_label_contains("Heatmap of broker 1, 900 replicas of 4 topics: 300 leader, 600 in-sync. Largest on disk: events-");
@@ -144,7 +145,7 @@ fn a_tile_is_selected_by_a_click_and_by_the_arrow_keys() {
     let heatmap = heatmap_of(&window, 1);
     click_at(&mut window, heatmap.left_top() + egui::vec2(2.0, 2.0));
     let selected = window.state_mut().state_mut().selection.clone();
-    let first = Selection::Partition("clicks".into(), PartitionIndex(0));
+    let first = SelectedItem::Partition("clicks".into(), PartitionIndex(0));
     assert_eq!(selected, first, "the first tile");
 
     window

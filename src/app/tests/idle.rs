@@ -1,7 +1,7 @@
-//! A window on a real cluster in which nothing happens: brokers ask each other all the time, and not a frame is drawn
-//! for it; what does happen is drawn at once.
+//! Tests of a window on an idle real cluster: the brokers' constant requests to each other cause no frame, while real
+//! changes are drawn at once.
 //!
-//! The window is driven as the desktop does it: a frame is drawn when one is asked for, and none otherwise.
+//! The window is driven as the desktop would: a frame is drawn only when one is requested.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::Ipv4Addr;
@@ -12,20 +12,19 @@ use std::time::{Duration, Instant};
 use egui::{RawInput, Rect, ViewportId};
 use klar_app::{App, theme};
 use klar_base::ids::BrokerId;
-use klar_cluster::control::socket_of;
+use klar_cluster::control::socket_path;
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig, ClusterEnd};
 use klar_inspect::*;
-use klar_source::Source as _;
+use klar_source::SnapshotSource as _;
 
-use crate::rig::SIZES;
+use crate::harness::SIZES;
 
-/// The longest anything may take; most takes a second.
-const PATIENCE: Duration = Duration::from_secs(90);
-/// From one look at what is waited for to the next.
-const LOOK: Duration = Duration::from_millis(50);
-/// Requests brokers make of each other in about five idle seconds.
-const ASKED: u64 = 60;
+/// The timeout of every wait; most take a second.
+const TIMEOUT: Duration = Duration::from_secs(90);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The number of inter-broker requests in about five idle seconds.
+const IDLE_REQUESTS: u64 = 60;
 
 /// A desktop with one window.
 struct Desktop {
@@ -34,12 +33,12 @@ struct Desktop {
     dir: tempfile::TempDir,
     ctx: egui::Context,
     app: App,
-    /// How long each frame that was asked for may wait.
-    asked: Receiver<Duration>,
+    /// The delay of each requested repaint.
+    repaint_requests: Receiver<Duration>,
     due: Option<Instant>,
     opened: Instant,
     frames: u64,
-    /// What the pointer does with the next frame.
+    /// The pointer event for the next frame.
     pointer: Option<egui::Event>,
 }
 
@@ -58,20 +57,20 @@ impl Desktop {
         .unwrap();
         let ctx = egui::Context::default();
         theme::install(&ctx);
-        let (ask, asked) = channel();
+        let (ask, repaint_requests) = channel();
         ctx.set_request_repaint_callback(move |request| {
-            // Nobody asks any more once the test is over.
+            // The receiver is gone once the test is over.
             let _ = ask.send(request.delay);
         });
         let app = App::new(Box::new(LiveSource::new(cluster.link.clone())), None);
-        app.wake(&ctx, Duration::ZERO);
+        app.repaint_on_updates(&ctx, Duration::ZERO);
         Desktop {
             source: LiveSource::new(cluster.link.clone()),
             cluster,
             dir,
             ctx,
             app,
-            asked,
+            repaint_requests,
             due: Some(Instant::now()),
             opened: Instant::now(),
             frames: 0,
@@ -79,20 +78,20 @@ impl Desktop {
         }
     }
 
-    fn want(&mut self, delay: Duration) {
+    fn schedule_frame(&mut self, delay: Duration) {
         if let Some(at) = Instant::now().checked_add(delay) {
             self.due = Some(self.due.map_or(at, |due| due.min(at)));
         }
     }
 
-    /// Draws the frames that are asked for during `time`.
-    fn pass(&mut self, time: Duration) {
+    /// Draws the frames that are requested during `time`.
+    fn run_for(&mut self, time: Duration) {
         let end = Instant::now() + time;
         loop {
             let until = self.due.map_or(end, |due| due.min(end));
             let wait = until.saturating_duration_since(Instant::now());
-            if let Ok(delay) = self.asked.recv_timeout(wait) {
-                self.want(delay);
+            if let Ok(delay) = self.repaint_requests.recv_timeout(wait) {
+                self.schedule_frame(delay);
             } else if self.due.is_some_and(|due| due <= Instant::now()) {
                 self.draw();
             } else {
@@ -114,21 +113,21 @@ impl Desktop {
         let output = self.ctx.run_ui(input, |ui| app.draw(ui));
         let delay = output.viewport_output[&ViewportId::ROOT].repaint_delay;
         output.drop_without_applying_deltas();
-        self.want(delay);
+        self.schedule_frame(delay);
     }
 
-    /// Draws what is asked for until the picture is as it should be.
-    fn until(&mut self, what: &str, test: impl Fn(&ClusterSnapshot) -> bool) {
+    /// Draws the requested frames until the snapshot passes the test.
+    fn wait_until(&mut self, what: &str, test: impl Fn(&ClusterSnapshot) -> bool) {
         let begun = Instant::now();
         while !test(&self.source.latest()) {
-            assert!(begun.elapsed() < PATIENCE, "{what} did not happen");
-            self.pass(LOOK);
+            assert!(begun.elapsed() < TIMEOUT, "{what} did not happen");
+            self.run_for(POLL_INTERVAL);
         }
     }
 
-    /// Requests the brokers have made of each other, as they tell it to `klar ctl`.
-    fn between_brokers(&self) -> u64 {
-        let mut stream = UnixStream::connect(socket_of(self.dir.path())).unwrap();
+    /// The number of inter-broker requests so far, as reported to `klar ctl`.
+    fn inter_broker_requests(&self) -> u64 {
+        let mut stream = UnixStream::connect(socket_path(self.dir.path())).unwrap();
         stream.write_all(b"{\"ask\":\"snapshot\"}\n").unwrap();
         let mut line = String::new();
         BufReader::new(stream).read_line(&mut line).unwrap();
@@ -138,22 +137,22 @@ impl Desktop {
             .unwrap()
     }
 
-    /// Frames drawn while the brokers ask each other so many times.
-    fn frames_while_asked(&mut self, requests: u64) -> u64 {
-        let (enough, frames) = (self.between_brokers() + requests, self.frames);
+    /// The number of frames drawn while the brokers send each other this many requests.
+    fn frames_during_requests(&mut self, requests: u64) -> u64 {
+        let (enough, frames) = (self.inter_broker_requests() + requests, self.frames);
         let begun = Instant::now();
-        while self.between_brokers() < enough {
-            assert!(begun.elapsed() < PATIENCE, "the brokers do not talk");
-            self.pass(LOOK);
+        while self.inter_broker_requests() < enough {
+            assert!(begun.elapsed() < TIMEOUT, "the brokers do not talk");
+            self.run_for(POLL_INTERVAL);
         }
         self.frames - frames
     }
 
     /// Waits until nothing is drawn any more.
-    fn rest(&mut self) {
+    fn wait_until_idle(&mut self) {
         let begun = Instant::now();
-        while self.frames_while_asked(ASKED) > 0 {
-            assert!(begun.elapsed() < PATIENCE, "there is no rest");
+        while self.frames_during_requests(IDLE_REQUESTS) > 0 {
+            assert!(begun.elapsed() < TIMEOUT, "there is no rest");
         }
     }
 
@@ -163,20 +162,20 @@ impl Desktop {
     }
 }
 
-fn log_end(picture: &ClusterSnapshot) -> i64 {
-    let topic = picture.topics.iter().find(|topic| topic.name == "orders");
+fn log_end(snapshot: &ClusterSnapshot) -> i64 {
+    let topic = snapshot.topics.iter().find(|topic| topic.name == "orders");
     topic.map_or(0, |topic| {
         topic.partitions.iter().map(|p| p.log_end.0).sum()
     })
 }
 
-fn in_sync(picture: &ClusterSnapshot) -> bool {
-    let topic = picture.topics.iter().find(|topic| topic.name == "orders");
+fn in_sync(snapshot: &ClusterSnapshot) -> bool {
+    let topic = snapshot.topics.iter().find(|topic| topic.name == "orders");
     topic.is_some_and(|topic| topic.partitions.iter().all(|p| p.isr.len() == 3))
 }
 
 #[test]
-fn what_brokers_ask_each_other_draws_no_frame_and_what_happens_does() {
+fn inter_broker_requests_draw_no_frame_but_changes_do() {
     let mut desktop = Desktop::open(3);
     let create = Command::CreateTopic {
         name: "orders".into(),
@@ -184,22 +183,26 @@ fn what_brokers_ask_each_other_draws_no_frame_and_what_happens_does() {
         replication_factor: 3,
         configs: Vec::new(),
     };
-    desktop.until("the cluster", |p| p.controller.is_some());
+    desktop.wait_until("the cluster", |p| p.controller.is_some());
     desktop.source.send(create).unwrap();
-    desktop.until("the topic", in_sync);
-    desktop.rest();
-    assert_eq!(desktop.frames_while_asked(2 * ASKED), 0, "nothing happens");
+    desktop.wait_until("the topic", in_sync);
+    desktop.wait_until_idle();
+    assert_eq!(
+        desktop.frames_during_requests(2 * IDLE_REQUESTS),
+        0,
+        "nothing happens"
+    );
 
-    // Somebody looks: the clock goes on.
+    // While the user is active, the clock keeps running.
     desktop.pointer = Some(egui::Event::PointerMoved(egui::pos2(20.0, 500.0)));
     desktop.draw();
     assert!(
-        desktop.frames_while_asked(ASKED) > 0,
+        desktop.frames_during_requests(IDLE_REQUESTS) > 0,
         "the clock stands still"
     );
     desktop.pointer = Some(egui::Event::PointerGone);
     desktop.draw();
-    desktop.rest();
+    desktop.wait_until_idle();
 
     let one = ProduceOne {
         topic: "orders".into(),
@@ -208,23 +211,23 @@ fn what_brokers_ask_each_other_draws_no_frame_and_what_happens_does() {
     };
     let frames = desktop.frames;
     desktop.source.send(Command::Produce(one)).unwrap();
-    desktop.until("a record", |picture| log_end(picture) == 1);
-    desktop.pass(LOOK);
+    desktop.wait_until("a record", |snapshot| log_end(snapshot) == 1);
+    desktop.run_for(POLL_INTERVAL);
     assert!(desktop.frames > frames, "a record is drawn");
-    desktop.rest();
+    desktop.wait_until_idle();
 
     let (frames, broker) = (desktop.frames, BrokerId(2));
     desktop.source.send(Command::KillBroker { broker }).unwrap();
     let dead = |b: &BrokerSnapshot| b.id == broker && b.state == BrokerState::Killed;
-    desktop.until("a death", |picture| picture.brokers.iter().any(dead));
-    desktop.pass(LOOK);
+    desktop.wait_until("a death", |snapshot| snapshot.brokers.iter().any(dead));
+    desktop.run_for(POLL_INTERVAL);
     assert!(desktop.frames > frames, "a death is drawn");
-    // Those that are left are at rest, too.
-    desktop.until("an election", |picture| {
-        let partitions = picture.topics.iter().flat_map(|topic| &topic.partitions);
+    // The remaining brokers are idle too.
+    desktop.wait_until("an election", |snapshot| {
+        let partitions = snapshot.topics.iter().flat_map(|topic| &topic.partitions);
         let mut leaders = partitions.map(|partition| partition.leader);
         leaders.all(|leader| leader.is_some_and(|leader| leader != broker))
     });
-    desktop.rest();
+    desktop.wait_until_idle();
     desktop.close();
 }

@@ -1,12 +1,12 @@
 //! Every shortcut on US, German and French keyboards, from the events in `keyboards.txt`.
 
 use egui::{Event, Key, Modifiers};
-use klar_app::actions::{Keys, TABLE, VIEW_KEYS};
-use klar_app::input::presses::KeyPress;
+use klar_app::actions::{ACTION_TABLE, KeyShortcut, VIEW_KEYS};
+use klar_app::input::key_press::KeyPress;
 use klar_app::state::ViewKey;
 use klar_inspect::Command;
 
-use crate::rig::{SIZES, a_second_later, open};
+use crate::harness::{SIZES, a_second_later, open};
 use crate::three_brokers;
 
 const LAYOUTS: [&str; 3] = ["us", "de", "fr"];
@@ -15,7 +15,7 @@ const LAYOUTS: [&str; 3] = ["us", "de", "fr"];
 struct Keystroke {
     row: &'static str,
     layouts: &'static str,
-    /// Empty if it must trigger none.
+    /// The shortcut that the keystroke must trigger; empty for none.
     shortcut: &'static str,
     events: Vec<Event>,
 }
@@ -54,12 +54,12 @@ fn parse(row: &'static str) -> Keystroke {
     }
 }
 
-fn shortcuts() -> impl Iterator<Item = Keys> {
-    let actions = TABLE.iter().flat_map(|section| section.actions);
+fn shortcuts() -> impl Iterator<Item = KeyShortcut> {
+    let actions = ACTION_TABLE.iter().flat_map(|section| section.actions);
     let views = VIEW_KEYS.into_iter().take(klar_app::views::all().len());
     actions
-        .filter_map(|action| action.keys)
-        .chain(views.map(Keys::plain))
+        .filter_map(|action| action.shortcut)
+        .chain(views.map(KeyShortcut::plain))
 }
 
 fn on_layout(layout: &str, shortcut: &str) -> Vec<Keystroke> {
@@ -99,11 +99,11 @@ fn a_keystroke_triggers_its_own_shortcut_and_no_other() {
 }
 
 #[test]
-fn signs_and_digits_reach_the_window_on_every_layout() {
+fn symbols_and_digits_reach_the_window_on_every_layout() {
     for layout in LAYOUTS {
-        let fixture = three_brokers::shop_and(|picture| {
-            picture.pace.slowdown = 10;
-            picture.pace.paused = true;
+        let fixture = three_brokers::shop_with(|snapshot| {
+            snapshot.pace.slowdown = 10;
+            snapshot.pace.paused = true;
         });
         let mut window = open(&fixture, SIZES[1], true, |_| {});
         for shortcut in ["[", "]", "}", ".", "4"] {
@@ -131,7 +131,8 @@ fn shift_delete_acts_on_windows_where_it_arrives_as_cut() {
     let fixture = three_brokers::shop();
     let mut window = open(&fixture, SIZES[1], true, |state| state.open_topic("orders"));
     window.ctx.set_os(egui::os::OperatingSystem::Windows);
-    window.state_mut().state_mut().hands = klar_app::input::hands::Hands::OnView;
+    window.state_mut().state_mut().shortcut_scope =
+        klar_app::input::shortcut_scope::ShortcutScope::View;
     for (modifiers, commands) in [(Modifiers::COMMAND, 0), (Modifiers::SHIFT, 1)] {
         let events = [Event::ModifiersChanged(modifiers), Event::Cut];
         window.input_mut().events.extend(events);

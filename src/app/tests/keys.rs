@@ -1,50 +1,50 @@
-//! Record keys in colour: hues that differ, a legend that names them, and one key followed through every view. Beside
-//! the brokers: who writes, and which groups read.
+//! Tests of key colours (distinct hues, a legend that names them, and one key followed through every view), and of the
+//! producers and groups beside the brokers.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use egui::{Color32, Key, Modifiers, Rect, Shape, pos2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::forms::consume::Page;
-use klar_app::query::keys::RecordKey;
-use klar_app::state::{FormPanel, Selection, TopicChoices, TopicTab, ViewKey};
-use klar_app::theme::{Theme, size};
+use klar_app::forms::consume::ConsumePanelPage;
+use klar_app::query::key_colours::RecordKey;
+use klar_app::state::{FormPanel, SelectedItem, TopicTab, TopicViewOptions, ViewKey};
+use klar_app::theme::{ColorTheme, size};
 use klar_base::ids::*;
 use klar_inspect::*;
-use klar_source::Source as _;
+use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, palette, show};
-use crate::fixture::{Fixture, NOW_MS, made};
-use crate::legible::faults_within;
-use crate::rig::{SIZES, Window, a_second_later, open, save};
+use crate::fixture::{Fixture, NOW_MS, fake_topic};
+use crate::harness::{SIZES, Window, a_second_later, open, save_screenshot};
+use crate::legibility::problems_within;
 use crate::three_brokers::log_of;
 use crate::{consumers, groups};
 
 /// Cars report to three brokers: two producers of klar's own, a foreign client, and two groups, one of them behind.
 fn cars() -> Fixture {
-    let topics = vec![made("cars", 3, 1_327, 60.0)];
-    healthy(topics, 3, 3).with_groups(|picture| {
-        picture.producers = vec![
-            producer(picture, 1, "cars east"),
-            producer(picture, 2, "cars west"),
+    let topics = vec![fake_topic("cars", 3, 1_327, 60.0)];
+    healthy(topics, 3, 3).with_groups(|snapshot| {
+        snapshot.producers = vec![
+            producer(snapshot, 1, "cars east"),
+            producer(snapshot, 2, "cars west"),
         ];
         let member = |id: i32, owned: &[i32]| {
             let name = format!("klar-consumer-{id}");
             groups::member(&name, &["cars"], &[("cars", owned)])
         };
         let mut alerts = groups::group("alerts", vec![member(1, &[0, 1]), member(2, &[2])]);
-        groups::commit(picture, &mut alerts, "cars", |_| 0);
+        groups::commit(snapshot, &mut alerts, "cars", |_| 0);
         let mut archive = groups::group("archive", vec![member(3, &[0, 1, 2])]);
-        groups::commit(picture, &mut archive, "cars", |p| 100 + i64::from(p));
-        picture.groups = vec![Arc::new(alerts), Arc::new(archive)];
+        groups::commit(snapshot, &mut archive, "cars", |p| 100 + i64::from(p));
+        snapshot.groups = vec![Arc::new(alerts), Arc::new(archive)];
         let own = [
             "klar-producer-1",
             "klar-producer-2",
             "klar-consumer-1",
             "klar-consumer-3",
         ];
-        let first = picture.connections[0].clone();
+        let first = snapshot.connections[0].clone();
         for (name, id) in own.into_iter().zip(11..) {
             let api = if name.contains("producer") {
                 "Produce"
@@ -58,14 +58,14 @@ fn cars() -> Fixture {
             one.own = true;
             one.last_api = format!("{api} v11");
             one.contact.asked[0].api = api.into();
-            picture.connections.push(one);
+            snapshot.connections.push(one);
         }
     })
 }
 
-fn producer(picture: &ClusterSnapshot, id: u64, name: &str) -> ProducerSnapshot {
+fn producer(snapshot: &ClusterSnapshot, id: u64, name: &str) -> ProducerSnapshot {
     // Thirty records a second.
-    let acked = (600_000 + picture.time.as_ms() - NOW_MS) * 30 / 1_000;
+    let acked = (600_000 + snapshot.time.as_ms() - NOW_MS) * 30 / 1_000;
     let acked = u64::try_from(acked).unwrap();
     ProducerSnapshot {
         transactional: None,
@@ -90,7 +90,7 @@ fn producer(picture: &ClusterSnapshot, id: u64, name: &str) -> ProducerSnapshot 
     }
 }
 
-/// The view's part of a window.
+/// The central area of a window.
 fn middle(size: egui::Vec2) -> Rect {
     Rect::from_min_max(
         pos2(size::NAV, size::TOP_BAR),
@@ -100,7 +100,7 @@ fn middle(size: egui::Vec2) -> Rect {
 
 /// Which of the keys' hues are painted within a part of the window.
 fn hues(window: &Window, part: Rect) -> BTreeSet<usize> {
-    let theme = Theme::for_mode(true);
+    let theme = ColorTheme::for_mode(true);
     let mut found = BTreeSet::new();
     let mut see = |color: Color32| found.extend(theme.keys.iter().position(|key| *key == color));
     let mut shapes: Vec<&Shape> = window
@@ -126,25 +126,25 @@ fn hues(window: &Window, part: Rect) -> BTreeSet<usize> {
     found
 }
 
-/// Where the records of the Cluster picture are.
+/// The area of the records in the cluster diagram.
 fn replicas(window: &Window) -> Rect {
     let rows = window.query_all_by_label_contains(" on broker ");
     rows.map(|row| row.rect()).reduce(Rect::union).unwrap()
 }
 
 fn followed(window: &mut Window) -> Option<String> {
-    let keys = &window.state_mut().state_mut().record_keys;
+    let keys = &window.state_mut().state_mut().key_palette;
     keys.followed().map(|key| key.name.clone())
 }
 
 fn records_of_cars(window: &mut Window) {
     let state = window.state_mut().state_mut();
     state.open_topic("cars");
-    let choices = TopicChoices {
+    let choices = TopicViewOptions {
         tab: TopicTab::Records,
-        ..TopicChoices::default()
+        ..TopicViewOptions::default()
     };
-    state.set_choices("cars", choices);
+    state.set_topic_options("cars", choices);
     for _ in 0..4 {
         window.step();
     }
@@ -169,13 +169,13 @@ fn a_key_is_followed_through_every_view_until_escape() {
     let alone = hues(&window, replicas(&window));
     assert_eq!(alone.len(), 1, "everything else steps back");
     // In the lanes of its topic, and among the records found there.
-    log_of(&mut window, "cars", Selection::Nothing);
+    log_of(&mut window, "cars", SelectedItem::Nothing);
     let lanes = window.get_by_label_contains("Log lanes of cars, ").rect();
     assert_eq!(hues(&window, lanes), alone);
     records_of_cars(&mut window);
     let rows = middle(SIZES[0]).with_min_y(200.0);
     assert_eq!(hues(&window, rows), alone);
-    // It is named everywhere, and Escape does nothing else first.
+    // The followed key is named in every view, and Escape stops following before it does anything else.
     for view in [ViewKey::Storage, ViewKey::Groups, ViewKey::Topics] {
         window.state_mut().state_mut().go_to(view);
         window.run();
@@ -194,7 +194,7 @@ fn a_key_is_followed_among_the_records_a_consumer_read_last() {
     let mut window = open(&consumers::running(), SIZES[0], true, |state| {
         state.go_to(ViewKey::Groups);
         state.form_panel = Some(FormPanel::Consume);
-        state.consume.page = Page::Running;
+        state.consume.page = ConsumePanelPage::Running;
     });
     let panel = Rect::everything_right_of(SIZES[0].x - size::INSPECTOR);
     assert!(hues(&window, panel).len() > 1);
@@ -203,7 +203,7 @@ fn a_key_is_followed_among_the_records_a_consumer_read_last() {
         hash: newest[0].key_hash.unwrap(),
         name: "customer".into(),
     };
-    window.state_mut().state_mut().record_keys.follow(key);
+    window.state_mut().state_mut().key_palette.follow(key);
     window.run();
     assert_eq!(hues(&window, panel).len(), 1);
 }
@@ -220,7 +220,7 @@ fn keys_are_followed_by_key_from_the_palette_and_from_a_record() {
     assert_ne!(followed(&mut window), Some(first.clone()));
     palette(&mut window, &format!("follow key {first}"));
     assert_eq!(followed(&mut window), Some(first.clone()));
-    // The chip ends it, and so does the legend.
+    // Both the chip and the legend can stop following.
     window
         .get_by_label(&format!("Stop following key {first}"))
         .click();
@@ -238,7 +238,7 @@ fn keys_are_followed_by_key_from_the_palette_and_from_a_record() {
         .map(Offset)
         .find(|offset| crate::fixture::key_at(partition, *offset, 3).is_some());
     let offset = keyed.unwrap();
-    let record = Selection::Record("cars".into(), partition, offset);
+    let record = SelectedItem::Record("cars".into(), partition, offset);
     window.state_mut().state_mut().select(record);
     a_second_later(&mut window);
     window.get_by_label("Follow this key").click();
@@ -254,7 +254,7 @@ fn keys_are_followed_by_key_from_the_palette_and_from_a_record() {
 }
 
 #[test]
-fn the_legend_names_as_many_keys_as_have_room_and_offers_the_rest() {
+fn the_legend_names_as_many_keys_as_fit_and_offers_the_rest() {
     let named = |size| {
         let mut window = open(&cars(), size, true, |_| {});
         show(&mut window);
@@ -270,14 +270,14 @@ fn the_legend_names_as_many_keys_as_have_room_and_offers_the_rest() {
     assert!(narrow < wide, "{narrow} of {wide}");
     window.get_by_label(&rest).click();
     window.run();
-    // Every key is offered where no name has room, those without a hue, too.
+    // If no name fits, every key is offered, including those without a hue.
     window.get_by_label("light-7").click();
     window.run();
     assert_eq!(followed(&mut window).as_deref(), Some("light-7"));
 }
 
 #[test]
-fn producers_stand_left_and_groups_right_of_the_brokers() {
+fn producers_are_left_and_groups_right_of_the_brokers() {
     let mut window = open(&cars(), SIZES[0], true, |_| {});
     show(&mut window);
     let writes = "Producer cars east, writes 30/s to cars, connected to brokers 1, 2 and 3";
@@ -298,12 +298,12 @@ fn producers_stand_left_and_groups_right_of_the_brokers() {
     window.get_by_label_contains(writes).click();
     window.run();
     let selected = window.state_mut().state_mut().selection.clone();
-    assert_eq!(selected, Selection::Producer(1));
+    assert_eq!(selected, SelectedItem::Producer(1));
     window.get_by_label_contains(reads).click();
     window.run();
     let selected = window.state_mut().state_mut().selection.clone();
-    assert_eq!(selected, Selection::Group("archive".into()));
-    // Where the cards would get too narrow, nobody stands beside them.
+    assert_eq!(selected, SelectedItem::Group("archive".into()));
+    // If the cards would get too narrow, nothing is drawn beside them.
     let mut window = open(&cars(), SIZES[1], true, |_| {});
     show(&mut window);
     assert!(window.query_by_label_contains("Group archive, ").is_none());
@@ -311,16 +311,17 @@ fn producers_stand_left_and_groups_right_of_the_brokers() {
 
 #[test]
 fn many_groups_leave_room_to_count_the_rest() {
-    let fixture = healthy(vec![made("load", 9, 90_000, 500.0)], 3, 3).with_groups(|picture| {
-        let one = |n: i32| {
-            let members = match n % 2 {
-                0 => Vec::new(),
-                _ => vec![groups::member("worker", &["load"], &[("load", &[0, 1, 2])])],
+    let fixture =
+        healthy(vec![fake_topic("load", 9, 90_000, 500.0)], 3, 3).with_groups(|snapshot| {
+            let one = |n: i32| {
+                let members = match n % 2 {
+                    0 => Vec::new(),
+                    _ => vec![groups::member("worker", &["load"], &[("load", &[0, 1, 2])])],
+                };
+                Arc::new(groups::group(&format!("group-{n:02}"), members))
             };
-            Arc::new(groups::group(&format!("group-{n:02}"), members))
-        };
-        picture.groups = (0..40).map(one).collect();
-    });
+            snapshot.groups = (0..40).map(one).collect();
+        });
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
     let shown = window.query_all_by_label_contains("Group group-");
@@ -330,17 +331,17 @@ fn many_groups_leave_room_to_count_the_rest() {
         (4..20).contains(&shown) && idle == 0,
         "{shown} groups, {idle} idle"
     );
-    assert!(crate::legible::is_in_sight(
+    assert!(crate::legibility::is_fully_visible(
         &window,
         &format!("and {} more", 40 - shown)
     ));
-    look(&mut window, "keys-many-groups", true, SIZES[0]);
+    check_legible(&mut window, "keys-many-groups", true, SIZES[0]);
 }
 
-/// Nothing in the view is cut off or lies over something else.
-fn look(window: &mut Window, name: &str, dark: bool, size: egui::Vec2) {
-    let faults = faults_within(window, middle(size));
-    save(window, name, dark, size);
+/// Checks that nothing in the view is cut off or overlaps something else.
+fn check_legible(window: &mut Window, name: &str, dark: bool, size: egui::Vec2) {
+    let faults = problems_within(window, middle(size));
+    save_screenshot(window, name, dark, size);
     assert!(
         faults.is_empty(),
         "{name}, dark {dark}, {size}: {faults:#?}"
@@ -348,21 +349,21 @@ fn look(window: &mut Window, name: &str, dark: bool, size: egui::Vec2) {
 }
 
 #[test]
-fn keys_and_those_beside_the_brokers_in_every_theme_and_size() {
+fn keys_and_client_boxes_in_every_theme_and_size() {
     for dark in [true, false] {
         for size in SIZES {
             let mut window = open(&cars(), size, dark, |_| {});
             show(&mut window);
-            look(&mut window, "keys-cluster", dark, size);
-            let key = RecordKey::of(b"bike-20");
-            window.state_mut().state_mut().record_keys.follow(key);
+            check_legible(&mut window, "keys-cluster", dark, size);
+            let key = RecordKey::from_bytes(b"bike-20");
+            window.state_mut().state_mut().key_palette.follow(key);
             window.run();
-            look(&mut window, "keys-followed", dark, size);
-            log_of(&mut window, "cars", Selection::Nothing);
-            look(&mut window, "keys-log-followed", dark, size);
+            check_legible(&mut window, "keys-followed", dark, size);
+            log_of(&mut window, "cars", SelectedItem::Nothing);
+            check_legible(&mut window, "keys-log-followed", dark, size);
             window.key_press(Key::Escape);
             window.run();
-            look(&mut window, "keys-log", dark, size);
+            check_legible(&mut window, "keys-log", dark, size);
         }
     }
 }

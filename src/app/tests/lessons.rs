@@ -1,4 +1,4 @@
-//! Show me: the list of experiments and the panel that leads through one, on made-up pictures in every theme and size,
+//! Tests of the lessons: their list and the panel that guides through one, on fake snapshots in every theme and size,
 //! and on a real cluster with clicks alone.
 
 use std::cell::Cell;
@@ -9,39 +9,39 @@ use std::time::{Duration, Instant};
 use egui::accesskit::Role;
 use egui::{Key, Modifiers, Rect, Vec2, pos2};
 use egui_kittest::kittest::Queryable;
-use klar_app::query::scenes::nothing_is_in;
-use klar_app::state::lessons::{ALL, Course};
-use klar_app::state::{Selection, Traces, UiState, ViewKey};
+use klar_app::query::scenes::is_cluster_empty;
+use klar_app::state::lessons::{ALL_LESSONS, ActiveLesson};
+use klar_app::state::{LessonLeftovers, SelectedItem, UiState, ViewKey};
 use klar_app::theme::size as measure;
 use klar_base::ids::{BrokerId, Offset};
 use klar_cluster::ClusterConfig;
 use klar_inspect::*;
-use klar_source::Source as _;
-use klar_source::lessons::Phase;
+use klar_source::SnapshotSource as _;
+use klar_source::lessons::LessonPhase;
 
 use crate::cluster::{healthy, orders};
-use crate::fixture::{Fixture, NOW_MS, made};
+use crate::failover_story::LiveWindow;
+use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::group;
-use crate::legible::faults_within;
-use crate::numbers::frame::Frame;
-use crate::rig::{SIZES, Window, a_second_later, open, save, type_over};
-use crate::story::Stage;
+use crate::harness::{SIZES, Window, a_second_later, open, save_screenshot, type_over};
+use crate::legibility::problems_within;
+use crate::numbers::frame::FrameContent;
 
-/// The longest anything may take on a real cluster.
-const PATIENCE: Duration = Duration::from_secs(90);
+/// The timeout of every wait on a real cluster.
+const TIMEOUT: Duration = Duration::from_secs(90);
 /// More clicks than five lessons can take.
-const CLICKS_MOST: usize = 60;
-/// Two lessons by their names: one that harms nobody, and one that kills a broker.
+const MAX_CLICKS: usize = 60;
+/// The names of two lessons: a harmless one, and one that kills a broker.
 const KEYS: &str = "Where does a record go?";
 const KILLS: &str = "Who takes over?";
 
-/// How far a made-up cluster goes along with the lesson [`KEYS`].
+/// How far a fake cluster follows the lesson [`KEYS`].
 #[derive(Clone, Copy, PartialEq)]
-enum Happened {
-    /// Commands succeed, but nothing is there.
+enum FakeClusterStage {
+    /// Commands succeed, but create nothing.
     Nothing,
-    Made,
-    /// The same, and a group is there that nobody is in.
+    Created,
+    /// Like `Created`, with an empty group.
     Joined,
     Written,
     /// Somebody has killed broker 2.
@@ -54,78 +54,78 @@ enum Happened {
     Stuck,
 }
 
-/// A made-up cluster and the way to have something happen in it.
-struct Play {
+/// A fake cluster whose stage the test controls.
+struct ScriptedCluster {
     fixture: Fixture,
-    happened: Rc<Cell<Happened>>,
+    stage: Rc<Cell<FakeClusterStage>>,
 }
 
-impl Play {
-    fn new() -> Play {
-        let base = healthy(vec![made("cars", 3, 0, 0.0)], 3, 3).latest();
-        let fixture = Fixture::new(vec![made("cars", 3, 10, 0.0)]);
-        let happened = Rc::new(Cell::new(Happened::Nothing));
-        let shown = Rc::clone(&happened);
-        fixture.edit(move |picture| {
-            let lanes = std::mem::take(&mut picture.lanes);
-            *picture = (*base).clone();
+impl ScriptedCluster {
+    fn new() -> ScriptedCluster {
+        let base = healthy(vec![fake_topic("cars", 3, 0, 0.0)], 3, 3).latest();
+        let fixture = Fixture::new(vec![fake_topic("cars", 3, 10, 0.0)]);
+        let stage = Rc::new(Cell::new(FakeClusterStage::Nothing));
+        let shown = Rc::clone(&stage);
+        fixture.edit(move |snapshot| {
+            let lanes = std::mem::take(&mut snapshot.lanes);
+            *snapshot = (*base).clone();
             let now = shown.get();
-            if now == Happened::Stuck {
-                // There is something to remove, and nothing removes it.
-                picture.made = vec![Made {
-                    name: ALL[0].made_as(),
-                    ..Made::default()
+            if now == FakeClusterStage::Stuck {
+                // There is something to clean up, and it is never removed.
+                snapshot.made = vec![CreatedResources {
+                    name: ALL_LESSONS[0].start_file_name(),
+                    ..CreatedResources::default()
                 }];
             } else {
-                picture.outcomes = (1..=20).map(|id| outcome(id, now)).collect();
+                snapshot.outcomes = (1..=20).map(|id| outcome(id, now)).collect();
             }
-            if now == Happened::Nothing {
-                picture.topics.clear();
+            if now == FakeClusterStage::Nothing {
+                snapshot.topics.clear();
             }
-            if now == Happened::Joined {
-                picture.groups = vec![std::sync::Arc::new(group("alerts", Vec::new()))];
+            if now == FakeClusterStage::Joined {
+                snapshot.groups = vec![std::sync::Arc::new(group("alerts", Vec::new()))];
             }
-            if now == Happened::Killed {
-                picture.brokers[1].state = BrokerState::Killed;
+            if now == FakeClusterStage::Killed {
+                snapshot.brokers[1].state = BrokerState::Killed;
             }
-            picture.pace.paused = now == Happened::Paused;
-            if now == Happened::Written {
-                let topic = std::sync::Arc::make_mut(&mut picture.topics[0]);
+            snapshot.pace.paused = now == FakeClusterStage::Paused;
+            if now == FakeClusterStage::Written {
+                let topic = std::sync::Arc::make_mut(&mut snapshot.topics[0]);
                 write_ten(&mut topic.partitions[2]);
                 let written = lanes.into_iter().filter(|lane| lane.partition.0 == 2);
-                picture.lanes = written.collect();
+                snapshot.lanes = written.collect();
             }
         });
-        Play { fixture, happened }
+        ScriptedCluster { fixture, stage }
     }
 
-    fn go(&self, window: &mut Window, happened: Happened) {
-        self.happened.set(happened);
-        // The next picture is a new one.
+    fn advance(&self, window: &mut Window, happened: FakeClusterStage) {
+        self.stage.set(happened);
+        // Force a new snapshot.
         self.fixture.set_now_ms(NOW_MS);
         a_second_later(window);
     }
 
     /// Begins the lesson from the list.
     fn begin(&self, window: &mut Window) {
-        self.go(window, Happened::Nothing);
+        self.advance(window, FakeClusterStage::Nothing);
         window.state_mut().state_mut().go_to(ViewKey::Start);
         window.run();
         click_lesson(window, KEYS);
     }
 }
 
-fn outcome(id: u64, happened: Happened) -> Outcome {
+fn outcome(id: u64, happened: FakeClusterStage) -> CommandOutcome {
     let refused = Failure {
         name: "TIME_STANDS_STILL".into(),
         what: "nothing can be made while the cluster's time stands still".into(),
         what_to_do: "Let it go on: `klar ctl time resume`".into(),
     };
-    Outcome {
+    CommandOutcome {
         id: CommandId(id),
         result: match happened {
-            Happened::Refused => Err(refused),
-            _ => Ok(Done::default()),
+            FakeClusterStage::Refused => Err(refused),
+            _ => Ok(CommandSuccess::default()),
         },
     }
 }
@@ -151,90 +151,90 @@ fn state(window: &mut Window) -> &mut UiState {
     window.state_mut().state_mut()
 }
 
-fn shown(window: &mut Window) -> Option<Phase> {
-    let course = state(window).lessons.course();
-    course.map(|course| course.shown)
+fn shown(window: &mut Window) -> Option<LessonPhase> {
+    let course = state(window).lessons.active();
+    course.map(|course| course.shown_phase)
 }
 
 fn guess(window: &mut Window, nth: usize) {
-    let course = state(window).lessons.course().unwrap();
+    let course = state(window).lessons.active().unwrap();
     let text = course.run.text(&course.run.step().guesses[nth]);
     window.get_by_role_and_label(Role::Button, &text).click();
     window.run();
 }
 
-/// The ways to a phase that is to be looked at.
-type Way = (&'static str, fn(&Play, &mut Window), Phase);
+/// A name, the steps that lead to a phase, and that phase.
+type PhaseSetup = (&'static str, fn(&ScriptedCluster, &mut Window), LessonPhase);
 
-const WAYS: [Way; 5] = [
+const PHASE_SETUPS: [PhaseSetup; 5] = [
     (
         "question",
-        |play, window| {
-            play.begin(window);
-            play.go(window, Happened::Made);
+        |scripted, window| {
+            scripted.begin(window);
+            scripted.advance(window, FakeClusterStage::Created);
         },
-        Phase::Asking,
+        LessonPhase::Asking,
     ),
     (
         "waiting",
-        |play, window| {
-            play.begin(window);
-            play.go(window, Happened::Made);
+        |scripted, window| {
+            scripted.begin(window);
+            scripted.advance(window, FakeClusterStage::Created);
             guess(window, 0);
             a_second_later(window);
         },
-        Phase::Acting,
+        LessonPhase::Acting,
     ),
     (
         "answered",
-        |play, window| {
-            play.begin(window);
-            play.go(window, Happened::Made);
+        |scripted, window| {
+            scripted.begin(window);
+            scripted.advance(window, FakeClusterStage::Created);
             guess(window, 1);
-            play.go(window, Happened::Written);
+            scripted.advance(window, FakeClusterStage::Written);
         },
-        Phase::Answered,
+        LessonPhase::Answered,
     ),
     (
         "failed",
-        |play, window| {
-            play.begin(window);
-            play.go(window, Happened::Stuck);
+        |scripted, window| {
+            scripted.begin(window);
+            scripted.advance(window, FakeClusterStage::Stuck);
             guess(window, 2);
-            play.go(window, Happened::Refused);
+            scripted.advance(window, FakeClusterStage::Refused);
         },
-        Phase::Acting,
+        LessonPhase::Acting,
     ),
     (
         "leaving",
-        |play, window| {
-            play.begin(window);
-            play.go(window, Happened::Stuck);
+        |scripted, window| {
+            scripted.begin(window);
+            scripted.advance(window, FakeClusterStage::Stuck);
             window.get_by_label("Leave").click();
             a_second_later(window);
         },
-        Phase::Leaving,
+        LessonPhase::Leaving,
     ),
 ];
 
-/// A window at an experiment's first question.
+/// A window at a lesson's first question.
 pub fn at_a_question(size: Vec2, dark: bool) -> Window {
-    let play = Play::new();
-    let mut window = open(&play.fixture, size, dark, |_| {});
-    let (_, ask, _) = WAYS[0];
-    ask(&play, &mut window);
+    let scripted = ScriptedCluster::new();
+    let mut window = open(&scripted.fixture, size, dark, |_| {});
+    let (_, ask, _) = PHASE_SETUPS[0];
+    ask(&scripted, &mut window);
     window
 }
 
-/// What cannot be read in the middle, below the view's own head, and in the panel.
-fn faults(window: &Window, size: Vec2) -> Vec<String> {
+/// What is illegible in the central area below the view's header, and in the panel.
+fn legibility_problems(window: &Window, size: Vec2) -> Vec<String> {
     let (top, bottom) = (measure::TOP_BAR, size.y - measure::TIMELINE);
     let edge = size.x - measure::INSPECTOR;
     let head = top + 2.0 * measure::CONTROL;
     let middle = Rect::from_min_max(pos2(measure::NAV, head), pos2(edge, bottom));
     let panel = Rect::from_min_max(pos2(edge, top), pos2(size.x, bottom));
-    let mut faults = faults_within(window, middle);
-    faults.extend(faults_within(window, panel));
+    let mut faults = problems_within(window, middle);
+    faults.extend(problems_within(window, panel));
     faults
 }
 
@@ -242,14 +242,18 @@ fn faults(window: &Window, size: Vec2) -> Vec<String> {
 fn every_phase_in_every_theme_and_size() {
     for dark in [true, false] {
         for size in SIZES {
-            for (name, go, phase) in WAYS {
-                let play = Play::new();
-                let mut window = open(&play.fixture, size, dark, |_| {});
-                go(&play, &mut window);
+            for (name, go, phase) in PHASE_SETUPS {
+                let scripted = ScriptedCluster::new();
+                let mut window = open(&scripted.fixture, size, dark, |_| {});
+                go(&scripted, &mut window);
                 assert_eq!(shown(&mut window), Some(phase), "{name}, {size:?}");
                 let place = format!("{name}, {size:?}");
-                save(&mut window, &format!("lesson-{name}"), dark, size);
-                assert_eq!(faults(&window, size), Vec::<String>::new(), "{place}");
+                save_screenshot(&mut window, &format!("lesson-{name}"), dark, size);
+                assert_eq!(
+                    legibility_problems(&window, size),
+                    Vec::<String>::new(),
+                    "{place}"
+                );
             }
         }
     }
@@ -257,16 +261,16 @@ fn every_phase_in_every_theme_and_size() {
 
 #[test]
 fn an_answer_names_what_happened_and_marks_it() {
-    let play = Play::new();
-    let mut window = open(&play.fixture, SIZES[0], true, |_| {});
-    let (_, answer, _) = WAYS[2];
-    answer(&play, &mut window);
+    let scripted = ScriptedCluster::new();
+    let mut window = open(&scripted.fixture, SIZES[0], true, |_| {});
+    let (_, answer, _) = PHASE_SETUPS[2];
+    answer(&scripted, &mut window);
     assert_eq!(state(&mut window).view, ViewKey::Cluster);
     window.get_by_label("All ten are in cars-2.");
     window.get_by_label("10 records in cars-2");
-    let course = state(&mut window).lessons.course().unwrap();
+    let course = state(&mut window).lessons.active().unwrap();
     let is_last = course.is_last_step();
-    let seen = &state(&mut window).remembered.lessons_seen;
+    let seen = &state(&mut window).preferences.lessons_seen;
     assert_eq!(seen.contains(KEYS), is_last);
     // A lesson's commands raise no notices.
     assert!(window.state_mut().notices_mut().shown().is_empty());
@@ -274,46 +278,46 @@ fn an_answer_names_what_happened_and_marks_it() {
 
 #[test]
 fn a_failure_is_shown_and_can_be_tried_again() {
-    let play = Play::new();
-    let mut window = open(&play.fixture, SIZES[0], true, |_| {});
-    let (_, fail, _) = WAYS[3];
-    fail(&play, &mut window);
+    let scripted = ScriptedCluster::new();
+    let mut window = open(&scripted.fixture, SIZES[0], true, |_| {});
+    let (_, fail, _) = PHASE_SETUPS[3];
+    fail(&scripted, &mut window);
     window.get_by_label("TIME_STANDS_STILL");
-    let sent = play.fixture.commands().len();
-    play.go(&mut window, Happened::Made);
+    let sent = scripted.fixture.commands().len();
+    scripted.advance(&mut window, FakeClusterStage::Created);
     window.get_by_label("Try again").click();
     a_second_later(&mut window);
-    assert!(play.fixture.commands().len() > sent);
+    assert!(scripted.fixture.commands().len() > sent);
     assert!(window.query_by_label("TIME_STANDS_STILL").is_none());
 }
 
 #[test]
-fn what_somebody_holds_up_is_said() {
-    let play = Play::new();
-    let mut window = open(&play.fixture, SIZES[0], true, |_| {});
-    let (_, ask, _) = WAYS[0];
-    ask(&play, &mut window);
-    let course = state(&mut window).lessons.course().unwrap();
+fn a_stalled_lesson_says_what_blocks_it() {
+    let scripted = ScriptedCluster::new();
+    let mut window = open(&scripted.fixture, SIZES[0], true, |_| {});
+    let (_, ask, _) = PHASE_SETUPS[0];
+    ask(&scripted, &mut window);
+    let course = state(&mut window).lessons.active().unwrap();
     let answer = first_answer(course);
-    play.go(&mut window, Happened::Killed);
+    scripted.advance(&mut window, FakeClusterStage::Killed);
     window.get_by_label("The experiment needs it. The question comes back with it.");
     assert!(window.query_by_label(&answer).is_none());
-    assert_eq!(faults(&window, SIZES[0]), Vec::<String>::new());
-    play.go(&mut window, Happened::Made);
+    assert_eq!(legibility_problems(&window, SIZES[0]), Vec::<String>::new());
+    scripted.advance(&mut window, FakeClusterStage::Created);
     window.get_by_label(&answer).click();
     window.run();
-    play.go(&mut window, Happened::Paused);
+    scripted.advance(&mut window, FakeClusterStage::Paused);
     window.get_by_label("The experiment waits until it goes on.");
-    assert_eq!(faults(&window, SIZES[0]), Vec::<String>::new());
+    assert_eq!(legibility_problems(&window, SIZES[0]), Vec::<String>::new());
 }
 
 #[test]
 fn a_lesson_stays_until_it_is_left() {
-    let play = Play::new();
-    let mut window = open(&play.fixture, SIZES[0], true, |_| {});
-    let (_, ask, _) = WAYS[0];
-    ask(&play, &mut window);
-    state(&mut window).select(Selection::Broker(BrokerId(2)));
+    let scripted = ScriptedCluster::new();
+    let mut window = open(&scripted.fixture, SIZES[0], true, |_| {});
+    let (_, ask, _) = PHASE_SETUPS[0];
+    ask(&scripted, &mut window);
+    state(&mut window).select(SelectedItem::Broker(BrokerId(2)));
     for _ in 0..4 {
         window.key_press(Key::Escape);
         window.run();
@@ -329,42 +333,46 @@ fn a_lesson_stays_until_it_is_left() {
         a_second_later(&mut window);
         window.get_by_label_contains("step 1 of ");
     }
-    window.get_by_label(&format!("Show me, 1 of {}", ALL.len()));
+    window.get_by_label(&format!("Show me, 1 of {}", ALL_LESSONS.len()));
 }
 
 #[test]
 fn a_lesson_is_found_and_taken_with_the_keyboard() {
-    let play = Play::new();
-    let mut window = open(&play.fixture, SIZES[0], true, |_| {});
+    let scripted = ScriptedCluster::new();
+    let mut window = open(&scripted.fixture, SIZES[0], true, |_| {});
     window.key_press_modifiers(Modifiers::COMMAND, Key::K);
     window.run();
     let field = "Search topics, groups, brokers and actions";
     type_over(&mut window, field, "show me where does");
     window.key_press(Key::Enter);
     window.run();
-    play.go(&mut window, Happened::Made);
-    assert_eq!(shown(&mut window), Some(Phase::Asking));
+    scripted.advance(&mut window, FakeClusterStage::Created);
+    assert_eq!(shown(&mut window), Some(LessonPhase::Asking));
     window.key_press_modifiers(Modifiers::COMMAND, Key::Num2);
     window.run();
-    let course = state(&mut window).lessons.course().unwrap();
+    let course = state(&mut window).lessons.active().unwrap();
     assert_eq!(course.run.guessed(), Some(1));
-    play.go(&mut window, Happened::Written);
-    assert_eq!(shown(&mut window), Some(Phase::Answered));
+    scripted.advance(&mut window, FakeClusterStage::Written);
+    assert_eq!(shown(&mut window), Some(LessonPhase::Answered));
     window.key_press(Key::Enter);
     window.run();
-    assert_ne!(shown(&mut window), Some(Phase::Answered));
+    assert_ne!(shown(&mut window), Some(LessonPhase::Answered));
 }
 
 #[test]
-fn who_would_be_disturbed_is_said_before() {
+fn a_lesson_warns_about_clients_it_would_disturb() {
     let fixture = healthy(orders(), 3, 3);
     let start = |state: &mut UiState| state.go_to(ViewKey::Start);
     for size in SIZES {
         let mut window = open(&fixture, size, true, start);
         click_lesson(&mut window, KILLS);
         window.get_by_label_contains("kcat, python app and 2 topics would feel it.");
-        save(&mut window, "lesson-disturbs", true, size);
-        assert_eq!(faults(&window, size), Vec::<String>::new(), "{size:?}");
+        save_screenshot(&mut window, "lesson-disturbs", true, size);
+        assert_eq!(
+            legibility_problems(&window, size),
+            Vec::<String>::new(),
+            "{size:?}"
+        );
     }
     assert_eq!(fixture.commands(), []);
     let mut window = open(&fixture, SIZES[0], true, start);
@@ -376,41 +384,41 @@ fn who_would_be_disturbed_is_said_before() {
 }
 
 #[test]
-fn what_is_somebodys_is_left_alone() {
-    let fixture = healthy(vec![made("cars", 1, 7, 0.0)], 3, 3);
+fn a_lesson_leaves_user_data_alone() {
+    let fixture = healthy(vec![fake_topic("cars", 1, 7, 0.0)], 3, 3);
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.go_to(ViewKey::Start)
     });
     click_lesson(&mut window, KEYS);
     window.get_by_label_contains("cars is here already");
     assert!(window.query_by_label("Go on anyway").is_none());
-    // The program that runs this test is no klar: it ends at once, and that is told.
+    // The test binary is not klar, so the child exits at once, which is reported.
     window.get_by_label("Open a cluster of its own").click();
     let begun = Instant::now();
     while window.query_by_label("The other klar ended").is_none() {
-        assert!(begun.elapsed() < PATIENCE, "its end was never told");
+        assert!(begun.elapsed() < TIMEOUT, "its end was never told");
         std::thread::sleep(Duration::from_millis(20));
         window.step();
     }
     a_second_later(&mut window);
     assert_eq!(fixture.commands(), []);
-    assert_eq!(state(&mut window).lessons.nth(), None);
+    assert_eq!(state(&mut window).lessons.visible_index(), None);
 }
 
 #[test]
 fn what_a_lesson_left_is_removed_at_the_next_start() {
-    let play = Play::new();
-    play.happened.set(Happened::Joined);
-    let picture = play.fixture.latest();
-    let topics = picture.topics.iter();
+    let scripted = ScriptedCluster::new();
+    scripted.stage.set(FakeClusterStage::Joined);
+    let snapshot = scripted.fixture.latest();
+    let topics = snapshot.topics.iter();
     let topics = topics.map(|topic| (topic.name.clone(), topic.id.to_string()));
-    let traces = Traces {
-        cluster_id: picture.cluster_id.clone(),
+    let traces = LessonLeftovers {
+        cluster_id: snapshot.cluster_id.clone(),
         topics: topics.collect(),
         groups: BTreeSet::from(["alerts".to_owned()]),
     };
-    let mut window = open(&play.fixture, SIZES[0], true, |state| {
-        state.remembered.traces = vec![traces];
+    let mut window = open(&scripted.fixture, SIZES[0], true, |state| {
+        state.preferences.traces = vec![traces];
     });
     a_second_later(&mut window);
     let expected = [
@@ -422,67 +430,67 @@ fn what_a_lesson_left_is_removed_at_the_next_start() {
             now: true,
         },
     ];
-    assert_eq!(play.fixture.commands(), expected);
-    assert!(state(&mut window).remembered.traces.is_empty());
+    assert_eq!(scripted.fixture.commands(), expected);
+    assert!(state(&mut window).preferences.traces.is_empty());
 }
 
-/// Somebody who clicks through lessons and reads what the panel says.
+/// A simulated user who clicks through lessons and reads the panel.
 #[derive(Default)]
-struct Pupil {
+struct LessonTaker {
     clicks: usize,
     read: BTreeSet<String>,
 }
 
-impl Pupil {
-    fn click(&mut self, stage: &mut Stage, label: &str) {
+impl LessonTaker {
+    fn click(&mut self, stage: &mut LiveWindow, label: &str) {
         let button = stage.window.get_by_role_and_label(Role::Button, label);
         button.click();
         self.clicks += 1;
-        self.look(stage);
+        self.read_panel(stage);
     }
 
     /// Draws a frame and reads the panel.
-    fn look(&mut self, stage: &mut Stage) {
+    fn read_panel(&mut self, stage: &mut LiveWindow) {
         stage.window.step();
         let panel = SIZES[0].x - measure::INSPECTOR;
-        let said = Frame::of(&stage.window).painted.into_iter();
+        let said = FrameContent::read(&stage.window).painted.into_iter();
         let bottom = SIZES[0].y - measure::TIMELINE;
         let in_panel = said.filter(|said| said.at.left() > panel && said.at.top() < bottom);
         self.read.extend(in_panel.map(|said| said.text));
     }
 
-    fn words(&self) -> usize {
+    fn word_count(&self) -> usize {
         let words = self.read.iter().map(|text| text.split_whitespace().count());
         words.sum()
     }
 
-    /// Clicks once if there is something to click; true once this lesson is answered to its end.
-    fn go_on(&mut self, stage: &mut Stage, last: &str) -> bool {
-        let is_halted = state(&mut stage.window).lessons.halt().is_some();
-        let Some(course) = state(&mut stage.window).lessons.course() else {
+    /// Clicks once if there is something to click. Returns true once this lesson's last step is answered.
+    fn advance(&mut self, stage: &mut LiveWindow, last: &str) -> bool {
+        let is_halted = state(&mut stage.window).lessons.stall().is_some();
+        let Some(course) = state(&mut stage.window).lessons.active() else {
             return false;
         };
         if let Some(failure) = course.run.failure() {
             panic!("{}: {}", course.run.lesson().name, failure.sentence());
         }
-        match course.shown {
-            // On a busy machine a broker may be out of use for a moment.
-            Phase::Asking if is_halted => {}
-            Phase::Asking => {
+        match course.shown_phase {
+            // On a busy machine a broker may be fenced for a moment.
+            LessonPhase::Asking if is_halted => {}
+            LessonPhase::Asking => {
                 let answer = first_answer(course);
                 self.click(stage, &answer);
             }
-            Phase::Answered if course.is_last_step() && course.run.lesson().name == last => {
+            LessonPhase::Answered if course.is_last_step() && course.run.lesson().name == last => {
                 return true;
             }
-            Phase::Answered => self.click(stage, "Go on"),
+            LessonPhase::Answered => self.click(stage, "Go on"),
             _ => {}
         }
         false
     }
 }
 
-fn first_answer(course: &Course) -> String {
+fn first_answer(course: &ActiveLesson) -> String {
     let step = course.run.step();
     let text = step.guesses.first().unwrap_or(&step.button);
     course.run.text(text).replace('`', "")
@@ -490,56 +498,56 @@ fn first_answer(course: &Course) -> String {
 
 #[test]
 fn lessons_are_taken_with_clicks_alone() {
-    let mut stage = Stage::open(3);
-    let mut pupil = Pupil::default();
+    let mut stage = LiveWindow::open(3);
+    let mut user = LessonTaker::default();
     state(&mut stage.window).go_to(ViewKey::Start);
-    stage.until("a controller", |picture| picture.controller.is_some());
-    pupil.click(&mut stage, "Start with the first");
+    stage.wait_until("a controller", |snapshot| snapshot.controller.is_some());
+    user.click(&mut stage, "Start with the first");
     let mut begun = Instant::now();
-    let mut clicks = pupil.clicks;
-    while !pupil.go_on(&mut stage, KILLS) {
-        assert!(pupil.clicks < CLICKS_MOST, "{:?}", pupil.read);
-        if pupil.clicks > clicks {
-            (clicks, begun) = (pupil.clicks, Instant::now());
+    let mut clicks = user.clicks;
+    while !user.advance(&mut stage, KILLS) {
+        assert!(user.clicks < MAX_CLICKS, "{:?}", user.read);
+        if user.clicks > clicks {
+            (clicks, begun) = (user.clicks, Instant::now());
         }
-        assert!(begun.elapsed() < PATIENCE, "{:?}", pupil.read);
+        assert!(begun.elapsed() < TIMEOUT, "{:?}", user.read);
         std::thread::sleep(Duration::from_millis(20));
-        pupil.look(&mut stage);
+        user.read_panel(&mut stage);
     }
     println!(
         "{} clicks and {} words to the end of {KILLS:?}",
-        pupil.clicks,
-        pupil.words()
+        user.clicks,
+        user.word_count()
     );
-    save(&mut stage.window, "lesson-live", true, SIZES[0]);
-    stage.until_said("leads cars-1 now");
+    save_screenshot(&mut stage.window, "lesson-live", true, SIZES[0]);
+    stage.wait_for_text("leads cars-1 now");
     let notices = stage.window.state_mut().notices_mut().shown().to_vec();
     assert_eq!(notices, []);
     assert_eq!(state(&mut stage.window).undo, None);
-    pupil.click(&mut stage, "Leave");
-    stage.until("an empty cluster", nothing_is_in);
-    stage.until("all brokers", |picture| {
-        let mut brokers = picture.brokers.iter();
+    user.click(&mut stage, "Leave");
+    stage.wait_until("an empty cluster", is_cluster_empty);
+    stage.wait_until("all brokers", |snapshot| {
+        let mut brokers = snapshot.brokers.iter();
         brokers.all(|broker| broker.state == BrokerState::Running)
     });
-    stage.until_said("Three brokers are running. Nothing is in them yet.");
+    stage.wait_for_text("Three brokers are running. Nothing is in them yet.");
     stage.close();
 }
 
 #[test]
-fn a_window_that_closes_takes_its_lesson_back() {
+fn closing_the_window_cleans_up_its_lesson() {
     let dir = tempfile::tempdir().unwrap();
-    let mut stage = Stage::on(ClusterConfig {
+    let mut stage = LiveWindow::on(ClusterConfig {
         data_dir: Some(dir.path().to_owned()),
         ..ClusterConfig::default()
     });
     state(&mut stage.window).go_to(ViewKey::Start);
-    stage.until("a controller", |picture| picture.controller.is_some());
+    stage.wait_until("a controller", |snapshot| snapshot.controller.is_some());
     stage.click("Start with the first");
-    stage.until("its topic", |picture| picture.topic("cars").is_some());
+    stage.wait_until("its topic", |snapshot| snapshot.topic("cars").is_some());
     stage.window.state_mut().close();
-    let picture = stage.source.latest();
-    assert!(picture.topic("cars").is_none());
-    assert!(state(&mut stage.window).remembered.traces.is_empty());
+    let snapshot = stage.source.latest();
+    assert!(snapshot.topic("cars").is_none());
+    assert!(state(&mut stage.window).preferences.traces.is_empty());
     stage.close();
 }

@@ -1,12 +1,13 @@
-//! The window on made-up pictures: every view in both themes, driven through its accessible names.
+//! Tests of the window on fake snapshots: every view in both themes, driven through its accessible names.
 //!
-//! `make pictures` (`KLAR_PICTURES`) writes what they look like to `target/pictures/`; a plain test run draws no pixels
-//! but those of `looks`.
+//! `make pictures` (`KLAR_PICTURES`) writes screenshots to `target/pictures/`; a plain test run renders no pixels
+//! except those of `looks`.
 
 #![allow(clippy::unwrap_used)]
 
 mod broker_page;
 mod cleaner;
+mod click_guard;
 mod cluster;
 mod clusters;
 mod colour_blind;
@@ -15,40 +16,39 @@ mod consumers;
 mod copying;
 mod cost;
 mod doctor;
+mod empty_states;
 mod exactly_once;
+mod failover_story;
 mod fault_cards;
 #[allow(dead_code)] // each view's tests use another part of it
 mod fixture;
+mod glossary;
 mod groups;
+mod harness;
 mod heatmap;
 mod idle;
 mod keyboards;
 mod keys;
-mod legible;
+mod legibility;
 mod lessons;
 mod looks;
-mod moves;
-mod nothing;
 mod numbers;
 mod open_forms;
-mod pace;
 mod panels;
-mod past;
-mod pictures;
 mod presenter;
 mod raster;
+mod reassignments;
 mod records;
 mod released;
 mod remote;
-mod rig;
+mod replay;
+mod screenshots;
 mod shell;
 mod speed;
 mod stalled;
 mod start;
-mod steady;
-mod story;
 mod three_brokers;
+mod time_controls;
 mod timeline;
 mod topics;
 mod transactions;
-mod words;

@@ -5,13 +5,15 @@
 use egui::{Event, Key, Modifiers};
 use egui_kittest::kittest::Queryable as _;
 use klar_app::App;
-use klar_app::input::hands::Hands;
-use klar_app::state::{CopyStart, Dialog, FormPanel, Selection, TopicTab, UiState, ViewKey};
+use klar_app::input::shortcut_scope::ShortcutScope;
+use klar_app::state::{
+    CopyDialogMode, DialogKind, FormPanel, SelectedItem, TopicTab, UiState, ViewKey,
+};
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId};
 use klar_inspect::{Command, LinkSnapshot};
 
 use crate::fixture::Fixture;
-use crate::rig::{SIZES, Window, window_on};
+use crate::harness::{SIZES, Window, window_on};
 use crate::three_brokers;
 
 const FIRST: PartitionIndex = PartitionIndex(0);
@@ -26,25 +28,25 @@ macro_rules! every_variant {
     }};
 }
 
-fn dialogs() -> impl IntoIterator<Item = Dialog> {
+fn dialogs() -> impl IntoIterator<Item = DialogKind> {
     let orders = || "orders".to_owned();
-    every_variant!(Dialog:
-        Palette, Shortcuts, Connect, Clusters, Word("ISR"), CreateTopic, AddPartitions(orders()), EmptyTopic(orders()),
+    every_variant!(DialogKind:
+        Palette, Shortcuts, Connect, Clusters, Glossary("ISR"), CreateTopic, AddPartitions(orders()), EmptyTopic(orders()),
         ApplyRetention(orders()), CompactNow(orders()), TopicSettings(orders()),
         Reassign(orders(), FIRST, vec![BrokerId(1)]), MoveLeader(orders(), FIRST), ImportRecords(None, None),
-        ExportRecords(orders(), None), Copy(CopyStart::Move(None)), ExportEvents, SaveRecording, OpenStartFile,
-        SaveStartFile, PullPlug, RemoveBroker(BrokerId(3)), DeleteGroup("billing".into()), Destroy(String::new()), Unlock,
-        DeleteOffset("billing".into(), orders(), FIRST), AbortTransaction("shop".into()), AbortStray(ProducerId(1)),
+        ExportRecords(orders(), None), Copy(CopyDialogMode::Move(None)), ExportEvents, SaveRecording, OpenStartFile,
+        SaveStartFile, PowerLoss, RemoveBroker(BrokerId(3)), DeleteGroup("billing".into()), ConfirmDestructive(String::new()), Unlock,
+        DeleteOffset("billing".into(), orders(), FIRST), AbortTransaction("shop".into()), AbortHanging(ProducerId(1)),
     )
 }
 
-/// Everything for which some key breaks, repairs or deletes something.
-fn selections() -> [Selection; 4] {
+/// Every kind of selection for which some key breaks, repairs or deletes something.
+fn selections() -> [SelectedItem; 4] {
     [
-        Selection::Broker(BrokerId(3)),
-        Selection::Link(BrokerId(1), BrokerId(2)),
-        Selection::Link(BrokerId(1), BrokerId(3)),
-        Selection::Partition("orders".into(), FIRST),
+        SelectedItem::Broker(BrokerId(3)),
+        SelectedItem::Link(BrokerId(1), BrokerId(2)),
+        SelectedItem::Link(BrokerId(1), BrokerId(3)),
+        SelectedItem::Partition("orders".into(), FIRST),
     ]
 }
 
@@ -74,40 +76,40 @@ fn key_event(key: Key, modifiers: Modifiers, pressed: bool) -> Event {
     }
 }
 
-/// Each letter in both cases, Shift Delete, and these signs.
-fn strokes(signs: &str) -> Vec<Vec<Event>> {
-    let characters = ('a'..='z').chain('A'..='Z').chain(signs.chars());
+/// Each letter in both cases, Shift+Delete, and these symbols.
+fn strokes(symbols: &str) -> Vec<Vec<Event>> {
+    let characters = ('a'..='z').chain('A'..='Z').chain(symbols.chars());
     let characters = characters.map(|character| typed(&character.to_string()));
     let delete = [true, false].map(|pressed| key_event(Key::Delete, Modifiers::SHIFT, pressed));
     characters.chain([delete.to_vec()]).collect()
 }
 
-const SIGNS: &str = " .,[]}+-/?0123456";
+const SYMBOLS: &str = " .,[]}+-/?0123456";
 
 /// A window on three brokers in slow motion with a cut link, so that most keys have something to do.
-struct Desk {
+struct KeyTestSetup {
     fixture: Fixture,
     window: Window,
 }
 
-impl Desk {
-    fn new() -> Desk {
-        let fixture = three_brokers::shop_and(|picture| {
-            picture.pace.slowdown = 10;
-            picture.links = vec![LinkSnapshot {
+impl KeyTestSetup {
+    fn new() -> KeyTestSetup {
+        let fixture = three_brokers::shop_with(|snapshot| {
+            snapshot.pace.slowdown = 10;
+            snapshot.links = vec![LinkSnapshot {
                 from: BrokerId(1),
                 to: BrokerId(2),
                 cut: true,
                 delay_ms: 0,
             }];
         });
-        let mut app = App::new(Box::new(fixture.clone()), None).with_still_clock();
+        let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
         app.state_mut().go_to(ViewKey::Cluster);
-        app.state_mut().select(Selection::Broker(BrokerId(3)));
+        app.state_mut().select(SelectedItem::Broker(BrokerId(3)));
         let mut window = window_on(app, SIZES[1], true);
         window.run();
-        window.state_mut().state_mut().hands = Hands::OnView;
-        Desk { fixture, window }
+        window.state_mut().state_mut().shortcut_scope = ShortcutScope::View;
+        KeyTestSetup { fixture, window }
     }
 
     fn state(&mut self) -> &mut UiState {
@@ -122,15 +124,15 @@ impl Desk {
         self.fixture.commands().split_off(before)
     }
 
-    /// The commands of each stroke with each selection. Every stroke meets the present state, after a click in the view
-    /// and with no field focused, which is the worst case.
+    /// The commands that each keystroke causes with each selection. Every keystroke starts from the current state,
+    /// after a click in the view and with no field focused, which is the worst case.
     fn try_each(&mut self, strokes: &[Vec<Event>]) -> Vec<Command> {
         let (begin, mut sent) = (self.state().clone(), Vec::new());
         for selection in selections() {
             for stroke in strokes {
                 *self.state() = UiState {
                     selection: selection.clone(),
-                    hands: Hands::OnView,
+                    shortcut_scope: ShortcutScope::View,
                     ..begin.clone()
                 };
                 self.window.ctx.memory_mut(egui::Memory::stop_text_input);
@@ -143,7 +145,7 @@ impl Desk {
 
 #[test]
 fn with_nothing_open_the_same_keys_do_change_the_cluster() {
-    let sent = Desk::new().try_each(&strokes(SIGNS));
+    let sent = KeyTestSetup::new().try_each(&strokes(SYMBOLS));
     let broker = BrokerId(3);
     for command in [
         Command::KillBroker { broker },
@@ -162,39 +164,43 @@ fn with_nothing_open_the_same_keys_do_change_the_cluster() {
 #[test]
 fn no_key_changes_the_cluster_beside_any_form_panel() {
     for panel in every_variant!(FormPanel: Produce, Consume, Reset) {
-        let mut desk = Desk::new();
-        desk.state().form_panel = Some(panel);
-        assert_eq!(desk.try_each(&strokes(SIGNS)), [], "{panel:?}");
+        let mut setup = KeyTestSetup::new();
+        setup.state().form_panel = Some(panel);
+        assert_eq!(setup.try_each(&strokes(SYMBOLS)), [], "{panel:?}");
     }
 }
 
 #[test]
 fn no_key_changes_the_cluster_behind_any_dialog() {
     for dialog in dialogs() {
-        let mut desk = Desk::new();
-        desk.state().dialog = Some(dialog.clone());
-        desk.window.run_steps(2);
-        desk.state().dialog = Some(dialog.clone());
-        assert_eq!(desk.try_each(&[strokes(SIGNS).concat()]), [], "{dialog:?}");
+        let mut setup = KeyTestSetup::new();
+        setup.state().dialog = Some(dialog.clone());
+        setup.window.run_steps(2);
+        setup.state().dialog = Some(dialog.clone());
+        assert_eq!(
+            setup.try_each(&[strokes(SYMBOLS).concat()]),
+            [],
+            "{dialog:?}"
+        );
     }
 }
 
 #[test]
-fn no_letter_changes_the_cluster_beside_an_experiment_but_time_can_be_paused() {
-    let mut desk = Desk::new();
-    desk.state().begin_lesson(0);
-    desk.window.run_steps(4);
-    assert!(desk.state().shows_lesson());
-    let sent = desk.try_each(&strokes(" "));
+fn no_letter_changes_the_cluster_beside_a_lesson_but_time_can_be_paused() {
+    let mut setup = KeyTestSetup::new();
+    setup.state().begin_lesson(0);
+    setup.window.run_steps(4);
+    assert!(setup.state().shows_lesson());
+    let sent = setup.try_each(&strokes(" "));
     assert_eq!(sent, vec![Command::PauseTime; selections().len()]);
 }
 
 #[test]
-fn a_setting_that_is_being_changed_has_the_keyboard_and_counts_as_a_form() {
-    let mut desk = Desk::new();
-    desk.state().open_tab("orders", TopicTab::Config);
-    desk.window.run();
-    let change = desk
+fn a_setting_being_edited_has_focus_and_counts_as_a_form() {
+    let mut setup = KeyTestSetup::new();
+    setup.state().open_tab("orders", TopicTab::Config);
+    setup.window.run();
+    let change = setup
         .window
         .get_all_by_label_contains("Change ")
         .find(|node| {
@@ -202,23 +208,24 @@ fn a_setting_that_is_being_changed_has_the_keyboard_and_counts_as_a_form() {
             label.is_some_and(|label| label.contains('.'))
         });
     change.unwrap().click_accesskit();
-    desk.window.run();
-    assert!(desk.window.ctx.text_edit_focused());
-    assert_eq!(desk.try_each(&strokes(SIGNS)), []);
+    setup.window.run();
+    assert!(setup.window.ctx.text_edit_focused());
+    assert_eq!(setup.try_each(&strokes(SYMBOLS)), []);
 }
 
 #[test]
 fn typing_replaces_the_old_value_of_a_setting() {
-    let mut desk = Desk::new();
-    desk.state().open_tab("orders", TopicTab::Config);
-    desk.window.run();
-    desk.window
+    let mut setup = KeyTestSetup::new();
+    setup.state().open_tab("orders", TopicTab::Config);
+    setup.window.run();
+    setup
+        .window
         .get_by_label("Change retention.ms")
         .click_accesskit();
-    desk.window.run();
-    assert_eq!(desk.send(typed("5000")), []);
-    desk.window.run();
-    let field = desk
+    setup.window.run();
+    assert_eq!(setup.send(typed("5000")), []);
+    setup.window.run();
+    let field = setup
         .window
         .get_by_role_and_label(egui::Role::TextInput, "retention.ms");
     assert_eq!(field.value().as_deref(), Some("5000"));
@@ -227,39 +234,39 @@ fn typing_replaces_the_old_value_of_a_setting() {
 #[test]
 fn a_word_typed_after_p_is_the_records_key_however_slow_the_frames_are() {
     for frames in [&["p", "k", "e", "y"][..], &["p", "key"], &["pkey"]] {
-        let mut desk = Desk::new();
+        let mut setup = KeyTestSetup::new();
         for text in frames {
-            assert_eq!(desk.send(typed(text)), [], "{frames:?}");
+            assert_eq!(setup.send(typed(text)), [], "{frames:?}");
         }
-        assert_eq!(desk.state().produce.key.text, "key", "{frames:?}");
-        desk.window.key_press(Key::Escape);
-        desk.window.run();
-        assert_eq!(desk.state().form_panel, None, "{frames:?}");
-        assert_eq!(desk.send(typed("k")), [], "{frames:?}");
+        assert_eq!(setup.state().produce.key.text, "key", "{frames:?}");
+        setup.window.key_press(Key::Escape);
+        setup.window.run();
+        assert_eq!(setup.state().form_panel, None, "{frames:?}");
+        assert_eq!(setup.send(typed("k")), [], "{frames:?}");
     }
 }
 
 #[test]
 fn a_word_that_arrives_with_the_key_that_opens_something_breaks_nothing() {
     for text in ["ckafka", "nkafka", "/kafka", "?kafka"] {
-        assert_eq!(Desk::new().send(typed(text)), [], "{text}");
+        assert_eq!(KeyTestSetup::new().send(typed(text)), [], "{text}");
     }
 }
 
 #[test]
 fn a_letter_that_hides_the_form_does_not_let_the_next_one_through() {
-    let mut desk = Desk::new();
-    desk.state().form_panel = Some(FormPanel::Consume);
+    let mut setup = KeyTestSetup::new();
+    setup.state().form_panel = Some(FormPanel::Consume);
     for letter in ["i", "k"] {
-        assert_eq!(desk.send(typed(letter)), []);
+        assert_eq!(setup.send(typed(letter)), []);
     }
-    assert!(!desk.state().shows_form_panel());
+    assert!(!setup.state().shows_form_panel());
 }
 
 #[test]
 fn a_letter_that_arrives_with_a_click_into_a_field_breaks_nothing() {
-    let mut desk = Desk::new();
-    let field = desk.window.get_by_role(egui::Role::TextInput);
+    let mut setup = KeyTestSetup::new();
+    let field = setup.window.get_by_role(egui::Role::TextInput);
     let pos = field.rect().center();
     let click = [true, false].map(|pressed| Event::PointerButton {
         pos,
@@ -267,5 +274,5 @@ fn a_letter_that_arrives_with_a_click_into_a_field_breaks_nothing() {
         pressed,
         modifiers: Modifiers::NONE,
     });
-    assert_eq!(desk.send([click.to_vec(), typed("k")].concat()), []);
+    assert_eq!(setup.send([click.to_vec(), typed("k")].concat()), []);
 }

@@ -2,26 +2,26 @@
 
 use egui::{Key, Role};
 use egui_kittest::kittest::Queryable;
-use klar_app::forms::produce::{Encoding, Field, HeaderRow, Mode};
-use klar_app::state::{Dialog, Selection};
+use klar_app::forms::produce::{BytesField, FieldEncoding, HeaderInput, ProduceMode};
+use klar_app::state::{DialogKind, SelectedItem};
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_inspect::*;
-use klar_source::Source as _;
+use klar_source::SnapshotSource as _;
 
-use crate::fixture::{Fixture, NOW_MS, made};
-use crate::legible::is_in_sight;
-use crate::rig::{SIZES, Window, click_at, open, pictures};
+use crate::fixture::{Fixture, NOW_MS, fake_topic};
+use crate::harness::{SIZES, Window, check_every_theme_and_size, click_at, open};
+use crate::legibility::is_fully_visible;
 
-/// Milliseconds a value of 860 KiB may take to be drawn, unoptimised: it once took half a second a key
-/// when optimised.
+/// The time limit for drawing a value of 860 KiB in an unoptimised build. It once took half a second per key press when
+/// optimised.
 const LONG_VALUE_FRAME_MS: u128 = 250;
 
-fn outcome(id: u64, result: Result<&str, Failure>) -> Outcome {
-    let result = result.map(|sentence| Done {
+fn outcome(id: u64, result: Result<&str, Failure>) -> CommandOutcome {
+    let result = result.map(|sentence| CommandSuccess {
         sentence: sentence.into(),
-        ..Done::default()
+        ..CommandSuccess::default()
     });
-    Outcome {
+    CommandOutcome {
         id: CommandId(id),
         result,
     }
@@ -37,7 +37,7 @@ fn refused() -> Failure {
 
 #[test]
 fn produce_panel_in_every_theme_and_size() {
-    pictures("produce", &Fixture::shop(), |window| {
+    check_every_theme_and_size("produce", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("orders");
         state.open_produce_panel();
@@ -48,11 +48,11 @@ fn produce_panel_in_every_theme_and_size() {
 
 #[test]
 fn producing_at_a_rate_in_every_theme_and_size() {
-    pictures("produce-rate", &Fixture::shop(), |window| {
+    check_every_theme_and_size("produce-rate", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("orders");
         state.open_produce_panel();
-        state.produce.mode = Mode::AtRate;
+        state.produce.mode = ProduceMode::AtRate;
         window.run();
         window.get_by_label("Orders").click();
     });
@@ -60,29 +60,29 @@ fn producing_at_a_rate_in_every_theme_and_size() {
 
 #[test]
 fn create_topic_in_every_theme_and_size() {
-    pictures("create-topic", &Fixture::shop(), |window| {
-        window.state_mut().state_mut().dialog = Some(Dialog::CreateTopic);
+    check_every_theme_and_size("create-topic", &Fixture::shop(), |window| {
+        window.state_mut().state_mut().dialog = Some(DialogKind::CreateTopic);
     });
 }
 
 #[test]
 fn topic_settings_in_every_theme_and_size() {
-    pictures("topic-settings", &Fixture::shop(), |window| {
-        window.state_mut().state_mut().dialog = Some(Dialog::TopicSettings("orders".into()));
+    check_every_theme_and_size("topic-settings", &Fixture::shop(), |window| {
+        window.state_mut().state_mut().dialog = Some(DialogKind::TopicSettings("orders".into()));
     });
 }
 
 #[test]
-fn pull_the_plug_in_every_theme_and_size() {
-    pictures("pull-the-plug", &Fixture::shop(), |window| {
-        window.state_mut().state_mut().dialog = Some(Dialog::PullPlug);
+fn power_loss_dialog_in_every_theme_and_size() {
+    check_every_theme_and_size("pull-the-plug", &Fixture::shop(), |window| {
+        window.state_mut().state_mut().dialog = Some(DialogKind::PowerLoss);
     });
 }
 
 #[test]
 fn add_partitions_in_every_theme_and_size() {
-    pictures("add-partitions", &Fixture::shop(), |window| {
-        window.state_mut().state_mut().dialog = Some(Dialog::AddPartitions("orders".into()));
+    check_every_theme_and_size("add-partitions", &Fixture::shop(), |window| {
+        window.state_mut().state_mut().dialog = Some(DialogKind::AddPartitions("orders".into()));
     });
 }
 
@@ -96,15 +96,15 @@ fn a_topic_is_created_by_typing_its_name_and_pressing_enter() {
         matches!(&sent[..], [Command::CreateTopic { name, partitions: 3, .. }] if name == "returns"),
         "{sent:?}"
     );
-    // The topic may come a picture later than the outcome.
-    fixture.edit(|picture| {
-        picture.outcomes = vec![outcome(1, Ok("Topic returns created with 3 partitions."))];
+    // The topic may appear one snapshot later than the command's result.
+    fixture.edit(|snapshot| {
+        snapshot.outcomes = vec![outcome(1, Ok("Topic returns created with 3 partitions."))];
     });
     window.run();
     assert_eq!(window.state_mut().state_mut().dialog, None);
     assert_eq!(window.state_mut().state_mut().open_topic, None);
-    let returns = Fixture::new(vec![made("returns", 3, 0, 0.0)]).latest();
-    fixture.edit(move |picture| picture.topics = returns.topics.clone());
+    let returns = Fixture::new(vec![fake_topic("returns", 3, 0, 0.0)]).latest();
+    fixture.edit(move |snapshot| snapshot.topics = returns.topics.clone());
     window.run();
     let opened = window.state_mut().state_mut().open_topic.clone();
     assert_eq!(opened.as_deref(), Some("returns"));
@@ -122,14 +122,15 @@ fn type_a_new_topic(window: &mut Window) {
 #[test]
 fn a_refused_topic_in_every_theme_and_size() {
     let fixture = Fixture::shop();
-    fixture
-        .edit(|picture| picture.outcomes = (1..=8).map(|id| outcome(id, Err(refused()))).collect());
-    pictures("create-topic-refused", &fixture, type_a_new_topic);
+    fixture.edit(|snapshot| {
+        snapshot.outcomes = (1..=8).map(|id| outcome(id, Err(refused()))).collect()
+    });
+    check_every_theme_and_size("create-topic-refused", &fixture, type_a_new_topic);
 }
 
 #[test]
 fn a_long_value_in_every_theme_and_size() {
-    pictures("produce-long", &Fixture::shop(), |window| {
+    check_every_theme_and_size("produce-long", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("orders");
         state.open_produce(ProduceOne {
@@ -146,14 +147,14 @@ fn a_topic_that_cannot_be_created_keeps_what_was_typed() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     type_a_new_topic(&mut window);
-    fixture.edit(|picture| picture.outcomes = vec![outcome(1, Err(refused()))]);
+    fixture.edit(|snapshot| snapshot.outcomes = vec![outcome(1, Err(refused()))]);
     window.run();
     window.get_by_label("INVALID_CONFIG (40)");
     window.get_by_label_contains("at least 1048576. Correct the configuration");
     // A click beside the dialog keeps it; the name is still there to be sent again.
     click_at(&mut window, egui::pos2(20.0, 500.0));
     let dialog = window.state_mut().state_mut().dialog.clone();
-    assert_eq!(dialog, Some(Dialog::CreateTopic));
+    assert_eq!(dialog, Some(DialogKind::CreateTopic));
     window.get_by_label("Topic name").focus();
     window.run();
     window.key_press(Key::Enter);
@@ -164,7 +165,7 @@ fn a_topic_that_cannot_be_created_keeps_what_was_typed() {
 }
 
 #[test]
-fn the_create_dialog_takes_the_keyboard_every_time() {
+fn the_create_dialog_gets_focus_every_time() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |_| {});
     for _ in 0..2 {
         window.key_press(Key::N);
@@ -180,7 +181,7 @@ fn the_create_dialog_takes_the_keyboard_every_time() {
 fn a_click_beside_the_settings_keeps_what_was_changed() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.dialog = Some(Dialog::TopicSettings("orders".into()));
+        state.dialog = Some(DialogKind::TopicSettings("orders".into()));
     });
     let type_into = |window: &Window| {
         let field = window.get_by_role_and_label(Role::TextInput, "segment.bytes");
@@ -197,7 +198,7 @@ fn a_click_beside_the_settings_keeps_what_was_changed() {
         &fixture.commands()[..],
         [Command::AlterTopic { .. }]
     ));
-    fixture.edit(|picture| picture.outcomes = vec![outcome(1, Err(refused()))]);
+    fixture.edit(|snapshot| snapshot.outcomes = vec![outcome(1, Err(refused()))]);
     window.run();
     window.get_by_label("Apply 1 change");
 }
@@ -240,10 +241,10 @@ fn a_tombstone_is_sent_from_the_panel() {
         sent => panic!("{sent:?}"),
     }
     let state = window.state_mut().state_mut();
-    assert_eq!(state.produce.value.encoding, Encoding::Null);
+    assert_eq!(state.produce.value.encoding, FieldEncoding::Null);
 }
 
-/// Clicks *Send record*; the record that was sent.
+/// Clicks *Send record*, and returns the record that was sent.
 fn send(window: &mut Window, fixture: &Fixture) -> ProduceOne {
     window.get_by_label("Send record").click();
     window.run();
@@ -253,18 +254,19 @@ fn send(window: &mut Window, fixture: &Fixture) -> ProduceOne {
     }
 }
 
-/// As a producer does it: `{n}` counts the records, headers are templates, too, and braces without a placeholder stay.
+/// As with a running producer: `{n}` counts the records, headers are templates too, and braces without a placeholder
+/// stay.
 #[test]
 fn one_record_has_its_placeholders_filled_in() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
         state.open_produce_panel();
-        state.produce.key = Field::typed("bike-{n}");
-        state.produce.value = Field::typed(r#"{"at": {now_ms}, "tags": {}}"#);
-        state.produce.headers = vec![HeaderRow {
-            key: Field::typed("try"),
-            value: Field::typed("no. {n}"),
+        state.produce.key = BytesField::from_text("bike-{n}");
+        state.produce.value = BytesField::from_text(r#"{"at": {now_ms}, "tags": {}}"#);
+        state.produce.headers = vec![HeaderInput {
+            key: BytesField::from_text("try"),
+            value: BytesField::from_text("no. {n}"),
         }];
     });
     for n in 0..2 {
@@ -283,12 +285,12 @@ fn one_record_has_its_placeholders_filled_in() {
 }
 
 #[test]
-fn an_emptied_key_is_the_nothing_that_the_form_says() {
+fn a_blank_key_is_sent_as_null_or_empty_as_the_form_says() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
         state.open_produce_panel();
-        state.produce.key = Field::typed("bike-17");
+        state.produce.key = BytesField::from_text("bike-17");
     });
     assert_eq!(send(&mut window, &fixture).key, Some(b"bike-17".to_vec()));
     window.get_by_label("Record key").focus();
@@ -307,20 +309,20 @@ fn an_emptied_key_is_the_nothing_that_the_form_says() {
 
 /// In the panel and in the inspector, which has a long list of facts and an error to show above it.
 #[test]
-fn what_runs_can_be_stopped_without_scrolling() {
+fn a_running_producer_can_be_stopped_without_scrolling() {
     let fixture = Fixture::shop();
-    fixture.edit(|picture| picture.producers = vec![failing_producer()]);
+    fixture.edit(|snapshot| snapshot.producers = vec![failing_producer()]);
     for size in SIZES {
         let mut window = open(&fixture, size, true, |state| {
             state.open_topic("orders");
             state.open_produce_panel();
-            state.produce.mode = Mode::AtRate;
+            state.produce.mode = ProduceMode::AtRate;
         });
-        assert!(is_in_sight(&window, "Stop"), "panel, {size:?}");
+        assert!(is_fully_visible(&window, "Stop"), "panel, {size:?}");
         let state = window.state_mut().state_mut();
-        state.select(Selection::Producer(1));
+        state.select(SelectedItem::Producer(1));
         window.run();
-        assert!(is_in_sight(&window, "Stop"), "inspector, {size:?}");
+        assert!(is_fully_visible(&window, "Stop"), "inspector, {size:?}");
     }
 }
 
@@ -329,7 +331,7 @@ fn emptying_a_topic_asks_first() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
-        state.dialog = Some(Dialog::EmptyTopic("orders".into()));
+        state.dialog = Some(DialogKind::EmptyTopic("orders".into()));
     });
     assert_eq!(fixture.commands(), []);
     window.get_by_label("Delete all records").click();
@@ -343,11 +345,11 @@ fn emptying_a_topic_asks_first() {
 }
 
 #[test]
-fn retention_is_applied_at_once_after_a_question() {
+fn retention_is_applied_now_after_confirmation() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
-        state.dialog = Some(Dialog::ApplyRetention("orders".into()));
+        state.dialog = Some(DialogKind::ApplyRetention("orders".into()));
     });
     assert_eq!(fixture.commands(), []);
     window.get_by_label("Delete what has expired").click();
@@ -366,7 +368,7 @@ fn the_produce_button_keeps_what_is_typed_and_takes_the_topic() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
         state.produce.topic = "payments".into();
-        state.produce.value = Field::typed("typed");
+        state.produce.value = BytesField::from_text("typed");
     });
     window
         .get_by_role_and_label(Role::Button, "Produce")
@@ -421,20 +423,20 @@ fn selecting_something_shows_it_in_place_of_the_produce_panel() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
         state.open_topic("orders");
         state.open_produce_panel();
-        state.produce.value = Field::typed("typed");
+        state.produce.value = BytesField::from_text("typed");
     });
     window.get_by_label("Send record");
     let canvas = window.get_by_label_contains("Log lanes of orders").rect();
     click_at(&mut window, canvas.min + egui::vec2(400.0, 90.0));
     let state = window.state_mut().state_mut();
-    assert!(matches!(state.selection, Selection::Record(..)));
+    assert!(matches!(state.selection, SelectedItem::Record(..)));
     assert_eq!(state.form_panel, None);
     assert_eq!(state.produce.value.text, "typed");
     assert!(window.query_by_label("Send record").is_none());
 }
 
 #[test]
-fn an_outcome_stays_in_the_panel_when_pictures_forget_it() {
+fn a_result_stays_in_the_panel_after_snapshots_drop_it() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
@@ -444,15 +446,15 @@ fn an_outcome_stays_in_the_panel_when_pictures_forget_it() {
     window.run();
     window.get_by_label("Sending…");
     let written = "Written to orders-1 at offset 1042.";
-    fixture.edit(move |picture| picture.outcomes = vec![outcome(1, Ok(written))]);
+    fixture.edit(move |snapshot| snapshot.outcomes = vec![outcome(1, Ok(written))]);
     window.run();
     window.get_by_label(written);
-    fixture.edit(|picture| {
-        picture.outcomes = (2..66).map(|id| outcome(id, Ok("Another."))).collect();
+    fixture.edit(|snapshot| {
+        snapshot.outcomes = (2..66).map(|id| outcome(id, Ok("Another."))).collect();
     });
     window.run();
     window.get_by_label(written);
-    // What is changed has not been sent.
+    // The changed form has not been sent, so the result disappears.
     window.get_by_label("Value as Hex").click();
     window.run();
     assert!(window.query_by_label(written).is_none());
@@ -461,7 +463,7 @@ fn an_outcome_stays_in_the_panel_when_pictures_forget_it() {
 #[test]
 fn a_producer_that_fails_says_so_once() {
     let fixture = Fixture::shop();
-    fixture.edit(|picture| picture.producers = vec![failing_producer()]);
+    fixture.edit(|snapshot| snapshot.producers = vec![failing_producer()]);
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
         state.open_produce_panel();
@@ -513,18 +515,18 @@ fn a_producer_that_has_ended_does_not_send_any_more() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
         state.open_produce_panel();
-        state.produce.mode = Mode::AtRate;
+        state.produce.mode = ProduceMode::AtRate;
     });
     window.get_by_label("Start producing").click();
     window.run();
     let started = |running: bool| {
-        move |picture: &mut ClusterSnapshot| {
+        move |snapshot: &mut ClusterSnapshot| {
             let mut started = outcome(1, Ok("Producer 1 sends to orders."));
             if let Ok(done) = &mut started.result {
                 done.producer = Some(1);
             }
-            picture.outcomes = vec![started];
-            picture.producers = vec![ProducerSnapshot {
+            snapshot.outcomes = vec![started];
+            snapshot.producers = vec![ProducerSnapshot {
                 transactional: None,
                 running,
                 failed: 0,
@@ -542,18 +544,18 @@ fn a_producer_that_has_ended_does_not_send_any_more() {
 }
 
 #[test]
-fn a_record_of_which_only_the_beginning_is_at_hand_is_not_produced_again() {
+fn a_truncated_record_cannot_be_produced_again() {
     let fixture = Fixture::shop();
-    fixture.edit(|picture| {
-        if let Some(answer) = &mut picture.record
-            && let RecordAnswer::Found(record) = std::sync::Arc::make_mut(answer)
+    fixture.edit(|snapshot| {
+        if let Some(answer) = &mut snapshot.record
+            && let RecordLookup::Found(record) = std::sync::Arc::make_mut(answer)
         {
             record.value_len = 9_000_000;
         }
     });
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
-        state.select(Selection::Record(
+        state.select(SelectedItem::Record(
             "orders".into(),
             PartitionIndex(1),
             Offset(940),

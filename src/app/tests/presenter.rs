@@ -2,24 +2,24 @@
 
 use egui::{Key, Modifiers, Shape, Vec2, pos2};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{Selection, ViewKey};
+use klar_app::state::{SelectedItem, ViewKey};
 use klar_app::theme;
 use klar_base::ids::BrokerId;
 use klar_inspect::Command;
 
 use crate::fixture::Fixture;
-use crate::legible::faults;
+use crate::harness::{Window, open, press_on_view, save_and_check};
+use crate::legibility::problems;
 use crate::lessons::at_a_question;
-use crate::rig::{Window, look_at, open, press_on_view};
 use crate::three_brokers;
 
-/// A lecture hall's and a meeting room's.
+/// The resolutions of a lecture hall's and a meeting room's projector.
 const PROJECTORS: [Vec2; 2] = [Vec2::new(1920.0, 1080.0), Vec2::new(1280.0, 720.0)];
-/// What a capital letter has of the screen's height, at least: eight minutes of arc from six screen heights away, where
-/// the last row sits.
-const LEGIBLE: f32 = 1.0 / 70.0;
+/// The minimum height of a capital letter as a share of the screen's height: eight minutes of arc from six screen
+/// heights away, where the last row sits.
+const MIN_CAPITAL_SHARE: f32 = 1.0 / 70.0;
 /// How high capitals are in both of klar's fonts, in font sizes.
-const CAPITAL: f32 = 0.73;
+const CAPITAL_HEIGHT: f32 = 0.73;
 
 fn present(fixture: &Fixture, size: Vec2, dark: bool) -> Window {
     let mut window = open(fixture, size, dark, |state| state.go_to(ViewKey::Cluster));
@@ -49,9 +49,9 @@ fn everything_is_legible_from_the_last_row() {
                     continue;
                 };
                 for section in &text.galley.job.sections {
-                    let share = section.format.font_id.size * CAPITAL / screen.height();
+                    let share = section.format.font_id.size * CAPITAL_HEIGHT / screen.height();
                     assert!(
-                        share >= LEGIBLE,
+                        share >= MIN_CAPITAL_SHARE,
                         "{size:?}: {:?} has {share}",
                         text.galley.text()
                     );
@@ -59,7 +59,7 @@ fn everything_is_legible_from_the_last_row() {
                 }
             }
             assert!(texts > 20, "{texts} texts");
-            assert_eq!(faults(&window), Vec::<String>::new(), "{size:?}");
+            assert_eq!(problems(&window), Vec::<String>::new(), "{size:?}");
         }
     }
 }
@@ -74,7 +74,7 @@ fn f5_and_escape_end_it_and_everything_is_as_before() {
     for end in [Key::Escape, Key::F5] {
         window.key_press(end);
         window.run();
-        assert!(!window.state_mut().state_mut().presenting.is_on);
+        assert!(!window.state_mut().state_mut().presenter.is_on);
         assert_eq!(window.ctx.zoom_factor(), 1.0);
         window.get_by_label("Search");
         window.key_press(Key::F5);
@@ -89,7 +89,7 @@ fn keys_are_shown_with_what_they_do_and_nothing_that_is_typed() {
     window
         .state_mut()
         .state_mut()
-        .select(Selection::Broker(BrokerId(1)));
+        .select(SelectedItem::Broker(BrokerId(1)));
     press_on_view(&mut window, Modifiers::NONE, Key::K);
     let kill = Command::KillBroker {
         broker: BrokerId(1),
@@ -110,16 +110,16 @@ fn keys_are_shown_with_what_they_do_and_nothing_that_is_typed() {
         window.event(egui::Event::Text(key.name().to_lowercase()));
         window.run();
     }
-    let shown = window.state_mut().state_mut().presenting.clone();
+    let shown = window.state_mut().state_mut().presenter.clone();
     let shown: Vec<&str> = shown.pressed().map(|key| key.keys.as_str()).collect();
     assert!(!shown.contains(&"Z") && !shown.contains(&"Q"), "{shown:?}");
 }
 
 #[test]
-fn arrow_keys_go_through_an_experiment() {
+fn arrow_keys_go_through_a_lesson() {
     let mut window = at_a_question(PROJECTORS[0], true);
     let guessed = |window: &mut Window| {
-        let course = window.state_mut().state_mut().lessons.course().unwrap();
+        let course = window.state_mut().state_mut().lessons.active().unwrap();
         course.run.guessed()
     };
     for key in [
@@ -133,7 +133,7 @@ fn arrow_keys_go_through_an_experiment() {
         window.run();
     }
     assert_eq!(guessed(&mut window), None);
-    assert_eq!(faults(&window), Vec::<String>::new());
+    assert_eq!(problems(&window), Vec::<String>::new());
     window.key_press(Key::ArrowRight);
     window.run();
     assert_eq!(
@@ -171,13 +171,13 @@ fn presenter_in_both_themes_on_both_projectors() {
             window
                 .state_mut()
                 .state_mut()
-                .select(Selection::Broker(BrokerId(3)));
+                .select(SelectedItem::Broker(BrokerId(3)));
             press_on_view(&mut window, Modifiers::SHIFT, Key::K);
-            look_at(&mut window, "presenter", dark, size);
+            save_and_check(&mut window, "presenter", dark, size);
             let mut window = at_a_question(size, dark);
             window.key_press(Key::F5);
             window.run();
-            look_at(&mut window, "presenter-lesson", dark, size);
+            save_and_check(&mut window, "presenter-lesson", dark, size);
         }
     }
     assert_eq!(

@@ -1,4 +1,4 @@
-//! A small CPU rasteriser for egui's triangles, so that pictures need no GPU and no display.
+//! A small CPU rasteriser for egui's triangles, so that screenshots need no GPU and no display.
 //!
 //! Clips, fills triangles with the top-left rule, samples textures, blends premultiplied colours in
 //! gamma space as egui's own painters do. Files are byte-identical from run to run.
@@ -9,7 +9,7 @@ use egui::epaint::{ImageData, Primitive, Vertex};
 use egui::{Color32, ColorImage, Mesh, Pos2, Rect, TextureId, TexturesDelta};
 use egui_kittest::TestRenderer;
 
-/// Textures by id; pictures come out of [`TestRenderer::render`].
+/// The renderer, with its textures by id. [`TestRenderer::render`] produces the images.
 #[derive(Default)]
 pub struct Raster {
     textures: HashMap<TextureId, ColorImage>,

@@ -1,20 +1,19 @@
-//! Records that come from files and go to files: the dialogs, a file dropped on a topic, and the lines that say how far
-//! they are.
+//! Tests of importing and exporting records: the dialogs, a file dropped on a topic, and the progress lines.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use egui_kittest::kittest::Queryable;
-use klar_app::state::notices::Say;
-use klar_app::state::{Dialog, TopicChoices, TopicTab, ViewKey};
+use klar_app::state::notices::NoticePolicy;
+use klar_app::state::{DialogKind, TopicTab, TopicViewOptions, ViewKey};
 use klar_base::ids::Time;
 use klar_inspect::*;
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::rig::{SIZES, Window, a_second_later, open, pictures, type_over};
+use crate::harness::{SIZES, Window, a_second_later, check_every_theme_and_size, open, type_over};
 
-fn transfer(id: u64, way: TransferWay, state: TransferState) -> TransferSnapshot {
+fn transfer(id: u64, way: TransferDirection, state: TransferState) -> TransferSnapshot {
     TransferSnapshot {
         id,
         way,
@@ -45,7 +44,7 @@ fn wrong_line() -> Failure {
 /// A shop with these transfers.
 fn shop_with(transfers: Vec<TransferSnapshot>) -> Fixture {
     let fixture = Fixture::shop();
-    fixture.edit(move |picture| picture.transfers = transfers.clone());
+    fixture.edit(move |snapshot| snapshot.transfers = transfers.clone());
     fixture
 }
 
@@ -56,16 +55,20 @@ fn shows(window: &Window, text: &str) -> bool {
 #[test]
 fn transfers_in_every_theme_and_size() {
     let fixture = shop_with(vec![
-        transfer(1, TransferWay::Import, TransferState::Failed(wrong_line())),
-        transfer(2, TransferWay::Import, TransferState::Complete),
-        transfer(3, TransferWay::Export, TransferState::Running),
+        transfer(
+            1,
+            TransferDirection::Import,
+            TransferState::Failed(wrong_line()),
+        ),
+        transfer(2, TransferDirection::Import, TransferState::Complete),
+        transfer(3, TransferDirection::Export, TransferState::Running),
     ]);
-    pictures("transfers", &fixture, |_| {});
+    check_every_theme_and_size("transfers", &fixture, |_| {});
 }
 
 #[test]
-fn an_import_under_way_is_cancelled_from_any_view() {
-    let running = transfer(7, TransferWay::Import, TransferState::Running);
+fn a_running_import_is_cancelled_from_any_view() {
+    let running = transfer(7, TransferDirection::Import, TransferState::Running);
     let fixture = shop_with(vec![running]);
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.go_to(ViewKey::Timeline);
@@ -82,7 +85,7 @@ fn an_import_under_way_is_cancelled_from_any_view() {
 fn imported_records_are_a_click_away() {
     let fixture = shop_with(vec![transfer(
         7,
-        TransferWay::Import,
+        TransferDirection::Import,
         TransferState::Complete,
     )]);
     let mut window = open(&fixture, SIZES[0], true, |_| {});
@@ -100,22 +103,26 @@ fn imported_records_are_a_click_away() {
 
 #[test]
 fn a_failure_is_shown_once_until_it_is_closed() {
-    let failed = transfer(7, TransferWay::Import, TransferState::Failed(wrong_line()));
+    let failed = transfer(
+        7,
+        TransferDirection::Import,
+        TransferState::Failed(wrong_line()),
+    );
     let fixture = shop_with(vec![failed.clone()]);
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     window
         .state_mut()
         .notices_mut()
-        .expect(CommandId(1), Say::Everything);
-    fixture.edit(move |picture| {
-        picture.transfers = vec![failed.clone()];
-        picture.outcomes = vec![Outcome {
+        .await_outcome(CommandId(1), NoticePolicy::Always);
+    fixture.edit(move |snapshot| {
+        snapshot.transfers = vec![failed.clone()];
+        snapshot.outcomes = vec![CommandOutcome {
             id: CommandId(1),
             result: Err(wrong_line()),
         }];
     });
     window.run();
-    // `get` refuses a second one.
+    // `get` fails if there is a second match.
     window.get_by_label_contains("column price: `abc` is not a number");
     window
         .get_by_label("Close: Import of orders.csv failed")
@@ -127,9 +134,9 @@ fn a_failure_is_shown_once_until_it_is_closed() {
 
 /// A file that was dragged over the window.
 #[derive(Debug)]
-struct Dragged(PathBuf);
+struct FakeDroppedFile(PathBuf);
 
-impl egui::DroppedFile for Dragged {
+impl egui::DroppedFile for FakeDroppedFile {
     fn path(&self) -> &Path {
         &self.0
     }
@@ -143,7 +150,7 @@ impl egui::DroppedFile for Dragged {
 fn drop_at(window: &mut Window, file: &Path, at: egui::Pos2) {
     hover(window, file, at);
     window.input_mut().hovered_files.clear();
-    let dropped = Arc::new(Dragged(file.to_owned()));
+    let dropped = Arc::new(FakeDroppedFile(file.to_owned()));
     window.input_mut().dropped_files.push(dropped);
     window.step();
     window.run();
@@ -176,8 +183,8 @@ fn file(dir: &tempfile::TempDir, name: &str, text: &str) -> PathBuf {
 
 const ORDERS: &str = "id,sku,qty,time\n7,bike-17,2,2026-11-21 09:30\n8,bell-3,1,2026-11-21 09:31\n";
 
-/// The disk answers within so much on a busy machine.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(20);
+/// How long the disk may take on a busy machine.
+const DISK_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn wait_for(window: &mut Window, text: &str) {
     let began = Instant::now();
@@ -186,7 +193,7 @@ fn wait_for(window: &mut Window, text: &str) {
         if shows(window, text) {
             return;
         }
-        assert!(began.elapsed() < ANSWERED_WITHIN, "never said: {text}");
+        assert!(began.elapsed() < DISK_TIMEOUT, "never said: {text}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
@@ -195,7 +202,7 @@ fn wait_for(window: &mut Window, text: &str) {
 fn importing(fixture: &Fixture, path: &Path) -> Window {
     let path = path.to_owned();
     open(fixture, SIZES[0], true, |state| {
-        state.dialog = Some(Dialog::ImportRecords(Some(path), Some("orders".into())));
+        state.dialog = Some(DialogKind::ImportRecords(Some(path), Some("orders".into())));
     })
 }
 
@@ -205,22 +212,22 @@ fn importing_in_every_theme_and_size() {
     let text = "Orders of November\n\nid;sku;qty;time;note\n7;bike-17;2;21.11.2026 09:30;gift wrap\n\
                 8;bell-3;1;21.11.2026 09:31;\n9;lamp-9;x;21.11.2026 09:32;\n";
     let path = file(&dir, "orders.csv", text);
-    pictures("import-records", &Fixture::shop(), |window| {
-        let dialog = Dialog::ImportRecords(Some(path.clone()), Some("orders".into()));
+    check_every_theme_and_size("import-records", &Fixture::shop(), |window| {
+        let dialog = DialogKind::ImportRecords(Some(path.clone()), Some("orders".into()));
         window.state_mut().state_mut().dialog = Some(dialog);
         wait_for(window, "Line 4: key 7");
     });
     let wrong = "id,qty\n7,2\n8,many\n";
     let path = file(&dir, "wrong.csv", wrong);
-    pictures("import-wrong", &Fixture::shop(), |window| {
-        let dialog = Dialog::ImportRecords(Some(path.clone()), Some("returns".into()));
+    check_every_theme_and_size("import-wrong", &Fixture::shop(), |window| {
+        let dialog = DialogKind::ImportRecords(Some(path.clone()), Some("returns".into()));
         window.state_mut().state_mut().dialog = Some(dialog);
         wait_for(window, "Line 2: key 7");
         choose(window, "qty becomes: In the value", "As a number");
         wait_for(window, "is not a number");
     });
-    pictures("import-empty", &Fixture::shop(), |window| {
-        window.state_mut().state_mut().dialog = Some(Dialog::ImportRecords(None, None));
+    check_every_theme_and_size("import-empty", &Fixture::shop(), |window| {
+        window.state_mut().state_mut().dialog = Some(DialogKind::ImportRecords(None, None));
     });
 }
 
@@ -283,7 +290,7 @@ fn what_a_column_becomes_is_changed_and_shown_at_once() {
 }
 
 #[test]
-fn a_wrong_line_is_named_and_nothing_is_sent_before_it_is_left_out() {
+fn an_invalid_line_is_named_and_nothing_is_sent_until_it_is_skipped() {
     let dir = tempfile::tempdir().unwrap();
     let path = file(&dir, "orders.csv", "id,qty\n7,2\n8,many\n9,3\n");
     let fixture = Fixture::shop();
@@ -320,7 +327,7 @@ fn a_file_corrected_in_another_program_is_read_again() {
     window.state_mut().state_mut().dialog = None;
     window.run();
     file(&dir, "orders.csv", "key,value,partition\n8,bell,0\n");
-    let dialog = Dialog::ImportRecords(Some(path), Some("orders".into()));
+    let dialog = DialogKind::ImportRecords(Some(path), Some("orders".into()));
     window.state_mut().state_mut().dialog = Some(dialog);
     wait_for(&mut window, "Line 2: key 8");
 }
@@ -331,7 +338,10 @@ fn a_new_topic_gets_the_partitions_that_the_imported_file_names() {
     let path = file(&dir, "returns.csv", "key,value,partition\n7,bike,11\n");
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.dialog = Some(Dialog::ImportRecords(Some(path), Some("returns".into())));
+        state.dialog = Some(DialogKind::ImportRecords(
+            Some(path),
+            Some("returns".into()),
+        ));
     });
     wait_for(&mut window, "Line 2: key 7");
     window.get_by_label("Import").click();
@@ -349,7 +359,7 @@ fn a_new_topic_is_created_before_records_are_written_to_it() {
     let path = file(&dir, "returns.csv", ORDERS);
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
-    // Nothing takes files there, so the dialog asks for the topic.
+    // That spot is not a drop target, so the dialog asks for the topic.
     drop_at(&mut window, &path, egui::pos2(700.0, 20.0));
     wait_for(&mut window, "Line 2: key 7");
     window.get_by_label("Choose a topic, or name a new one.");
@@ -365,10 +375,10 @@ fn a_new_topic_is_created_before_records_are_written_to_it() {
         matches!(&sent[..], [Command::CreateTopic { name, .. }] if name == "returns"),
         "{sent:?}"
     );
-    fixture.edit(|picture| {
-        picture.outcomes = vec![Outcome {
+    fixture.edit(|snapshot| {
+        snapshot.outcomes = vec![CommandOutcome {
             id: CommandId(1),
-            result: Ok(Done::default()),
+            result: Ok(CommandSuccess::default()),
         }];
     });
     window.run();
@@ -385,14 +395,14 @@ fn nothing_is_dropped_into_the_past_or_onto_an_internal_topic() {
     let dir = tempfile::tempdir().unwrap();
     let path = file(&dir, "orders.csv", ORDERS);
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
-        state.remembered.internal_topics = true;
+        state.preferences.internal_topics = true;
     });
     let at = row_of(&window, "__consumer_offsets");
     hover(&mut window, &path, at);
     window.get_by_label("This topic is internal: only brokers write to it.");
     drop_at(&mut window, &path, at);
     assert_eq!(window.state_mut().state_mut().dialog, None);
-    window.state_mut().state_mut().turn_presenting();
+    window.state_mut().state_mut().toggle_presenter_mode();
     window.run();
     drop_at(&mut window, &path, egui::pos2(400.0, 200.0));
     assert_eq!(window.state_mut().state_mut().dialog, None);
@@ -401,8 +411,8 @@ fn nothing_is_dropped_into_the_past_or_onto_an_internal_topic() {
 
 #[test]
 fn exporting_in_every_theme_and_size() {
-    pictures("export-records", &Fixture::shop(), |window| {
-        let dialog = Dialog::ExportRecords("orders".into(), None);
+    check_every_theme_and_size("export-records", &Fixture::shop(), |window| {
+        let dialog = DialogKind::ExportRecords("orders".into(), None);
         window.state_mut().state_mut().dialog = Some(dialog);
         window.run();
         window.get_by_label("From: Offset").click();
@@ -419,11 +429,11 @@ fn the_hits_of_a_search_are_exported_to_a_file() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
-        let choices = TopicChoices {
+        let choices = TopicViewOptions {
             tab: TopicTab::Records,
-            ..TopicChoices::default()
+            ..TopicViewOptions::default()
         };
-        state.set_choices("orders", choices);
+        state.set_topic_options("orders", choices);
     });
     type_over(&mut window, "Filter records", "bike");
     window.key_press(egui::Key::Enter);
@@ -440,7 +450,7 @@ fn the_hits_of_a_search_are_exported_to_a_file() {
         if let Some(Command::ExportRecords(plan)) = fixture.commands().pop() {
             break plan;
         }
-        assert!(began.elapsed() < ANSWERED_WITHIN, "never sent");
+        assert!(began.elapsed() < DISK_TIMEOUT, "never sent");
         std::thread::sleep(Duration::from_millis(5));
     };
     assert_eq!((plan.filter.as_str(), &plan.file), ("bike", &path));
@@ -449,12 +459,12 @@ fn the_hits_of_a_search_are_exported_to_a_file() {
 }
 
 #[test]
-fn a_file_that_is_there_is_replaced_only_if_that_is_wanted() {
+fn an_existing_file_is_replaced_only_after_confirmation() {
     let dir = tempfile::tempdir().unwrap();
     let path = file(&dir, "orders.csv", "mine");
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.dialog = Some(Dialog::ExportRecords("orders".into(), None));
+        state.dialog = Some(DialogKind::ExportRecords("orders".into(), None));
     });
     type_over(&mut window, "File to write", path.to_str().unwrap());
     window.get_by_label("Export").click();

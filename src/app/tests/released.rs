@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use klar_app::Saved;
+use klar_app::SavedClusters;
 use klar_app::desktop::settings::SettingsFile;
 use serde_json::Value;
 
@@ -25,9 +25,9 @@ fn settings_of_732e46f_keep_every_choice() {
 
 #[test]
 fn a_cluster_that_732e46f_saved_is_found() {
-    let saved = Saved::beside(Some(&settings_of_732e46f()));
-    assert_eq!(saved.unreadable, None);
-    let staging = saved.named("staging").unwrap();
+    let saved = SavedClusters::load_beside(Some(&settings_of_732e46f()));
+    assert_eq!(saved.load_error, None);
+    let staging = saved.find_by_name("staging").unwrap();
     assert_eq!(staging.profile.connect, "127.0.0.1:19092");
     assert!(staging.marked);
 }

@@ -4,54 +4,54 @@ use std::sync::Arc;
 
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{Dialog, Selection, ThemeChoice, ViewKey};
+use klar_app::state::{DialogKind, SelectedItem, ThemeChoice, ViewKey};
 use klar_base::ids::{BrokerId, ConnectionId, PartitionIndex, Time};
 use klar_inspect::{Command, Failure, ListenerPort, ListenerSnapshot};
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::rig::{SIZES, Window, open, pictures, press_on_view};
+use crate::harness::{SIZES, Window, check_every_theme_and_size, open, press_on_view};
 
 #[test]
 fn topics_in_every_theme_and_size() {
-    pictures("topics", &Fixture::shop(), |window| {
+    check_every_theme_and_size("topics", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
-        state.select(Selection::Partition("orders".into(), PartitionIndex(1)));
+        state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
     });
 }
 
 #[test]
 fn nothing_yet_in_every_theme_and_size() {
-    pictures("empty", &Fixture::fresh(), |_| {});
+    check_every_theme_and_size("empty", &Fixture::fresh(), |_| {});
 }
 
 #[test]
 fn connect_card_in_every_theme_and_size() {
-    pictures("connect", &Fixture::shop(), |window| {
-        window.state_mut().state_mut().dialog = Some(Dialog::Connect);
+    check_every_theme_and_size("connect", &Fixture::shop(), |window| {
+        window.state_mut().state_mut().dialog = Some(DialogKind::Connect);
     });
 }
 
 #[test]
 fn palette_in_every_theme_and_size() {
-    pictures("palette", &Fixture::shop(), |window| {
-        window.state_mut().state_mut().dialog = Some(Dialog::Palette);
+    check_every_theme_and_size("palette", &Fixture::shop(), |window| {
+        window.state_mut().state_mut().dialog = Some(DialogKind::Palette);
     });
 }
 
 #[test]
 fn shortcut_sheet_in_every_theme_and_size() {
-    pictures("shortcuts", &Fixture::shop(), |window| {
-        window.state_mut().state_mut().dialog = Some(Dialog::Shortcuts);
+    check_every_theme_and_size("shortcuts", &Fixture::shop(), |window| {
+        window.state_mut().state_mut().dialog = Some(DialogKind::Shortcuts);
     });
 }
 
 #[test]
 fn the_selected_broker_is_shown_in_the_inspector() {
-    pictures("broker", &Fixture::shop(), |window| {
+    check_every_theme_and_size("broker", &Fixture::shop(), |window| {
         window
             .state_mut()
             .state_mut()
-            .select(Selection::Broker(BrokerId(1)));
+            .select(SelectedItem::Broker(BrokerId(1)));
     });
 }
 
@@ -60,49 +60,55 @@ fn keys_open_and_close_what_they_say() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |_| {});
     window.key_press_modifiers(egui::Modifiers::COMMAND, Key::K);
     window.run();
-    assert_eq!(window.state_mut().state_mut().dialog, Some(Dialog::Palette));
+    assert_eq!(
+        window.state_mut().state_mut().dialog,
+        Some(DialogKind::Palette)
+    );
     window.key_press(Key::Escape);
     window.run();
     assert_eq!(window.state_mut().state_mut().dialog, None);
     window.get_by_label("Search").click();
     window.run();
-    assert_eq!(window.state_mut().state_mut().dialog, Some(Dialog::Palette));
+    assert_eq!(
+        window.state_mut().state_mut().dialog,
+        Some(DialogKind::Palette)
+    );
 }
 
 #[test]
 fn clients_in_every_theme_and_size() {
-    pictures("clients", &Fixture::shop(), |window| {
+    check_every_theme_and_size("clients", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Clients);
-        state.select(Selection::Connection(BrokerId(1), ConnectionId(1)));
+        state.select(SelectedItem::Connection(BrokerId(1), ConnectionId(1)));
     });
 }
 
 #[test]
 fn storage_in_every_theme_and_size() {
-    pictures("storage", &Fixture::shop(), |window| {
+    check_every_theme_and_size("storage", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Storage);
-        state.select(Selection::Partition("clicks".into(), PartitionIndex(3)));
+        state.select(SelectedItem::Partition("clicks".into(), PartitionIndex(3)));
     });
 }
 
 #[test]
 fn timeline_in_every_theme_and_size() {
-    pictures("timeline", &Fixture::shop(), |window| {
+    check_every_theme_and_size("timeline", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Timeline);
-        state.select(Selection::Event(5));
+        state.select(SelectedItem::Event(5));
     });
 }
 
 #[test]
 fn notices_and_undo_in_every_theme_and_size() {
     let fixture = Fixture::shop();
-    fixture.edit(|picture| {
-        let goes = picture.time.plus_ms(7_400);
-        picture.deleting = vec![("payments".into(), goes)];
-        picture.topics = picture
+    fixture.edit(|snapshot| {
+        let goes = snapshot.time.plus_ms(7_400);
+        snapshot.deleting = vec![("payments".into(), goes)];
+        snapshot.topics = snapshot
             .topics
             .iter()
             .map(|topic| {
@@ -115,11 +121,11 @@ fn notices_and_undo_in_every_theme_and_size() {
             })
             .collect();
     });
-    pictures("notices", &fixture, |window| {
+    check_every_theme_and_size("notices", &fixture, |window| {
         let now = Time::from_ms(NOW_MS);
         let notices = window.state_mut().notices_mut();
         notices.confirm(now, "Topic returns created with 6 partitions.");
-        notices.fail(
+        notices.show_failure(
             now,
             &Failure {
                 name: "TOPIC_ALREADY_EXISTS (36)".into(),
@@ -131,10 +137,10 @@ fn notices_and_undo_in_every_theme_and_size() {
 }
 
 #[test]
-fn undo_takes_a_deletion_back() {
+fn undo_cancels_a_deletion() {
     let fixture = Fixture::shop();
-    fixture.edit(|picture| {
-        picture.deleting = vec![("payments".into(), picture.time.plus_ms(7_400))];
+    fixture.edit(|snapshot| {
+        snapshot.deleting = vec![("payments".into(), snapshot.time.plus_ms(7_400))];
     });
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     window.get_by_label("Undo the deletion of payments").click();
@@ -157,8 +163,8 @@ fn no_shortcut_fires_while_typing() {
         window.run();
     }
     let state = window.state_mut().state_mut();
-    assert_eq!(state.remembered.theme, ThemeChoice::Dark);
-    assert!(state.remembered.inspector_open);
+    assert_eq!(state.preferences.theme, ThemeChoice::Dark);
+    assert!(state.preferences.inspector_open);
     assert_eq!(state.view, ViewKey::Storage);
     assert_eq!(state.dialog, None);
 }
@@ -173,17 +179,17 @@ fn keys_switch_views_theme_and_panels() {
     press(&mut window, Modifiers::NONE, Key::Num5);
     assert_eq!(window.state_mut().state_mut().view, ViewKey::Storage);
     press(&mut window, Modifiers::SHIFT, Key::T);
-    let remembered = window.state_mut().state_mut().remembered.clone();
+    let remembered = window.state_mut().state_mut().preferences.clone();
     assert!(!remembered.timeline_open);
     assert_eq!(remembered.theme, ThemeChoice::Dark);
     press(&mut window, Modifiers::NONE, Key::T);
-    let remembered = window.state_mut().state_mut().remembered.clone();
+    let remembered = window.state_mut().state_mut().preferences.clone();
     assert_eq!(remembered.theme, ThemeChoice::Light);
     press(&mut window, Modifiers::NONE, Key::I);
-    assert!(!window.state_mut().state_mut().remembered.inspector_open);
+    assert!(!window.state_mut().state_mut().preferences.inspector_open);
     press(&mut window, Modifiers::SHIFT, Key::Questionmark);
     let dialog = window.state_mut().state_mut().dialog.clone();
-    assert_eq!(dialog, Some(Dialog::Shortcuts));
+    assert_eq!(dialog, Some(DialogKind::Shortcuts));
 }
 
 #[test]
@@ -195,7 +201,7 @@ fn arrows_walk_through_a_list_and_enter_opens() {
         window.key_press(key);
         window.run();
     }
-    let selected = Selection::Partition("clicks".into(), PartitionIndex(1));
+    let selected = SelectedItem::Partition("clicks".into(), PartitionIndex(1));
     assert_eq!(window.state_mut().state_mut().selection, selected);
     window.key_press(Key::Enter);
     window.run();
@@ -207,7 +213,7 @@ fn arrows_walk_through_a_list_and_enter_opens() {
 #[test]
 fn the_palette_finds_a_topic_by_a_few_letters() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
-        state.dialog = Some(Dialog::Palette);
+        state.dialog = Some(DialogKind::Palette);
     });
     window.event(egui::Event::Text("pmts".into()));
     window.run();
@@ -239,16 +245,16 @@ fn an_idle_window_does_not_repaint() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |_| {});
     let asked = window.output().viewport_output.values().next().unwrap();
     assert!(asked.repaint_delay > std::time::Duration::from_secs(3_600));
-    // A frame that nothing asked for asks for none either.
+    // A frame that nothing requested does not request another one.
     window.step();
     let asked = window.output().viewport_output.values().next().unwrap();
     assert!(asked.repaint_delay > std::time::Duration::from_secs(3_600));
 }
 
-/// The first picture of a cluster that is starting once had no time, and the timeline's axis cut a
-/// time of day that was only a dash.
+/// Regression test: the first snapshot of a starting cluster had no time, and the timeline's axis sliced a time of day
+/// that was only a dash.
 #[test]
-fn a_picture_from_before_every_clock_is_drawn() {
+fn a_snapshot_without_a_time_is_drawn() {
     let fixture = Fixture::fresh();
     fixture.set_now_ms(0);
     let mut window = open(&fixture, SIZES[0], true, |_| {});
@@ -265,19 +271,19 @@ fn shift_with_a_letter_is_not_the_letter() {
         window.run();
     }
     let state = window.state_mut().state_mut();
-    assert!(state.remembered.inspector_open);
+    assert!(state.preferences.inspector_open);
     assert_eq!(state.dialog, None);
     assert_eq!(state.open_topic.as_deref(), Some("orders"));
-    // A sign needs Shift on some keyboards.
+    // A symbol needs Shift on some keyboards.
     window.key_press_modifiers(Modifiers::SHIFT, Key::Questionmark);
     window.run();
     let dialog = window.state_mut().state_mut().dialog.clone();
-    assert_eq!(dialog, Some(Dialog::Shortcuts));
+    assert_eq!(dialog, Some(DialogKind::Shortcuts));
 }
 
-/// A key that nothing in sight takes once waited, and acted on the next list that was opened.
+/// Regression test: a key that no visible widget handled stayed pending, and acted on the next list that was opened.
 #[test]
-fn a_key_without_a_taker_is_over_with_its_frame() {
+fn an_unhandled_key_is_dropped_after_its_frame() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
         state.open_topic("orders");
     });
@@ -291,21 +297,24 @@ fn a_key_without_a_taker_is_over_with_its_frame() {
     window.key_press(Key::Escape);
     window.run();
     assert_eq!(window.state_mut().state_mut().open_topic, None);
-    assert_eq!(window.state_mut().state_mut().selection, Selection::Nothing);
-    // Nothing has the keyboard, so a letter is a shortcut.
+    assert_eq!(
+        window.state_mut().state_mut().selection,
+        SelectedItem::Nothing
+    );
+    // Nothing has keyboard focus, so a letter is a shortcut.
     window.key_press(Key::I);
     window.run();
-    assert!(!window.state_mut().state_mut().remembered.inspector_open);
+    assert!(!window.state_mut().state_mut().preferences.inspector_open);
 }
 
 #[test]
-fn listening_beyond_the_machine_is_said_in_every_view() {
+fn network_exposure_is_shown_in_every_view() {
     let fixture = Fixture::shop();
-    fixture.edit(|picture| {
-        picture.listens_beyond_loopback = true;
-        picture.bootstrap = "192.168.178.20:9092".into();
+    fixture.edit(|snapshot| {
+        snapshot.listens_beyond_loopback = true;
+        snapshot.bootstrap = "192.168.178.20:9092".into();
     });
-    pictures("open-to-network", &fixture, |window| {
+    check_every_theme_and_size("open-to-network", &fixture, |window| {
         window.get_by_label("Open to the network");
     });
 }
@@ -313,9 +322,9 @@ fn listening_beyond_the_machine_is_said_in_every_view() {
 #[test]
 fn the_connect_card_has_each_listener_for_each_place() {
     let fixture = Fixture::shop();
-    fixture.edit(|picture| {
-        picture.listens_beyond_loopback = true;
-        picture.listeners.push(ListenerSnapshot {
+    fixture.edit(|snapshot| {
+        snapshot.listens_beyond_loopback = true;
+        snapshot.listeners.push(ListenerSnapshot {
             name: "EXTERNAL".into(),
             host: "0.0.0.0".into(),
             beyond_loopback: true,
@@ -328,9 +337,9 @@ fn the_connect_card_has_each_listener_for_each_place() {
             }],
         });
     });
-    pictures("connect-listeners", &fixture, |window| {
+    check_every_theme_and_size("connect-listeners", &fixture, |window| {
         window.get_by_label_contains("Open to the network");
-        window.state_mut().state_mut().dialog = Some(Dialog::Connect);
+        window.state_mut().state_mut().dialog = Some(DialogKind::Connect);
         window.run();
         window.get_by_label("host.docker.internal:19092");
         let open = "Open to other machines: EXTERNAL on 0.0.0.0, port 19092.";
@@ -360,19 +369,19 @@ fn notices_leave_the_inspectors_buttons_free() {
 }
 
 #[test]
-fn a_deletion_that_can_be_undone_is_said_once() {
+fn a_deletion_that_can_be_undone_is_reported_once() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("payments");
     });
     press_on_view(&mut window, Modifiers::SHIFT, Key::Delete);
-    fixture.edit(|picture| {
-        picture.deleting = vec![("payments".into(), picture.time.plus_ms(7_400))];
-        picture.outcomes = vec![klar_inspect::Outcome {
+    fixture.edit(|snapshot| {
+        snapshot.deleting = vec![("payments".into(), snapshot.time.plus_ms(7_400))];
+        snapshot.outcomes = vec![klar_inspect::CommandOutcome {
             id: klar_inspect::CommandId(1),
-            result: Ok(klar_inspect::Done {
+            result: Ok(klar_inspect::CommandSuccess {
                 sentence: "Topic payments goes in 10 s.".into(),
-                ..klar_inspect::Done::default()
+                ..klar_inspect::CommandSuccess::default()
             }),
         }];
     });

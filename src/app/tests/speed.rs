@@ -1,17 +1,17 @@
-//! What a frame of the window costs: ui, layout and tessellation, without the raster.
+//! What a frame of the window costs: ui, layout and tessellation, without rasterising.
 //!
-//! Prints a line per scene; `make frames` runs it optimised. The goal is 8 ms at the 99th percentile.
+//! Prints a line per scenario; `make frames` runs it optimised. The goal is 8 ms at the 99th percentile.
 
 use std::time::Instant;
 
 use egui::{Event, MouseWheelUnit, Pos2, RawInput, Rect, Vec2};
-use klar_app::state::{BodyForm, Selection, TopicChoices, TopicTab, UiState, ViewKey};
+use klar_app::state::{SelectedItem, TopicTab, TopicViewOptions, UiState, ValueFormat, ViewKey};
 use klar_app::{App, theme};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::RecordAnswer;
-use klar_source::Source;
+use klar_inspect::RecordLookup;
+use klar_source::SnapshotSource;
 
-use crate::fixture::{Fixture, NOW_MS, made};
+use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::remote;
 
 /// Frames measured, after those that fill caches.
@@ -21,17 +21,16 @@ const WARM_UP: usize = 20;
 const FRAME_MS: i64 = 33;
 const SIZE: Vec2 = Vec2::new(1440.0, 900.0);
 
-/// Draws frames of a window whose pictures change every frame and whose wheel turns; prints what they
-/// cost.
+/// Draws frames while the snapshot changes in every frame and the mouse wheel turns, and prints what they cost.
 fn measure(name: &str, fixture: &Fixture, setup: impl FnOnce(&mut UiState)) {
-    let mut app = App::new(Box::new(fixture.clone()), None).with_still_clock();
+    let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
     setup(app.state_mut());
     let ctx = egui::Context::default();
     theme::install(&ctx);
     let mut costs = Vec::with_capacity(FRAMES);
     for frame in 0..WARM_UP + FRAMES {
         fixture.set_now_ms(NOW_MS + frame as i64 * FRAME_MS);
-        // Making the picture is the source's work, done here before the clock runs.
+        // Building the snapshot is the source's work, so it is done before the clock starts.
         fixture.latest();
         let input = input(frame);
         let started = Instant::now();
@@ -55,7 +54,7 @@ fn measure(name: &str, fixture: &Fixture, setup: impl FnOnce(&mut UiState)) {
     );
 }
 
-/// The pointer over the middle, its wheel turning now and then.
+/// The pointer is over the central area, and its wheel turns now and then.
 fn input(frame: usize) -> RawInput {
     let mut events = vec![Event::PointerMoved(Pos2::new(700.0, 400.0))];
     if frame.is_multiple_of(3) {
@@ -83,18 +82,18 @@ fn input(frame: usize) -> RawInput {
 fn at(topic: &'static str, tab: TopicTab) -> impl FnOnce(&mut UiState) {
     move |state| {
         state.open_topic(topic);
-        let choices = TopicChoices {
+        let choices = TopicViewOptions {
             tab,
-            ..TopicChoices::default()
+            ..TopicViewOptions::default()
         };
-        state.set_choices(topic, choices);
+        state.set_topic_options(topic, choices);
     }
 }
 
 #[test]
 #[ignore = "prints figures, which are not tests: make frames runs it optimised"]
 fn frame_cost_while_100_000_records_a_second_arrive_on_50_partitions() {
-    let busy = || Fixture::new(vec![made("orders", 50, 90_000, 100_000.0)]);
+    let busy = || Fixture::new(vec![fake_topic("orders", 50, 90_000, 100_000.0)]);
     measure(
         "100,000 records/s on 50 lanes",
         &busy(),
@@ -110,13 +109,13 @@ fn frame_cost_while_100_000_records_a_second_arrive_on_50_partitions() {
         &busy(),
         at("orders", TopicTab::Segments),
     );
-    let few = Fixture::new(vec![made("orders", 12, 90_000, 100_000.0)]);
+    let few = Fixture::new(vec![fake_topic("orders", 12, 90_000, 100_000.0)]);
     measure(
         "100,000 records/s on 12 lanes of cells",
         &few,
         at("orders", TopicTab::Log),
     );
-    let many = Fixture::new(vec![made("orders", 1_000, 900, 100_000.0)]);
+    let many = Fixture::new(vec![fake_topic("orders", 1_000, 900, 100_000.0)]);
     measure(
         "100,000 records/s on 1,000 squares",
         &many,
@@ -127,7 +126,7 @@ fn frame_cost_while_100_000_records_a_second_arrive_on_50_partitions() {
 #[test]
 #[ignore = "prints figures, which are not tests: make frames runs it optimised"]
 fn frame_cost_of_a_list_of_10_000_topics() {
-    let topics = (0..10_000).map(|n| made(&format!("topic-{n:05}"), 3, n, 0.5));
+    let topics = (0..10_000).map(|n| fake_topic(&format!("topic-{n:05}"), 3, n, 0.5));
     let fixture = Fixture::new(topics.collect());
     measure("10,000 topics", &fixture, |state| {
         state.go_to(ViewKey::Topics)
@@ -139,7 +138,7 @@ fn frame_cost_of_a_list_of_10_000_topics() {
 #[ignore = "prints figures, which are not tests: make frames runs it optimised"]
 fn frame_cost_of_the_cluster() {
     for (brokers, partitions) in [(3, 9), (3, 40), (10, 300), (10, 3_000)] {
-        let load = vec![made("load", partitions, 1_000_000, 50_000.0)];
+        let load = vec![fake_topic("load", partitions, 1_000_000, 50_000.0)];
         let fixture = crate::cluster::healthy(load, brokers, 3);
         let name = format!("{brokers} brokers, {partitions} partitions, 50,000 records/s");
         measure(&name, &fixture, |state| state.go_to(ViewKey::Cluster));
@@ -150,18 +149,18 @@ fn frame_cost_of_the_cluster() {
 #[ignore = "prints figures, which are not tests: make frames runs it optimised"]
 fn frame_cost_of_a_record_of_one_mebibyte_on_one_line() {
     for (name, form, value) in [
-        ("text", BodyForm::Text, "x".repeat(1024 * 1024)),
-        ("hex", BodyForm::Hex, "x".repeat(1024 * 1024)),
+        ("text", ValueFormat::Text, "x".repeat(1024 * 1024)),
+        ("hex", ValueFormat::Hex, "x".repeat(1024 * 1024)),
         (
             "JSON",
-            BodyForm::Json,
+            ValueFormat::Json,
             format!("[{}1]", "123456789,".repeat(104_857)),
         ),
     ] {
         let fixture = Fixture::shop();
-        fixture.edit(move |picture| {
-            if let Some(record) = &mut picture.record
-                && let RecordAnswer::Found(record) = std::sync::Arc::make_mut(record)
+        fixture.edit(move |snapshot| {
+            if let Some(record) = &mut snapshot.record
+                && let RecordLookup::Found(record) = std::sync::Arc::make_mut(record)
             {
                 record.value_len = value.len() as u64;
                 record.value = Some(value.clone().into_bytes());
@@ -169,8 +168,8 @@ fn frame_cost_of_a_record_of_one_mebibyte_on_one_line() {
         });
         measure(&format!("1 MiB record as {name}"), &fixture, |state| {
             at("orders", TopicTab::Log)(state);
-            state.remembered.body = form;
-            state.select(Selection::Record(
+            state.preferences.body = form;
+            state.select(SelectedItem::Record(
                 "orders".into(),
                 PartitionIndex(1),
                 Offset(900),
@@ -182,7 +181,7 @@ fn frame_cost_of_a_record_of_one_mebibyte_on_one_line() {
 #[test]
 #[ignore = "prints figures, which are not tests: make frames runs it optimised"]
 fn frame_cost_of_a_remote_cluster_with_100_000_partitions() {
-    let fixture = remote::made_up::large(10_000);
+    let fixture = remote::fake::large(10_000);
     for (page, show) in remote::PAGES {
         let name = format!("remote, 36 brokers, 10,000 topics, 100,000 partitions, {page}");
         measure(&name, &fixture, show);

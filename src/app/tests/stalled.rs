@@ -1,7 +1,7 @@
 //! V2: a window that stalls costs the brokers nothing.
 //!
-//! While nobody looks, brokers acknowledge, events come and go and not one picture is made; the one that is made when
-//! somebody looks again has everything, so there is no backlog to work off.
+//! While the window is stalled, brokers acknowledge records and events come and go, but no snapshot is built. The first
+//! snapshot afterwards has everything, so there is no backlog to work off.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,18 +9,18 @@ use std::time::{Duration, Instant};
 
 use klar_base::ids::BrokerId;
 use klar_inspect::*;
-use klar_source::Source as _;
+use klar_source::SnapshotSource as _;
 
-use crate::numbers::{TOPIC, Watched, all_in_sync, partitions, producer, topic};
+use crate::numbers::{CheckedWindow, TOPIC, all_in_sync, partitions, producer, topic};
 
 /// Records acknowledged one by one during the stall.
 const ACKED: i64 = 300;
 /// Changes of a link during the stall, each an event or more.
 const CHANGES: u32 = EVENTS_KEPT as u32 + 200;
-/// The longest a picture may take.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// The longest time that a snapshot may take.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// One record to a topic nobody else writes to; it ends once all replicas have it.
+/// Produces one record to a topic that nobody else writes to. The command finishes once all replicas have it.
 fn record(number: i64) -> Command {
     Command::Produce(ProduceOne {
         topic: "payments".into(),
@@ -41,8 +41,8 @@ fn slowed(delay_ms: u32) -> Command {
     }
 }
 
-fn quiet_topic(picture: &ClusterSnapshot) -> &PartitionSnapshot {
-    let mut topics = picture.topics.iter();
+fn quiet_topic(snapshot: &ClusterSnapshot) -> &PartitionSnapshot {
+    let mut topics = snapshot.topics.iter();
     let topic = topics.find(|topic| topic.name == "payments").unwrap();
     &topic.partitions[0]
 }
@@ -50,7 +50,7 @@ fn quiet_topic(picture: &ClusterSnapshot) -> &PartitionSnapshot {
 #[test]
 fn a_window_that_stalls_is_shown_everything_at_once() {
     let dir = tempfile::tempdir().unwrap();
-    let mut watched = Watched::open(dir.path());
+    let mut watched = CheckedWindow::open(dir.path());
     let made = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&made);
     watched.source.on_news(Box::new(move || {
@@ -58,12 +58,17 @@ fn a_window_that_stalls_is_shown_everything_at_once() {
     }));
     watched.run(topic(TOPIC, 3, 3));
     watched.run(topic("payments", 2, 3));
-    watched.until("the topics", all_in_sync);
+    watched.check_until("the topics", all_in_sync);
     watched.send(producer("orders-gen", TOPIC, 600.0));
-    watched.until("a producer", |p| !p.producers.is_empty());
-    let writers: Vec<u64> = watched.look().producers.iter().map(|one| one.id).collect();
+    watched.check_until("a producer", |p| !p.producers.is_empty());
+    let writers: Vec<u64> = watched
+        .check_frame()
+        .producers
+        .iter()
+        .map(|one| one.id)
+        .collect();
 
-    // The window stands still from here on. Each of these waits for its end, which is all that passes the time.
+    // The window is stalled from here on. Each command is awaited, and nothing else takes time.
     let made_before = made.load(Ordering::Relaxed);
     for number in 0..ACKED {
         watched.run(record(number));
@@ -77,29 +82,32 @@ fn a_window_that_stalls_is_shown_everything_at_once() {
     }
     watched.run(slowed(0));
     let made_meanwhile = made.load(Ordering::Relaxed) - made_before;
-    // One was under way when the window looked last.
+    // One snapshot was being built when the window last read.
     assert!(made_meanwhile <= 1, "{made_meanwhile} pictures for nobody");
 
-    // It goes on: whatever it reads now, it asks for the next.
+    // The window resumes. Every read requests the next snapshot.
     watched.source.latest();
     let begun = Instant::now();
     while made.load(Ordering::Relaxed) == made_before + made_meanwhile {
-        assert!(begun.elapsed() < PATIENCE, "no picture came");
+        assert!(begun.elapsed() < TIMEOUT, "no picture came");
         std::thread::sleep(Duration::from_millis(1));
     }
     let first = watched.source.latest();
-    let told = watched.asked();
-    holds_everything(&first, &told);
+    let json = watched.ctl_snapshot();
+    assert_up_to_date(&first, &json);
     stays_within_limits(&first);
-    // And that is what the window says.
-    let drawn = watched.look();
-    assert_eq!(told.number("event_number") as u64, first.event_number);
+    // The window shows the same numbers.
+    let drawn = watched.check_frame();
+    assert_eq!(json.number("event_number") as u64, first.event_number);
     assert_eq!(drawn.event_number, first.event_number);
     watched.close();
 }
 
-/// The first picture after the stall has what every broker had then, and not what one of them had before.
-fn holds_everything(first: &ClusterSnapshot, told: &crate::numbers::told::Told) {
+/// Checks that the first snapshot after the stall has every broker's current state, and no earlier one.
+fn assert_up_to_date(
+    first: &ClusterSnapshot,
+    json: &crate::numbers::printed_snapshot::PrintedSnapshot,
+) {
     let quiet = quiet_topic(first);
     for replica in &quiet.replicas {
         let broker = replica.broker;
@@ -114,11 +122,11 @@ fn holds_everything(first: &ClusterSnapshot, told: &crate::numbers::told::Told) 
     }
     let acked = first.producers[0].acked;
     assert!(acked > 0);
-    assert_eq!(told.0["producers"][0]["acked"], acked);
-    assert_eq!(told.0["totals"]["records_in"], first.totals.records_in);
+    assert_eq!(json.0["producers"][0]["acked"], acked);
+    assert_eq!(json.0["totals"]["records_in"], first.totals.records_in);
 }
 
-/// However much happened, a picture carries as much as it ever may.
+/// Checks that a snapshot stays within its size limits, however much happened.
 fn stays_within_limits(first: &ClusterSnapshot) {
     assert!(first.event_number > u64::from(CHANGES));
     assert_eq!(first.events.len(), EVENTS_KEPT);
@@ -131,42 +139,41 @@ fn stays_within_limits(first: &ClusterSnapshot) {
 /// Rounds of each measure; medians are printed.
 const ROUNDS: usize = 5;
 /// How long acknowledgements are counted.
-const COUNTED: Duration = Duration::from_secs(4);
+const MEASURE_TIME: Duration = Duration::from_secs(4);
 
 /// What the window does while brokers work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Looks {
-    /// There is none.
-    Never,
-    /// It drew one frame and stands still since.
+enum WindowBehavior {
+    NoWindow,
+    /// The window drew one frame and has been stalled since.
     Stalled,
-    /// It draws each picture that comes.
-    Always,
+    /// The window draws every snapshot.
+    Drawing,
 }
 
 /// Records acknowledged a second by a cluster of three whose producer writes as fast as it can.
-fn acked_per_s(looks: Looks) -> f64 {
+fn acked_per_s(behavior: WindowBehavior) -> f64 {
     let dir = tempfile::tempdir().unwrap();
-    let mut watched = Watched::open(dir.path());
+    let mut watched = CheckedWindow::open(dir.path());
     watched.run(topic(TOPIC, 3, 3));
     watched.run(producer("load", TOPIC, MAX_PRODUCER_RATE));
-    let acked = |watched: &Watched| {
-        let told = watched.asked();
-        let acked = told.0["producers"][0]["acked"].as_u64().unwrap();
+    let acked = |watched: &CheckedWindow| {
+        let json = watched.ctl_snapshot();
+        let acked = json.0["producers"][0]["acked"].as_u64().unwrap();
         (Instant::now(), acked)
     };
     while acked(&watched).1 < 10_000 {
         std::thread::sleep(Duration::from_millis(20));
     }
-    if looks == Looks::Stalled {
+    if behavior == WindowBehavior::Stalled {
         watched.draw();
     }
     let (begun, before) = acked(&watched);
-    while begun.elapsed() < COUNTED {
-        if looks == Looks::Always {
+    while begun.elapsed() < MEASURE_TIME {
+        if behavior == WindowBehavior::Drawing {
             watched.draw();
         }
-        // A screen's next frame.
+        // Wait for the screen's next frame.
         std::thread::sleep(Duration::from_millis(33));
     }
     let (ended, after) = acked(&watched);
@@ -177,11 +184,15 @@ fn acked_per_s(looks: Looks) -> f64 {
 #[test]
 #[ignore = "prints figures, which are not tests: make frames runs it optimised"]
 fn frame_cost_to_the_brokers() {
-    let all = [Looks::Never, Looks::Stalled, Looks::Always];
+    let all = [
+        WindowBehavior::NoWindow,
+        WindowBehavior::Stalled,
+        WindowBehavior::Drawing,
+    ];
     let mut taken = [(); 3].map(|()| Vec::new());
     for _ in 0..ROUNDS {
-        for (rates, looks) in taken.iter_mut().zip(all) {
-            rates.push(acked_per_s(looks));
+        for (rates, behavior) in taken.iter_mut().zip(all) {
+            rates.push(acked_per_s(behavior));
         }
     }
     let median = |mut rates: Vec<f64>| {

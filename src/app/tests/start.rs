@@ -1,18 +1,21 @@
-//! The Start view: scenes come and go by one click each, and start files are opened and saved.
+//! Tests of the Start view: demo scenes are added and removed with one click each, and start files are opened and
+//! saved.
 
 use egui::{Key, Rect, Vec2, pos2};
 use egui_kittest::kittest::Queryable;
 use klar_app::App;
-use klar_app::query::scenes::{SCENES, nothing_is_in};
-use klar_app::state::{Dialog, ViewKey};
+use klar_app::query::scenes::{SCENES, is_cluster_empty};
+use klar_app::state::{DialogKind, ViewKey};
 use klar_app::theme::size as measure;
 use klar_inspect::*;
 
 use crate::cluster::{healthy, orders};
+use crate::failover_story::LiveWindow;
 use crate::fixture::Fixture;
-use crate::legible::faults_within;
-use crate::rig::{SIZES, Window, a_second_later, open, pictures, type_over, window_on};
-use crate::story::Stage;
+use crate::harness::{
+    SIZES, Window, a_second_later, check_every_theme_and_size, open, type_over, window_on,
+};
+use crate::legibility::problems_within;
 
 fn empty() -> Fixture {
     healthy(Vec::new(), 3, 3)
@@ -20,14 +23,14 @@ fn empty() -> Fixture {
 
 /// As after the first scene was filled in.
 fn filled() -> Fixture {
-    healthy(orders(), 3, 3).with_groups(|picture| picture.made = vec![cars()])
+    healthy(orders(), 3, 3).with_groups(|snapshot| snapshot.made = vec![cars()])
 }
 
-fn cars() -> Made {
-    Made {
+fn cars() -> CreatedResources {
+    CreatedResources {
         name: SCENES[0].name.into(),
         groups: vec!["alerts".into()],
-        ..Made::default()
+        ..CreatedResources::default()
     }
 }
 
@@ -47,16 +50,16 @@ fn view(window: &mut Window) -> ViewKey {
     window.state_mut().state_mut().view
 }
 
-/// The first command has ended so.
-fn ended(result: Result<Done, Failure>) -> Vec<Outcome> {
+/// The outcome of the first command.
+fn first_outcome(result: Result<CommandSuccess, Failure>) -> Vec<CommandOutcome> {
     let id = CommandId(1);
-    vec![Outcome { id, result }]
+    vec![CommandOutcome { id, result }]
 }
 
 #[test]
 fn start_in_every_theme_and_size() {
     for (name, fixture) in [("start", empty()), ("start-filled", filled())] {
-        pictures(name, &fixture, |window| {
+        check_every_theme_and_size(name, &fixture, |window| {
             window.state_mut().state_mut().go_to(ViewKey::Start);
         });
         for size in SIZES {
@@ -65,7 +68,7 @@ fn start_in_every_theme_and_size() {
                 pos2(measure::NAV, measure::TOP_BAR),
                 pos2(size.x - measure::INSPECTOR, size.y - measure::TIMELINE),
             );
-            let faults = faults_within(&window, middle);
+            let faults = problems_within(&window, middle);
             assert_eq!(faults, Vec::<String>::new(), "{name}, {size:?}");
         }
     }
@@ -73,18 +76,18 @@ fn start_in_every_theme_and_size() {
 
 #[test]
 fn a_window_opens_with_start_only_while_the_cluster_is_empty() {
-    let applied = empty().with_groups(|picture| picture.made = vec![cars()]);
+    let applied = empty().with_groups(|snapshot| snapshot.made = vec![cars()]);
     for (fixture, expected) in [
         (empty(), ViewKey::Start),
         (healthy(orders(), 3, 3), ViewKey::Cluster),
         (applied, ViewKey::Cluster),
     ] {
-        let mut app = App::new(Box::new(fixture), None).with_still_clock();
-        app.start_if_empty();
+        let mut app = App::new(Box::new(fixture), None).with_frozen_clock();
+        app.show_start_view_if_empty();
         let mut window = window_on(app, SIZES[0], true);
         window.run();
         assert_eq!(view(&mut window), expected);
-        // Once it has opened, nobody is taken anywhere.
+        // Once the window is open, it does not switch views by itself.
         window.key_press(Key::Num3);
         window.run();
         assert_eq!(view(&mut window), ViewKey::Groups);
@@ -98,11 +101,11 @@ fn one_click_fills_the_cluster_and_one_removes_it() {
     window.get_by_label("Three brokers are running. Nothing is in them yet.");
     window.get_by_label("Fill it: Connected cars").click();
     window.run();
-    assert_eq!(fixture.commands(), [SCENES[0].fill()]);
+    assert_eq!(fixture.commands(), [SCENES[0].apply_command()]);
     window.get_by_label("Filling…");
-    fixture.edit(|picture| {
-        picture.outcomes = ended(Ok(Done::default()));
-        picture.made = vec![cars()];
+    fixture.edit(|snapshot| {
+        snapshot.outcomes = first_outcome(Ok(CommandSuccess::default()));
+        snapshot.made = vec![cars()];
     });
     a_second_later(&mut window);
     assert_eq!(view(&mut window), ViewKey::Cluster);
@@ -111,7 +114,10 @@ fn one_click_fills_the_cluster_and_one_removes_it() {
     window.run();
     window.get_by_label("Remove: Connected cars").click();
     window.run();
-    assert_eq!(fixture.commands(), [SCENES[0].fill(), SCENES[0].remove()]);
+    assert_eq!(
+        fixture.commands(),
+        [SCENES[0].apply_command(), SCENES[0].remove_command()]
+    );
     window.get_by_label("Removing…");
 }
 
@@ -120,8 +126,8 @@ fn a_scene_that_failed_says_why_and_can_be_tried_again() {
     let fixture = empty();
     let mut window = start(&fixture, SIZES[0]);
     click(&mut window, "Fill it: Clicks in a shop");
-    fixture.edit(|picture| {
-        picture.outcomes = ended(Err(Failure {
+    fixture.edit(|snapshot| {
+        snapshot.outcomes = first_outcome(Err(Failure {
             name: "TIME_STANDS_STILL".into(),
             what: "nothing can be made while the cluster's time stands still".into(),
             what_to_do: "Let it go on".into(),
@@ -144,7 +150,7 @@ fn a_start_file_is_opened_by_its_path_and_what_it_made_is_shown() {
     window.run();
     let from = StartFrom::File("/somewhere/orders.toml".into());
     assert_eq!(fixture.commands(), [Command::ApplyStart { from }]);
-    fixture.edit(|picture| picture.outcomes = ended(Ok(Done::default())));
+    fixture.edit(|snapshot| snapshot.outcomes = first_outcome(Ok(CommandSuccess::default())));
     a_second_later(&mut window);
     assert_eq!(window.state_mut().state_mut().dialog, None);
     assert_eq!(view(&mut window), ViewKey::Cluster);
@@ -154,7 +160,7 @@ fn a_start_file_is_opened_by_its_path_and_what_it_made_is_shown() {
 fn a_cluster_is_saved_as_start_file_with_as_many_records_as_wished() {
     let fixture = filled();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.dialog = Some(Dialog::SaveStartFile);
+        state.dialog = Some(DialogKind::SaveStartFile);
     });
     type_over(&mut window, "Start file to write", "/somewhere/now.toml");
     for label in [
@@ -176,30 +182,30 @@ fn a_cluster_is_saved_as_start_file_with_as_many_records_as_wished() {
 #[test]
 fn start_file_dialogs_in_every_theme_and_size() {
     for (name, dialog) in [
-        ("start-open", Dialog::OpenStartFile),
-        ("start-save", Dialog::SaveStartFile),
+        ("start-open", DialogKind::OpenStartFile),
+        ("start-save", DialogKind::SaveStartFile),
     ] {
-        pictures(name, &empty(), |window| {
+        check_every_theme_and_size(name, &empty(), |window| {
             window.state_mut().state_mut().dialog = Some(dialog.clone());
         });
     }
 }
 
 #[test]
-fn a_scene_fills_a_running_cluster_and_goes_again() {
-    let mut stage = Stage::open(3);
+fn a_scene_fills_a_running_cluster_and_is_removed_again() {
+    let mut stage = LiveWindow::open(3);
     let state = stage.window.state_mut().state_mut();
     state.go_to(ViewKey::Start);
     stage.click("Fill it: Connected cars");
-    stage.until("two producers", |picture| {
-        picture.producers.iter().filter(|p| p.acked > 0).count() == 2
+    stage.wait_until("two producers", |snapshot| {
+        snapshot.producers.iter().filter(|p| p.acked > 0).count() == 2
     });
-    stage.until_said("Undo: Connected cars filled in");
+    stage.wait_for_text("Undo: Connected cars filled in");
     assert_eq!(view(&mut stage.window), ViewKey::Cluster);
     let state = stage.window.state_mut().state_mut();
     state.go_to(ViewKey::Start);
     stage.click("Remove: Connected cars");
-    stage.until("an empty cluster", nothing_is_in);
-    stage.until_said("Fill it: Connected cars");
+    stage.wait_until("an empty cluster", is_cluster_empty);
+    stage.wait_for_text("Fill it: Connected cars");
     stage.close();
 }

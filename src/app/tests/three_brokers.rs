@@ -1,31 +1,32 @@
-//! Three brokers in the window: one was killed, a follower lags; where each is said, and by what shape.
+//! Tests of the window on three brokers, where one was killed and a follower lags: where each problem is shown, and by
+//! what shape.
 
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{Dialog, Selection, TopicChoices, TopicTab, ViewKey};
+use klar_app::state::{DialogKind, SelectedItem, TopicTab, TopicViewOptions, ViewKey};
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_inspect::*;
-use klar_source::Source as _;
+use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::rig::{SIZES, Window, open, pictures};
+use crate::harness::{SIZES, Window, check_every_theme_and_size, open};
 
 pub const DEAD: BrokerId = BrokerId(2);
 
 /// The shop on three brokers of which the second was killed a few seconds ago. `clicks` has one replica each.
 pub fn shop() -> Fixture {
-    shop_and(|_| {})
+    shop_with(|_| {})
 }
 
-/// The same with something else changed.
-pub fn shop_and(change: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
+/// Like [`shop`], with a further change.
+pub fn shop_with(change: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
     let fixture = Fixture::shop();
-    fixture.edit(move |picture| {
-        picture.bootstrap = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094".into();
-        let first = picture.brokers[0].clone();
-        picture.brokers = (1..=3).map(|id| broker(&first, id)).collect();
-        for topic in &mut picture.topics {
+    fixture.edit(move |snapshot| {
+        snapshot.bootstrap = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094".into();
+        let first = snapshot.brokers[0].clone();
+        snapshot.brokers = (1..=3).map(|id| broker(&first, id)).collect();
+        for topic in &mut snapshot.topics {
             let topic = Arc::make_mut(topic);
             let factor = if topic.name == "clicks" { 1 } else { 3 };
             topic.replication_factor = factor;
@@ -38,15 +39,15 @@ pub fn shop_and(change: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
                 spread(partition, factor);
             }
             if topic.name == "orders" {
-                lag(&mut topic.partitions[1]);
+                make_follower_lag(&mut topic.partitions[1]);
             }
             if topic.name == "payments" {
-                leave(&mut topic.partitions[0]);
+                drop_follower_from_isr(&mut topic.partitions[0]);
             }
         }
-        picture.quorum = Some(quorum());
-        happen(picture);
-        change(picture);
+        snapshot.quorum = Some(quorum());
+        add_failover_events(snapshot);
+        change(snapshot);
     });
     fixture
 }
@@ -67,14 +68,13 @@ pub fn broker(first: &BrokerSnapshot, id: i32) -> BrokerSnapshot {
             fenced: dead,
             in_controlled_shutdown: false,
         }),
-        settings: patient(first),
+        settings: with_long_session_timeout(first),
         ..first.clone()
     }
 }
 
-/// Puts a partition's replicas on brokers in turn; those of the dead one are what its files hold.
-/// The settings of a broker with a longer session.
-fn patient(first: &BrokerSnapshot) -> Vec<(String, String, bool)> {
+/// The settings of a broker with a longer session timeout.
+fn with_long_session_timeout(first: &BrokerSnapshot) -> Vec<(String, String, bool)> {
     let mut settings = first.settings.clone();
     for (name, value, is_default) in &mut settings {
         if name == "broker.session.timeout.ms" {
@@ -128,7 +128,7 @@ pub fn spread(partition: &mut PartitionSnapshot, factor: i16) {
 }
 
 /// A follower lacks the newest three records, so they are not committed.
-fn lag(partition: &mut PartitionSnapshot) {
+fn make_follower_lag(partition: &mut PartitionSnapshot) {
     let leader = partition.leader;
     let end = partition.log_end + -3;
     partition.high_watermark = end;
@@ -144,7 +144,7 @@ fn lag(partition: &mut PartitionSnapshot) {
 }
 
 /// A follower is so far behind that it is out of the ISR.
-fn leave(partition: &mut PartitionSnapshot) {
+fn drop_follower_from_isr(partition: &mut PartitionSnapshot) {
     let leader = partition.leader.unwrap();
     partition.isr = vec![leader];
     for replica in &mut partition.replicas {
@@ -178,9 +178,9 @@ pub fn quorum() -> QuorumSnapshot {
     }
 }
 
-fn happen(picture: &mut ClusterSnapshot) {
+fn add_failover_events(snapshot: &mut ClusterSnapshot) {
     let silence = "no heartbeat came from broker 2 in time";
-    let told = [
+    let events = [
         (
             7_200,
             2,
@@ -241,15 +241,18 @@ fn happen(picture: &mut ClusterSnapshot) {
             },
         ),
     ];
-    tell(picture, told);
+    push_events(snapshot, events);
 }
 
-/// Has brokers tell events so many milliseconds before now.
-fn tell(picture: &mut ClusterSnapshot, told: impl IntoIterator<Item = (i64, i32, EventKind)>) {
-    for (before_ms, by, kind) in told {
-        picture.event_number += 1;
-        picture.events.push(Arc::new(Event {
-            number: picture.event_number,
+/// Adds events, each with its age in milliseconds and its reporting broker.
+fn push_events(
+    snapshot: &mut ClusterSnapshot,
+    events: impl IntoIterator<Item = (i64, i32, EventKind)>,
+) {
+    for (before_ms, by, kind) in events {
+        snapshot.event_number += 1;
+        snapshot.events.push(Arc::new(ClusterEvent {
+            number: snapshot.event_number,
             time: Time::from_ms(NOW_MS - before_ms),
             broker: Some(BrokerId(by)),
             kind,
@@ -257,68 +260,68 @@ fn tell(picture: &mut ClusterSnapshot, told: impl IntoIterator<Item = (i64, i32,
     }
 }
 
-pub fn log_of(window: &mut Window, topic: &str, selected: Selection) {
+pub fn log_of(window: &mut Window, topic: &str, selected: SelectedItem) {
     let state = window.state_mut().state_mut();
     state.open_topic(topic);
-    let choices = TopicChoices {
+    let choices = TopicViewOptions {
         tab: TopicTab::Log,
-        ..TopicChoices::default()
+        ..TopicViewOptions::default()
     };
-    state.set_choices(topic, choices);
+    state.set_topic_options(topic, choices);
     state.select(selected);
     for _ in 0..4 {
         window.step();
     }
 }
 
-fn orders_1() -> Selection {
-    Selection::Partition("orders".into(), PartitionIndex(1))
+fn orders_1() -> SelectedItem {
+    SelectedItem::Partition("orders".into(), PartitionIndex(1))
 }
 
 #[test]
 fn topics_while_a_broker_is_dead() {
-    pictures("cluster-topics", &shop(), |window| {
+    check_every_theme_and_size("cluster-topics", &shop(), |window| {
         window
             .state_mut()
             .state_mut()
-            .select(Selection::Broker(DEAD));
+            .select(SelectedItem::Broker(DEAD));
     });
 }
 
 #[test]
 fn log_lanes_with_replicas() {
-    pictures("cluster-log", &shop(), |window| {
+    check_every_theme_and_size("cluster-log", &shop(), |window| {
         log_of(window, "orders", orders_1());
     });
 }
 
 #[test]
 fn log_lanes_of_a_follower_out_of_sync() {
-    pictures("cluster-log-behind", &shop(), |window| {
-        let selected = Selection::Partition("payments".into(), PartitionIndex(0));
+    check_every_theme_and_size("cluster-log-behind", &shop(), |window| {
+        let selected = SelectedItem::Partition("payments".into(), PartitionIndex(0));
         log_of(window, "payments", selected);
     });
 }
 
 #[test]
 fn a_topic_for_three_brokers_is_created() {
-    pictures("cluster-create-topic", &shop(), |window| {
-        window.state_mut().state_mut().dialog = Some(Dialog::CreateTopic);
+    check_every_theme_and_size("cluster-create-topic", &shop(), |window| {
+        window.state_mut().state_mut().dialog = Some(DialogKind::CreateTopic);
     });
 }
 
 #[test]
 fn bars_and_a_heatmap_with_partitions_without_leader() {
-    pictures("cluster-log-bars", &shop(), |window| {
+    check_every_theme_and_size("cluster-log-bars", &shop(), |window| {
         let state = window.state_mut().state_mut();
-        state.remembered.internal_topics = true;
-        log_of(window, "__consumer_offsets", Selection::Nothing);
+        state.preferences.internal_topics = true;
+        log_of(window, "__consumer_offsets", SelectedItem::Nothing);
     });
 }
 
 #[test]
 fn the_timeline_names_failover() {
-    pictures("cluster-timeline", &shop(), |window| {
+    check_every_theme_and_size("cluster-timeline", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Timeline);
         state.select(orders_1());
@@ -326,9 +329,9 @@ fn the_timeline_names_failover() {
 }
 
 #[test]
-fn what_is_wrong_is_said_in_words() {
+fn problems_are_described_in_text() {
     let fixture = shop();
-    let picture = fixture.latest();
+    let snapshot = fixture.latest();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     window.run();
     window.get_by_label(
@@ -340,9 +343,9 @@ fn what_is_wrong_is_said_in_words() {
     window.get_by_label("Broker 2, killed").click();
     window.run();
     let selected = window.state_mut().state_mut().selection.clone();
-    assert_eq!(selected, Selection::Broker(DEAD));
+    assert_eq!(selected, SelectedItem::Broker(DEAD));
     log_of(&mut window, "orders", orders_1());
-    let end = picture.topics[3].partitions[1].log_end.0;
+    let end = snapshot.topics[3].partitions[1].log_end.0;
     let died_at = end * 95 / 100;
     for said in [
         format!("Broker 3, leader, log end {end}, behind –"),
@@ -359,8 +362,8 @@ fn what_is_wrong_is_said_in_words() {
 #[test]
 fn a_coordinator_that_loads_is_shown_with_its_progress() {
     let fixture = Fixture::shop();
-    fixture.edit(|picture| {
-        picture.loading = vec![CoordinatorLoad {
+    fixture.edit(|snapshot| {
+        snapshot.loading = vec![CoordinatorLoad {
             broker: BrokerId(1),
             topic: "__consumer_offsets".into(),
             partition: PartitionIndex(7),
@@ -368,7 +371,7 @@ fn a_coordinator_that_loads_is_shown_with_its_progress() {
             of: 10_000,
         }];
     });
-    pictures("coordinator-loads", &fixture, |window| {
+    check_every_theme_and_size("coordinator-loads", &fixture, |window| {
         window.get_by_label("Broker 1 is loading __consumer_offsets-7");
         window.get_by_label_contains("41 % read: groups and transactions stored there wait");
     });
@@ -378,7 +381,7 @@ fn a_coordinator_that_loads_is_shown_with_its_progress() {
 fn a_topic_gets_as_many_replicas_as_asked_for() {
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.dialog = Some(Dialog::CreateTopic);
+        state.dialog = Some(DialogKind::CreateTopic);
     });
     window.run();
     window.get_by_label("Topic name").type_text("shipments");

@@ -1,21 +1,21 @@
-//! The Timeline view: what it can be narrowed to, and its way into a file.
+//! Tests of the Timeline view: its filters, and exporting it to a file.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::state::{Dialog, Selection, ViewKey};
+use klar_app::state::{DialogKind, SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{ClusterSnapshot, Event, EventGroup, EventKind, EventSubject};
-use klar_source::Source as _;
+use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory, EventKind, EventSubject};
+use klar_source::SnapshotSource as _;
 
 use crate::fixture::Fixture;
-use crate::rig::{SIZES, Window, double_click, open, pictures, type_over};
+use crate::harness::{SIZES, Window, check_every_theme_and_size, double_click, open, type_over};
 use crate::three_brokers::{self, DEAD};
 
 /// How long a small file may take to be written on a busy machine.
-const WRITTEN_WITHIN: Duration = Duration::from_secs(20);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn timeline(fixture: &Fixture) -> Window {
     open(fixture, SIZES[0], true, |state| {
@@ -23,8 +23,8 @@ fn timeline(fixture: &Fixture) -> Window {
     })
 }
 
-/// Rows of the list whose sentence has this in it.
-fn told(window: &Window, text: &str) -> usize {
+/// The number of rows whose sentence contains this text.
+fn rows_containing(window: &Window, text: &str) -> usize {
     let rows = window.query_all_by_label_contains(text);
     let named =
         rows.filter(|row| row.accesskit_node().role() == egui::accesskit::Role::ListBoxOption);
@@ -33,13 +33,13 @@ fn told(window: &Window, text: &str) -> usize {
 
 #[test]
 fn a_narrowed_timeline_in_every_theme_and_size() {
-    pictures("timeline-narrowed", &three_brokers::shop(), |window| {
+    check_every_theme_and_size("timeline-narrowed", &three_brokers::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Timeline);
         state.timeline.groups = [
-            EventGroup::Elections,
-            EventGroup::Brokers,
-            EventGroup::Faults,
+            EventCategory::Elections,
+            EventCategory::Brokers,
+            EventCategory::Faults,
         ]
         .into();
         state.timeline.about = Some(EventSubject::Broker(DEAD));
@@ -48,11 +48,11 @@ fn a_narrowed_timeline_in_every_theme_and_size() {
 
 #[test]
 fn exporting_in_every_theme_and_size() {
-    pictures("timeline-export", &three_brokers::shop(), |window| {
+    check_every_theme_and_size("timeline-export", &three_brokers::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Timeline);
-        state.timeline.groups = [EventGroup::Elections].into();
-        state.dialog = Some(Dialog::ExportEvents);
+        state.timeline.groups = [EventCategory::Elections].into();
+        state.dialog = Some(DialogKind::ExportEvents);
         window.run();
         name_file(window, "/home/ada/klar-events-2026-11-21-221705.txt");
     });
@@ -66,32 +66,41 @@ fn name_file(window: &mut Window, path: &str) {
 #[test]
 fn chips_narrow_to_kinds_and_all_is_shown_again() {
     let mut window = timeline(&three_brokers::shop());
-    assert_eq!(told(&window, "is fenced, so it leads nothing"), 1);
+    assert_eq!(
+        rows_containing(&window, "is fenced, so it leads nothing"),
+        1
+    );
     window.get_by_label("Elections, 2").click();
     window.run();
-    assert_eq!(told(&window, "leads orders-1"), 1);
-    assert_eq!(told(&window, "is fenced, so it leads nothing"), 0);
-    // Counts stay those of all kinds, so that one sees what is left out.
+    assert_eq!(rows_containing(&window, "leads orders-1"), 1);
+    assert_eq!(
+        rows_containing(&window, "is fenced, so it leads nothing"),
+        0
+    );
+    // The counts still cover all kinds, so that the user sees what is left out.
     window.get_by_label("In-sync sets, 1").click();
     window.run();
-    assert_eq!(told(&window, "the ISR shrank"), 1);
-    assert_eq!(told(&window, "leads orders-1"), 1);
+    assert_eq!(rows_containing(&window, "the ISR shrank"), 1);
+    assert_eq!(rows_containing(&window, "leads orders-1"), 1);
     window.get_by_label("show all").click();
     window.run();
-    assert_eq!(told(&window, "is fenced, so it leads nothing"), 1);
+    assert_eq!(
+        rows_containing(&window, "is fenced, so it leads nothing"),
+        1
+    );
 }
 
 #[test]
-fn what_is_selected_is_told_of_with_a_key() {
+fn a_key_filters_the_timeline_to_the_selection() {
     let mut window = open(&three_brokers::shop(), SIZES[0], true, |state| {
-        state.select(Selection::Broker(BrokerId(3)));
+        state.select(SelectedItem::Broker(BrokerId(3)));
     });
     window.key_press(Key::W);
     window.run();
     assert_eq!(window.state_mut().state_mut().view, ViewKey::Timeline);
     window.get_by_label("About broker 3");
-    assert_eq!(told(&window, "leads orders-1"), 1);
-    assert_eq!(told(&window, "Killed"), 0);
+    assert_eq!(rows_containing(&window, "leads orders-1"), 1);
+    assert_eq!(rows_containing(&window, "Killed"), 0);
 }
 
 #[test]
@@ -114,8 +123,8 @@ fn what_is_shown_is_exported_to_a_file() {
     assert_eq!(window.state_mut().state_mut().dialog, None);
     let text = std::fs::read_to_string(&path).unwrap();
     for line in text.lines() {
-        let event: Event = serde_json::from_str(line).unwrap();
-        assert_eq!(event.kind.group(), EventGroup::Elections);
+        let event: ClusterEvent = serde_json::from_str(line).unwrap();
+        assert_eq!(event.kind.group(), EventCategory::Elections);
     }
 }
 
@@ -132,7 +141,7 @@ fn a_file_that_cannot_be_written_is_named_with_the_cause() {
     );
     assert_eq!(
         window.state_mut().state_mut().dialog,
-        Some(Dialog::ExportEvents)
+        Some(DialogKind::ExportEvents)
     );
 }
 
@@ -143,7 +152,7 @@ fn wait_for(window: &mut Window, text: &str) {
         if window.query_by_label_contains(text).is_some() {
             return;
         }
-        assert!(began.elapsed() < WRITTEN_WITHIN, "never said: {text}");
+        assert!(began.elapsed() < WRITE_TIMEOUT, "never said: {text}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
@@ -152,14 +161,14 @@ fn wait_for(window: &mut Window, text: &str) {
 fn a_double_click_selects_what_an_event_is_about() {
     let fixture = three_brokers::shop();
     for (said, selected) in [
-        ("Killed, its connections reset", Selection::Broker(DEAD)),
+        ("Killed, its connections reset", SelectedItem::Broker(DEAD)),
         (
             "Nothing reaches broker 3 from here",
-            Selection::Link(BrokerId(1), BrokerId(3)),
+            SelectedItem::Link(BrokerId(1), BrokerId(3)),
         ),
         (
             "Broker 3 leads orders-1 with epoch 5",
-            Selection::Partition("orders".into(), PartitionIndex(1)),
+            SelectedItem::Partition("orders".into(), PartitionIndex(1)),
         ),
     ] {
         let mut window = timeline(&with_a_cut(&fixture));
@@ -170,16 +179,16 @@ fn a_double_click_selects_what_an_event_is_about() {
     }
 }
 
-/// The same, and the link from broker 1 to broker 3 was cut.
+/// The same fixture, with the link from broker 1 to broker 3 cut.
 fn with_a_cut(fixture: &Fixture) -> Fixture {
     let base = fixture.latest();
     let with = Fixture::fresh();
-    with.edit(move |picture| {
-        *picture = ClusterSnapshot::clone(&base);
-        picture.event_number += 1;
-        picture.events.push(Arc::new(Event {
-            number: picture.event_number,
-            time: picture.time,
+    with.edit(move |snapshot| {
+        *snapshot = ClusterSnapshot::clone(&base);
+        snapshot.event_number += 1;
+        snapshot.events.push(Arc::new(ClusterEvent {
+            number: snapshot.event_number,
+            time: snapshot.time,
             broker: Some(BrokerId(1)),
             kind: EventKind::LinkCut {
                 to: BrokerId(3),

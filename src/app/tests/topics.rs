@@ -2,14 +2,16 @@
 
 use egui::{Key, Vec2};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{BodyForm, BrowseStart, Selection, TopicChoices, TopicTab, UiState};
+use klar_app::state::{
+    BrowseStart, SelectedItem, TopicTab, TopicViewOptions, UiState, ValueFormat,
+};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_inspect::{BrowseFrom, BrowseState, Command};
 
-use crate::fixture::{Fixture, made};
-use crate::rig::{SIZES, Window, look_at, open};
+use crate::fixture::{Fixture, fake_topic};
+use crate::harness::{SIZES, Window, open, save_and_check};
 
-/// Frames until what the window asked for is in a picture and drawn.
+/// The number of frames until requested data is in a snapshot and drawn.
 const FRAMES: usize = 4;
 
 fn settle(window: &mut Window) {
@@ -22,16 +24,16 @@ fn settle(window: &mut Window) {
 fn at(topic: &'static str, tab: TopicTab) -> impl Fn(&mut UiState) {
     move |state| {
         state.open_topic(topic);
-        let choices = TopicChoices {
+        let choices = TopicViewOptions {
             tab,
-            ..TopicChoices::default()
+            ..TopicViewOptions::default()
         };
-        state.set_choices(topic, choices);
+        state.set_topic_options(topic, choices);
     }
 }
 
-/// Writes pictures of `view` in every theme and size.
-fn pictures(
+/// Saves screenshots of `view` in every theme and size.
+fn screenshots(
     view: &str,
     fixture: &Fixture,
     setup: impl Fn(&mut UiState),
@@ -43,24 +45,24 @@ fn pictures(
             settle(&mut window);
             act(&mut window);
             settle(&mut window);
-            look_at(&mut window, view, dark, size);
+            save_and_check(&mut window, view, dark, size);
         }
     }
 }
 
-fn record(topic: &str, partition: i32, offset: i64) -> Selection {
-    Selection::Record(topic.into(), PartitionIndex(partition), Offset(offset))
+fn record(topic: &str, partition: i32, offset: i64) -> SelectedItem {
+    SelectedItem::Record(topic.into(), PartitionIndex(partition), Offset(offset))
 }
 
-fn select(selection: Selection) -> impl Fn(&mut Window) {
+fn select(selection: SelectedItem) -> impl Fn(&mut Window) {
     move |window| window.state_mut().state_mut().select(selection.clone())
 }
 
 /// The last records of partition 1 wait for a follower; a leader changed.
 fn lagging() -> Fixture {
     let fixture = Fixture::shop();
-    fixture.edit(|picture| {
-        for topic in &mut picture.topics {
+    fixture.edit(|snapshot| {
+        for topic in &mut snapshot.topics {
             let topic = std::sync::Arc::make_mut(topic);
             if topic.name == "orders" {
                 topic.partitions[1].high_watermark += -3;
@@ -76,12 +78,12 @@ fn lagging() -> Fixture {
 
 #[test]
 fn the_list_in_every_theme_and_size() {
-    pictures("topics", &Fixture::shop(), |_| {}, |_| {});
+    screenshots("topics", &Fixture::shop(), |_| {}, |_| {});
 }
 
 #[test]
 fn log_lanes_in_every_theme_and_size() {
-    pictures(
+    screenshots(
         "topic-log",
         &lagging(),
         at("orders", TopicTab::Log),
@@ -91,23 +93,23 @@ fn log_lanes_in_every_theme_and_size() {
 
 #[test]
 fn twelve_lanes_and_many_bars_and_a_heatmap() {
-    pictures(
+    screenshots(
         "topic-log-12",
         &Fixture::shop(),
         at("clicks", TopicTab::Log),
         |_| {},
     );
     let fixture = Fixture::new(vec![
-        made("orders", 50, 9_400, 50.0),
-        made("sensors", 400, 90, 900.0),
+        fake_topic("orders", 50, 9_400, 50.0),
+        fake_topic("sensors", 400, 90, 900.0),
     ]);
-    pictures(
+    screenshots(
         "topic-log-50",
         &fixture,
         at("orders", TopicTab::Log),
         |_| {},
     );
-    pictures(
+    screenshots(
         "topic-log-400",
         &fixture,
         at("sensors", TopicTab::Log),
@@ -117,8 +119,8 @@ fn twelve_lanes_and_many_bars_and_a_heatmap() {
 
 #[test]
 fn an_empty_log_in_every_theme_and_size() {
-    let fixture = Fixture::new(vec![made("orders", 3, 0, 0.0)]);
-    pictures(
+    let fixture = Fixture::new(vec![fake_topic("orders", 3, 0, 0.0)]);
+    screenshots(
         "topic-log-empty",
         &fixture,
         at("orders", TopicTab::Log),
@@ -128,7 +130,7 @@ fn an_empty_log_in_every_theme_and_size() {
 
 #[test]
 fn records_in_every_theme_and_size() {
-    pictures(
+    screenshots(
         "topic-records",
         &Fixture::shop(),
         at("orders", TopicTab::Records),
@@ -138,12 +140,12 @@ fn records_in_every_theme_and_size() {
 
 #[test]
 fn a_record_in_hex_in_every_theme_and_size() {
-    pictures(
+    screenshots(
         "topic-record-hex",
         &Fixture::shop(),
         |state| {
             at("orders", TopicTab::Records)(state);
-            state.remembered.body = BodyForm::Hex;
+            state.preferences.body = ValueFormat::Hex;
         },
         select(record("orders", 0, 980)),
     );
@@ -151,7 +153,7 @@ fn a_record_in_hex_in_every_theme_and_size() {
 
 #[test]
 fn segments_in_every_theme_and_size() {
-    pictures(
+    screenshots(
         "topic-segments",
         &Fixture::shop(),
         at("orders", TopicTab::Segments),
@@ -161,7 +163,7 @@ fn segments_in_every_theme_and_size() {
 
 #[test]
 fn settings_in_every_theme_and_size() {
-    pictures(
+    screenshots(
         "topic-config",
         &Fixture::shop(),
         at("orders", TopicTab::Config),
@@ -179,7 +181,7 @@ fn a_click_in_the_list_opens_the_topic_and_escape_goes_back() {
     let selected = window.state_mut().state_mut().selection.clone();
     assert_eq!(
         selected,
-        Selection::Topic("inventory-changes-from-all-warehouses".into())
+        SelectedItem::Topic("inventory-changes-from-all-warehouses".into())
     );
     window.key_press(Key::Enter);
     window.run();
@@ -194,7 +196,7 @@ fn a_click_in_the_list_opens_the_topic_and_escape_goes_back() {
 }
 
 #[test]
-fn lanes_ask_only_for_what_they_draw_and_a_click_selects_a_record() {
+fn lanes_request_only_what_they_draw_and_a_click_selects_a_record() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, at("orders", TopicTab::Log));
     settle(&mut window);
@@ -212,7 +214,7 @@ fn lanes_ask_only_for_what_they_draw_and_a_click_selects_a_record() {
     window.run();
     let selection = window.state_mut().state_mut().selection.clone();
     assert!(
-        matches!(&selection, Selection::Record(topic, PartitionIndex(0), _) if topic == "orders"),
+        matches!(&selection, SelectedItem::Record(topic, PartitionIndex(0), _) if topic == "orders"),
         "{selection:?}"
     );
     settle(&mut window);
@@ -241,7 +243,7 @@ fn dragging_stops_following_and_f_follows_again() {
 }
 
 #[test]
-fn records_are_asked_for_once_and_again_when_choices_change() {
+fn records_are_requested_once_and_again_when_choices_change() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, at("orders", TopicTab::Records));
     settle(&mut window);
@@ -261,7 +263,7 @@ fn records_are_asked_for_once_and_again_when_choices_change() {
         browses(&fixture),
         [BrowseFrom::Newest, BrowseFrom::LiveTail]
     );
-    let kept = window.state_mut().state_mut().choices("orders");
+    let kept = window.state_mut().state_mut().topic_options("orders");
     assert_eq!(kept.records.start, BrowseStart::LiveTail);
     window
         .get_by_role_and_label(egui::Role::Tab, "Segments")
@@ -271,7 +273,7 @@ fn records_are_asked_for_once_and_again_when_choices_change() {
 }
 
 #[test]
-fn a_search_shows_what_was_scanned_and_can_go_on() {
+fn a_search_shows_what_was_scanned_and_can_continue() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, at("orders", TopicTab::Records));
     settle(&mut window);
@@ -279,8 +281,8 @@ fn a_search_shows_what_was_scanned_and_can_go_on() {
     window.get_by_label("Continue").click();
     settle(&mut window);
     assert_eq!(fixture.commands().last(), Some(&Command::BrowseMore));
-    fixture.edit(|picture| {
-        if let Some(browse) = &mut picture.browse {
+    fixture.edit(|snapshot| {
+        if let Some(browse) = &mut snapshot.browse {
             let browse = std::sync::Arc::make_mut(browse);
             browse.rows.clear();
             browse.scanned = browse.of;
@@ -307,12 +309,12 @@ fn a_setting_is_changed_in_place() {
 }
 
 #[test]
-fn a_search_ended_from_outside_says_so_and_can_be_asked_again() {
+fn a_search_ended_from_outside_says_so_and_can_be_restarted() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, at("orders", TopicTab::Records));
     settle(&mut window);
-    fixture.edit(|picture| {
-        if let Some(browse) = &mut picture.browse {
+    fixture.edit(|snapshot| {
+        if let Some(browse) = &mut snapshot.browse {
             std::sync::Arc::make_mut(browse).query.topic = "payments".into();
         }
     });

@@ -1,34 +1,34 @@
-//! Transactions in the window: spans over the log lanes, what each reader is given, the tables, the inspector, and how
-//! one is aborted.
+//! Tests of transactions in the window: spans over the log lanes, what each consumer receives, the tables, the
+//! inspector, and aborting.
 
 use std::sync::Arc;
 
 use egui::{Key, Modifiers, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::query::isolation::SeenBy;
+use klar_app::query::isolation::LogPerspective;
 use klar_app::state::{
-    BrowseStart, ClientsTab, Dialog, FormPanel, Looking, Selection, TopicChoices, TopicTab,
-    UiState, ViewKey,
+    BrowseStart, ClientsTab, DialogKind, FormPanel, PlaybackPosition, SelectedItem, TopicTab,
+    TopicViewOptions, UiState, ViewKey,
 };
 use klar_base::ids::*;
 use klar_inspect::*;
 
-use crate::cluster::healthy_and;
-use crate::fixture::{Fixture, NOW_MS, made};
+use crate::cluster::healthy_with;
+use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::{commit, group, member};
-use crate::legible::faults;
-use crate::rig::{SIZES, Window, a_second_later, open, press_on_view, save};
+use crate::harness::{SIZES, Window, a_second_later, open, press_on_view, save_screenshot};
+use crate::legibility::problems;
 
-/// What a producer wrote in one transaction, in offsets before the log's end: its batches, and its marker.
-pub struct Wrote {
+/// The batches and the marker of one transaction, as distances from the log's end.
+pub struct FakeTransaction {
     producer: i64,
     outcome: TransactionOutcome,
     batches: Vec<(i64, i64)>,
     marker: Option<i64>,
 }
 
-fn committed(producer: i64, from: i64, marker: i64) -> Wrote {
-    Wrote {
+fn committed(producer: i64, from: i64, marker: i64) -> FakeTransaction {
+    FakeTransaction {
         producer,
         outcome: TransactionOutcome::Committed,
         batches: vec![(from, marker)],
@@ -36,15 +36,15 @@ fn committed(producer: i64, from: i64, marker: i64) -> Wrote {
     }
 }
 
-fn aborted(producer: i64, from: i64, marker: i64) -> Wrote {
-    Wrote {
+fn aborted(producer: i64, from: i64, marker: i64) -> FakeTransaction {
+    FakeTransaction {
         outcome: TransactionOutcome::Aborted,
         ..committed(producer, from, marker)
     }
 }
 
-fn still_open(producer: i64, batches: &[(i64, i64)]) -> Wrote {
-    Wrote {
+fn still_open(producer: i64, batches: &[(i64, i64)]) -> FakeTransaction {
+    FakeTransaction {
         producer,
         outcome: TransactionOutcome::Open,
         batches: batches.to_vec(),
@@ -53,7 +53,7 @@ fn still_open(producer: i64, batches: &[(i64, i64)]) -> Wrote {
 }
 
 /// What three shops wrote to payments.
-fn payments(partition: i32) -> Vec<Wrote> {
+fn payments(partition: i32) -> Vec<FakeTransaction> {
     match partition {
         0 => vec![
             committed(4_001, 70, 60),
@@ -78,9 +78,9 @@ fn payments(partition: i32) -> Vec<Wrote> {
 }
 
 /// Puts transactions into the lanes of a topic.
-fn write(picture: &mut ClusterSnapshot, topic: &str, wrote: impl Fn(i32) -> Vec<Wrote>) {
-    let ends = picture.topic(topic).unwrap().clone();
-    for lane in picture.lanes.iter_mut().filter(|lane| lane.topic == topic) {
+fn write(snapshot: &mut ClusterSnapshot, topic: &str, wrote: impl Fn(i32) -> Vec<FakeTransaction>) {
+    let ends = snapshot.topic(topic).unwrap().clone();
+    for lane in snapshot.lanes.iter_mut().filter(|lane| lane.topic == topic) {
         let lane = Arc::make_mut(lane);
         let end = ends.partition(lane.partition).unwrap().log_end;
         let at = |before: i64| end + -before;
@@ -89,7 +89,7 @@ fn write(picture: &mut ClusterSnapshot, topic: &str, wrote: impl Fn(i32) -> Vec<
             let seen = |(from, to): &(Offset, Offset)| *to > lane.from && *from < lane.to;
             let batches: Vec<(Offset, Offset)> = batches.filter(seen).collect();
             let marker = one.marker.map(at);
-            let marks = |cell: &&mut Cell| Some(cell.offset) == marker;
+            let marks = |cell: &&mut RecordCell| Some(cell.offset) == marker;
             if let Some(cell) = lane.cells.iter_mut().find(marks) {
                 cell.key_hash = None;
                 cell.kind = match one.outcome {
@@ -111,28 +111,28 @@ fn write(picture: &mut ClusterSnapshot, topic: &str, wrote: impl Fn(i32) -> Vec<
     }
 }
 
-/// Has a transaction be open in a partition from so many offsets before its end on.
-fn hold(
-    picture: &mut ClusterSnapshot,
+/// Opens a transaction in a partition, starting this many offsets before its end.
+fn keep_open(
+    snapshot: &mut ClusterSnapshot,
     topic: &str,
     index: i32,
     producer: i64,
     before: i64,
     silent_ms: i64,
 ) {
-    let at = picture
+    let at = snapshot
         .topics
         .iter()
         .position(|one| one.name == topic)
         .unwrap();
-    let topic = Arc::make_mut(&mut picture.topics[at]);
+    let topic = Arc::make_mut(&mut snapshot.topics[at]);
     let p = &mut topic.partitions[index as usize];
     let first = p.log_end + -before;
     p.open_transactions.push(OpenTransaction {
         producer_id: ProducerId(producer),
         producer_epoch: ProducerEpoch(7),
         first,
-        last_written: Time(picture.time.0 - silent_ms * 1_000),
+        last_written: Time(snapshot.time.0 - silent_ms * 1_000),
     });
     p.open_transactions.sort_by_key(|open| open.first);
     p.last_stable = p.open_transactions[0].first;
@@ -163,23 +163,23 @@ fn shop(
     }
 }
 
-/// Who writes, who reads and what happened, as the coordinators have it.
-fn shops(picture: &mut ClusterSnapshot) {
+/// Adds the producers, consumers and events, as the coordinators report them.
+fn shops(snapshot: &mut ClusterSnapshot) {
     use TransactionState::{CompleteAbort, CompleteCommit, Ongoing};
     let writes = [("__consumer_offsets", 17), ("payments", 0), ("payments", 1)];
-    picture.transactions = vec![
+    snapshot.transactions = vec![
         Arc::new(shop(1, CompleteCommit, 900, &[])),
         Arc::new(shop(2, CompleteAbort, 6_300, &[])),
         Arc::new(shop(3, Ongoing, 8_200, &writes)),
     ];
-    hold(picture, "payments", 0, 4_003, 13, 700);
-    hold(picture, "payments", 1, 4_003, 10, 700);
+    keep_open(snapshot, "payments", 0, 4_003, 13, 700);
+    keep_open(snapshot, "payments", 1, 4_003, 10, 700);
     let topics = &["payments"];
     let mut ledger = group(
         "ledger",
         vec![member("ledger-1", topics, &[("payments", &[0, 1, 2])])],
     );
-    commit(picture, &mut ledger, "payments", |p| {
+    commit(snapshot, &mut ledger, "payments", |p| {
         [13, 10, 0][p as usize % 3]
     });
     ledger.pending = vec![PendingOffset {
@@ -188,20 +188,20 @@ fn shops(picture: &mut ClusterSnapshot) {
         partition: PartitionIndex(2),
         offset: Offset(881),
     }];
-    picture.groups = vec![Arc::new(ledger)];
-    let mut reader = picture.connections[0].clone();
+    snapshot.groups = vec![Arc::new(ledger)];
+    let mut reader = snapshot.connections[0].clone();
     reader.id = ConnectionId(7);
     reader.client_id = "ledger-1".into();
     reader.contact.isolation = Some(Isolation::ReadCommitted);
-    picture.connections.push(reader);
-    let mut writer = picture.connections[0].clone();
+    snapshot.connections.push(reader);
+    let mut writer = snapshot.connections[0].clone();
     writer.id = ConnectionId(8);
     writer.client_id = "shop-3".into();
     writer.software = "apache-kafka-java 4.4.0".into();
-    picture.connections.push(writer);
-    picture.event_number += 1;
-    picture.events.push(Arc::new(Event {
-        number: picture.event_number,
+    snapshot.connections.push(writer);
+    snapshot.event_number += 1;
+    snapshot.events.push(Arc::new(ClusterEvent {
+        number: snapshot.event_number,
         time: Time::from_ms(NOW_MS - 6_300),
         broker: Some(BrokerId(2)),
         kind: EventKind::ProducerFenced {
@@ -213,40 +213,40 @@ fn shops(picture: &mut ClusterSnapshot) {
     }));
 }
 
-fn topics() -> Vec<crate::fixture::Made> {
+fn topics() -> Vec<crate::fixture::FakeTopic> {
     vec![
-        made("balances", 3, 4_100, 40.0),
-        made("orders", 3, 2_400, 20.0),
-        made("payments", 3, 1_274, 40.0),
+        fake_topic("balances", 3, 4_100, 40.0),
+        fake_topic("orders", 3, 2_400, 20.0),
+        fake_topic("payments", 3, 1_274, 40.0),
     ]
 }
 
 /// A shop whose payments are written in transactions, and one of them is open.
 pub fn store() -> Fixture {
-    store_and(payments, |_| {})
+    store_with(payments, |_| {})
 }
 
-fn store_and(
-    wrote: impl Fn(i32) -> Vec<Wrote> + 'static,
+fn store_with(
+    wrote: impl Fn(i32) -> Vec<FakeTransaction> + 'static,
     change: impl Fn(&mut ClusterSnapshot) + 'static,
 ) -> Fixture {
-    healthy_and(topics(), 3, 3, move |picture| {
-        shops(picture);
-        write(picture, "payments", &wrote);
-        change(picture);
+    healthy_with(topics(), 3, 3, move |snapshot| {
+        shops(snapshot);
+        write(snapshot, "payments", &wrote);
+        change(snapshot);
     })
 }
 
-/// Opens a tab of payments, seen by somebody.
-fn at(tab: TopicTab, seen_by: SeenBy) -> impl Fn(&mut UiState) {
+/// Opens a tab of payments from the given perspective.
+fn at(tab: TopicTab, seen_by: LogPerspective) -> impl Fn(&mut UiState) {
     move |state| {
         state.open_topic("payments");
-        let choices = TopicChoices {
+        let choices = TopicViewOptions {
             tab,
             seen_by,
-            ..TopicChoices::default()
+            ..TopicViewOptions::default()
         };
-        state.set_choices("payments", choices);
+        state.set_topic_options("payments", choices);
     }
 }
 
@@ -256,14 +256,14 @@ fn settle(window: &mut Window) {
     }
 }
 
-fn log(fixture: &Fixture, seen_by: SeenBy) -> Window {
+fn log(fixture: &Fixture, seen_by: LogPerspective) -> Window {
     let mut window = open(fixture, SIZES[0], true, at(TopicTab::Log, seen_by));
     settle(&mut window);
     window
 }
 
 /// Draws a view in both themes and every size.
-fn pictures(
+fn screenshots(
     view: &str,
     fixture: &Fixture,
     setup: impl Fn(&mut UiState),
@@ -276,36 +276,36 @@ fn pictures(
             settle(&mut window);
             act(&mut window);
             settle(&mut window);
-            save(&mut window, view, dark, size);
-            let here = faults(&window).into_iter();
+            save_screenshot(&mut window, view, dark, size);
+            let here = problems(&window).into_iter();
             found.extend(here.map(|fault| format!("{size:?}: {fault}")));
         }
     }
     assert!(found.is_empty(), "{view}:\n{}", found.join("\n"));
 }
 
-fn select(selection: Selection) -> impl Fn(&mut Window) {
+fn select(selection: SelectedItem) -> impl Fn(&mut Window) {
     move |window| window.state_mut().state_mut().select(selection.clone())
 }
 
-fn shop_3() -> Selection {
-    Selection::Transaction("shop-3".into())
+fn shop_3() -> SelectedItem {
+    SelectedItem::Transaction("shop-3".into())
 }
 
 #[test]
 fn spans_over_the_lanes_in_every_theme_and_size() {
-    let setup = at(TopicTab::Log, SeenBy::Everyone);
-    pictures("transactions-log", &store(), setup, select(shop_3()));
-    let setup = at(TopicTab::Log, SeenBy::ReadCommitted);
-    pictures("transactions-committed", &store(), setup, select(shop_3()));
+    let setup = at(TopicTab::Log, LogPerspective::Everyone);
+    screenshots("transactions-log", &store(), setup, select(shop_3()));
+    let setup = at(TopicTab::Log, LogPerspective::ReadCommitted);
+    screenshots("transactions-committed", &store(), setup, select(shop_3()));
 }
 
 /// Five producers at once, each with batches between those of the others.
-fn interleaved(_: i32) -> Vec<Wrote> {
+fn interleaved(_: i32) -> Vec<FakeTransaction> {
     let one = |n: i64| {
         let from = 78 - n * 4;
         let batches = (0..4).map(|nth| (from - nth * 9, from - nth * 9 - 3));
-        Wrote {
+        FakeTransaction {
             producer: 4_001 + n,
             outcome: match n {
                 1 => TransactionOutcome::Aborted,
@@ -315,13 +315,13 @@ fn interleaved(_: i32) -> Vec<Wrote> {
             marker: Some(from - 32),
         }
     };
-    let mut all: Vec<Wrote> = (0..5).map(one).collect();
+    let mut all: Vec<FakeTransaction> = (0..5).map(one).collect();
     all.push(still_open(4_003, &[(13, 4)]));
     all
 }
 
-/// Two records each, one after the other.
-pub fn short(_: i32) -> Vec<Wrote> {
+/// Consecutive transactions of two records each.
+pub fn short(_: i32) -> Vec<FakeTransaction> {
     let one = |n: i64| match n % 7 {
         0 => aborted(4_002, 13 + n * 3 + 3, 13 + n * 3 + 1),
         _ => committed(4_001, 13 + n * 3 + 3, 13 + n * 3 + 1),
@@ -331,23 +331,23 @@ pub fn short(_: i32) -> Vec<Wrote> {
 
 #[test]
 fn many_transactions_stay_legible() {
-    let setup = || at(TopicTab::Log, SeenBy::ReadCommitted);
+    let setup = || at(TopicTab::Log, LogPerspective::ReadCommitted);
     let nothing = |_: &mut Window| {};
-    pictures(
+    screenshots(
         "transactions-mixed",
-        &store_and(interleaved, |_| {}),
+        &store_with(interleaved, |_| {}),
         setup(),
         nothing,
     );
-    pictures(
+    screenshots(
         "transactions-short",
-        &store_and(short, |_| {}),
+        &store_with(short, |_| {}),
         setup(),
         nothing,
     );
-    pictures(
+    screenshots(
         "transactions-narrow",
-        &store_and(short, |_| {}),
+        &store_with(short, |_| {}),
         setup(),
         |window| {
             for _ in 0..3 {
@@ -356,57 +356,57 @@ fn many_transactions_stay_legible() {
             }
         },
     );
-    pictures("transactions-whole", &store(), setup(), |window| {
+    screenshots("transactions-whole", &store(), setup(), |window| {
         window.key_press(Key::A);
         window.run();
     });
-    let compacted = store_and(payments, |picture| {
-        for lane in &mut picture.lanes {
-            let keeps = |cell: &Cell| cell.offset.0 % 3 != 0 || cell.key_hash.is_none();
+    let compacted = store_with(payments, |snapshot| {
+        for lane in &mut snapshot.lanes {
+            let keeps = |cell: &RecordCell| cell.offset.0 % 3 != 0 || cell.key_hash.is_none();
             Arc::make_mut(lane).cells.retain(keeps);
         }
     });
-    pictures("transactions-compacted", &compacted, setup(), nothing);
+    screenshots("transactions-compacted", &compacted, setup(), nothing);
 }
 
-/// Twelve partitions in which somebody writes.
-pub fn twelve(wrote: impl Fn(i32) -> Vec<Wrote> + 'static) -> Fixture {
-    let topics = vec![made("payments", 12, 1_274, 40.0)];
-    healthy_and(topics, 3, 3, move |picture| {
-        shops(picture);
-        write(picture, "payments", &wrote);
+/// Twelve partitions with these transactions.
+pub fn twelve(wrote: impl Fn(i32) -> Vec<FakeTransaction> + 'static) -> Fixture {
+    let topics = vec![fake_topic("payments", 12, 1_274, 40.0)];
+    healthy_with(topics, 3, 3, move |snapshot| {
+        shops(snapshot);
+        write(snapshot, "payments", &wrote);
     })
 }
 
 #[test]
 fn twelve_partitions_have_room_for_transactions() {
     let fixture = twelve(payments);
-    let setup = at(TopicTab::Log, SeenBy::ReadCommitted);
-    pictures("transactions-12", &fixture, setup, |_| {});
+    let setup = at(TopicTab::Log, LogPerspective::ReadCommitted);
+    screenshots("transactions-12", &fixture, setup, |_| {});
 }
 
 /// One transaction that its producer forgot, and one whose coordinator aborted it before its last record came.
 fn hanging() -> Fixture {
-    store_and(payments, |picture| {
-        hold(picture, "payments", 2, 9_000, 60, 312_000);
-        hold(picture, "orders", 0, 4_002, 80, 40_000);
-        hold(picture, "orders", 2, 4_002, 90, 40_000);
+    store_with(payments, |snapshot| {
+        keep_open(snapshot, "payments", 2, 9_000, 60, 312_000);
+        keep_open(snapshot, "orders", 0, 4_002, 80, 40_000);
+        keep_open(snapshot, "orders", 2, 4_002, 90, 40_000);
     })
 }
 
 #[test]
 fn tables_and_dialogs_in_every_theme_and_size() {
-    let tab = || at(TopicTab::Transactions, SeenBy::Everyone);
-    pictures("transactions-tab", &store(), tab(), select(shop_3()));
-    let stray = Selection::Stray(ProducerId(9_000));
-    pictures("transactions-hanging", &hanging(), tab(), select(stray));
+    let tab = || at(TopicTab::Transactions, LogPerspective::Everyone);
+    screenshots("transactions-tab", &store(), tab(), select(shop_3()));
+    let stray = SelectedItem::OrphanedTransaction(ProducerId(9_000));
+    screenshots("transactions-hanging", &hanging(), tab(), select(stray));
     let all = |state: &mut UiState| state.open_transactions();
-    pictures("transactions-all", &hanging(), all, select(shop_3()));
-    pictures("transactions-abort", &store(), tab(), |window| {
+    screenshots("transactions-all", &hanging(), all, select(shop_3()));
+    screenshots("transactions-abort", &store(), tab(), |window| {
         let state = window.state_mut().state_mut();
-        state.dialog = Some(Dialog::AbortTransaction("shop-3".into()));
+        state.dialog = Some(DialogKind::AbortTransaction("shop-3".into()));
     });
-    pictures(
+    screenshots(
         "transactions-none",
         &Fixture::shop(),
         |state| state.open_transactions(),
@@ -415,12 +415,12 @@ fn tables_and_dialogs_in_every_theme_and_size() {
 }
 
 #[test]
-fn a_lane_says_who_holds_readers_back_and_what_they_were_given() {
-    let window = log(&store(), SeenBy::Everyone);
+fn a_lane_says_what_blocks_consumers_and_what_they_received() {
+    let window = log(&store(), LogPerspective::Everyone);
     let lanes = window.get_by_label_contains("Log lanes of payments, ");
     let said = lanes.accesskit_node().label().unwrap();
     assert!(said.contains("waits for shop-3"), "{said}");
-    let texts = crate::legible::is_in_sight;
+    let texts = crate::legibility::is_fully_visible;
     for text in [
         "shop-3 open 8.2 s",
         "shop-2 aborted",
@@ -432,19 +432,25 @@ fn a_lane_says_who_holds_readers_back_and_what_they_were_given() {
 }
 
 #[test]
-fn another_reader_is_chosen_beside_the_tabs_and_remembered() {
-    let mut window = log(&store(), SeenBy::Everyone);
+fn the_isolation_level_is_chosen_beside_the_tabs_and_remembered() {
+    let mut window = log(&store(), LogPerspective::Everyone);
     window.get_by_label("read_committed").click();
     settle(&mut window);
-    let seen_by = |window: &mut Window| window.state_mut().state_mut().choices("payments").seen_by;
-    assert_eq!(seen_by(&mut window), SeenBy::ReadCommitted);
-    assert!(crate::legible::is_in_sight(
+    let seen_by = |window: &mut Window| {
+        window
+            .state_mut()
+            .state_mut()
+            .topic_options("payments")
+            .seen_by
+    };
+    assert_eq!(seen_by(&mut window), LogPerspective::ReadCommitted);
+    assert!(crate::legibility::is_fully_visible(
         &window,
         "kept from this reader"
     ));
     window.key_press(Key::U);
     settle(&mut window);
-    assert_eq!(seen_by(&mut window), SeenBy::ReadUncommitted);
+    assert_eq!(seen_by(&mut window), LogPerspective::ReadUncommitted);
     // Topics without transactions have no such choice.
     window.state_mut().state_mut().open_topic("orders");
     settle(&mut window);
@@ -453,13 +459,13 @@ fn another_reader_is_chosen_beside_the_tabs_and_remembered() {
 
 #[test]
 fn a_click_on_a_span_selects_its_transaction() {
-    let mut window = log(&store(), SeenBy::Everyone);
+    let mut window = log(&store(), LogPerspective::Everyone);
     let lanes = window.get_by_label_contains("Log lanes of payments").rect();
-    // Above the records of P0, left of its end: what shop-3 has open.
+    // The span of shop-3's open transaction is above the records of P0, left of its end.
     let right = lanes.right() - 96.0 - 9.0 * 9.0;
-    let mut found = Selection::Nothing;
+    let mut found = SelectedItem::Nothing;
     for y in (24..90).step_by(4) {
-        crate::rig::click_at(
+        crate::harness::click_at(
             &mut window,
             lanes.min + Vec2::new(right - lanes.left(), y as f32),
         );
@@ -478,20 +484,20 @@ fn a_click_on_a_span_selects_its_transaction() {
     window.key_press(Key::Escape);
     settle(&mut window);
     let state = window.state_mut().state_mut();
-    assert_eq!(state.selection, Selection::Topic("payments".into()));
+    assert_eq!(state.selection, SelectedItem::Topic("payments".into()));
     assert_eq!(state.open_topic.as_deref(), Some("payments"));
 }
 
 #[test]
 fn its_records_are_a_click_away() {
     let fixture = store();
-    let mut window = log(&fixture, SeenBy::Everyone);
+    let mut window = log(&fixture, LogPerspective::Everyone);
     select(shop_3())(&mut window);
     settle(&mut window);
     window.get_by_label("Open records").click();
     settle(&mut window);
     let state = window.state_mut().state_mut();
-    let records = state.choices("payments").records;
+    let records = state.topic_options("payments").records;
     assert_eq!(
         (state.tab(), records.start),
         (Some(TopicTab::Records), BrowseStart::Offset)
@@ -506,15 +512,15 @@ fn its_records_are_a_click_away() {
             Command::Browse(query) => Some(query.from),
             _ => None,
         });
-    let picture = klar_source::Source::latest(&fixture);
-    let first = picture.partition("payments", PartitionIndex(0)).unwrap();
+    let snapshot = klar_source::SnapshotSource::latest(&fixture);
+    let first = snapshot.partition("payments", PartitionIndex(0)).unwrap();
     assert_eq!(asked, Some(BrowseFrom::Offset(first.last_stable)));
 }
 
 #[test]
 fn aborting_asks_first() {
     let fixture = store();
-    let mut window = log(&fixture, SeenBy::Everyone);
+    let mut window = log(&fixture, LogPerspective::Everyone);
     select(shop_3())(&mut window);
     press_on_view(&mut window, Modifiers::SHIFT, Key::G);
     let abort = Command::AbortTransaction {
@@ -539,7 +545,7 @@ fn a_hanging_transaction_stands_out_and_is_aborted_everywhere() {
     settle(&mut window);
     assert_eq!(
         window.state_mut().state_mut().selection,
-        Selection::Stray(ProducerId(4_002))
+        SelectedItem::OrphanedTransaction(ProducerId(4_002))
     );
     window.get_by_label_contains("No coordinator knows that this transaction is open here");
     window.get_by_label("Abort it").click();
@@ -575,7 +581,7 @@ fn the_palette_and_the_filter_find_a_transaction() {
         (state.view, state.clients_tab),
         (ViewKey::Clients, ClientsTab::Transactions)
     );
-    crate::rig::type_over(&mut window, "Filter by client or group", "shop-2");
+    crate::harness::type_over(&mut window, "Filter by client or group", "shop-2");
     assert!(
         window
             .query_by_label_contains("Transaction shop-1, ")
@@ -585,7 +591,7 @@ fn the_palette_and_the_filter_find_a_transaction() {
 }
 
 #[test]
-fn places_without_transactions_say_why() {
+fn views_without_transactions_say_why() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
         state.open_transactions()
     });
@@ -593,7 +599,7 @@ fn places_without_transactions_say_why() {
     window.get_by_label("Write in transactions").click();
     settle(&mut window);
     let state = window.state_mut().state_mut();
-    assert!(state.form_panel == Some(FormPanel::Produce) && state.produce.in_transactions());
+    assert!(state.form_panel == Some(FormPanel::Produce) && state.produce.is_transactional());
     let mut window = open(&store(), SIZES[0], true, |state| {
         state.open_tab("orders", TopicTab::Transactions);
     });
@@ -607,16 +613,19 @@ fn places_without_transactions_say_why() {
 #[test]
 fn a_transaction_of_the_past_is_seen_and_cannot_be_aborted() {
     let fixture = store();
-    let mut window = log(&fixture, SeenBy::Everyone);
+    let mut window = log(&fixture, LogPerspective::Everyone);
     select(shop_3())(&mut window);
     for step in 1..=12 {
         fixture.set_now_ms(NOW_MS + step * 250);
         window.step();
     }
     window.get_by_label("Abort it");
-    let looking = Looking::at(Time::from_ms(NOW_MS + 1_500));
-    window.state_mut().state_mut().look_back(looking);
+    let looking = PlaybackPosition::at(Time::from_ms(NOW_MS + 1_500));
+    window.state_mut().state_mut().show_past(looking);
     settle(&mut window);
-    assert!(crate::legible::is_in_sight(&window, "shop-3 open 9.7 s"));
+    assert!(crate::legibility::is_fully_visible(
+        &window,
+        "shop-3 open 9.7 s"
+    ));
     assert!(window.query_by_label("Abort it").is_none());
 }

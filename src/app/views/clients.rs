@@ -7,56 +7,56 @@ use klar_inspect::{
     ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot, ConsumerState, ProducerSnapshot,
 };
 
-use super::View;
+use super::MainView;
 use crate::format;
 use crate::query::consumers;
-use crate::query::nothing::filtered;
-use crate::query::replicas::is_peer;
-use crate::scene::Scene;
-use crate::state::{ClientsTab, Dialog, Selection, ViewKey};
-use crate::theme::{Theme, size, space};
-use crate::widgets::{self, Cell, Column, DataTable, Keyed};
+use crate::query::empty_state::no_filter_match;
+use crate::query::replicas::is_inter_broker;
+use crate::state::{ClientsTab, DialogKind, SelectedItem, ViewKey};
+use crate::theme::{ColorTheme, size, space};
+use crate::view_context::ViewContext;
+use crate::widgets::{self, DataTable, ListNavigation, TableCell, TableColumn};
 
 mod doctor;
 mod transactions;
 
-const CONNECTIONS: &[Column] = &[
-    Column::text("client id"),
-    Column::text("software").goes(2),
-    Column::fixed("broker", 66.0),
-    Column::fixed("from", 118.0).goes(1),
-    Column::text("last request"),
-    Column::number("requests", 56.0).goes(4),
-    Column::number("errors", 40.0),
-    Column::text("groups"),
-    Column::number("connected", 76.0).goes(3),
+const CONNECTION_COLUMNS: &[TableColumn] = &[
+    TableColumn::text("client id"),
+    TableColumn::text("software").hide_order(2),
+    TableColumn::fixed("broker", 66.0),
+    TableColumn::fixed("from", 118.0).hide_order(1),
+    TableColumn::text("last request"),
+    TableColumn::number("requests", 56.0).hide_order(4),
+    TableColumn::number("errors", 40.0),
+    TableColumn::text("groups"),
+    TableColumn::number("connected", 76.0).hide_order(3),
 ];
 
-const PRODUCERS: &[Column] = &[
-    Column::text("producer of this window"),
-    Column::text("topic"),
-    Column::number("rate", 76.0),
-    Column::number("sent", 80.0).goes(1),
-    Column::number("acked", 80.0),
-    Column::number("failed", 64.0),
+const PRODUCER_COLUMNS: &[TableColumn] = &[
+    TableColumn::text("producer of this window"),
+    TableColumn::text("topic"),
+    TableColumn::number("rate", 76.0),
+    TableColumn::number("sent", 80.0).hide_order(1),
+    TableColumn::number("acked", 80.0),
+    TableColumn::number("failed", 64.0),
 ];
 
-const CONSUMERS: &[Column] = &[
-    Column::text("own consumer"),
-    Column::text("reads"),
-    Column::text("owns").goes(2),
-    Column::number("rate", 76.0),
-    Column::number("records", 80.0).goes(1),
-    Column::number("lag", 80.0),
+const CONSUMER_COLUMNS: &[TableColumn] = &[
+    TableColumn::text("own consumer"),
+    TableColumn::text("reads"),
+    TableColumn::text("owns").hide_order(2),
+    TableColumn::number("rate", 76.0),
+    TableColumn::number("records", 80.0).hide_order(1),
+    TableColumn::number("lag", 80.0),
 ];
 
-/// The Clients view's filter.
+/// The Clients view. Its only state is the filter text.
 #[derive(Default)]
-pub struct Clients {
+pub struct ClientsView {
     filter: String,
 }
 
-impl View for Clients {
+impl MainView for ClientsView {
     fn key(&self) -> ViewKey {
         ViewKey::Clients
     }
@@ -65,55 +65,55 @@ impl View for Clients {
         "Clients"
     }
 
-    fn live(&self, scene: &Scene<'_>) -> String {
-        if scene.is_remote() {
+    fn nav_count(&self, view: &ViewContext<'_>) -> String {
+        if view.is_remote() {
             return String::new();
         }
-        let picture = scene.picture;
-        let listed = picture.connections.iter();
-        let listed = listed.filter(|connection| !is_peer(picture, connection));
-        // A program has several connections.
-        let programs: BTreeSet<&str> = listed.map(|one| one.client_id.as_str()).collect();
-        format::count(programs.len() as u64)
+        let snapshot = view.snapshot;
+        let listed = snapshot.connections.iter();
+        let listed = listed.filter(|connection| !is_inter_broker(snapshot, connection));
+        // One client can have several connections, so count distinct client ids.
+        let client_ids: BTreeSet<&str> = listed.map(|one| one.client_id.as_str()).collect();
+        format::count(client_ids.len() as u64)
     }
 
-    fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         ui.horizontal(|ui| {
             widgets::title(ui, "Clients");
             ui.add_space(space::S);
             let field =
                 widgets::search_field(ui, &mut self.filter, "Filter by client or group", 240.0);
-            if std::mem::take(&mut scene.state.focus_filter) {
+            if std::mem::take(&mut view.state.focus_filter) {
                 field.request_focus();
             }
         });
         ui.add_space(space::XS);
         let wanted = self.filter.to_lowercase();
-        tabs(ui, scene);
+        draw_tabs(ui, view);
         ui.add_space(space::S);
-        if scene.state.clients_tab == ClientsTab::Doctor {
-            if doctor::draw(ui, scene, wanted.trim()) {
+        if view.state.clients_tab == ClientsTab::Doctor {
+            if doctor::draw(ui, view, wanted.trim()) {
                 self.filter.clear();
             }
             return;
         }
-        if scene.state.clients_tab == ClientsTab::Transactions {
-            if transactions::draw(ui, scene, wanted.trim()) {
+        if view.state.clients_tab == ClientsTab::Transactions {
+            if transactions::draw(ui, view, wanted.trim()) {
                 self.filter.clear();
             }
             return;
         }
-        producers(ui, scene);
-        own_consumers(ui, scene);
-        if scene.is_remote() {
+        draw_producers(ui, view);
+        draw_own_consumers(ui, view);
+        if view.is_remote() {
             let sentence = "Kafka's protocol does not list connections. Consumers appear as members of their groups.";
-            if widgets::empty(ui, sentence, Some("Show groups")) {
-                scene.state.go_to(ViewKey::Groups);
+            if widgets::placeholder(ui, sentence, Some("Show groups")) {
+                view.state.go_to(ViewKey::Groups);
             }
             return;
         }
-        let picture = scene.picture.clone();
-        let groups = groups_of(&picture);
+        let snapshot = view.snapshot.clone();
+        let groups = groups_by_client_id(&snapshot);
         let in_group = |connection: &ConnectionSnapshot| {
             let names = groups.get(connection.client_id.as_str());
             names.is_some_and(|names| {
@@ -122,30 +122,30 @@ impl View for Clients {
                     .any(|name| name.to_lowercase().contains(&wanted))
             })
         };
-        let mut shown: Vec<&ConnectionSnapshot> = picture
+        let mut shown: Vec<&ConnectionSnapshot> = snapshot
             .connections
             .iter()
-            .filter(|connection| !is_peer(&picture, connection))
-            .filter(|connection| matches(connection, &wanted) || in_group(connection))
+            .filter(|connection| !is_inter_broker(&snapshot, connection))
+            .filter(|connection| matches_filter(connection, &wanted) || in_group(connection))
             .collect();
-        // The connections of one client stand together.
+        // Keep the connections of each client together.
         shown.sort_by_key(|connection| (&connection.client_id, connection.broker, connection.id));
         if shown.is_empty() {
-            if nobody(ui, scene, &self.filter) {
+            if draw_empty_state(ui, view, &self.filter) {
                 self.filter.clear();
             }
             return;
         }
-        connections(ui, scene, &shown);
+        draw_connections(ui, view, &shown);
     }
 }
 
-fn tabs(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let doctor = match doctor::troubled(scene) {
+fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let doctor = match doctor::problem_count(view) {
         0 => "Connection doctor".to_owned(),
         troubled => format!("Connection doctor {troubled}"),
     };
-    let transactions = match transactions::hanging(scene) {
+    let transactions = match transactions::hanging_count(view) {
         0 => "Transactions".to_owned(),
         hanging => format!("Transactions {hanging}"),
     };
@@ -154,32 +154,32 @@ fn tabs(ui: &mut Ui, scene: &mut Scene<'_>) {
         (ClientsTab::Transactions, transactions),
         (ClientsTab::Doctor, doctor),
     ];
-    // The doctor reads what klar's own brokers saw of a connection.
-    let all = if scene.is_remote() {
+    // The connection doctor needs data that only klar's own brokers record.
+    let all = if view.is_remote() {
         &all[..2]
     } else {
         &all[..]
     };
-    if scene.is_remote() && scene.state.clients_tab == ClientsTab::Doctor {
-        scene.state.clients_tab = ClientsTab::Connections;
+    if view.is_remote() && view.state.clients_tab == ClientsTab::Doctor {
+        view.state.clients_tab = ClientsTab::Connections;
     }
-    widgets::tabs(ui, &mut scene.state.clients_tab, all);
+    widgets::tabs(ui, &mut view.state.clients_tab, all);
 }
 
-/// Connections as rows, in the rest of the space.
-pub fn connections(ui: &mut Ui, scene: &mut Scene<'_>, shown: &[&ConnectionSnapshot]) {
-    scene.focus.counters = true;
-    let picture = scene.picture.clone();
-    let groups = groups_of(&picture);
-    DataTable::plain(CONNECTIONS).header(ui);
-    let current = match scene.state.selection {
-        Selection::Connection(broker, id) => {
+/// Draws the table of connections in the remaining space.
+pub fn draw_connections(ui: &mut Ui, view: &mut ViewContext<'_>, shown: &[&ConnectionSnapshot]) {
+    view.focus.counters = true;
+    let snapshot = view.snapshot.clone();
+    let groups = groups_by_client_id(&snapshot);
+    DataTable::plain(CONNECTION_COLUMNS).header(ui);
+    let current = match view.state.selection {
+        SelectedItem::Connection(broker, id) => {
             let is = |c: &&ConnectionSnapshot| (c.broker, c.id) == (broker, id);
             shown.iter().position(is)
         }
         _ => None,
     };
-    let Keyed { moved, .. } = widgets::rows(
+    let ListNavigation { moved, .. } = widgets::rows(
         ui,
         "connections",
         shown.len(),
@@ -188,25 +188,26 @@ pub fn connections(ui: &mut Ui, scene: &mut Scene<'_>, shown: &[&ConnectionSnaps
         |ui, index| {
             let connection = shown[index];
             let before = index.checked_sub(1).map(|before| shown[before]);
-            let again = before.is_some_and(|before| before.client_id == connection.client_id);
-            let drawn = Drawn {
+            let same_client_as_previous =
+                before.is_some_and(|before| before.client_id == connection.client_id);
+            let row = ConnectionRow {
                 connection,
-                again,
+                same_client_as_previous,
                 groups: groups.get(connection.client_id.as_str()),
                 selected: current == Some(index),
             };
-            row(ui, scene, &drawn);
+            draw_connection_row(ui, view, &row);
         },
     );
     if let Some(index) = moved {
         let moved = shown[index];
-        let selection = Selection::Connection(moved.broker, moved.id);
-        scene.state.select(selection);
+        let selection = SelectedItem::Connection(moved.broker, moved.id);
+        view.state.select(selection);
     }
 }
 
-/// Whether a connection has this text, in lower case, in what is known of it.
-pub fn matches(connection: &ConnectionSnapshot, wanted: &str) -> bool {
+/// Whether the connection's client id, software, address or last request contains the lower-case filter text.
+pub fn matches_filter(connection: &ConnectionSnapshot, wanted: &str) -> bool {
     let texts = [
         &connection.client_id,
         &connection.software,
@@ -219,36 +220,44 @@ pub fn matches(connection: &ConnectionSnapshot, wanted: &str) -> bool {
             .any(|text| text.to_lowercase().contains(wanted))
 }
 
-/// No connection is listed; true when the filter is to be cleared.
-fn nobody(ui: &mut Ui, scene: &mut Scene<'_>, filter: &str) -> bool {
-    let picture = scene.picture;
-    if picture.connections.iter().all(|c| is_peer(picture, c)) {
-        nobody_came(ui, scene);
+/// Draws the empty state of the table. Returns true if the filter should be cleared.
+fn draw_empty_state(ui: &mut Ui, view: &mut ViewContext<'_>, filter: &str) -> bool {
+    let snapshot = view.snapshot;
+    if snapshot
+        .connections
+        .iter()
+        .all(|c| is_inter_broker(snapshot, c))
+    {
+        draw_no_clients(ui, view);
         return false;
     }
-    let wherein = "its name, software, address, last request or groups";
-    widgets::nothing(ui, &filtered("client", filter, wherein), true)
+    let searched_fields = "its name, software, address, last request or groups";
+    widgets::empty_state(
+        ui,
+        &no_filter_match("client", filter, searched_fields),
+        true,
+    )
 }
 
-fn nobody_came(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let picture = scene.picture;
-    if scene.is_recording() {
-        widgets::empty(ui, "Nobody was connected.", None);
+fn draw_no_clients(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let snapshot = view.snapshot;
+    if view.is_recording() {
+        widgets::placeholder(ui, "Nobody was connected.", None);
         return;
     }
     let sentence = format!(
         "Nobody is connected: clients reach this cluster at {}.",
-        format::bootstrap(&picture.bootstrap)
+        format::bootstrap(&snapshot.bootstrap)
     );
-    if widgets::empty(ui, &sentence, Some("Connect a client")) {
-        scene.state.dialog = Some(Dialog::Connect);
+    if widgets::placeholder(ui, &sentence, Some("Connect a client")) {
+        view.state.dialog = Some(DialogKind::Connect);
     }
 }
 
-/// The groups whose members have a client id: a connection itself does not tell its groups.
-fn groups_of(picture: &ClusterSnapshot) -> BTreeMap<&str, BTreeSet<&str>> {
+/// Maps each client id to the groups that have a member with that id. A connection does not record its groups.
+fn groups_by_client_id(snapshot: &ClusterSnapshot) -> BTreeMap<&str, BTreeSet<&str>> {
     let mut groups: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for group in &picture.groups {
+    for group in &snapshot.groups {
         for member in &group.members {
             let of_client = groups.entry(&member.client_id).or_default();
             of_client.insert(&group.group);
@@ -257,72 +266,71 @@ fn groups_of(picture: &ClusterSnapshot) -> BTreeMap<&str, BTreeSet<&str>> {
     groups
 }
 
-/// One row and what stands around it.
-struct Drawn<'a> {
+/// The inputs for drawing one row of the connections table.
+struct ConnectionRow<'a> {
     connection: &'a ConnectionSnapshot,
-    /// The row above is another connection of the same client.
-    again: bool,
+    same_client_as_previous: bool,
     groups: Option<&'a BTreeSet<&'a str>>,
     selected: bool,
 }
 
-fn row(ui: &mut Ui, scene: &mut Scene<'_>, drawn: &Drawn<'_>) {
-    let theme = Theme::of(ui);
-    let connection = drawn.connection;
-    let name = if drawn.again {
-        Cell::text(&connection.client_id).color(theme.muted)
+fn draw_connection_row(ui: &mut Ui, view: &mut ViewContext<'_>, row: &ConnectionRow<'_>) {
+    let theme = ColorTheme::of(ui);
+    let connection = row.connection;
+    let name = if row.same_client_as_previous {
+        TableCell::text(&connection.client_id).color(theme.muted)
     } else if connection.client_id.is_empty() {
-        Cell::text("no client id").color(theme.muted)
+        TableCell::text("no client id").color(theme.muted)
     } else {
-        Cell::text(&connection.client_id)
+        TableCell::text(&connection.client_id)
     };
     let software = if connection.own {
-        Cell::text("this window").color(theme.muted)
-    } else if is_peer(scene.picture, connection) {
-        Cell::text("another broker").color(theme.muted)
+        TableCell::text("this window").color(theme.muted)
+    } else if is_inter_broker(view.snapshot, connection) {
+        TableCell::text("another broker").color(theme.muted)
     } else {
-        Cell::text(&connection.software)
+        TableCell::text(&connection.software)
     };
-    let errors = Cell::mono(format::count(connection.errors));
-    let since = format::ago(scene.now, connection.since);
-    let rate = scene.connection_rate(connection);
+    let errors = TableCell::mono(format::count(connection.errors));
+    let since = format::ago(view.now, connection.since);
+    let rate = view.connection_rate(connection);
     let rate = rate.map_or("–".to_owned(), format::rate);
-    let names = drawn.groups.into_iter().flatten().copied();
+    let names = row.groups.into_iter().flatten().copied();
     let names: Vec<&str> = names.collect();
     let cells = [
         name,
         software,
-        Cell::mono(listener(scene.picture, connection)),
-        Cell::mono(&connection.peer),
-        Cell::text(&connection.last_api),
-        Cell::mono(rate),
+        TableCell::mono(listener_label(view.snapshot, connection)),
+        TableCell::mono(&connection.peer),
+        TableCell::text(&connection.last_api),
+        TableCell::mono(rate),
         if connection.errors > 0 {
             errors.color(theme.bad)
         } else {
             errors
         },
-        Cell::text(names.join(", ")),
-        Cell::text(since).color(theme.muted),
+        TableCell::text(names.join(", ")),
+        TableCell::text(since).color(theme.muted),
     ];
-    let mut said = format!("{} from {}", connection.client_id, connection.peer);
+    let mut label = format!("{} from {}", connection.client_id, connection.peer);
     if !names.is_empty() {
-        said.push_str(&format!(", in {}", names.join(", ")));
+        label.push_str(&format!(", in {}", names.join(", ")));
     }
-    if DataTable::plain(CONNECTIONS)
-        .row(ui, &cells, drawn.selected, &said)
+    if DataTable::plain(CONNECTION_COLUMNS)
+        .row(ui, &cells, row.selected, &label)
         .clicked()
     {
-        let selection = Selection::Connection(connection.broker, connection.id);
-        scene.state.select(selection);
+        let selection = SelectedItem::Connection(connection.broker, connection.id);
+        view.state.select(selection);
     }
 }
 
 /// The broker and the port that the client reached.
-fn listener(picture: &ClusterSnapshot, connection: &ConnectionSnapshot) -> String {
+fn listener_label(snapshot: &ClusterSnapshot, connection: &ConnectionSnapshot) -> String {
     if let Some((_, port)) = connection.contact.dialed.rsplit_once(':') {
         return format!("{} :{port}", connection.broker);
     }
-    let mut brokers = picture.brokers.iter();
+    let mut brokers = snapshot.brokers.iter();
     let broker = brokers.find(|broker| broker.id == connection.broker);
     match broker {
         Some(broker) => format!("{} :{}", broker.id, broker.port),
@@ -330,95 +338,95 @@ fn listener(picture: &ClusterSnapshot, connection: &ConnectionSnapshot) -> Strin
     }
 }
 
-fn producers(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let picture = scene.picture.clone();
-    if picture.producers.is_empty() {
+fn draw_producers(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let snapshot = view.snapshot.clone();
+    if snapshot.producers.is_empty() {
         return;
     }
     ui.scope(|ui| {
         ui.spacing_mut().item_spacing.y = 0.0;
-        DataTable::plain(PRODUCERS).header(ui);
-        for producer in &picture.producers {
-            producer_row(ui, scene, producer);
+        DataTable::plain(PRODUCER_COLUMNS).header(ui);
+        for producer in &snapshot.producers {
+            producer_row(ui, view, producer);
         }
     });
     ui.add_space(space::L);
 }
 
-fn own_consumers(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let picture = scene.picture.clone();
-    if picture.consumers.is_empty() {
+fn draw_own_consumers(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let snapshot = view.snapshot.clone();
+    if snapshot.consumers.is_empty() {
         return;
     }
     ui.scope(|ui| {
         ui.spacing_mut().item_spacing.y = 0.0;
-        DataTable::plain(CONSUMERS).header(ui);
-        for consumer in &picture.consumers {
-            consumer_row(ui, scene, consumer);
+        DataTable::plain(CONSUMER_COLUMNS).header(ui);
+        for consumer in &snapshot.consumers {
+            consumer_row(ui, view, consumer);
         }
     });
     ui.add_space(space::L);
 }
 
-fn consumer_row(ui: &mut Ui, scene: &mut Scene<'_>, consumer: &ConsumerSnapshot) {
-    let selected = scene.state.selection == Selection::Consumer(consumer.id);
+fn consumer_row(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot) {
+    let selected = view.state.selection == SelectedItem::Consumer(consumer.id);
     let rate = match consumer.state {
-        ConsumerState::Running => format::rate(scene.consumer_rate(consumer)),
-        state => consumers::state_word(state).to_owned(),
+        ConsumerState::Running => format::rate(view.consumer_rate(consumer)),
+        state => consumers::state_label(state).to_owned(),
     };
     let reads = match consumer.plan.group() {
         Some(group) => format!("{} in {group}", consumer.plan.subject()),
         None => consumer.plan.subject(),
     };
     let owns = if consumer.state.is_alive() {
-        consumers::owns(consumer)
+        consumers::assignment_text(consumer)
     } else {
         String::new()
     };
-    let lag = consumers::lag(consumer, scene.picture).filter(|_| consumer.state.is_alive());
+    let lag = consumers::lag(consumer, view.snapshot).filter(|_| consumer.state.is_alive());
     let cells = [
-        Cell::text(&consumer.client_id),
-        Cell::text(&reads),
-        Cell::text(&owns),
-        Cell::mono(rate),
-        Cell::mono(format::count(consumer.records)),
-        Cell::mono(lag.map_or(String::new(), format::signed)),
+        TableCell::text(&consumer.client_id),
+        TableCell::text(&reads),
+        TableCell::text(&owns),
+        TableCell::mono(rate),
+        TableCell::mono(format::count(consumer.records)),
+        TableCell::mono(lag.map_or(String::new(), format::signed)),
     ];
-    let said = format!("Consumer {}", consumer.id);
-    if DataTable::plain(CONSUMERS)
-        .row(ui, &cells, selected, &said)
+    let label = format!("Consumer {}", consumer.id);
+    if DataTable::plain(CONSUMER_COLUMNS)
+        .row(ui, &cells, selected, &label)
         .clicked()
     {
-        scene.state.select(Selection::Consumer(consumer.id));
+        view.state.select(SelectedItem::Consumer(consumer.id));
     }
 }
 
-fn producer_row(ui: &mut Ui, scene: &mut Scene<'_>, producer: &ProducerSnapshot) {
-    let theme = Theme::of(ui);
-    let selected = scene.state.selection == Selection::Producer(producer.id);
+fn producer_row(ui: &mut Ui, view: &mut ViewContext<'_>, producer: &ProducerSnapshot) {
+    let theme = ColorTheme::of(ui);
+    let selected = view.state.selection == SelectedItem::Producer(producer.id);
     let rate = if producer.running {
         format::rate(producer.plan.rate)
     } else {
         "stopped".to_owned()
     };
-    let failed = Cell::mono(format::count(producer.failed));
+    let failed = TableCell::mono(format::count(producer.failed));
     let cells = [
-        Cell::text(&producer.plan.name),
-        Cell::text(&producer.plan.topic),
-        Cell::mono(rate),
-        Cell::mono(format::count(producer.sent)),
-        Cell::mono(format::count(producer.acked)),
+        TableCell::text(&producer.plan.name),
+        TableCell::text(&producer.plan.topic),
+        TableCell::mono(rate),
+        TableCell::mono(format::count(producer.sent)),
+        TableCell::mono(format::count(producer.acked)),
         if producer.failed > 0 {
             failed.color(theme.bad)
         } else {
             failed
         },
     ];
-    let said = format!("Producer {}", producer.plan.name);
-    if DataTable::plain(PRODUCERS)
-        .row(ui, &cells, selected, &said)
+    let label = format!("Producer {}", producer.plan.name);
+    if DataTable::plain(PRODUCER_COLUMNS)
+        .row(ui, &cells, selected, &label)
         .clicked()
     {
-        scene.state.select(Selection::Producer(producer.id));
+        view.state.select(SelectedItem::Producer(producer.id));
     }
 }

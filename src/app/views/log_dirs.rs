@@ -4,51 +4,52 @@ use std::cmp::Reverse;
 
 use egui::{Ui, vec2};
 use klar_base::ids::BrokerId;
-use klar_inspect::{ClusterSnapshot, Fact, LogDir, TopicSnapshot};
+use klar_inspect::{ClusterSnapshot, FactKind, LogDir, TopicSnapshot};
 
-use super::ordering::OrderedFor;
+use super::sort_throttle::SortThrottle;
 use crate::format;
-use crate::query::nothing::filtered;
+use crate::query::empty_state::no_filter_match;
 use crate::query::reported::{self, at_least, or_dash};
-use crate::scene::Scene;
-use crate::state::Selection;
-use crate::theme::{Theme, size, space};
-use crate::widgets::{self, Cell, Column, DataTable};
+use crate::state::SelectedItem;
+use crate::theme::{ColorTheme, size, space};
+use crate::view_context::ViewContext;
+use crate::widgets::{self, DataTable, TableCell, TableColumn};
 
-const DIRS: &[Column] = &[
-    Column::fixed("broker", 48.0),
-    Column::text("log directory"),
-    Column::number("replicas", 60.0).goes(1),
-    Column::number("logs", 76.0),
-    Column::number("volume", 76.0).goes(2),
-    Column::number("free", 140.0),
+const DIR_COLUMNS: &[TableColumn] = &[
+    TableColumn::fixed("broker", 48.0),
+    TableColumn::text("log directory"),
+    TableColumn::number("replicas", 60.0).hide_order(1),
+    TableColumn::number("logs", 76.0),
+    TableColumn::number("volume", 76.0).hide_order(2),
+    TableColumn::number("free", 140.0),
 ];
-const TOPICS: &[Column] = &[
-    Column::text("topic"),
-    Column::number("partitions", 64.0).goes(1),
-    Column::number("leaders only", 92.0),
-    Column::number("all replicas", 92.0),
-    Column::number("share of logs", 140.0).goes(1),
+const TOPIC_COLUMNS: &[TableColumn] = &[
+    TableColumn::text("topic"),
+    TableColumn::number("partitions", 64.0).hide_order(1),
+    TableColumn::number("leaders only", 92.0),
+    TableColumn::number("all replicas", 92.0),
+    TableColumn::number("share of logs", 140.0).hide_order(1),
 ];
 /// The directories take at most this share of the view's height.
 const DIRS_SHARE: f32 = 0.4;
 /// A volume with less than this share free is marked.
 const NEARLY_FULL: f64 = 0.15;
 
-/// The topics that match the filter, the largest first: size, and place in the picture.
+/// The Storage view of a remote cluster. It keeps the topics that match the filter, largest first, as their size and
+/// their index in the snapshot.
 #[derive(Default)]
-pub struct LogDirs {
+pub struct RemoteStorageView {
     ordered: Vec<(Option<u64>, usize)>,
-    ordered_for: OrderedFor<(String, bool)>,
+    sort_throttle: SortThrottle<(String, bool)>,
 }
 
 /// The size of all logs; with `≥` while brokers are missing.
-pub fn total(picture: &ClusterSnapshot) -> Option<String> {
+pub fn total_size_text(snapshot: &ClusterSnapshot) -> Option<String> {
     let sizes = || {
-        picture
+        snapshot
             .brokers
             .iter()
-            .map(|one| reported::log_bytes(picture, one))
+            .map(|one| reported::log_bytes(snapshot, one))
     };
     let sum = sizes().flatten().reduce(u64::saturating_add)?;
     Some(at_least(
@@ -57,60 +58,64 @@ pub fn total(picture: &ClusterSnapshot) -> Option<String> {
     ))
 }
 
-impl LogDirs {
-    /// Draws both tables; true when the filter is to be cleared.
-    pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, filter: &str) -> bool {
-        scene.sight(|sight| sight.sizes = true);
-        let picture = scene.picture;
-        let Some(total) = total(picture) else {
-            return widgets::empty(ui, &reported::missing(picture, Fact::LogSizes), None);
+impl RemoteStorageView {
+    /// Draws both tables. Returns true if the filter should be cleared.
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, filter: &str) -> bool {
+        view.mark_visible(|sight| sight.sizes = true);
+        let snapshot = view.snapshot;
+        let Some(total) = total_size_text(snapshot) else {
+            return widgets::placeholder(
+                ui,
+                &reported::missing_reason(snapshot, FactKind::LogSizes),
+                None,
+            );
         };
-        let brokers = picture
+        let brokers = snapshot
             .brokers
             .iter()
-            .filter(|one| reported::log_bytes(picture, one).is_some());
-        let brokers = brokers.filter_map(|one| reported::remote_broker(picture, one.id));
-        let (some, all) = (brokers.clone().count(), picture.brokers.len());
+            .filter(|one| reported::log_bytes(snapshot, one).is_some());
+        let brokers = brokers.filter_map(|one| reported::remote_broker(snapshot, one.id));
+        let (some, all) = (brokers.clone().count(), snapshot.brokers.len());
         widgets::paragraph(
             ui,
             &format!(
                 "{total} of logs, reported by {some} of {}.",
-                format::counted(all as u64, "broker")
+                format::pluralize(all as u64, "broker")
             ),
         );
         let dirs: Vec<_> = brokers
             .flat_map(|one| one.log_dirs.iter().map(|dir| (one.id, dir)))
             .collect();
         let room = vec2(ui.available_width(), ui.available_height() * DIRS_SHARE);
-        ui.allocate_ui(room, |ui| directories(ui, scene, &dirs));
+        ui.allocate_ui(room, |ui| draw_directories(ui, view, &dirs));
         ui.add_space(space::M);
-        self.reorder(ui, scene, filter);
+        self.reorder(ui, view, filter);
         if self.ordered.is_empty() {
             return match filter.trim() {
-                "" => widgets::empty(ui, &reported::no_topics(picture), None),
-                _ => widgets::nothing(ui, &filtered("topic", filter, "its name"), true),
+                "" => widgets::placeholder(ui, &reported::no_topics(snapshot), None),
+                _ => widgets::empty_state(ui, &no_filter_match("topic", filter, "its name"), true),
             };
         }
-        self.topics(ui, scene);
+        self.draw_topics(ui, view);
         false
     }
 
-    fn reorder(&mut self, ui: &Ui, scene: &Scene<'_>, filter: &str) {
+    fn reorder(&mut self, ui: &Ui, view: &ViewContext<'_>, filter: &str) {
         let (wanted, internal) = (
             filter.trim().to_lowercase(),
-            scene.state.remembered.internal_topics,
+            view.state.preferences.internal_topics,
         );
         if !self
-            .ordered_for
-            .is_due(ui, scene, (wanted.clone(), internal), false)
+            .sort_throttle
+            .is_due(ui, view, (wanted.clone(), internal), false)
         {
             return;
         }
-        let all = scene
-            .census()
-            .tallies()
+        let all = view
+            .partition_stats()
+            .topic_stats()
             .iter()
-            .zip(&scene.picture.topics)
+            .zip(&view.snapshot.topics)
             .enumerate();
         let shown = all.filter(|(_, (tally, topic))| {
             (internal || !tally.internal)
@@ -122,10 +127,10 @@ impl LogDirs {
         self.ordered.sort_by_key(|(bytes, _)| Reverse(*bytes));
     }
 
-    fn topics(&self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        let topics = &scene.picture.topics;
+    fn draw_topics(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let topics = &view.snapshot.topics;
         let topic = |index: usize| topics.get(self.ordered[index].1);
-        let selected = scene.state.selection.topic();
+        let selected = view.state.selection.topic();
         let selected = selected.and_then(|name| {
             topics
                 .binary_search_by(|one| one.name.as_str().cmp(name))
@@ -135,13 +140,13 @@ impl LogDirs {
             .ordered
             .iter()
             .position(|(_, place)| Some(*place) == selected);
-        let all = scene
-            .census()
-            .tallies()
+        let all = view
+            .partition_stats()
+            .topic_stats()
             .iter()
             .filter_map(|tally| tally.bytes)
             .fold(0, u64::saturating_add);
-        let keyed = DataTable::plain(TOPICS).show_as_list(
+        let keyed = DataTable::plain(TOPIC_COLUMNS).show_as_list(
             ui,
             "topics by size",
             self.ordered.len(),
@@ -153,70 +158,76 @@ impl LogDirs {
             },
         );
         match keyed.chosen(current).and_then(topic) {
-            Some(topic) if keyed.opened => scene.state.open_topic(&topic.name),
-            Some(topic) => scene.state.select(Selection::Topic(topic.name.clone())),
+            Some(topic) if keyed.opened => view.state.open_topic(&topic.name),
+            Some(topic) => view.state.select(SelectedItem::Topic(topic.name.clone())),
             None => {}
         }
     }
 }
 
-fn topic_cells(topic: &TopicSnapshot, bytes: Option<u64>, all: u64) -> Vec<Cell> {
-    let is_whole = topic
+fn topic_cells(topic: &TopicSnapshot, bytes: Option<u64>, all: u64) -> Vec<TableCell> {
+    let is_complete = topic
         .partitions
         .iter()
         .flat_map(|p| &p.replicas)
         .all(|one| one.size.is_some());
     let share = |bytes: u64| format!("{:.1} %", bytes as f64 * 100.0 / all.max(1) as f64);
     vec![
-        Cell::text(&topic.name),
-        Cell::mono(format::count(topic.partitions.len() as u64)),
-        Cell::mono(or_dash(reported::size(topic))),
-        Cell::mono(or_dash(
-            bytes.map(|bytes| at_least(is_whole, format::bytes(bytes))),
+        TableCell::text(&topic.name),
+        TableCell::mono(format::count(topic.partitions.len() as u64)),
+        TableCell::mono(or_dash(reported::size(topic))),
+        TableCell::mono(or_dash(
+            bytes.map(|bytes| at_least(is_complete, format::bytes(bytes))),
         )),
-        Cell::mono(or_dash(bytes.map(share))),
+        TableCell::mono(or_dash(bytes.map(share))),
     ]
 }
 
 /// Draws a table of log directories, no higher than its rows.
-pub fn directories(ui: &mut Ui, scene: &mut Scene<'_>, dirs: &[(BrokerId, &LogDir)]) {
+pub fn draw_directories(ui: &mut Ui, view: &mut ViewContext<'_>, dirs: &[(BrokerId, &LogDir)]) {
     ui.spacing_mut().item_spacing.y = 0.0;
-    DataTable::plain(DIRS).header(ui);
+    DataTable::plain(DIR_COLUMNS).header(ui);
     let area = egui::ScrollArea::vertical().id_salt("log directories");
     area.show_rows(ui, size::ROW, dirs.len(), |ui, visible| {
         for (broker, dir) in &dirs[visible] {
-            let cells = dir_cells(*broker, dir, Theme::of(ui));
-            if DataTable::plain(DIRS)
-                .row(ui, &cells, false, &widgets::spoken(DIRS, &cells))
+            let cells = dir_cells(*broker, dir, ColorTheme::of(ui));
+            if DataTable::plain(DIR_COLUMNS)
+                .row(
+                    ui,
+                    &cells,
+                    false,
+                    &widgets::accessible_row_name(DIR_COLUMNS, &cells),
+                )
                 .clicked()
             {
-                scene.state.select(Selection::Broker(*broker));
+                view.state.select(SelectedItem::Broker(*broker));
             }
         }
     });
 }
 
-fn dir_cells(broker: BrokerId, dir: &LogDir, theme: &Theme) -> [Cell; 6] {
+fn dir_cells(broker: BrokerId, dir: &LogDir, theme: &ColorTheme) -> [TableCell; 6] {
     let free = match (&dir.error, dir.usable_bytes.zip(dir.total_bytes)) {
-        (Some(error), _) => Cell::text(format!("offline: {error}")).color(theme.bad),
+        (Some(error), _) => TableCell::text(format!("offline: {error}")).color(theme.bad),
         (None, Some((free, all))) => {
             let share = free as f64 / all.max(1) as f64;
-            let ink = if share < NEARLY_FULL {
+            let color = if share < NEARLY_FULL {
                 theme.warning
             } else {
                 theme.text
             };
-            Cell::mono(format!("{} · {:.0} %", format::bytes(free), share * 100.0)).color(ink)
+            TableCell::mono(format!("{} · {:.0} %", format::bytes(free), share * 100.0))
+                .color(color)
         }
-        (None, None) => Cell::mono(reported::DASH),
+        (None, None) => TableCell::mono(reported::DASH),
     };
-    let online = |text: String| Cell::mono(or_dash(dir.error.is_none().then_some(text)));
+    let online = |text: String| TableCell::mono(or_dash(dir.error.is_none().then_some(text)));
     [
-        Cell::mono(broker.to_string()),
-        Cell::mono(&dir.path),
+        TableCell::mono(broker.to_string()),
+        TableCell::mono(&dir.path),
         online(format::count(dir.replicas)),
         online(format::bytes(dir.bytes)),
-        Cell::mono(or_dash(dir.total_bytes.map(format::bytes))),
+        TableCell::mono(or_dash(dir.total_bytes.map(format::bytes))),
         free,
     ]
 }

@@ -1,55 +1,55 @@
-//! The views in the middle of the window, all with the same interface, and the one list that registers them.
+//! The views of the window's central area: the trait that they implement, and the list that registers them.
 
 use egui::Ui;
 
-use super::scene::Scene;
 use super::state::ViewKey;
+use super::view_context::ViewContext;
 
 pub mod clients;
 pub mod cluster;
 pub mod connection;
 pub mod groups;
 mod log_dirs;
-mod ordering;
 mod partitions;
+mod sort_throttle;
 pub mod start;
 pub mod storage;
 pub mod timeline;
 pub mod topics;
 pub mod transactions;
 
-/// One view: a row in the left navigation and what it draws in the middle.
-pub trait View {
-    /// Its place in the navigation.
+/// A view: an entry in the left navigation and the content it draws in the central area.
+pub trait MainView {
+    /// Identifies the view in the navigation.
     fn key(&self) -> ViewKey;
 
     /// Its name in the navigation.
     fn name(&self) -> &'static str;
 
     /// Its name for the cluster that is shown.
-    fn name_in(&self, _scene: &Scene<'_>) -> &'static str {
+    fn name_for_cluster(&self, _scene: &ViewContext<'_>) -> &'static str {
         self.name()
     }
 
-    /// The live number beside the name; empty for none.
-    fn live(&self, scene: &Scene<'_>) -> String;
+    /// The count shown beside the name in the navigation; empty if there is none.
+    fn nav_count(&self, view: &ViewContext<'_>) -> String;
 
-    /// Draws the middle.
-    fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>);
+    /// Draws the central area.
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>);
 
-    /// Ends what runs only for eyes. Called in every frame that shows another view.
-    fn hidden(&mut self, _scene: &mut Scene<'_>) {}
+    /// Stops work that is only needed while the view is visible. Called in every frame that shows another view.
+    fn on_hidden(&mut self, _scene: &mut ViewContext<'_>) {}
 }
 
-/// Every view that exists, in the order of the navigation and of the keys from `0` on.
-pub fn all() -> Vec<Box<dyn View>> {
+/// All views, in the order of the navigation and of the number keys, starting at `0`.
+pub fn all() -> Vec<Box<dyn MainView>> {
     vec![
-        Box::new(start::Start),
-        Box::new(cluster::Cluster::default()),
-        Box::new(topics::Topics::default()),
-        Box::new(groups::Groups::default()),
-        Box::new(clients::Clients::default()),
-        Box::new(storage::Storage::default()),
-        Box::new(timeline::Timeline::default()),
+        Box::new(start::StartView),
+        Box::new(cluster::ClusterOverview::default()),
+        Box::new(topics::TopicsView::default()),
+        Box::new(groups::GroupsView::default()),
+        Box::new(clients::ClientsView::default()),
+        Box::new(storage::StorageView::default()),
+        Box::new(timeline::TimelineView::default()),
     ]
 }

@@ -1,6 +1,6 @@
-//! The starting point: experiments, removable scenes that fill the cluster, how clients connect, and start files.
+//! The Start view: lessons, removable demo scenes that fill the cluster, how clients connect, and start files.
 //!
-//! A window opens here while the cluster is empty. Cards form a row if there is room, otherwise a column.
+//! The window opens on this view while the cluster is empty. Cards form a row if there is space, otherwise a column.
 
 mod lessons;
 
@@ -11,31 +11,29 @@ use egui::{
 use klar_base::ids::Time;
 use klar_inspect::{BrokerState, ClusterSnapshot};
 
-use super::View;
-use crate::actions::past::play_all;
-use crate::actions::start::{fill, is_free, remove, takes_scenes};
-use crate::query::internal;
+use super::MainView;
+use crate::actions::replay::play_all;
+use crate::actions::start::{fill, is_idle, remove, supports_scenes};
+use crate::query::internal_topics;
 use crate::query::scenes::SCENES;
-use crate::scene::Scene;
-use crate::state::lessons::ALL;
-use crate::state::{Dialog, ViewKey};
-use crate::theme::{self, Theme, radius, size, space};
+use crate::state::lessons::ALL_LESSONS;
+use crate::state::{DialogKind, ViewKey};
+use crate::theme::{self, ColorTheme, radius, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Width from which cards stand in a row, points.
-const ROW_FROM: f32 = 600.0;
-/// Height of a card in a row, and of one that has the whole width.
-const TALL: f32 = 136.0;
-const FLAT: f32 = 112.0;
-/// An emblem: its lanes and their cells, the size of a cell, and the gap to the next.
-const LANES: [usize; 2] = [3, 5];
-const CELL: Vec2 = vec2(7.0, 10.0);
-const CELL_GAP: f32 = 2.0;
+/// The width, in points, from which cards are laid out in a row.
+const ROW_LAYOUT_MIN_WIDTH: f32 = 600.0;
+const CARD_HEIGHT_IN_ROW: f32 = 136.0;
+const CARD_HEIGHT_FULL_WIDTH: f32 = 112.0;
+/// A lesson's emblem: the number of lanes and of cells per lane, the size of a cell, and the gap between cells.
+const EMBLEM_GRID: [usize; 2] = [3, 5];
+const EMBLEM_CELL: Vec2 = vec2(7.0, 10.0);
+const EMBLEM_CELL_GAP: f32 = 2.0;
 
-/// The Start view.
-pub struct Start;
+pub struct StartView;
 
-impl View for Start {
+impl MainView for StartView {
     fn key(&self) -> ViewKey {
         ViewKey::Start
     }
@@ -44,36 +42,36 @@ impl View for Start {
         "Show me"
     }
 
-    fn name_in(&self, scene: &Scene<'_>) -> &'static str {
-        if scene.is_remote() {
+    fn name_for_cluster(&self, view: &ViewContext<'_>) -> &'static str {
+        if view.is_remote() {
             "Connection"
         } else {
             self.name()
         }
     }
 
-    fn live(&self, scene: &Scene<'_>) -> String {
-        if scene.is_remote() {
+    fn nav_count(&self, view: &ViewContext<'_>) -> String {
+        if view.is_remote() {
             return String::new();
         }
-        if scene.is_recording() {
+        if view.is_recording() {
             return "recording".to_owned();
         }
-        match scene.state.lessons.nth() {
-            Some(nth) => format!("{} of {}", nth + 1, ALL.len()),
-            None => ALL.len().to_string(),
+        match view.state.lessons.visible_index() {
+            Some(nth) => format!("{} of {}", nth + 1, ALL_LESSONS.len()),
+            None => ALL_LESSONS.len().to_string(),
         }
     }
 
-    fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        if let Some(remote) = scene.remote() {
-            return super::connection::draw(ui, scene, remote);
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        if let Some(remote) = view.remote() {
+            return super::connection::draw(ui, view, remote);
         }
-        if scene.is_recording() {
-            recording(ui, scene);
+        if view.is_recording() {
+            draw_recording_intro(ui, view);
             return;
         }
-        widgets::title(ui, &greeting(scene.picture));
+        widgets::title(ui, &greeting(view.snapshot));
         ui.add_space(space::S);
         ScrollArea::vertical()
             .id_salt("start")
@@ -81,58 +79,58 @@ impl View for Start {
             .show(ui, |ui| {
                 // Room for the floating scroll bar.
                 ui.set_max_width(ui.available_width() - space::S);
-                // What is watched may be somebody else's: then it is looked at, and left alone.
-                if !takes_scenes(scene) {
-                    let count = if scene.present.is_some() { 1 } else { 2 };
-                    cards(ui, count, |ui, number| match number {
-                        0 => connect(ui, scene),
-                        _ => start_file(ui, scene),
+                // The cluster may belong to somebody else. Then the view offers nothing that would change it.
+                if !supports_scenes(view) {
+                    let count = if view.present.is_some() { 1 } else { 2 };
+                    draw_card_grid(ui, count, |ui, number| match number {
+                        0 => draw_connect_card(ui, view),
+                        _ => draw_start_file_card(ui, view),
                     });
                     return;
                 }
-                cards(ui, 3, |ui, number| match number {
-                    0 => lessons::first(ui, scene),
-                    1 => ready(ui, scene, 0),
-                    _ => connect(ui, scene),
+                draw_card_grid(ui, 3, |ui, number| match number {
+                    0 => lessons::draw_suggested(ui, view),
+                    1 => draw_scene_card(ui, view, 0),
+                    _ => draw_connect_card(ui, view),
                 });
                 ui.add_space(space::S);
                 let note = "in any order · each cleans up after itself";
-                section(ui, "What would you like to see?", note);
-                lessons::list(ui, scene);
+                section_heading(ui, "What would you like to see?", note);
+                lessons::draw_list(ui, view);
                 ui.add_space(space::S);
-                section(ui, "More to fill it with", "one click removes it again");
-                cards(ui, SCENES.len(), |ui, number| match number + 1 {
-                    number if number < SCENES.len() => ready(ui, scene, number),
-                    _ => start_file(ui, scene),
+                section_heading(ui, "More to fill it with", "one click removes it again");
+                draw_card_grid(ui, SCENES.len(), |ui, number| match number + 1 {
+                    number if number < SCENES.len() => draw_scene_card(ui, view, number),
+                    _ => draw_start_file_card(ui, view),
                 });
             });
     }
 }
 
-/// What a recording is, and the one thing to do with it.
-fn recording(ui: &mut Ui, scene: &mut Scene<'_>) {
+/// Explains that this is a recording, and offers to play it.
+fn draw_recording_intro(ui: &mut Ui, view: &mut ViewContext<'_>) {
     widgets::title(ui, "This is a recording");
     ui.add_space(space::S);
-    if let Some((first, last)) = scene.kept.span() {
+    if let Some((first, last)) = view.recording.span() {
         let time = |time: Time| format::date_time(time.as_ms());
-        let cluster = &scene.newest().picture.cluster_id;
+        let cluster = &view.newest().snapshot.cluster_id;
         let (first, last) = (time(first), time(last));
-        let says = format!("It shows the cluster {cluster} from {first} to {last}.");
-        widgets::paragraph(ui, &says);
+        let description = format!("It shows the cluster {cluster} from {first} to {last}.");
+        widgets::paragraph(ui, &description);
     }
     widgets::paragraph(ui, "No cluster runs here.");
     ui.add_space(space::S);
     if widgets::primary_button(ui, "Play it").clicked() {
-        play_all(scene);
+        play_all(view);
     }
 }
 
-/// `Three brokers are running. Nothing is in them yet.`
-fn greeting(picture: &ClusterSnapshot) -> String {
+/// The view's title, such as `Three brokers are running. Nothing is in them yet.`
+fn greeting(snapshot: &ClusterSnapshot) -> String {
     const NUMBERS: [&str; 9] = [
         "Two", "Three", "Four", "Five", "Six", "Seven", "Eight", "Nine", "Ten",
     ];
-    let brokers = picture.brokers.iter();
+    let brokers = snapshot.brokers.iter();
     let running = brokers.filter(|broker| broker.state == BrokerState::Running);
     let (brokers, them) = match running.count() {
         0 => return "No broker is running.".to_owned(),
@@ -142,17 +140,17 @@ fn greeting(picture: &ClusterSnapshot) -> String {
             (format!("{number} brokers are running"), "them")
         }
     };
-    match internal::topics(picture, false).count() {
+    match internal_topics::topics(snapshot, false).count() {
         0 => format!("{brokers}. Nothing is in {them} yet."),
         topics => {
-            let topics = format::counted(topics as u64, "topic");
+            let topics = format::pluralize(topics as u64, "topic");
             format!("{brokers}, with {topics}.")
         }
     }
 }
 
 /// A section's heading, with a note at the right.
-fn section(ui: &mut Ui, name: &str, note: &str) {
+fn section_heading(ui: &mut Ui, name: &str, note: &str) {
     ui.horizontal(|ui| {
         widgets::heading(ui, name);
         if !note.is_empty() {
@@ -162,19 +160,19 @@ fn section(ui: &mut Ui, name: &str, note: &str) {
     });
 }
 
-/// So many cards of one size, each drawn by its number.
-fn cards(ui: &mut Ui, count: usize, mut draw: impl FnMut(&mut Ui, usize)) {
+/// Lays out `count` cards of equal size, and calls `draw` with the index of each.
+fn draw_card_grid(ui: &mut Ui, count: usize, mut draw: impl FnMut(&mut Ui, usize)) {
     let room = ui.available_width();
-    let (columns, height) = if room >= ROW_FROM {
-        (count, TALL)
+    let (columns, height) = if room >= ROW_LAYOUT_MIN_WIDTH {
+        (count, CARD_HEIGHT_IN_ROW)
     } else {
-        (1, FLAT)
+        (1, CARD_HEIGHT_FULL_WIDTH)
     };
     let pitch = vec2((room + space::M) / columns as f32, height + space::M).floor();
     let rows = count.div_ceil(columns) as f32;
     let all = vec2(room, rows * pitch.y - space::M);
     let (place, _) = ui.allocate_exact_size(all, Sense::hover());
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     for number in 0..count {
         let at = vec2((number % columns) as f32, (number / columns) as f32);
         let card = Rect::from_min_size(place.min + at * pitch, pitch - Vec2::splat(space::M));
@@ -188,49 +186,54 @@ fn cards(ui: &mut Ui, count: usize, mut draw: impl FnMut(&mut Ui, usize)) {
     }
 }
 
-/// What a card says. Its buttons stand at its foot, in one line on all cards.
-fn card(ui: &mut Ui, name: &str, says: &str, buttons: impl FnOnce(&mut Ui)) {
+/// Draws a card's title and text. The buttons go at the bottom, so that they line up across cards.
+fn draw_card_content(ui: &mut Ui, name: &str, description: &str, buttons: impl FnOnce(&mut Ui)) {
     let whole = ui.max_rect();
-    let foot = whole.with_min_y(whole.bottom() - size::CONTROL);
+    let footer = whole.with_min_y(whole.bottom() - size::CONTROL);
     widgets::heading(ui, name);
-    widgets::small_wrapped(ui, says);
-    ui.scope_builder(UiBuilder::new().max_rect(foot), |ui| ui.horizontal(buttons));
+    widgets::small_wrapped(ui, description);
+    ui.scope_builder(UiBuilder::new().max_rect(footer), |ui| {
+        ui.horizontal(buttons)
+    });
 }
 
-/// The size of an emblem.
 fn emblem_size() -> Vec2 {
-    let [lanes, cells] = LANES;
-    vec2(cells as f32, lanes as f32) * (CELL + Vec2::splat(CELL_GAP)) - Vec2::splat(CELL_GAP)
+    let [lanes, cells] = EMBLEM_GRID;
+    vec2(cells as f32, lanes as f32) * (EMBLEM_CELL + Vec2::splat(EMBLEM_CELL_GAP))
+        - Vec2::splat(EMBLEM_CELL_GAP)
 }
 
-/// Lanes of records in the colours of their keys, for each number others.
+/// Draws a decorative emblem of record lanes in key colours. Each `number` gives a different pattern.
 fn draw_emblem(ui: &Ui, corner: Pos2, number: usize) {
-    let [lanes, cells] = LANES;
-    let pitch = CELL + Vec2::splat(CELL_GAP);
-    let keys = &Theme::of(ui).keys;
+    let [lanes, cells] = EMBLEM_GRID;
+    let pitch = EMBLEM_CELL + Vec2::splat(EMBLEM_CELL_GAP);
+    let keys = &ColorTheme::of(ui).keys;
     for nth in 0..lanes * cells {
         let (lane, cell) = (nth / cells, nth % cells);
         let at = corner + vec2(cell as f32, lane as f32) * pitch;
         let key = keys[(lane * 3 + cell * 5 + number * 2) % keys.len()];
         let round = CornerRadius::same(1);
         ui.painter()
-            .rect_filled(Rect::from_min_size(at, CELL), round, key);
+            .rect_filled(Rect::from_min_size(at, EMBLEM_CELL), round, key);
     }
 }
 
-/// A scene, and the one click that fills it in or removes it.
-fn ready(ui: &mut Ui, scene: &mut Scene<'_>, number: usize) {
+/// Draws the card of a demo scene, with the button that adds or removes it.
+fn draw_scene_card(ui: &mut Ui, view: &mut ViewContext<'_>, number: usize) {
     let start = &SCENES[number];
-    let is_there = start.is_there(scene.picture);
-    let can = is_free(scene);
-    let sent = scene.state.scene_sent.as_ref();
+    let is_there = start.is_there(view.snapshot);
+    let can = is_idle(view);
+    let sent = view.state.scene_sent.as_ref();
     let is_sent = sent.is_some_and(|(sent, _)| sent.name == start.name);
-    // The first one stands beside the other ways to begin.
-    let (name, says) = match number {
-        0 => ("Fill it for me", format!("{}. {}", start.name, start.says)),
-        _ => (start.name, start.says.to_owned()),
+    // The first scene is offered in the top row, beside the other ways to begin.
+    let (name, description) = match number {
+        0 => (
+            "Fill it for me",
+            format!("{}. {}", start.name, start.description),
+        ),
+        _ => (start.name, start.description.to_owned()),
     };
-    card(ui, name, &says, |ui| {
+    draw_card_content(ui, name, &description, |ui| {
         if is_sent {
             widgets::muted(
                 ui,
@@ -241,49 +244,50 @@ fn ready(ui: &mut Ui, scene: &mut Scene<'_>, number: usize) {
                 },
             );
         } else if is_there {
-            if button(ui, true, "See it", start.name) {
-                scene.state.go_to(ViewKey::Cluster);
+            if scene_button(ui, true, "See it", start.name) {
+                view.state.go_to(ViewKey::Cluster);
             }
-            if button(ui, can, "Remove", start.name) {
-                remove(scene, start);
+            if scene_button(ui, can, "Remove", start.name) {
+                remove(view, start);
             }
-        } else if button(ui, can, "Fill it", start.name) {
-            fill(scene, start);
+        } else if scene_button(ui, can, "Fill it", start.name) {
+            fill(view, start);
         }
     });
 }
 
-/// A button that says to those who hear the window what it is about; true when it was clicked.
-fn button(ui: &mut Ui, can: bool, text: &str, about: &str) -> bool {
+/// A button whose accessible name includes what it acts on. Returns true if it was clicked.
+fn scene_button(ui: &mut Ui, can: bool, text: &str, about: &str) -> bool {
     let button = widgets::button_if(ui, can, text, "Another scene is on its way");
     let name = format!("{text}: {about}");
     button.accessible_name(name).clicked()
 }
 
-fn connect(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let says = "Any Kafka client connects here. Topics are made when it writes.";
-    card(ui, "Connect my application", says, |ui| {
+fn draw_connect_card(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let description = "Any Kafka client connects here. Topics are made when it writes.";
+    draw_card_content(ui, "Connect my application", description, |ui| {
         if widgets::button(ui, "Show me the lines").clicked() {
-            scene.state.dialog = Some(Dialog::Connect);
+            view.state.dialog = Some(DialogKind::Connect);
         }
-        let first = scene.picture.bootstrap.split(',').next();
+        let first = view.snapshot.bootstrap.split(',').next();
         let first = first.unwrap_or_default();
-        // The top bar has it as well: half an address would only mislead.
-        let (color, room) = (Theme::of(ui).text, ui.available_width());
+        // Show the address only if it fits: a truncated one would mislead, and the top bar has it too.
+        let (color, room) = (ColorTheme::of(ui).text, ui.available_width());
         if !widgets::elided(ui, first, theme::mono(), color, room).elided {
             widgets::mono(ui, first);
         }
     });
 }
 
-fn start_file(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let says = "One readable file describes a cluster. Open one, or write down what runs here.";
-    card(ui, "Start file", says, |ui| {
-        if scene.abilities.change_topics && widgets::button(ui, "Open…").clicked() {
-            scene.state.dialog = Some(Dialog::OpenStartFile);
+fn draw_start_file_card(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let description =
+        "One readable file describes a cluster. Open one, or write down what runs here.";
+    draw_card_content(ui, "Start file", description, |ui| {
+        if view.abilities.change_topics && widgets::button(ui, "Open…").clicked() {
+            view.state.dialog = Some(DialogKind::OpenStartFile);
         }
         if widgets::button(ui, "Save as…").clicked() {
-            scene.state.dialog = Some(Dialog::SaveStartFile);
+            view.state.dialog = Some(DialogKind::SaveStartFile);
         }
     });
 }
@@ -296,7 +300,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_is_greeted_with_what_it_is() {
+    fn the_greeting_describes_the_cluster() {
         let greeted = |brokers: i32| {
             let brokers = (1..=brokers).map(|id| BrokerSnapshot::running(BrokerId(id)));
             greeting(&ClusterSnapshot {

@@ -1,53 +1,52 @@
-//! The Storage view: what each topic's logs take on disk, largest first, and each partition's segments.
+//! The Storage view: the size of each partition's log on disk, largest first, and its segments.
 //!
-//! Only what the brokers report; nothing is read from the disk by the window.
+//! It shows only what the brokers report; the window reads nothing from the disk.
 
 use std::sync::Arc;
 
 use egui::{Align2, CornerRadius, Rect, Role, Sense, Stroke, Ui, WidgetInfo, pos2, vec2};
 use klar_inspect::{ClusterSnapshot, Durability, PartitionSnapshot, TopicSnapshot};
 
-use super::View;
-use super::log_dirs::{self, LogDirs};
-use crate::query::nothing::filtered;
-use crate::scene::Scene;
-use crate::state::{Dialog, Selection, ViewKey};
-use crate::theme::{self, Theme, radius, size, space};
+use super::MainView;
+use super::log_dirs::{self, RemoteStorageView};
+use crate::query::empty_state::no_filter_match;
+use crate::state::{DialogKind, SelectedItem, ViewKey};
+use crate::theme::{self, ColorTheme, radius, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Columns right of the bar, points: size, records, segments.
+/// The columns right of the bar, with their widths in points.
 const COLUMNS: [(&str, f32); 3] = [("size", 88.0), ("records", 108.0), ("segments", 76.0)];
-/// Width of the name column, points: at most, and at least.
-const NAME: f32 = 220.0;
-const NAME_LEAST: f32 = 100.0;
+/// The limits of the name column's width, in points.
+const NAME_MAX_WIDTH: f32 = 220.0;
+const NAME_MIN_WIDTH: f32 = 100.0;
 /// The name column shrinks to leave the bar this width, points.
-const BAR_LEAST: f32 = 96.0;
+const BAR_MIN_WIDTH: f32 = 96.0;
 
-/// The Storage view's filter.
 #[derive(Default)]
-pub struct Storage {
+pub struct StorageView {
     filter: String,
-    remote: LogDirs,
+    remote: RemoteStorageView,
 }
 
 /// One partition's log.
-struct Log<'a> {
+struct StorageRow<'a> {
     topic: &'a Arc<TopicSnapshot>,
     partition: &'a PartitionSnapshot,
 }
 
-impl Log<'_> {
-    fn selection(&self) -> Selection {
-        Selection::Partition(self.topic.name.clone(), self.partition.index)
+impl StorageRow<'_> {
+    fn selection(&self) -> SelectedItem {
+        SelectedItem::Partition(self.topic.name.clone(), self.partition.index)
     }
 
-    fn is(&self, selection: &Selection) -> bool {
+    fn is_selected_by(&self, selection: &SelectedItem) -> bool {
         selection.topic() == Some(&self.topic.name)
             && selection.partition() == Some(self.partition.index)
     }
 }
 
-impl View for Storage {
+impl MainView for StorageView {
     fn key(&self) -> ViewKey {
         ViewKey::Storage
     }
@@ -56,17 +55,18 @@ impl View for Storage {
         "Storage"
     }
 
-    fn live(&self, scene: &Scene<'_>) -> String {
-        if scene.is_remote() {
+    fn nav_count(&self, view: &ViewContext<'_>) -> String {
+        if view.is_remote() {
             // Sizes are read only while this view is open.
-            let total = log_dirs::total(scene.picture).filter(|_| scene.state.view == self.key());
+            let total =
+                log_dirs::total_size_text(view.snapshot).filter(|_| view.state.view == self.key());
             return total.unwrap_or_default();
         }
-        format::bytes(total(scene.picture))
+        format::bytes(total_log_bytes(view.snapshot))
     }
 
-    fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        let hint = if scene.is_remote() {
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let hint = if view.is_remote() {
             "Filter by topic"
         } else {
             "Filter by partition"
@@ -75,68 +75,70 @@ impl View for Storage {
             widgets::title(ui, "Storage");
             ui.add_space(space::S);
             let field = widgets::search_field(ui, &mut self.filter, hint, 240.0);
-            if std::mem::take(&mut scene.state.focus_filter) {
+            if std::mem::take(&mut view.state.focus_filter) {
                 field.request_focus();
             }
         });
-        if scene.is_remote() {
-            if self.remote.draw(ui, scene, &self.filter) {
+        if view.is_remote() {
+            if self.remote.draw(ui, view, &self.filter) {
                 self.filter.clear();
             }
             return;
         }
-        where_it_lies(ui, scene);
+        draw_storage_summary(ui, view);
         ui.add_space(space::S);
-        let picture = scene.picture.clone();
-        let internal = scene.state.remembered.internal_topics;
-        let logs = self.logs(&picture, internal);
+        let snapshot = view.snapshot.clone();
+        let internal = view.state.preferences.internal_topics;
+        let logs = self.logs(&snapshot, internal);
         if logs.is_empty() {
-            self.nothing(ui, scene);
+            self.draw_empty_state(ui, view);
             return;
         }
         let largest = logs[0].partition.bytes.max(1);
-        header(ui);
-        let current = logs.iter().position(|log| log.is(&scene.state.selection));
+        draw_header(ui);
+        let current = logs
+            .iter()
+            .position(|log| log.is_selected_by(&view.state.selection));
         let keyed = widgets::rows(ui, "logs", logs.len(), size::ROW, current, |ui, index| {
-            row(ui, scene, &logs[index], largest);
+            draw_row(ui, view, &logs[index], largest);
         });
         if let Some(log) = keyed.moved.map(|index| &logs[index]) {
-            scene.state.select(log.selection());
+            view.state.select(log.selection());
         }
         if let (true, Some(index)) = (keyed.opened, current) {
-            scene.state.open_topic(&logs[index].topic.name);
+            view.state.open_topic(&logs[index].topic.name);
         }
     }
 }
 
-impl Storage {
-    /// No log is listed: there is none, or none with this in its name that is shown.
-    fn nothing(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
+impl StorageView {
+    /// Draws the empty state: there are no logs, or no visible one matches the filter.
+    fn draw_empty_state(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         let wanted = !self.filter.is_empty();
-        let hidden = wanted && !self.logs(scene.picture, true).is_empty();
+        let hidden = wanted && !self.logs(view.snapshot, true).is_empty();
         if hidden {
             let sentence = "Only partitions of internal topics match, and they are not shown.";
-            if widgets::empty(ui, sentence, Some("Show internal topics")) {
-                scene.state.remembered.internal_topics = true;
+            if widgets::placeholder(ui, sentence, Some("Show internal topics")) {
+                view.state.preferences.internal_topics = true;
             }
         } else if wanted {
-            let reason = filtered("partition", &self.filter, "its name");
-            if widgets::nothing(ui, &reason, true) {
+            let reason = no_filter_match("partition", &self.filter, "its name");
+            if widgets::empty_state(ui, &reason, true) {
                 self.filter.clear();
             }
         } else {
-            let can = scene.abilities.change_topics.then_some("Create a topic");
+            let can = view.abilities.change_topics.then_some("Create a topic");
             let sentence = "No logs yet: a topic's partitions appear here with their sizes.";
-            if widgets::empty(ui, sentence, can) {
-                scene.state.dialog = Some(Dialog::CreateTopic);
+            if widgets::placeholder(ui, sentence, can) {
+                view.state.dialog = Some(DialogKind::CreateTopic);
             }
         }
     }
 
     /// Partitions that match the filter, largest first; those of internal topics only where they are shown.
-    fn logs<'a>(&self, picture: &'a ClusterSnapshot, internal: bool) -> Vec<Log<'a>> {
+    fn logs<'a>(&self, snapshot: &'a ClusterSnapshot, internal: bool) -> Vec<StorageRow<'a>> {
         let wanted = self.filter.to_lowercase();
-        let mut logs: Vec<Log<'a>> = picture
+        let mut logs: Vec<StorageRow<'a>> = snapshot
             .topics
             .iter()
             .filter(|topic| internal || !topic.internal)
@@ -144,7 +146,7 @@ impl Storage {
                 topic
                     .partitions
                     .iter()
-                    .map(move |partition| Log { topic, partition })
+                    .map(move |partition| StorageRow { topic, partition })
             })
             .filter(|log| {
                 wanted.is_empty()
@@ -153,27 +155,27 @@ impl Storage {
                         .contains(&wanted)
             })
             .collect();
-        // Stable: equals stay in the order of names.
+        // The sort is stable, so logs of equal size stay in name order.
         logs.sort_by_key(|log| std::cmp::Reverse(log.partition.bytes));
         logs
     }
 }
 
-fn total(picture: &ClusterSnapshot) -> u64 {
-    picture.brokers.iter().map(|broker| broker.log_bytes).sum()
+fn total_log_bytes(snapshot: &ClusterSnapshot) -> u64 {
+    snapshot.brokers.iter().map(|broker| broker.log_bytes).sum()
 }
 
-fn where_it_lies(ui: &mut Ui, scene: &Scene<'_>) {
-    let picture = scene.picture;
-    let total = format::bytes(total(picture));
+fn draw_storage_summary(ui: &mut Ui, view: &ViewContext<'_>) {
+    let snapshot = view.snapshot;
+    let total = format::bytes(total_log_bytes(snapshot));
     widgets::paragraph(
         ui,
-        &lies(&total, picture.data_dir.as_deref(), picture.durability),
+        &describe_storage(&total, snapshot.data_dir.as_deref(), snapshot.durability),
     );
 }
 
-/// Where so much lies, and when it gets there.
-fn lies(total: &str, dir: Option<&str>, durability: Durability) -> String {
+/// A sentence that says how much is stored where, and when it is synced.
+fn describe_storage(total: &str, dir: Option<&str>, durability: Durability) -> String {
     match (dir, durability) {
         (_, Durability::Memory) => format!("{total} in memory: nothing outlives the program."),
         (None, _) => {
@@ -188,15 +190,16 @@ fn lies(total: &str, dir: Option<&str>, durability: Durability) -> String {
     }
 }
 
-/// Where the columns of one row lie.
-fn columns(rect: Rect) -> (Rect, [f32; 3]) {
+/// The rectangle of a row's bar, and the right edges of its numeric columns.
+fn column_positions(rect: Rect) -> (Rect, [f32; 3]) {
     let mut right = rect.right() - space::S;
     let mut ends = [0.0; 3];
     for (end, (_, width)) in ends.iter_mut().zip(COLUMNS).rev() {
         *end = right;
         right -= width;
     }
-    let name = (right - space::M - BAR_LEAST - rect.left()).clamp(NAME_LEAST, NAME);
+    let name =
+        (right - space::M - BAR_MIN_WIDTH - rect.left()).clamp(NAME_MIN_WIDTH, NAME_MAX_WIDTH);
     let bar = Rect::from_min_max(
         pos2(rect.left() + name, rect.top()),
         pos2(right - space::M, rect.bottom()),
@@ -204,10 +207,10 @@ fn columns(rect: Rect) -> (Rect, [f32; 3]) {
     (bar, ends)
 }
 
-fn header(ui: &mut Ui) {
-    let theme = Theme::of(ui);
+fn draw_header(ui: &mut Ui) {
+    let theme = ColorTheme::of(ui);
     let (rect, _) = ui.allocate_exact_size(vec2(ui.available_width(), size::ROW), Sense::hover());
-    let (bar, ends) = columns(rect);
+    let (bar, ends) = column_positions(rect);
     let painter = ui.painter();
     let text = |at, align, text: &str| {
         painter.text(at, align, text, theme::small(), theme.muted);
@@ -225,10 +228,10 @@ fn header(ui: &mut Ui) {
     painter.hline(rect.x_range(), rect.bottom(), theme.hairline());
 }
 
-fn row(ui: &mut Ui, scene: &mut Scene<'_>, log: &Log<'_>, largest: u64) {
-    let theme = Theme::of(ui);
+fn draw_row(ui: &mut Ui, view: &mut ViewContext<'_>, log: &StorageRow<'_>, largest: u64) {
+    let theme = ColorTheme::of(ui);
     let name = format!("{}-{}", log.topic.name, log.partition.index);
-    let selected = log.is(&scene.state.selection);
+    let selected = log.is_selected_by(&view.state.selection);
     let (rect, response) =
         ui.allocate_exact_size(vec2(ui.available_width(), size::ROW), Sense::click());
     let bytes = format::bytes(log.partition.bytes);
@@ -240,23 +243,23 @@ fn row(ui: &mut Ui, scene: &mut Scene<'_>, log: &Log<'_>, largest: u64) {
             format!("{name}, {bytes}"),
         )
     });
-    let ground = if selected {
+    let background = if selected {
         Some(theme.selected)
     } else {
         response.hovered().then_some(theme.hover)
     };
-    if let Some(ground) = ground {
+    if let Some(background) = background {
         let corner = CornerRadius::same(radius::CONTROL);
-        ui.painter().rect_filled(rect, corner, ground);
+        ui.painter().rect_filled(rect, corner, background);
     }
     widgets::focus_ring(ui, &response, rect);
-    let (bar, ends) = columns(rect);
+    let (bar, ends) = column_positions(rect);
     let room = bar.left() - rect.left() - space::L;
     let galley = widgets::elided(ui, &name, theme::body(), theme.text, room);
     let y = rect.center().y;
     let at = pos2(rect.left() + space::S, y - galley.size().y / 2.0);
     ui.painter().galley(at, galley, theme.text);
-    segments(ui, theme, bar, log.partition, largest);
+    draw_segment_bar(ui, theme, bar, log.partition, largest);
     let offsets = log.partition.log_end - log.partition.log_start;
     let values = [
         bytes,
@@ -270,15 +273,21 @@ fn row(ui: &mut Ui, scene: &mut Scene<'_>, log: &Log<'_>, largest: u64) {
             .text(at, Align2::RIGHT_CENTER, value, font, theme.text);
     }
     if response.clicked() {
-        scene.state.select(log.selection());
+        view.state.select(log.selection());
     }
     if response.double_clicked() {
-        scene.state.open_topic(&log.topic.name);
+        view.state.open_topic(&log.topic.name);
     }
 }
 
-/// The log as a bar of its segments, as long as its share of the largest log.
-fn segments(ui: &Ui, theme: &Theme, bar: Rect, partition: &PartitionSnapshot, largest: u64) {
+/// Draws the log as a bar of its segments, scaled to the largest log.
+fn draw_segment_bar(
+    ui: &Ui,
+    theme: &ColorTheme,
+    bar: Rect,
+    partition: &PartitionSnapshot,
+    largest: u64,
+) {
     let bar = bar.shrink2(vec2(0.0, 8.0));
     let scale = bar.width() / largest as f32;
     let mut x = bar.left();
@@ -307,11 +316,11 @@ mod tests {
 
     #[test]
     fn an_ephemeral_cluster_keeps_its_records_in_files() {
-        let said = lies("3 KiB", None, Durability::Os);
+        let said = describe_storage("3 KiB", None, Durability::Os);
         assert!(said.contains("temporary directory"), "{said}");
-        assert!(lies("3 KiB", None, Durability::Memory).contains("in memory"));
+        assert!(describe_storage("3 KiB", None, Durability::Memory).contains("in memory"));
         let dir = Some("/data");
-        assert!(lies("3 KiB", dir, Durability::Memory).contains("in memory"));
-        assert!(lies("3 KiB", dir, Durability::Batch).contains("/data"));
+        assert!(describe_storage("3 KiB", dir, Durability::Memory).contains("in memory"));
+        assert!(describe_storage("3 KiB", dir, Durability::Batch).contains("/data"));
     }
 }

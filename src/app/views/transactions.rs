@@ -1,4 +1,4 @@
-//! A table of transactions: what is open, with what is wrong with it, then what has ended.
+//! A table of transactions: the open ones with their problems, then those that have ended.
 
 use egui::Ui;
 use klar_base::ids::Time;
@@ -6,64 +6,69 @@ use klar_inspect::{ClusterSnapshot, TransactionOutcome, TransactionSnapshot};
 
 use crate::format;
 use crate::query::transactions::{
-    Ended, Open, Producers, Trouble, outcome_word, state_word, will_commit,
+    CompletedTransaction, OpenTransactionInfo, TransactionProblem, TransactionsByProducer,
+    outcome_label, pending_offsets_text, transaction_state_label,
 };
-use crate::scene::Scene;
-use crate::state::Selection;
-use crate::theme::{Theme, size};
-use crate::widgets::{self, Cell, Column, DataTable, Keyed};
+use crate::state::SelectedItem;
+use crate::theme::{ColorTheme, size};
+use crate::view_context::ViewContext;
+use crate::widgets::{self, DataTable, ListNavigation, TableCell, TableColumn};
 
-const COLUMNS: &[Column] = &[
-    Column::text("transaction"),
-    Column::fixed("state", 76.0),
-    Column::fixed("producer", 84.0).goes(2),
-    Column::number("open for", 84.0),
-    Column::number("timeout", 56.0).goes(1),
-    Column::text("writes to"),
-    Column::text("will commit").goes(3),
+const COLUMNS: &[TableColumn] = &[
+    TableColumn::text("transaction"),
+    TableColumn::fixed("state", 76.0),
+    TableColumn::fixed("producer", 84.0).hide_order(2),
+    TableColumn::number("open for", 84.0),
+    TableColumn::number("timeout", 56.0).hide_order(1),
+    TableColumn::text("writes to"),
+    TableColumn::text("will commit").hide_order(3),
 ];
 
-/// One line of the table.
-pub enum Line<'a> {
-    Open(Open<'a>),
-    /// A transactional id without a transaction under way.
+pub enum TransactionTableRow<'a> {
+    Open(OpenTransactionInfo<'a>),
+    /// A transactional id without an ongoing transaction.
     Idle(&'a TransactionSnapshot),
-    /// As the lanes of a topic have it.
-    Ended(&'a str, Ended),
+    /// An ended transaction, as found in the lanes of the named topic.
+    Ended(&'a str, CompletedTransaction),
 }
 
-impl Line<'_> {
-    /// What a click selects. A transaction that ended is known by its first record: its id may have had others since.
-    fn selection(&self) -> Selection {
+impl TransactionTableRow<'_> {
+    /// What a click selects. An ended transaction is identified by its first record, because its id may have run others
+    /// since.
+    fn selection(&self) -> SelectedItem {
         match self {
-            Line::Open(open) if open.is_stray() => Selection::Stray(open.producer_id),
-            Line::Open(open) => Selection::Transaction(open.name()),
-            Line::Idle(one) => Selection::Transaction(one.id.clone()),
-            Line::Ended(topic, ended) => match ended.places.first() {
+            TransactionTableRow::Open(open) if open.is_orphaned() => {
+                SelectedItem::OrphanedTransaction(open.producer_id)
+            }
+            TransactionTableRow::Open(open) => SelectedItem::Transaction(open.name()),
+            TransactionTableRow::Idle(one) => SelectedItem::Transaction(one.id.clone()),
+            TransactionTableRow::Ended(topic, ended) => match ended.partitions.first() {
                 Some((partition, first, _)) => {
-                    Selection::Record((*topic).to_owned(), *partition, *first)
+                    SelectedItem::Record((*topic).to_owned(), *partition, *first)
                 }
-                None => Selection::Nothing,
+                None => SelectedItem::Nothing,
             },
         }
     }
 
-    /// Its place among all: what is in trouble first, then by name, so that rows stay where they are.
-    pub fn place(&self) -> (bool, String) {
+    /// Sorts transactions with problems first, then by name, so that rows stay in place.
+    pub fn sort_key(&self) -> (bool, String) {
         match self {
-            Line::Open(open) => (open.trouble.is_none(), open.name()),
-            Line::Idle(one) => (true, one.id.clone()),
-            Line::Ended(..) => (true, String::new()),
+            TransactionTableRow::Open(open) => (open.problem.is_none(), open.name()),
+            TransactionTableRow::Idle(one) => (true, one.id.clone()),
+            TransactionTableRow::Ended(..) => (true, String::new()),
         }
     }
 
-    /// Whether it has this text, in lower case, in what is known of it.
-    pub fn matches(&self, wanted: &str) -> bool {
+    /// Whether the name, the partitions or the client id contain the lower-case filter text.
+    pub fn matches_filter(&self, wanted: &str) -> bool {
         let has = |text: &str| text.to_lowercase().contains(wanted);
         let (known, name, to) = match self {
-            Line::Open(open) => (open.known, open.name(), open.writes_to()),
-            Line::Idle(one) => (Some(*one), one.id.clone(), String::new()),
-            Line::Ended(topic, _) => (None, (*topic).to_owned(), String::new()),
+            TransactionTableRow::Open(open) => {
+                (open.coordinator_state, open.name(), open.partitions_text())
+            }
+            TransactionTableRow::Idle(one) => (Some(*one), one.id.clone(), String::new()),
+            TransactionTableRow::Ended(topic, _) => (None, (*topic).to_owned(), String::new()),
         };
         let client = known.map_or("", |known| known.client_id.as_str());
         wanted.is_empty() || has(&name) || has(&to) || has(client)
@@ -71,38 +76,42 @@ impl Line<'_> {
 }
 
 /// Draws the table into the rest of the space.
-pub fn table(ui: &mut Ui, scene: &mut Scene<'_>, picture: &ClusterSnapshot, lines: &[Line<'_>]) {
-    warning(ui, lines);
+pub fn draw_table(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    snapshot: &ClusterSnapshot,
+    lines: &[TransactionTableRow<'_>],
+) {
+    draw_hanging_warning(ui, lines);
     DataTable::plain(COLUMNS).header(ui);
-    let producers = Producers::of(picture);
-    let chosen = scene.state.selection.clone();
-    let is_current = |line: &Line<'_>| line.selection() == chosen;
+    let producers = TransactionsByProducer::new(snapshot);
+    let chosen = view.state.selection.clone();
+    let is_current = |line: &TransactionTableRow<'_>| line.selection() == chosen;
     let current = match chosen {
-        Selection::Nothing => None,
+        SelectedItem::Nothing => None,
         _ => lines.iter().position(is_current),
     };
     let (len, height) = (lines.len(), size::ROW);
-    let Keyed { moved, .. } =
+    let ListNavigation { moved, .. } =
         widgets::rows(ui, "transactions", len, height, current, |ui, index| {
             let line = &lines[index];
-            let (cells, said) = cells(ui, picture, &producers, scene.now, line);
+            let (cells, label) = row_cells(ui, snapshot, &producers, view.now, line);
             let is_chosen = current == Some(index);
             if DataTable::plain(COLUMNS)
-                .row(ui, &cells, is_chosen, &said)
+                .row(ui, &cells, is_chosen, &label)
                 .clicked()
             {
-                scene.state.select(line.selection());
+                view.state.select(line.selection());
             }
         });
     if let Some(index) = moved {
-        scene.state.select(lines[index].selection());
+        view.state.select(lines[index].selection());
     }
 }
 
-/// Says what hangs before anybody has to find it.
-fn warning(ui: &mut Ui, lines: &[Line<'_>]) {
-    let hangs =
-        |line: &&Line<'_>| matches!(line, Line::Open(open) if open.trouble == Some(Trouble::Hangs));
+/// Warns about hanging transactions above the table, so that nobody has to search for them.
+fn draw_hanging_warning(ui: &mut Ui, lines: &[TransactionTableRow<'_>]) {
+    let hangs = |line: &&TransactionTableRow<'_>| matches!(line, TransactionTableRow::Open(open) if open.problem == Some(TransactionProblem::Hanging));
     let hanging = lines.iter().filter(hangs).count() as u64;
     if hanging == 0 {
         return;
@@ -115,110 +124,120 @@ fn warning(ui: &mut Ui, lines: &[Line<'_>]) {
             "hang: no coordinator will end them, and readers of committed records wait. Select one to abort it."
         }
     };
-    let text = format!("{} {rest}", format::counted(hanging, "transaction"));
-    let ink = Theme::of(ui).bad;
-    let text = egui::RichText::new(text).color(ink);
+    let text = format!("{} {rest}", format::pluralize(hanging, "transaction"));
+    let color = ColorTheme::of(ui).bad;
+    let text = egui::RichText::new(text).color(color);
     ui.add(egui::Label::new(text).wrap());
 }
 
-/// The cells of a line, and what it is called.
-fn cells(
+/// The cells of a row, and its accessible name.
+fn row_cells(
     ui: &Ui,
-    picture: &ClusterSnapshot,
-    producers: &Producers<'_>,
+    snapshot: &ClusterSnapshot,
+    producers: &TransactionsByProducer<'_>,
     now: Time,
-    line: &Line<'_>,
-) -> ([Cell; 7], String) {
+    line: &TransactionTableRow<'_>,
+) -> ([TableCell; 7], String) {
     match line {
-        Line::Open(open) => of_open(ui, picture, now, open),
-        Line::Idle(one) => of_idle(ui, picture, now, one),
-        Line::Ended(topic, ended) => of_ended(ui, producers, topic, ended),
+        TransactionTableRow::Open(open) => open_cells(ui, snapshot, now, open),
+        TransactionTableRow::Idle(one) => idle_cells(ui, snapshot, now, one),
+        TransactionTableRow::Ended(topic, ended) => ended_cells(ui, producers, topic, ended),
     }
 }
 
-fn of_open(ui: &Ui, picture: &ClusterSnapshot, now: Time, open: &Open<'_>) -> ([Cell; 7], String) {
-    let theme = Theme::of(ui);
-    let (state, ink) = match (open.trouble, open.known) {
-        (Some(trouble), _) => (trouble.word(), theme.bad),
-        (None, Some(known)) => (state_word(known.state), theme.warning),
+fn open_cells(
+    ui: &Ui,
+    snapshot: &ClusterSnapshot,
+    now: Time,
+    open: &OpenTransactionInfo<'_>,
+) -> ([TableCell; 7], String) {
+    let theme = ColorTheme::of(ui);
+    let (state, color) = match (open.problem, open.coordinator_state) {
+        (Some(trouble), _) => (trouble.label(), theme.bad),
+        (None, Some(known)) => (transaction_state_label(known.state), theme.warning),
         (None, None) => ("open", theme.warning),
     };
     let age = format::elapsed(now, open.since());
-    let known = open.known.filter(|_| !open.is_stray());
-    let timeout = known.map_or_else(String::new, timeout);
-    let (name, to) = (open.name(), open.writes_to());
-    let said = format!("Transaction {name}, {state} for {age}, writes to {to}");
-    let commits = if open.is_stray() {
+    let known = open.coordinator_state.filter(|_| !open.is_orphaned());
+    let timeout = known.map_or_else(String::new, format_timeout);
+    let (name, to) = (open.name(), open.partitions_text());
+    let label = format!("Transaction {name}, {state} for {age}, writes to {to}");
+    let commits = if open.is_orphaned() {
         String::new()
     } else {
-        will_commit(picture, open.producer_id).join("; ")
+        pending_offsets_text(snapshot, open.producer_id).join("; ")
     };
     let cells = [
-        Cell::text(name),
-        Cell::text(state).color(ink),
-        Cell::mono(format!("{} · {}", open.producer_id, open.producer_epoch)),
-        Cell::mono(age),
-        Cell::mono(timeout),
-        Cell::text(to),
-        Cell::text(commits),
+        TableCell::text(name),
+        TableCell::text(state).color(color),
+        TableCell::mono(format!("{} · {}", open.producer_id, open.producer_epoch)),
+        TableCell::mono(age),
+        TableCell::mono(timeout),
+        TableCell::text(to),
+        TableCell::text(commits),
     ];
-    (cells, said)
+    (cells, label)
 }
 
-fn of_idle(
+fn idle_cells(
     ui: &Ui,
-    picture: &ClusterSnapshot,
+    snapshot: &ClusterSnapshot,
     now: Time,
     one: &TransactionSnapshot,
-) -> ([Cell; 7], String) {
-    let muted = Theme::of(ui).muted;
-    let state = state_word(one.state);
+) -> ([TableCell; 7], String) {
+    let muted = ColorTheme::of(ui).muted;
+    let state = transaction_state_label(one.state);
     // A remote coordinator does not say when a transaction ended.
-    let ago = match picture.remote {
+    let ago = match snapshot.remote {
         Some(_) => String::new(),
         None => format::ago(now, one.since),
     };
     let cells = [
-        Cell::text(&one.id),
-        Cell::text(state).color(muted),
-        Cell::mono(format!("{} · {}", one.producer_id, one.producer_epoch)).color(muted),
-        Cell::mono("\u{2013}").color(muted),
-        Cell::mono(timeout(one)).color(muted),
-        Cell::text(&ago).color(muted),
-        Cell::text(""),
+        TableCell::text(&one.id),
+        TableCell::text(state).color(muted),
+        TableCell::mono(format!("{} · {}", one.producer_id, one.producer_epoch)).color(muted),
+        TableCell::mono("\u{2013}").color(muted),
+        TableCell::mono(format_timeout(one)).color(muted),
+        TableCell::text(&ago).color(muted),
+        TableCell::text(""),
     ];
-    let said = format!("Transaction {}, {state} {ago}", one.id);
-    (cells, said)
+    let label = format!("Transaction {}, {state} {ago}", one.id);
+    (cells, label)
 }
 
-fn of_ended(ui: &Ui, producers: &Producers<'_>, topic: &str, ended: &Ended) -> ([Cell; 7], String) {
-    let theme = Theme::of(ui);
+fn ended_cells(
+    ui: &Ui,
+    producers: &TransactionsByProducer<'_>,
+    topic: &str,
+    ended: &CompletedTransaction,
+) -> ([TableCell; 7], String) {
+    let theme = ColorTheme::of(ui);
     let name = producers.name(ended.producer_id);
-    let word = outcome_word(ended.outcome);
-    let ink = match ended.outcome {
+    let word = outcome_label(ended.outcome);
+    let color = match ended.outcome {
         TransactionOutcome::Aborted => theme.bad,
         _ => theme.muted,
     };
-    let partitions = ended.places.iter().map(|(index, ..)| index.to_string());
+    let partitions = ended.partitions.iter().map(|(index, ..)| index.to_string());
     let partitions: Vec<String> = partitions.collect();
-    let records = format::counted(ended.records, "record");
+    let records = format::pluralize(ended.records, "record");
     let to = format!("{topic} {} · {records}", partitions.join(", "));
-    let said = format!("Transaction {name}, {word}, wrote to {to}");
+    let label = format!("Transaction {name}, {word}, wrote to {to}");
     let producer = format!("{} · {}", ended.producer_id, ended.producer_epoch);
     let cells = [
-        Cell::text(name),
-        Cell::text(word).color(ink),
-        Cell::mono(producer).color(theme.muted),
-        Cell::mono("\u{2013}").color(theme.muted),
-        Cell::text(""),
-        Cell::text(to).color(theme.muted),
-        Cell::text(""),
+        TableCell::text(name),
+        TableCell::text(word).color(color),
+        TableCell::mono(producer).color(theme.muted),
+        TableCell::mono("\u{2013}").color(theme.muted),
+        TableCell::text(""),
+        TableCell::text(to).color(theme.muted),
+        TableCell::text(""),
     ];
-    (cells, said)
+    (cells, label)
 }
 
-/// `transaction.timeout.ms`.
-fn timeout(one: &TransactionSnapshot) -> String {
+/// Formats the transaction's `transaction.timeout.ms`.
+fn format_timeout(one: &TransactionSnapshot) -> String {
     one.limit_ms()
         .map_or("none".to_owned(), format::duration_ms)
 }

@@ -6,34 +6,37 @@ use egui::{
     TextEdit, Ui, WidgetInfo, vec2,
 };
 
-use crate::query::nothing::Nothing;
-use crate::theme::{self, Theme, radius, size, space};
+use crate::query::empty_state::EmptyState;
+use crate::theme::{self, ColorTheme, radius, size, space};
 
 /// A button.
 pub fn button(ui: &mut Ui, text: &str) -> Response {
     ui.add(Button::new(text).min_size(vec2(0.0, size::CONTROL)))
 }
 
-/// A button that is grey and explains itself when it cannot be used.
-pub fn button_if(ui: &mut Ui, can: bool, text: &str, why_not: &str) -> Response {
-    ui.add_enabled(can, Button::new(text).min_size(vec2(0.0, size::CONTROL)))
-        .on_disabled_hover_text(why_not)
+/// A button that is disabled unless `enabled`, with a tooltip that says why.
+pub fn button_if(ui: &mut Ui, enabled: bool, text: &str, why_not: &str) -> Response {
+    ui.add_enabled(
+        enabled,
+        Button::new(text).min_size(vec2(0.0, size::CONTROL)),
+    )
+    .on_disabled_hover_text(why_not)
 }
 
-/// The one button a place is for.
+/// The main button of a panel or dialog.
 pub fn primary_button(ui: &mut Ui, text: &str) -> Response {
     filled_button(ui, text, true)
 }
 
-/// The one button a place is for, if it can be used now.
-pub fn primary_button_if(ui: &mut Ui, can: bool, text: &str) -> Response {
-    filled_button(ui, text, can)
+/// The main button of a panel or dialog, disabled unless `enabled`.
+pub fn primary_button_if(ui: &mut Ui, enabled: bool, text: &str) -> Response {
+    filled_button(ui, text, enabled)
 }
 
-fn filled_button(ui: &mut Ui, text: &str, can: bool) -> Response {
-    let theme = Theme::of(ui);
+fn filled_button(ui: &mut Ui, text: &str, enabled: bool) -> Response {
+    let theme = ColorTheme::of(ui);
     ui.add_enabled(
-        can,
+        enabled,
         Button::new(RichText::new(text).color(theme.on_primary))
             .fill(theme.primary)
             .stroke(Stroke::NONE)
@@ -41,28 +44,28 @@ fn filled_button(ui: &mut Ui, text: &str, can: bool) -> Response {
     )
 }
 
-/// A button for something that destroys.
+/// A button for a destructive action.
 pub fn danger_button(ui: &mut Ui, text: &str) -> Response {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     ui.add(Button::new(RichText::new(text).color(theme.bad)).min_size(vec2(0.0, size::CONTROL)))
 }
 
 /// Text that can be clicked, without a frame.
 pub fn link(ui: &mut Ui, text: &str) -> Response {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     ui.add(Button::new(RichText::new(text).color(theme.accent)).frame(false))
 }
 
 /// One of several choices, drawn filled when chosen.
 pub fn choice(ui: &mut Ui, chosen: bool, text: &str) -> Response {
-    let theme = Theme::of(ui);
-    let (fill, ink, line) = if chosen {
+    let theme = ColorTheme::of(ui);
+    let (fill, text_color, line) = if chosen {
         (theme.primary, theme.on_primary, Stroke::NONE)
     } else {
         (theme.card, theme.text, theme.hairline())
     };
     let response = ui.add(
-        Button::new(RichText::new(text).color(ink))
+        Button::new(RichText::new(text).color(text_color))
             .fill(fill)
             .stroke(line)
             .min_size(vec2(0.0, size::CONTROL)),
@@ -72,9 +75,9 @@ pub fn choice(ui: &mut Ui, chosen: bool, text: &str) -> Response {
     response
 }
 
-/// One of several choices beside something else, in small letters.
+/// A compact [`choice`] in a small font.
 pub fn small_choice(ui: &mut Ui, chosen: bool, text: &str) -> Response {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let (fill, line) = if chosen {
         (theme.selected, Stroke::new(size::LINE, theme.accent))
     } else {
@@ -105,9 +108,9 @@ pub fn choices<T: PartialEq + Copy>(ui: &mut Ui, current: &mut T, all: &[(T, &st
     changed
 }
 
-/// One of several things that can be chosen together, with how many of it there are.
+/// A toggle chip with a count; several can be on at once.
 pub fn chip(ui: &mut Ui, chosen: bool, text: &str, number: &str) -> Response {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let (fill, line) = if chosen {
         (theme.selected, Stroke::new(size::LINE, theme.accent))
     } else {
@@ -127,7 +130,7 @@ pub fn chip(ui: &mut Ui, chosen: bool, text: &str, number: &str) -> Response {
 
 /// Tabs with a line under the current one; true when another one was chosen.
 pub fn tabs<T: PartialEq + Copy>(ui: &mut Ui, current: &mut T, all: &[(T, String)]) -> bool {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let mut changed = false;
     ui.horizontal(|ui| {
         ui.spacing_mut().item_spacing.x = space::L;
@@ -138,13 +141,13 @@ pub fn tabs<T: PartialEq + Copy>(ui: &mut Ui, current: &mut T, all: &[(T, String
                     .layout_no_wrap(text.clone(), theme::body(), Color32::PLACEHOLDER);
             let (rect, response) =
                 ui.allocate_exact_size(vec2(galley.size().x, size::CONTROL), Sense::click());
-            let ink = if chosen || response.hovered() || response.has_focus() {
+            let text_color = if chosen || response.hovered() || response.has_focus() {
                 theme.text
             } else {
                 theme.muted
             };
             let at = egui::pos2(rect.left(), rect.center().y - galley.size().y / 2.0);
-            ui.painter().galley(at, galley, ink);
+            ui.painter().galley(at, galley, text_color);
             if chosen {
                 ui.painter().hline(
                     rect.x_range(),
@@ -163,15 +166,15 @@ pub fn tabs<T: PartialEq + Copy>(ui: &mut Ui, current: &mut T, all: &[(T, String
     changed
 }
 
-/// Characters a field of one line takes: it lays all of them out anew with every key.
-const FIELD_CHARS: usize = 16 * 1024;
+/// The character limit of a single-line field, which lays out all its text again on every keystroke.
+const MAX_FIELD_CHARS: usize = 16 * 1024;
 
 /// A field to type a filter or a search into. `name` is also its hint.
 pub fn search_field(ui: &mut Ui, text: &mut String, name: &str, width: f32) -> Response {
     ui.add(
         TextEdit::singleline(text)
-            .char_limit(FIELD_CHARS)
-            .hint_text(RichText::new(name).color(Theme::of(ui).muted))
+            .char_limit(MAX_FIELD_CHARS)
+            .hint_text(RichText::new(name).color(ColorTheme::of(ui).muted))
             .desired_width(width)
             .min_size(vec2(0.0, size::CONTROL))
             .align(egui::Align2::LEFT_CENTER)
@@ -185,7 +188,7 @@ pub fn text_field(ui: &mut Ui, text: &mut String, name: &str, width: f32) -> Res
     ui.add(line_edit(text, width)).accessible_name(name)
 }
 
-/// The same over the whole width, with a hint while it is empty.
+/// A full-width text field with a hint while it is empty.
 pub fn hinted_field(ui: &mut Ui, text: &mut String, name: &str, hint: &str) -> Response {
     ui.add(hinted_edit(ui, text, hint)).accessible_name(name)
 }
@@ -202,13 +205,13 @@ pub fn password_field(ui: &mut Ui, text: &mut String, name: &str, hint: &str) ->
 }
 
 fn hinted_edit<'a>(ui: &Ui, text: &'a mut String, hint: &str) -> TextEdit<'a> {
-    let hint = RichText::new(hint).color(Theme::of(ui).muted);
+    let hint = RichText::new(hint).color(ColorTheme::of(ui).muted);
     line_edit(text, ui.available_width()).hint_text(hint)
 }
 
 fn line_edit(text: &mut String, width: f32) -> TextEdit<'_> {
     TextEdit::singleline(text)
-        .char_limit(FIELD_CHARS)
+        .char_limit(MAX_FIELD_CHARS)
         .desired_width(width)
         .min_size(vec2(0.0, size::CONTROL))
         .align(egui::Align2::LEFT_CENTER)
@@ -216,9 +219,9 @@ fn line_edit(text: &mut String, width: f32) -> TextEdit<'_> {
         .margin(Margin::symmetric(space::S as i8, space::XS as i8))
 }
 
-/// A card: its own ground, a line around, round corners.
+/// A card with its own background, a border and round corners.
 pub fn card<R>(ui: &mut Ui, content: impl FnOnce(&mut Ui) -> R) -> egui::InnerResponse<R> {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     Frame::new()
         .fill(theme.card)
         .stroke(theme.hairline())
@@ -229,7 +232,7 @@ pub fn card<R>(ui: &mut Ui, content: impl FnOnce(&mut Ui) -> R) -> egui::InnerRe
 
 /// A key as it looks on a keyboard.
 pub fn key_cap(ui: &mut Ui, key: &str, font: FontId) {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     Frame::new()
         .fill(theme.card)
         .stroke(theme.hairline())
@@ -240,7 +243,7 @@ pub fn key_cap(ui: &mut Ui, key: &str, font: FontId) {
         });
 }
 
-/// A small label with a tinted ground, such as a state.
+/// A small label with a tinted background, such as a state.
 pub fn badge(ui: &mut Ui, text: &str, color: Color32) -> Response {
     Frame::new()
         .fill(color.gamma_multiply(0.16))
@@ -257,8 +260,8 @@ pub fn badge(ui: &mut Ui, text: &str, color: Color32) -> Response {
         .response
 }
 
-/// Nothing here: one sentence and one button. True when the button was clicked.
-pub fn empty(ui: &mut Ui, sentence: &str, button_text: Option<&str>) -> bool {
+/// A placeholder for an empty view: one sentence and an optional button. True when the button was clicked.
+pub fn placeholder(ui: &mut Ui, sentence: &str, button_text: Option<&str>) -> bool {
     let mut clicked = false;
     ui.vertical_centered(|ui| {
         ui.add_space((ui.available_height() * 0.3).min(160.0));
@@ -271,26 +274,26 @@ pub fn empty(ui: &mut Ui, sentence: &str, button_text: Option<&str>) -> bool {
     clicked
 }
 
-/// Why nothing is here, in the middle of the place, and what helps if it can be done. True when that was clicked.
-pub fn nothing(ui: &mut Ui, nothing: &Nothing, can: bool) -> bool {
-    empty(ui, &nothing.why, can.then(|| nothing.helps.words()))
+/// Shows an empty state centred, with its remedy if `enabled`. True when that was clicked.
+pub fn empty_state(ui: &mut Ui, state: &EmptyState, enabled: bool) -> bool {
+    placeholder(ui, &state.reason, enabled.then(|| state.remedy.label()))
 }
 
-/// The same in two lines.
-pub fn nothing_in_short(ui: &mut Ui, nothing: &Nothing, can: bool) -> bool {
-    super::paragraph(ui, &nothing.why);
-    can && link(ui, nothing.helps.words()).clicked()
+/// Like [`empty_state`], in two lines.
+pub fn compact_empty_state(ui: &mut Ui, state: &EmptyState, enabled: bool) -> bool {
+    super::paragraph(ui, &state.reason);
+    enabled && link(ui, state.remedy.label()).clicked()
 }
 
 fn muted_centered(ui: &mut Ui, text: &str) {
-    let color = Theme::of(ui).muted;
+    let color = ColorTheme::of(ui).muted;
     ui.add(egui::Label::new(
         RichText::new(text).font(theme::body()).color(color),
     ));
 }
 
 /// Draws a button of any kind. With a reason it is disabled, and its tooltip gives the reason.
-pub fn unless(
+pub fn button_unless(
     ui: &mut Ui,
     why_not: Option<&str>,
     button: fn(&mut Ui, &str) -> Response,

@@ -12,72 +12,74 @@ use egui::{
 
 use super::{elided, focus_ring, lane_paint, marked_row};
 use crate::format;
-use crate::query::keys::{RecordKey, RecordKeys, Shade};
-use crate::theme::{self, Theme, lane, radius, size, space};
+use crate::query::key_colours::{KeyPalette, KeyShade, RecordKey};
+use crate::theme::{self, ColorTheme, lane, radius, size, space};
 
-/// A key that has room.
-struct Entry<'a> {
+/// A key that fits into the legend.
+struct KeyLegendEntry<'a> {
     hue: usize,
     key: &'a RecordKey,
     name: Arc<Galley>,
 }
 
-impl Entry<'_> {
+impl KeyLegendEntry<'_> {
     fn size(&self) -> Vec2 {
         let width = size::KEY_MARK + space::XS + self.name.size().x + 2.0 * space::XS;
         vec2(width, size::ROW)
     }
 }
 
-/// Draws the legend into at most `room` points of the line, and has the key followed that is clicked. Nothing while no
-/// key is in view.
-pub fn key_legend(ui: &mut Ui, keys: &mut RecordKeys, room: f32) {
-    let clicked = draw(ui, keys, room);
+/// Draws the legend in at most `max_width` points and follows the key that is clicked. Draws nothing while no key is in
+/// view.
+pub fn key_legend(ui: &mut Ui, keys: &mut KeyPalette, max_width: f32) {
+    let clicked = draw(ui, keys, max_width);
     if let Some(key) = clicked {
         keys.toggle(key);
     }
 }
 
-fn draw(ui: &mut Ui, keys: &RecordKeys, room: f32) -> Option<RecordKey> {
+fn draw(ui: &mut Ui, keys: &KeyPalette, max_width: f32) -> Option<RecordKey> {
     if keys.count() == 0 {
         return None;
     }
-    let theme = Theme::of(ui);
-    let mut entries: Vec<Entry<'_>> = Vec::new();
-    for (hue, key) in keys.named() {
+    let theme = ColorTheme::of(ui);
+    let mut entries: Vec<KeyLegendEntry<'_>> = Vec::new();
+    for (hue, key) in keys.legend() {
         let ink = match keys.followed() {
             Some(followed) if followed != key => theme.muted,
             _ => theme.text,
         };
         let name = elided(ui, &key.name, theme::small(), ink, lane::KEY_NAME);
-        entries.push(Entry { hue, key, name });
+        entries.push(KeyLegendEntry { hue, key, name });
     }
     let more = |named: usize| keys.count().saturating_sub(named) as u64;
-    let wide = |text: &str| {
+    let text_width = |text: &str| {
         let painter = ui.painter();
         let galley = painter.layout_no_wrap(text.to_owned(), theme::small(), theme.accent);
         galley.size().x + 2.0 * space::S
     };
-    let taken = |entries: &[Entry<'_>]| -> f32 {
+    let total_width = |entries: &[KeyLegendEntry<'_>]| -> f32 {
         let names = entries.iter().map(|entry| entry.size().x);
         let rest = match more(entries.len()) {
             0 => 0.0,
-            rest => wide(&rest_words(entries.len(), rest)),
+            rest => text_width(&overflow_label(entries.len(), rest)),
         };
         names.sum::<f32>() + rest
     };
-    while !entries.is_empty() && taken(&entries) > room {
-        // The followed key is the last to go.
-        let other = entries.iter().rposition(|entry| !keys.follows(entry.key));
+    while !entries.is_empty() && total_width(&entries) > max_width {
+        // The followed key is removed last.
+        let other = entries
+            .iter()
+            .rposition(|entry| !keys.is_followed(entry.key));
         entries.remove(other.unwrap_or(0));
     }
-    let width = taken(&entries).min(room.max(0.0));
+    let width = total_width(&entries).min(max_width.max(0.0));
     let left_to_right = Layout::left_to_right(Align::Center);
     let drawn = ui.allocate_ui_with_layout(vec2(width, size::ROW), left_to_right, |ui| {
         ui.spacing_mut().item_spacing.x = 0.0;
         let mut clicked = None;
         for entry in &entries {
-            if name(ui, keys, entry).clicked() {
+            if entry_button(ui, keys, entry).clicked() {
                 clicked = Some(entry.key.clone());
             }
         }
@@ -85,7 +87,7 @@ fn draw(ui: &mut Ui, keys: &RecordKeys, room: f32) -> Option<RecordKey> {
             0 => clicked,
             rest => {
                 ui.add_space(space::XS);
-                clicked.or(menu(ui, keys, &entries, rest))
+                clicked.or(overflow_menu(ui, keys, &entries, rest))
             }
         }
     });
@@ -93,18 +95,18 @@ fn draw(ui: &mut Ui, keys: &RecordKeys, room: f32) -> Option<RecordKey> {
 }
 
 /// `13 more`, or `21 keys` where no name has room.
-fn rest_words(named: usize, rest: u64) -> String {
+fn overflow_label(named: usize, rest: u64) -> String {
     match named {
-        0 => format::counted(rest, "key"),
+        0 => format::pluralize(rest, "key"),
         _ => format!("{} more", format::count(rest)),
     }
 }
 
 /// One key's hue and name.
-fn name(ui: &mut Ui, keys: &RecordKeys, entry: &Entry<'_>) -> Response {
-    let theme = Theme::of(ui);
+fn entry_button(ui: &mut Ui, keys: &KeyPalette, entry: &KeyLegendEntry<'_>) -> Response {
+    let theme = ColorTheme::of(ui);
     let (rect, response) = ui.allocate_exact_size(entry.size(), Sense::click());
-    let follows = keys.follows(entry.key);
+    let follows = keys.is_followed(entry.key);
     let words = format!("Follow key {}", entry.key.name);
     response.widget_info(|| WidgetInfo::selected(Role::Button, true, follows, &words));
     let corner = CornerRadius::same(radius::SMALL);
@@ -117,7 +119,7 @@ fn name(ui: &mut Ui, keys: &RecordKeys, entry: &Entry<'_>) -> Response {
         ui.painter().rect_filled(rect, corner, theme.hover);
     }
     let inner = rect.shrink2(vec2(space::XS, 0.0));
-    let color = lane_paint::key_color(Shade::Hue(entry.hue), theme);
+    let color = lane_paint::key_color(KeyShade::Hue(entry.hue), theme);
     key_mark(ui, pos2(inner.left(), inner.center().y), color);
     let left = inner.left() + size::KEY_MARK + space::XS;
     let at = pos2(left, inner.center().y - entry.name.size().y / 2.0);
@@ -142,19 +144,24 @@ pub fn key_mark(ui: &Ui, at: egui::Pos2, color: Color32) {
     ui.painter().rect_filled(square, corner, color);
 }
 
-/// The keys without room or without a hue; the one that was clicked.
-fn menu(ui: &mut Ui, keys: &RecordKeys, named: &[Entry<'_>], rest: u64) -> Option<RecordKey> {
-    let theme = Theme::of(ui);
-    let text = rest_words(named.len(), rest);
+/// The menu of the keys that did not fit or have no hue. Returns the one that was clicked.
+fn overflow_menu(
+    ui: &mut Ui,
+    keys: &KeyPalette,
+    named: &[KeyLegendEntry<'_>],
+    rest: u64,
+) -> Option<RecordKey> {
+    let theme = ColorTheme::of(ui);
+    let text = overflow_label(named.len(), rest);
     let words = RichText::new(&text)
         .font(theme::small())
         .color(theme.accent);
     let button = Button::new(words).frame(false);
     let is_named = |key: &RecordKey| named.iter().any(|entry| entry.key == key);
-    let hued = keys.named().map(|(hue, key)| (Shade::Hue(hue), key));
-    let others = keys.others().iter().map(|key| (Shade::Other, key));
+    let hued = keys.legend().map(|(hue, key)| (KeyShade::Hue(hue), key));
+    let others = keys.others().iter().map(|key| (KeyShade::Other, key));
     let offered = hued.chain(others).filter(|(_, key)| !is_named(key));
-    let offered: Vec<(Shade, &RecordKey)> = offered.collect();
+    let offered: Vec<(KeyShade, &RecordKey)> = offered.collect();
     let (response, opened) = MenuButton::from_button(button).ui(ui, |ui| {
         // Rows take all the width there is, and a menu has the window's.
         ui.set_width(size::FIELD_TIME);
@@ -164,10 +171,10 @@ fn menu(ui: &mut Ui, keys: &RecordKeys, named: &[Entry<'_>], rest: u64) -> Optio
                 ui.spacing_mut().item_spacing.y = 0.0;
                 let mut clicked = None;
                 for (shade, key) in &offered {
-                    let entry = super::Row {
+                    let entry = super::ListRow {
                         name: &key.name,
                         number: "",
-                        selected: keys.follows(key),
+                        selected: keys.is_followed(key),
                         height: size::ROW,
                         dimmed: false,
                     };

@@ -1,70 +1,70 @@
-//! What to draw for the log lanes of a topic, as plain data: one [`Plan`] per canvas.
+//! The layout of a topic's log lanes, as plain data: one [`LaneLayout`] per canvas.
 //!
-//! Decides the detail (cells, bars past [`CELL_ROWS`] rows, a heatmap past [`BAR_ROWS`]), lays out the rows
-//! that are visible and nothing else, and answers what lies under a point. Draws only what the brokers
-//! reported: offsets whose contents are not in the picture are shown as a plain band, not as cells.
-//! Knows no colour (see `lane_paint`) and keeps nothing from frame to frame.
+//! It chooses the level of detail (cells, bars past [`MAX_CELL_ROWS`] rows, a heatmap past [`MAX_BAR_ROWS`]), lays out
+//! only the visible rows, and does hit testing. It shows only what the brokers reported: offsets whose records are not
+//! in the snapshot become a plain band, not cells. It knows no colours (see `lane_paint`) and keeps no state between
+//! frames.
 
 use egui::{Align2, Pos2, Rect, Vec2, pos2, vec2};
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_inspect::{
-    LANE_CELLS, Lane, LaneFocus, PICTURE_CELLS, PartitionSnapshot, TransactionOutcome,
+    LANE_CELLS, LaneFocus, MAX_SNAPSHOT_CELLS, PartitionSnapshot, RecordLane, TransactionOutcome,
 };
 
-use super::lane_flags::Flag;
-use super::lane_parts::Placed;
-use super::lane_spans::Transactions;
-use super::lane_view::{Align, Bounds, Viewport, ticks};
+use super::lane_flags::CommitFlag;
+use super::lane_parts::RowPlacement;
+use super::lane_transactions::TransactionOverlay;
+use super::lane_viewport::{LaneAlignment, LaneViewport, ViewportBounds, ticks};
 use super::{lane_bars, lane_cells};
-use crate::format::{counted, signed};
-use crate::query::keys::{RecordKeys, Shade};
-use crate::query::replicas::ReplicaRole;
+use crate::format::{pluralize, signed};
+use crate::query::key_colours::{KeyPalette, KeyShade};
+use crate::query::replicas::ReplicaDisplayRole;
 use crate::query::reported;
 
 /// Rows drawn as cells at most; more are drawn as bars.
-pub const CELL_ROWS: usize = 12;
+pub const MAX_CELL_ROWS: usize = 12;
 /// Rows drawn as bars at most; more are drawn as a heatmap.
-pub const BAR_ROWS: usize = 200;
+pub const MAX_BAR_ROWS: usize = 200;
 /// Levels of the heatmap, the first meaning nothing.
 pub const HEAT_LEVELS: u8 = 10;
-/// Offsets between the log ends of partitions that are still shown in one column of offsets.
-const ENDS_APART: i64 = 80;
+/// The largest spread of log ends at which partitions are still aligned by offset.
+const MAX_LOG_END_SPREAD: i64 = 80;
 /// Requested ranges begin at multiples of this, so that small moves ask for nothing new.
 const REQUEST_STEP: i64 = 64;
 
 /// How much of each record a lane shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Detail {
+pub enum LaneDetail {
     Cells,
     Bars,
     Heatmap,
 }
 
 /// The detail that `rows` partitions are drawn in.
-pub fn detail(rows: usize) -> Detail {
-    if rows <= CELL_ROWS {
-        Detail::Cells
-    } else if rows <= BAR_ROWS {
-        Detail::Bars
+pub fn detail(rows: usize) -> LaneDetail {
+    if rows <= MAX_CELL_ROWS {
+        LaneDetail::Cells
+    } else if rows <= MAX_BAR_ROWS {
+        LaneDetail::Bars
     } else {
-        Detail::Heatmap
+        LaneDetail::Heatmap
     }
 }
 
 /// Sizes in points; the theme has the values.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Metrics {
+pub struct LaneMetrics {
     pub label_width: f32,
     pub axis_height: f32,
-    pub tick_apart: f32,
+    pub tick_spacing: f32,
     pub end_margin: f32,
-    pub row_least: f32,
-    pub row_most: f32,
+    pub row_min: f32,
+    pub row_max: f32,
     pub cell: f32,
-    pub cell_most: f32,
+    pub cell_max: f32,
     pub cell_height: f32,
     /// Cells narrower than this are drawn as a band.
-    pub cell_least: f32,
+    pub cell_min: f32,
     /// Cells at least this wide have a gap between them and round corners.
     pub cell_round: f32,
     /// Cells at least this wide carry glyphs and batch brackets.
@@ -78,32 +78,32 @@ pub struct Metrics {
     pub mono_char: f32,
     pub bar_row: f32,
     pub bar_height: f32,
-    /// Least and most side of a heatmap's square.
+    /// The minimum side of a heatmap square.
     pub heat: f32,
-    pub heat_most: f32,
+    pub heat_max: f32,
     pub gap: f32,
     /// A line's width.
     pub line: f32,
-    /// Points one screen pixel takes: edges are put on pixels.
+    /// The size of a screen pixel in points. Edges are snapped to pixels.
     pub pixel: f32,
 }
 
 /// One partition and what is known of its records.
 #[derive(Debug, Clone, Copy)]
-pub struct Row<'a> {
+pub struct LaneRow<'a> {
     pub partition: &'a PartitionSnapshot,
-    pub lane: Option<&'a Lane>,
-    /// What groups have committed, by offset.
-    pub flags: &'a [Flag<'a>],
-    /// 0 to 1: how much comes in compared with the busiest partition.
+    pub lane: Option<&'a RecordLane>,
+    /// The groups' committed offsets, in ascending order.
+    pub flags: &'a [CommitFlag<'a>],
+    /// The write rate relative to the busiest partition, from 0 to 1.
     pub heat: f32,
 }
 
-/// What a shape stands for; the painter knows the colour.
+/// What a shape stands for; the painter maps it to a colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ink {
+pub enum ColorRole {
     Key {
-        shade: Shade,
+        shade: KeyShade,
         committed: bool,
     },
     Control {
@@ -114,9 +114,9 @@ pub enum Ink {
         outcome: TransactionOutcome,
         committed: bool,
     },
-    /// The edge of a record that a reader is not given.
-    Kept(Shade),
-    /// What belongs to a transaction that ended so, or has not.
+    /// The outline of a record that is hidden from the consumer.
+    Hidden(KeyShade),
+    /// Part of a transaction with this outcome.
     Outcome(TransactionOutcome),
     Band,
     Waiting,
@@ -130,25 +130,24 @@ pub enum Ink {
     Epoch,
     Selected,
     Cut,
-    /// Records that are gone.
+    /// Lost records.
     Lost,
-    /// A replica's strip, by what it is.
-    Replica(ReplicaRole),
+    /// A replica's strip, by its role.
+    Replica(ReplicaDisplayRole),
     Heat(u8),
-    /// What a log takes on disk, of the most: a replica's tile, or what lies within its frame.
+    /// A log's size relative to the largest: a replica's tile, or the fill inside its frame.
     Log {
         level: u8,
         inside: bool,
     },
-    /// The ground of what is selected as a whole.
-    Chosen,
-    /// What the pointer is over.
-    Pointed,
+    /// The background of something that is selected as a whole.
+    SelectedBackground,
+    Hovered,
 }
 
 /// How a rectangle is drawn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Form {
+pub enum QuadStyle {
     Filled,
     /// Filled, its four corner pixels left out.
     Round,
@@ -159,66 +158,66 @@ pub enum Form {
     Dashed,
 }
 
-impl Form {
-    /// A replica's strip: what it is can be told without its colour.
-    pub fn of_replica(role: ReplicaRole) -> Form {
+impl QuadStyle {
+    /// The style of a replica's strip, which shows its role without relying on colour.
+    pub fn for_replica(role: ReplicaDisplayRole) -> QuadStyle {
         match role {
-            ReplicaRole::Leader => Form::Round,
-            ReplicaRole::InSync => Form::Outline,
-            ReplicaRole::OutOfSync
-            | ReplicaRole::Adding
-            | ReplicaRole::Offline
-            | ReplicaRole::Unknown => Form::Dashed,
-            ReplicaRole::Failed => Form::Hatched,
+            ReplicaDisplayRole::Leader => QuadStyle::Round,
+            ReplicaDisplayRole::InSync => QuadStyle::Outline,
+            ReplicaDisplayRole::OutOfSync
+            | ReplicaDisplayRole::Adding
+            | ReplicaDisplayRole::Offline
+            | ReplicaDisplayRole::Unknown => QuadStyle::Dashed,
+            ReplicaDisplayRole::Failed => QuadStyle::Hatched,
         }
     }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Quad {
+pub struct LaneQuad {
     pub rect: Rect,
-    pub ink: Ink,
-    pub form: Form,
+    pub color_role: ColorRole,
+    pub style: QuadStyle,
 }
 
-/// Which of the theme's texts a label is.
+/// The font and colour of a label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Face {
+pub enum LabelStyle {
     Name,
     Small,
     Mono,
     /// A letter on a cell.
     Glyph,
-    /// What is said of a transaction.
+    /// A transaction's label.
     Outcome(TransactionOutcome),
-    /// The letter on its marker.
+    /// The letter on a transaction marker.
     Marker(TransactionOutcome),
     Warning,
     Trouble,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct Text {
+pub struct LaneLabel {
     pub at: Pos2,
     pub align: Align2,
     pub text: String,
-    pub face: Face,
+    pub style: LabelStyle,
 }
 
 /// Everything one canvas draws, in order.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Plan {
-    pub quads: Vec<Quad>,
-    pub texts: Vec<Text>,
+pub struct LaneLayout {
+    pub quads: Vec<LaneQuad>,
+    pub texts: Vec<LaneLabel>,
     /// Where the records are: right of the labels, below the axis.
     pub lanes: Rect,
     rows: Vec<RowBox>,
-    extras: Vec<(Rect, PartitionIndex, Extra)>,
-    /// Stretches of lines of text that are taken: from, to, and where the line begins.
-    pub(super) taken: Vec<(f32, f32, f32)>,
+    hotspots: Vec<(Rect, PartitionIndex, LaneHotspot)>,
+    /// The spans that labels already occupy: left, right and the top of their line.
+    pub(super) occupied_text_spans: Vec<(f32, f32, f32)>,
     /// Height all rows take together, visible or not.
     pub content_height: f32,
-    detail: Detail,
+    detail: LaneDetail,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -226,23 +225,22 @@ struct RowBox {
     partition: PartitionIndex,
     anchor: i64,
     rect: Rect,
-    placed: Placed,
+    placed: RowPlacement,
 }
 
-/// What else than records can be pointed at in a row.
+/// Something in a row, other than a record, that reacts to the pointer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Extra {
-    /// A transaction, by its producer and its first offset in sight.
+pub enum LaneHotspot {
+    /// A transaction, by its producer and its first visible offset.
     Transaction(ProducerId, Offset),
-    /// What a group was given, by its place among [`Transactions::readers`].
-    Reader(usize),
-    /// The last stable offset.
-    Stable,
+    /// A group's delivery bar, by its index in [`TransactionOverlay::groups`].
+    GroupBar(usize),
+    LastStableOffset,
 }
 
 /// What lies under a point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Hit {
+pub struct LaneHit {
     pub partition: PartitionIndex,
     /// The offset there; `None` over a label or in a heatmap.
     pub offset: Option<Offset>,
@@ -250,51 +248,51 @@ pub struct Hit {
     pub segment: bool,
 }
 
-/// One frame of one canvas.
+/// The input for laying out one canvas in one frame.
 #[derive(Debug, Clone, Copy)]
-pub struct Canvas<'a> {
+pub struct LaneCanvas<'a> {
     pub rect: Rect,
-    pub rows: &'a [Row<'a>],
-    pub view: &'a Viewport,
+    pub rows: &'a [LaneRow<'a>],
+    pub view: &'a LaneViewport,
     /// Points the rows are scrolled up by.
     pub scrolled: f32,
     pub selected: Option<(PartitionIndex, Offset)>,
-    pub keys: &'a RecordKeys,
-    /// Of a topic that has some.
-    pub transactions: Option<&'a Transactions<'a>>,
-    pub metrics: &'a Metrics,
+    pub keys: &'a KeyPalette,
+    /// `None` unless the topic has transactions.
+    pub transactions: Option<&'a TransactionOverlay<'a>>,
+    pub metrics: &'a LaneMetrics,
 }
 
 /// Position that a row's offsets are counted from.
-pub fn anchor(align: Align, partition: &PartitionSnapshot) -> i64 {
+pub fn anchor(align: LaneAlignment, partition: &PartitionSnapshot) -> i64 {
     match align {
-        Align::Offsets => 0,
-        Align::Ends => partition.log_end.0,
+        LaneAlignment::Offsets => 0,
+        LaneAlignment::Ends => partition.log_end.0,
     }
 }
 
-/// What rows line up at unless the user chose: their ends, when their offsets lie so far apart that one
-/// column of offsets would leave most of them out of sight.
-pub fn natural_align(partitions: &[PartitionSnapshot]) -> Align {
+/// The default alignment: by log end if the offsets lie so far apart that aligning by offset would leave most rows off
+/// screen.
+pub fn default_align(partitions: &[PartitionSnapshot]) -> LaneAlignment {
     let ends = || partitions.iter().map(|p| p.log_end.0);
     let apart = match (ends().min(), ends().max()) {
         (Some(least), Some(most)) => most.saturating_sub(least),
         _ => 0,
     };
-    if apart > ENDS_APART {
-        Align::Ends
+    if apart > MAX_LOG_END_SPREAD {
+        LaneAlignment::Ends
     } else {
-        Align::Offsets
+        LaneAlignment::Offsets
     }
 }
 
 /// How far a viewport over these partitions may go.
 pub fn bounds<'a>(
     partitions: impl Iterator<Item = &'a PartitionSnapshot>,
-    align: Align,
+    align: LaneAlignment,
     canvas_width: f32,
-    metrics: &Metrics,
-) -> Bounds {
+    metrics: &LaneMetrics,
+) -> ViewportBounds {
     let mut ends: Option<(i64, i64)> = None;
     for partition in partitions {
         let anchor = anchor(align, partition);
@@ -304,29 +302,29 @@ pub fn bounds<'a>(
         ends = Some((low.min(first), high.max(end)));
     }
     let (first, end) = ends.unwrap_or((0, 0));
-    Bounds {
+    ViewportBounds {
         first,
         end,
         width: (canvas_width - metrics.label_width).max(1.0),
         end_margin: metrics.end_margin,
-        cell_max: metrics.cell_most,
+        cell_max: metrics.cell_max,
     }
 }
 
-/// The records a viewport needs, with some more on both sides. While following, the range goes past the
-/// end, so that what arrives next is in the next picture already. `None` when no record is drawn.
-pub fn wanted<'a>(
+/// The records to request for a viewport, with a margin on both sides. While following, the range goes past the end, so
+/// that new records are already in the next snapshot. `None` when no record is drawn.
+pub fn records_to_request<'a>(
     topic: &str,
     partitions: impl ExactSizeIterator<Item = &'a PartitionSnapshot>,
-    view: &Viewport,
+    view: &LaneViewport,
     width: f32,
-    metrics: &Metrics,
+    metrics: &LaneMetrics,
 ) -> Option<LaneFocus> {
     let rows = partitions.len();
-    if rows == 0 || detail(rows) != Detail::Cells || view.cell() < metrics.cell_least {
+    if rows == 0 || detail(rows) != LaneDetail::Cells || view.cell_width() < metrics.cell_min {
         return None;
     }
-    let most = i64::from(LANE_CELLS.min(PICTURE_CELLS / rows as u32));
+    let most = i64::from(LANE_CELLS.min(MAX_SNAPSHOT_CELLS / rows as u32));
     let (first, end) = view.visible(width);
     let spare = (end - first) / 2;
     let ranges = partitions.filter_map(|partition| {
@@ -347,24 +345,24 @@ pub fn wanted<'a>(
 }
 
 /// Lays out one canvas.
-pub fn plan(canvas: &Canvas<'_>) -> Plan {
+pub fn layout(canvas: &LaneCanvas<'_>) -> LaneLayout {
     let metrics = canvas.metrics;
     let lanes = Rect::from_min_max(
         canvas.rect.min + vec2(metrics.label_width, metrics.axis_height),
         canvas.rect.max,
     );
     let detail = detail(canvas.rows.len());
-    let mut plan = Plan {
+    let mut plan = LaneLayout {
         quads: Vec::new(),
         texts: Vec::new(),
         lanes,
         rows: Vec::new(),
-        extras: Vec::new(),
-        taken: Vec::new(),
+        hotspots: Vec::new(),
+        occupied_text_spans: Vec::new(),
         content_height: 0.0,
         detail,
     };
-    if detail == Detail::Heatmap {
+    if detail == LaneDetail::Heatmap {
         plan.lanes = canvas.rect;
         lane_bars::heatmap(&mut plan, canvas);
         plan.scroll_mark(canvas);
@@ -383,8 +381,10 @@ pub fn plan(canvas: &Canvas<'_>) -> Plan {
             vec2(canvas.rect.width(), height),
         );
         let placed = match detail {
-            Detail::Cells => lane_cells::row(&mut plan, canvas, row, rect),
-            Detail::Bars | Detail::Heatmap => lane_bars::row(&mut plan, canvas, row, rect),
+            LaneDetail::Cells => lane_cells::layout_row(&mut plan, canvas, row, rect),
+            LaneDetail::Bars | LaneDetail::Heatmap => {
+                lane_bars::layout_row(&mut plan, canvas, row, rect)
+            }
         };
         plan.add_row(row, canvas.view.align, rect, placed);
     }
@@ -392,20 +392,24 @@ pub fn plan(canvas: &Canvas<'_>) -> Plan {
     plan
 }
 
-/// Height of one row: as much as fits, between the least and the most.
-fn row_height(rows: usize, room: f32, detail: Detail, metrics: &Metrics) -> f32 {
+/// The height of one row: as much as fits, within the limits.
+fn row_height(rows: usize, available: f32, detail: LaneDetail, metrics: &LaneMetrics) -> f32 {
     match detail {
-        Detail::Cells => (room / rows.max(1) as f32).clamp(metrics.row_least, metrics.row_most),
-        Detail::Bars => (room / rows.max(1) as f32).clamp(metrics.bar_row, metrics.bar_row * 2.0),
-        Detail::Heatmap => metrics.heat,
+        LaneDetail::Cells => {
+            (available / rows.max(1) as f32).clamp(metrics.row_min, metrics.row_max)
+        }
+        LaneDetail::Bars => {
+            (available / rows.max(1) as f32).clamp(metrics.bar_row, metrics.bar_row * 2.0)
+        }
+        LaneDetail::Heatmap => metrics.heat,
     }
 }
 
-impl Plan {
-    fn axis(&mut self, canvas: &Canvas<'_>) {
+impl LaneLayout {
+    fn axis(&mut self, canvas: &LaneCanvas<'_>) {
         let metrics = canvas.metrics;
-        for position in ticks(canvas.view, self.lanes.width(), metrics.tick_apart) {
-            let half_cell = (canvas.view.cell() / 2.0).min(metrics.cell);
+        for position in ticks(canvas.view, self.lanes.width(), metrics.tick_spacing) {
+            let half_cell = (canvas.view.cell_width() / 2.0).min(metrics.cell);
             let x = snap(
                 self.lanes.left() + canvas.view.x_of(position) + half_cell,
                 metrics,
@@ -418,33 +422,39 @@ impl Plan {
             // A label cut at the edge could be misread: 98,4 is not 98,410.
             if x + half_label <= self.lanes.right() {
                 let at = pos2(x, canvas.rect.top());
-                self.text(at, Align2::CENTER_TOP, label, Face::Mono);
+                self.add_text(at, Align2::CENTER_TOP, label, LabelStyle::Mono);
             }
             let line = Rect::from_min_max(
                 pos2(x, self.lanes.top()),
                 pos2(x + metrics.line, self.lanes.bottom()),
             );
-            self.quad(line, Ink::Grid, Form::Filled);
+            self.add_quad(line, ColorRole::Grid, QuadStyle::Filled);
         }
     }
 
-    /// Marks at the right edge which of the rows are in sight, when not all are.
-    fn scroll_mark(&mut self, canvas: &Canvas<'_>) {
-        let (room, metrics) = (self.lanes.height(), canvas.metrics);
-        if self.content_height <= room {
+    /// Draws a scroll indicator at the right edge if not all rows are visible.
+    fn scroll_mark(&mut self, canvas: &LaneCanvas<'_>) {
+        let (available, metrics) = (self.lanes.height(), canvas.metrics);
+        if self.content_height <= available {
             return;
         }
-        let share = room / self.content_height;
+        let share = available / self.content_height;
         let top = self.lanes.top() + canvas.scrolled * share;
         let right = self.lanes.right();
         let mark = Rect::from_min_max(
             pos2(right - metrics.gap, top),
-            pos2(right, top + room * share),
+            pos2(right, top + available * share),
         );
-        self.quad(mark, Ink::Bracket, Form::Round);
+        self.add_quad(mark, ColorRole::Bracket, QuadStyle::Round);
     }
 
-    pub(super) fn add_row(&mut self, row: &Row<'_>, align: Align, rect: Rect, placed: Placed) {
+    pub(super) fn add_row(
+        &mut self,
+        row: &LaneRow<'_>,
+        align: LaneAlignment,
+        rect: Rect,
+        placed: RowPlacement,
+    ) {
         self.rows.push(RowBox {
             partition: row.partition.index,
             anchor: anchor(align, row.partition),
@@ -454,59 +464,74 @@ impl Plan {
     }
 
     /// Where the records of a partition are, and what its offsets are counted from.
-    pub(super) fn place(&self, partition: PartitionIndex) -> Option<(Placed, i64)> {
+    pub(super) fn row_placement(&self, partition: PartitionIndex) -> Option<(RowPlacement, i64)> {
         let row = self.rows.iter().find(|row| row.partition == partition)?;
         Some((row.placed, row.anchor))
     }
 
-    /// Has something in a partition's row answer to the pointer.
-    pub(super) fn add_extra(&mut self, rect: Rect, partition: PartitionIndex, extra: Extra) {
-        self.extras.push((rect, partition, extra));
+    /// Makes an area of a partition's row react to the pointer.
+    pub(super) fn add_hotspot(
+        &mut self,
+        rect: Rect,
+        partition: PartitionIndex,
+        hotspot: LaneHotspot,
+    ) {
+        self.hotspots.push((rect, partition, hotspot));
     }
 
-    /// What lies under a point beside records.
-    pub fn extra(&self, at: Pos2) -> Option<(PartitionIndex, Extra)> {
-        let found = self.extras.iter().rfind(|(rect, ..)| rect.contains(at));
-        found.map(|(_, partition, extra)| (*partition, *extra))
+    /// The hotspot under a point.
+    pub fn hotspot_at(&self, at: Pos2) -> Option<(PartitionIndex, LaneHotspot)> {
+        let found = self.hotspots.iter().rfind(|(rect, ..)| rect.contains(at));
+        found.map(|(_, partition, hotspot)| (*partition, *hotspot))
     }
 
-    /// Whether no text has taken a stretch of a line.
+    /// Whether no label occupies this span of a line.
     pub(super) fn is_free(&self, from: f32, to: f32, line: f32) -> bool {
-        let mut taken = self.taken.iter();
+        let mut taken = self.occupied_text_spans.iter();
         !taken.any(|(left, right, top)| *top == line && *left < to && *right > from)
     }
 
     /// Each record has a cell of its own.
     pub(super) fn shows_cells(&self) -> bool {
-        self.detail == Detail::Cells
+        self.detail == LaneDetail::Cells
     }
 
-    pub(super) fn quad(&mut self, rect: Rect, ink: Ink, form: Form) {
-        self.quads.push(Quad { rect, ink, form });
+    pub(super) fn add_quad(&mut self, rect: Rect, color_role: ColorRole, quad_style: QuadStyle) {
+        self.quads.push(LaneQuad {
+            rect,
+            color_role,
+            style: quad_style,
+        });
     }
 
-    /// Adds a rectangle as far as it lies in the lanes.
-    pub(super) fn in_lanes(&mut self, rect: Rect, ink: Ink, form: Form) {
+    /// Adds a rectangle, clipped to the lanes.
+    pub(super) fn add_clipped(&mut self, rect: Rect, color_role: ColorRole, quad_style: QuadStyle) {
         let seen = rect.intersect(Rect::from_x_y_ranges(self.lanes.x_range(), rect.y_range()));
         if seen.width() > 0.0 {
-            self.quad(seen, ink, form);
+            self.add_quad(seen, color_role, quad_style);
         }
     }
 
-    pub(super) fn text(&mut self, at: Pos2, align: Align2, text: String, face: Face) {
-        self.texts.push(Text {
+    pub(super) fn add_text(
+        &mut self,
+        at: Pos2,
+        align: Align2,
+        text: String,
+        label_style: LabelStyle,
+    ) {
+        self.texts.push(LaneLabel {
             at,
             align,
             text,
-            face,
+            style: label_style,
         });
     }
 
     /// What lies under `at`; `None` outside every row.
-    pub fn hit(&self, view: &Viewport, at: Pos2) -> Option<Hit> {
+    pub fn hit(&self, view: &LaneViewport, at: Pos2) -> Option<LaneHit> {
         let row = self.rows.iter().find(|row| row.rect.contains(at))?;
-        let over_records = self.detail != Detail::Heatmap && at.x >= self.lanes.left();
-        Some(Hit {
+        let over_records = self.detail != LaneDetail::Heatmap && at.x >= self.lanes.left();
+        Some(LaneHit {
             partition: row.partition,
             offset: over_records.then(|| {
                 Offset(
@@ -520,26 +545,31 @@ impl Plan {
 }
 
 /// An axis label: an offset, or how far before the log end.
-fn axis_label(align: Align, position: i64) -> String {
+fn axis_label(align: LaneAlignment, position: i64) -> String {
     match (align, position) {
-        (Align::Ends, 0) => "end".to_owned(),
+        (LaneAlignment::Ends, 0) => "end".to_owned(),
         _ => signed(position),
     }
 }
 
 /// A coordinate put on the pixel grid.
-pub(super) fn snap(at: f32, metrics: &Metrics) -> f32 {
+pub(super) fn snap(at: f32, metrics: &LaneMetrics) -> f32 {
     (at / metrics.pixel).round() * metrics.pixel
 }
 
-/// The lanes as sentences, for whoever cannot see them.
+/// The lanes' accessible description.
 pub fn describe(topic: &str, partitions: &[PartitionSnapshot]) -> String {
     use std::fmt::Write as _;
-    let count = counted(partitions.len() as u64, "partition");
+    let count = pluralize(partitions.len() as u64, "partition");
     let mut text = format!("Log lanes of {topic}, {count}.");
-    for p in partitions.iter().take(CELL_ROWS) {
+    for p in partitions.iter().take(MAX_CELL_ROWS) {
         if !p.reported.is_everything() {
-            let _ = write!(text, " Partition {}: {}.", p.index, reported::offsets(p));
+            let _ = write!(
+                text,
+                " Partition {}: {}.",
+                p.index,
+                reported::offsets_text(p)
+            );
             describe_replicas(&mut text, p);
             continue;
         }
@@ -550,7 +580,7 @@ pub fn describe(topic: &str, partitions: &[PartitionSnapshot]) -> String {
             signed(p.log_start.0),
             signed(p.log_end.0),
             signed(p.high_watermark.0),
-            counted(p.segments.len() as u64, "segment")
+            pluralize(p.segments.len() as u64, "segment")
         );
         describe_replicas(&mut text, p);
     }
@@ -563,7 +593,7 @@ fn describe_replicas(text: &mut String, p: &PartitionSnapshot) {
         return;
     }
     let replicas = p.replicas.iter().map(|replica| {
-        let role = ReplicaRole::of(p, replica).word();
+        let role = ReplicaDisplayRole::of(p, replica).label();
         if let Some(end) = reported::log_end(p, replica.log_end) {
             format!("broker {} {role} to {end}", replica.broker)
         } else {
@@ -583,13 +613,15 @@ pub(super) struct HeatGrid {
 }
 
 impl HeatGrid {
-    /// Squares as large as `room` allows for `count` of them, between the least and the most.
-    pub fn new(count: usize, room: Vec2, metrics: &Metrics) -> HeatGrid {
-        let fitting = (room.x * room.y / count.max(1) as f32).sqrt().floor();
-        let mut pitch = fitting.clamp(metrics.heat, metrics.heat_most) + metrics.gap;
+    /// The largest squares, within the limits, of which `count` fit into `available`.
+    pub fn new(count: usize, available: Vec2, metrics: &LaneMetrics) -> HeatGrid {
+        let fitting = (available.x * available.y / count.max(1) as f32)
+            .sqrt()
+            .floor();
+        let mut pitch = fitting.clamp(metrics.heat, metrics.heat_max) + metrics.gap;
         loop {
-            let columns = ((room.x / pitch) as usize).max(1);
-            let fits = count.div_ceil(columns) as f32 * pitch <= room.y;
+            let columns = ((available.x / pitch) as usize).max(1);
+            let fits = count.div_ceil(columns) as f32 * pitch <= available.y;
             if fits || pitch <= metrics.heat + metrics.gap {
                 return HeatGrid {
                     columns,

@@ -1,22 +1,28 @@
-//! Many partitions: one bar each (filled to the high watermark, hatched to the log end), and past
-//! `BAR_ROWS` one square each, brighter the more comes in. Shows no record contents.
+//! Lane layout for many partitions: one bar each (filled to the high watermark, hatched to the log end), and past
+//! `MAX_BAR_ROWS` one square each, brighter with a higher write rate. Shows no record contents.
 
 use egui::{Align2, Rect, pos2};
 use klar_inspect::TransactionOutcome;
 
 use super::lane::{
-    Canvas, Face, Form, HEAT_LEVELS, HeatGrid, Ink, Metrics, Plan, Row, anchor, snap,
+    ColorRole, HEAT_LEVELS, HeatGrid, LabelStyle, LaneCanvas, LaneLayout, LaneMetrics, LaneRow,
+    QuadStyle, anchor, snap,
 };
-use super::lane_parts::Placed;
-use crate::query::replicas::{ReplicaRole, factor, is_thin};
+use super::lane_parts::RowPlacement;
+use crate::query::replicas::{ReplicaDisplayRole, is_under_replicated, replication_factor};
 use crate::query::reported;
 
-/// Plans one bar. Bars have no segment brackets, so it says they begin below the row.
-pub(super) fn row(plan: &mut Plan, canvas: &Canvas<'_>, row: &Row<'_>, rect: Rect) -> Placed {
+/// Lays out one bar. Bars have no segment brackets, so their position is reported as below the row.
+pub(super) fn layout_row(
+    layout: &mut LaneLayout,
+    canvas: &LaneCanvas<'_>,
+    row: &LaneRow<'_>,
+    rect: Rect,
+) -> RowPlacement {
     let (p, m) = (row.partition, canvas.metrics);
     let anchor = anchor(canvas.view.align, p);
-    let (first, end) = canvas.view.visible(plan.lanes.width());
-    let left = plan.lanes.left();
+    let (first, end) = canvas.view.visible(layout.lanes.width());
+    let left = layout.lanes.left();
     let x = |offset: i64| {
         let at = (offset - anchor).clamp(first - 1, end + 1);
         snap(left + canvas.view.x_of(at), m)
@@ -25,74 +31,82 @@ pub(super) fn row(plan: &mut Plan, canvas: &Canvas<'_>, row: &Row<'_>, rect: Rec
     let stretch = |from: i64, to: i64| {
         Rect::from_min_max(pos2(x(from), top), pos2(x(to), top + m.bar_height))
     };
-    plan.text(
+    layout.add_text(
         pos2(rect.left(), rect.center().y),
         Align2::LEFT_CENTER,
         format!("P{}", p.index),
-        Face::Small,
+        LabelStyle::Small,
     );
     let hw = p.high_watermark.0;
-    plan.in_lanes(stretch(p.log_start.0, hw), Ink::Band, Form::Filled);
-    plan.in_lanes(stretch(hw, p.log_end.0), Ink::Waiting, Form::Hatched);
+    layout.add_clipped(
+        stretch(p.log_start.0, hw),
+        ColorRole::Band,
+        QuadStyle::Filled,
+    );
+    layout.add_clipped(
+        stretch(hw, p.log_end.0),
+        ColorRole::Waiting,
+        QuadStyle::Hatched,
+    );
     let tick = x(hw);
-    if p.log_end.0 > 0 && plan.lanes.x_range().contains(tick) {
+    if p.log_end.0 > 0 && layout.lanes.x_range().contains(tick) {
         let tick = Rect::from_min_max(
             pos2(tick - m.line, top - m.line),
             pos2(tick + m.line, top + m.bar_height + m.line),
         );
-        plan.quad(tick, Ink::Watermark, Form::Filled);
+        layout.add_quad(tick, ColorRole::Watermark, QuadStyle::Filled);
     }
     if p.last_stable < p.high_watermark {
-        open(plan, stretch(p.last_stable.0, hw), m);
+        unstable_range(layout, stretch(p.last_stable.0, hw), m);
     }
     for flag in row.flags {
         let at = x(flag.offset.0);
-        if plan.lanes.x_range().contains(at) {
+        if layout.lanes.x_range().contains(at) {
             let behind = flag.offset < p.high_watermark;
             let pole = Rect::from_min_max(
                 pos2(at - m.line, top - m.line * 2.0),
                 pos2(at + m.line, top + m.bar_height),
             );
-            plan.quad(pole, Ink::Flag { behind }, Form::Filled);
+            layout.add_quad(pole, ColorRole::Flag { behind }, QuadStyle::Filled);
         }
     }
     if let Some((_, offset)) = canvas.selected.filter(|(index, _)| *index == p.index) {
         let cell = stretch(offset.0, offset.0 + 1).expand2(egui::vec2(m.line, m.line));
-        plan.in_lanes(cell, Ink::Selected, Form::Outline);
+        layout.add_clipped(cell, ColorRole::Selected, QuadStyle::Outline);
     }
     let numbers_at = x(p.log_end.0) + m.gap * 2.0;
-    if plan.lanes.x_range().contains(numbers_at) {
-        plan.text(
+    if layout.lanes.x_range().contains(numbers_at) {
+        layout.add_text(
             pos2(numbers_at, rect.center().y),
             Align2::LEFT_CENTER,
             reported::or_dash(reported::number(p.log_end.0)),
-            Face::Mono,
+            LabelStyle::Mono,
         );
     }
-    let wrong = match (p.leader, is_thin(p)) {
-        (None, _) => Some(("no leader".to_owned(), Face::Trouble)),
+    let problem = match (p.leader, is_under_replicated(p)) {
+        (None, _) => Some(("no leader".to_owned(), LabelStyle::Trouble)),
         (Some(_), true) => {
-            let in_sync = format!("ISR {}/{}", p.isr.len(), factor(p));
-            Some((in_sync, Face::Warning))
+            let in_sync = format!("ISR {}/{}", p.isr.len(), replication_factor(p));
+            Some((in_sync, LabelStyle::Warning))
         }
         (Some(_), false) => None,
     };
-    if let Some((text, face)) = wrong {
-        let at = pos2(plan.lanes.left() - m.gap * 2.0, rect.center().y);
-        plan.text(at, Align2::RIGHT_CENTER, text, face);
+    if let Some((text, label_style)) = problem {
+        let at = pos2(layout.lanes.left() - m.gap * 2.0, rect.center().y);
+        layout.add_text(at, Align2::RIGHT_CENTER, text, label_style);
     }
-    bar(top, m.bar_height, rect)
+    bar_placement(top, m.bar_height, rect)
 }
 
-/// What readers of committed records wait for, in the lower half of a bar.
-fn open(plan: &mut Plan, bar: Rect, m: &Metrics) {
+/// Marks the range above the last stable offset, in the lower half of a bar.
+fn unstable_range(layout: &mut LaneLayout, bar: Rect, m: &LaneMetrics) {
     let waits = bar.with_min_y(bar.top() + m.bar_height / 2.0);
-    let ink = Ink::Outcome(TransactionOutcome::Open);
-    plan.in_lanes(waits, ink, Form::Filled);
+    let color_role = ColorRole::Outcome(TransactionOutcome::Open);
+    layout.add_clipped(waits, color_role, QuadStyle::Filled);
 }
 
-fn bar(top: f32, height: f32, row: Rect) -> Placed {
-    Placed {
+fn bar_placement(top: f32, height: f32, row: Rect) -> RowPlacement {
+    RowPlacement {
         cells: top,
         cells_end: top + height,
         names_above: false,
@@ -100,38 +114,46 @@ fn bar(top: f32, height: f32, row: Rect) -> Placed {
     }
 }
 
-/// Plans the squares that are in sight.
-pub fn heatmap(plan: &mut Plan, canvas: &Canvas<'_>) {
+/// Lays out the visible squares.
+pub fn heatmap(layout: &mut LaneLayout, canvas: &LaneCanvas<'_>) {
     let m = canvas.metrics;
     let room = canvas.rect.size() - egui::vec2(m.gap * 2.0, 0.0);
     let grid = HeatGrid::new(canvas.rows.len(), room, m);
-    plan.content_height = grid.height(canvas.rows.len());
+    layout.content_height = grid.height(canvas.rows.len());
     for (index, row) in canvas.rows.iter().enumerate() {
         let corner = canvas.rect.min + grid.at(index) - egui::vec2(0.0, canvas.scrolled);
         let square = Rect::from_min_size(corner, egui::Vec2::splat(grid.side));
         if !square.intersects(canvas.rect) {
             continue;
         }
-        let ink = match row.partition.leader {
-            Some(_) => Ink::Heat(level(row.heat)),
-            None => Ink::Cut,
+        let color_role = match row.partition.leader {
+            Some(_) => ColorRole::Heat(level(row.heat)),
+            None => ColorRole::Cut,
         };
-        plan.quad(square, ink, Form::Round);
-        if row.partition.leader.is_some() && is_thin(row.partition) {
-            plan.quad(square, Ink::Replica(ReplicaRole::OutOfSync), Form::Dashed);
+        layout.add_quad(square, color_role, QuadStyle::Round);
+        if row.partition.leader.is_some() && is_under_replicated(row.partition) {
+            layout.add_quad(
+                square,
+                ColorRole::Replica(ReplicaDisplayRole::OutOfSync),
+                QuadStyle::Dashed,
+            );
         }
         if canvas
             .selected
             .is_some_and(|(partition, _)| partition == row.partition.index)
         {
-            plan.quad(square.expand(m.line), Ink::Selected, Form::Outline);
+            layout.add_quad(
+                square.expand(m.line),
+                ColorRole::Selected,
+                QuadStyle::Outline,
+            );
         }
-        let placed = bar(square.top(), grid.side, square);
-        plan.add_row(row, canvas.view.align, square, placed);
+        let placed = bar_placement(square.top(), grid.side, square);
+        layout.add_row(row, canvas.view.align, square, placed);
     }
 }
 
-/// The level of a share of the busiest partition: 0 only for nothing at all.
+/// The heat level for a fraction of the busiest partition's rate; 0 only if there is no traffic at all.
 fn level(share: f32) -> u8 {
     if share <= 0.0 {
         return 0;

@@ -1,36 +1,43 @@
-//! One partition as a row of cells, one record each, with its watermark, epochs, batches and segments.
+//! Lays out one partition as a row of cells, one record each, with its watermark, epochs, batches and segments.
 //!
-//! Guarantees: only what lies between the edges of the lanes is put in the plan. Draws a band instead of
-//! cells where they would be narrower than the metrics allow, or where the picture holds no records.
+//! Only what lies between the edges of the lanes is added to the layout. A band replaces the cells where they would be
+//! narrower than the metrics allow, or where the snapshot holds no records.
 
 use egui::{Align2, Rect, pos2};
 use klar_base::ids::Offset;
-use klar_inspect::{Cell, CellKind, Lane, PartitionSnapshot, SegmentSnapshot, TransactionOutcome};
+use klar_inspect::{
+    CellKind, PartitionSnapshot, RecordCell, RecordLane, SegmentSnapshot, TransactionOutcome,
+};
 
-use super::lane::{Canvas, Face, Form, Ink, Metrics, Plan, Row, anchor, snap};
-use super::lane_flags::{self, Flag, Place};
-use super::lane_parts::{Parts, Placed};
-use super::{lane_gaps, lane_readers, lane_spans};
+use super::lane::{
+    ColorRole, LabelStyle, LaneCanvas, LaneLayout, LaneMetrics, LaneRow, QuadStyle, anchor, snap,
+};
+use super::lane_flags::{self, CommitFlag, FlagPlacement};
+use super::lane_parts::{LaneSections, RowPlacement};
+use super::{lane_gaps, lane_groups, lane_transactions};
 use crate::format::signed;
-use crate::query::cleaning;
-use crate::query::isolation::{Kept, is_record};
-use crate::query::keys::{RecordKeys, Shade};
-use crate::query::replicas::{ReplicaRole, awaited, brokers, factor, is_thin};
+use crate::query::compaction;
+use crate::query::isolation::{IsolationFilter, is_record};
+use crate::query::key_colours::{KeyPalette, KeyShade};
+use crate::query::replicas::{
+    ReplicaDisplayRole, brokers_text, is_under_replicated, lagging_isr_followers,
+    replication_factor,
+};
 
 /// Segment brackets closer together than this many points are not drawn one by one.
-const SEGMENT_LEAST: f32 = 3.0;
+const MIN_SEGMENT_WIDTH: f32 = 3.0;
 
-/// One row being planned: maps offsets of its partition to points.
-pub(super) struct Scale<'a> {
-    pub canvas: &'a Canvas<'a>,
+/// Maps the offsets of one row's partition to x coordinates.
+pub(super) struct OffsetScale<'a> {
+    pub canvas: &'a LaneCanvas<'a>,
     anchor: i64,
     left: f32,
-    /// The first offset in sight, and one past the last.
+    /// The first visible offset; `end` is one past the last.
     pub first: i64,
     pub end: i64,
 }
 
-impl Scale<'_> {
+impl OffsetScale<'_> {
     /// Where an offset begins, on the pixel grid, not far outside the lanes.
     pub fn x(&self, offset: i64) -> f32 {
         let at = self
@@ -45,147 +52,184 @@ impl Scale<'_> {
     }
 }
 
-/// Plans one row and says where its parts are.
-pub(super) fn row(plan: &mut Plan, canvas: &Canvas<'_>, row: &Row<'_>, rect: Rect) -> Placed {
+/// Lays out one row and returns where its parts are.
+pub(super) fn layout_row(
+    layout: &mut LaneLayout,
+    canvas: &LaneCanvas<'_>,
+    row: &LaneRow<'_>,
+    rect: Rect,
+) -> RowPlacement {
     let anchor = anchor(canvas.view.align, row.partition);
-    let (first, end) = canvas.view.visible(plan.lanes.width());
-    let scale = Scale {
+    let (first, end) = canvas.view.visible(layout.lanes.width());
+    let scale = OffsetScale {
         canvas,
         anchor,
-        left: plan.lanes.left(),
+        left: layout.lanes.left(),
         first: first.saturating_add(anchor),
         end: end.saturating_add(anchor),
     };
-    let (replicas, m) = (row.partition.replicas.len(), canvas.metrics);
+    let (replicas, metrics) = (row.partition.replicas.len(), canvas.metrics);
     let parts = match canvas.transactions {
-        Some(shown) => Parts::with_transactions(rect, replicas, shown.readers.len(), m),
-        None => Parts::of(rect, replicas, m),
+        Some(overlay) => {
+            LaneSections::with_transactions(rect, replicas, overlay.groups.len(), metrics)
+        }
+        None => LaneSections::new(rect, replicas, metrics),
     };
-    labels(plan, canvas, row, rect, parts);
-    records(plan, &scale, row, parts);
-    let flags = without_bar(canvas, row, parts);
-    let place = Place {
+    labels(layout, canvas, row, rect, parts);
+    records(layout, &scale, row, parts);
+    let flags = flags_without_bar(canvas, row, parts);
+    let place = FlagPlacement {
         cells: parts.cells,
         cells_end: parts.cells_end,
-        names: parts.placed().names_above,
+        names: parts.placement().names_above,
         high_watermark: row.partition.high_watermark,
-        m,
+        metrics,
     };
-    let taken = lane_flags::plan(plan, &flags, &place, |offset| scale.x(offset));
-    epochs(plan, &scale, row, parts, &taken);
-    // Of a log out of sight only that is said.
+    let taken = lane_flags::add_flags(layout, &flags, &place, |offset| scale.x(offset));
+    epochs(layout, &scale, row, parts, &taken);
+    // A log that is entirely off screen only gets a note that says so.
     let p = row.partition;
-    let is_in_sight = p.log_end.0 > scale.first && p.log_start.0 < scale.end;
-    if let Some(shown) = canvas.transactions.filter(|_| is_in_sight) {
-        lane_spans::plan(plan, &scale, row, shown, &parts);
-        lane_readers::plan(plan, &scale, row, shown, &parts);
+    let is_visible = p.log_end.0 > scale.first && p.log_start.0 < scale.end;
+    if let Some(overlay) = canvas.transactions.filter(|_| is_visible) {
+        lane_transactions::add_transactions(layout, &scale, row, overlay, &parts);
+        lane_groups::add_group_bars(layout, &scale, row, overlay, &parts);
     }
-    watermark(plan, &scale, row, parts);
+    watermark(layout, &scale, row, parts);
     if parts.strips_fit {
-        strips(plan, &scale, row, rect, parts);
+        replica_strips(layout, &scale, row, rect, parts);
     }
-    segments(plan, &scale, row, parts);
-    selection(plan, &scale, row, parts);
-    out_of_sight(plan, &scale, row, parts);
-    parts.placed()
+    segments(layout, &scale, row, parts);
+    selection(layout, &scale, row, parts);
+    off_screen_note(layout, &scale, row, parts);
+    parts.placement()
 }
 
-/// The flags of groups that have no bar below the records: a bar says how far its group is, too.
-fn without_bar<'a>(canvas: &Canvas<'_>, row: &Row<'a>, parts: Parts) -> Vec<Flag<'a>> {
+/// The flags of the groups that have no delivery bar. A bar already shows its group's position.
+fn flags_without_bar<'a>(
+    canvas: &LaneCanvas<'_>,
+    row: &LaneRow<'a>,
+    parts: LaneSections,
+) -> Vec<CommitFlag<'a>> {
     let readers = canvas
         .transactions
-        .map_or(&[][..], |shown| shown.readers.as_slice());
-    let has_bar = |flag: &Flag<'_>| {
-        let mut barred = readers.iter().take(parts.readers_fit);
+        .map_or(&[][..], |overlay| overlay.groups.as_slice());
+    let has_bar = |flag: &CommitFlag<'_>| {
+        let mut barred = readers.iter().take(parts.group_bar_count);
         barred.any(|reader| reader.group == flag.group)
     };
     let flags = row.flags.iter().copied();
     flags.filter(|flag| !has_bar(flag)).collect()
 }
 
-fn labels(plan: &mut Plan, canvas: &Canvas<'_>, row: &Row<'_>, rect: Rect, parts: Parts) {
+fn labels(
+    layout: &mut LaneLayout,
+    canvas: &LaneCanvas<'_>,
+    row: &LaneRow<'_>,
+    rect: Rect,
+    parts: LaneSections,
+) {
     let p = row.partition;
     let left = rect.left();
     let middle = (parts.cells + parts.cells_end) / 2.0;
     let m = canvas.metrics;
-    plan.text(
+    layout.add_text(
         pos2(left, middle - m.text_height / 2.0),
         Align2::LEFT_CENTER,
         format!("P{}", p.index),
-        Face::Name,
+        LabelStyle::Name,
     );
     let leader = match p.leader {
         Some(broker) => format!("leader {broker}"),
         None => "no leader".to_owned(),
     };
-    plan.text(
+    layout.add_text(
         pos2(left, middle + m.text_height / 2.0 + m.line),
         Align2::LEFT_CENTER,
         leader,
         if p.leader.is_some() {
-            Face::Small
+            LabelStyle::Small
         } else {
-            Face::Trouble
+            LabelStyle::Trouble
         },
     );
-    // What is wrong stands beside the name: below it are the replicas.
-    let wrong = match (&p.trouble, is_thin(p)) {
-        (Some(_), _) => Some(("damaged".to_owned(), Face::Trouble)),
+    // A problem is shown beside the name, because the replicas are below it.
+    let problem = match (&p.trouble, is_under_replicated(p)) {
+        (Some(_), _) => Some(("damaged".to_owned(), LabelStyle::Trouble)),
         (None, true) => {
-            let in_sync = format!("ISR {}/{}", p.isr.len(), factor(p));
-            Some((in_sync, Face::Warning))
+            let in_sync = format!("ISR {}/{}", p.isr.len(), replication_factor(p));
+            Some((in_sync, LabelStyle::Warning))
         }
         (None, false) => None,
     };
-    if let Some((text, face)) = wrong {
-        let right = plan.lanes.left() - m.gap * 2.0;
+    if let Some((text, label_style)) = problem {
+        let right = layout.lanes.left() - m.gap * 2.0;
         let at = pos2(right, middle - m.text_height / 2.0);
-        plan.text(at, Align2::RIGHT_CENTER, text, face);
+        layout.add_text(at, Align2::RIGHT_CENTER, text, label_style);
     }
 }
 
 /// Each replica as far as its log goes, in the order of the assignment.
-fn strips(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, rect: Rect, parts: Parts) {
+fn replica_strips(
+    layout: &mut LaneLayout,
+    scale: &OffsetScale<'_>,
+    row: &LaneRow<'_>,
+    rect: Rect,
+    parts: LaneSections,
+) {
     let (p, m) = (row.partition, scale.canvas.metrics);
     for (index, replica) in p.replicas.iter().enumerate() {
-        let role = ReplicaRole::of(p, replica);
+        let role = ReplicaDisplayRole::of(p, replica);
         let middle = parts.strips + m.strip_pitch * (index as f32 + 0.5);
         let top = snap(middle - m.strip / 2.0, m);
-        plan.text(
-            pos2(plan.lanes.left() - m.gap * 2.0, middle),
+        layout.add_text(
+            pos2(layout.lanes.left() - m.gap * 2.0, middle),
             Align2::RIGHT_CENTER,
             format!("broker {}", replica.broker),
-            Face::Small,
+            LabelStyle::Small,
         );
         let (start, end) = (replica.log_start.0, replica.log_end.0);
         let note = match role {
-            ReplicaRole::Leader | ReplicaRole::InSync => None,
-            _ if !p.reported.is_everything() => Some(role.word().to_owned()),
-            _ if end < 0 => Some(format!("{}: it has not told of its log", role.word())),
+            ReplicaDisplayRole::Leader | ReplicaDisplayRole::InSync => None,
+            _ if !p.reported.is_everything() => Some(role.label().to_owned()),
+            _ if end < 0 => Some(format!("{}: it has not told of its log", role.label())),
             _ if replica.from_files => {
-                Some(format!("{}, {} in its files", role.word(), signed(end)))
+                Some(format!("{}, {} in its files", role.label(), signed(end)))
             }
-            _ => Some(format!("{}, {}", role.word(), signed(end))),
+            _ => Some(format!("{}, {}", role.label(), signed(end))),
         };
         let strip = scale.rect(start.max(0), end.max(0), top, top + m.strip);
         if end > start {
-            plan.in_lanes(strip, Ink::Replica(role), Form::of_replica(role));
+            layout.add_clipped(
+                strip,
+                ColorRole::Replica(role),
+                QuadStyle::for_replica(role),
+            );
         }
-        let x = scale.x(end.max(0)).max(plan.lanes.left()) + m.gap * 2.0;
+        let x = scale.x(end.max(0)).max(layout.lanes.left()) + m.gap * 2.0;
         if let Some(note) = note.filter(|_| x < rect.right()) {
-            plan.text(pos2(x, middle), Align2::LEFT_CENTER, note, Face::Small);
+            layout.add_text(
+                pos2(x, middle),
+                Align2::LEFT_CENTER,
+                note,
+                LabelStyle::Small,
+            );
         }
     }
 }
 
-fn records(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, parts: Parts) {
+fn records(
+    layout: &mut LaneLayout,
+    scale: &OffsetScale<'_>,
+    row: &LaneRow<'_>,
+    parts: LaneSections,
+) {
     let p = row.partition;
     let m = scale.canvas.metrics;
     let log = (p.log_start.0.max(scale.first), p.log_end.0.min(scale.end));
     if log.0 >= log.1 {
         return;
     }
-    let cells_fit = scale.canvas.view.cell() >= m.cell_least;
+    let cells_fit = scale.canvas.view.cell_width() >= m.cell_min;
     let known = row.lane.filter(|_| cells_fit);
     let (from, to) = known.map_or((log.0, log.0), |lane| {
         (
@@ -195,16 +239,16 @@ fn records(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, parts: Parts) {
     });
     for (a, b) in [(log.0, from), (to, log.1)] {
         if a < b {
-            band(plan, scale, row, (a, b), parts);
+            band(layout, scale, row, (a, b), parts);
         }
     }
     if let Some(lane) = known {
-        cells(plan, scale, row, lane, parts);
-        if parts.batches_fit && scale.canvas.view.cell() >= m.cell_glyph {
+        cells(layout, scale, row, lane, parts);
+        if parts.batches_fit && scale.canvas.view.cell_width() >= m.cell_glyph {
             for &(first, end) in &lane.batches {
                 let end = end.min(p.log_end);
                 if end.0 > scale.first && first.0 < scale.end {
-                    bracket(plan, scale, (first.0, end.0), parts.batches);
+                    bracket(layout, scale, (first.0, end.0), parts.batches);
                 }
             }
         }
@@ -212,33 +256,53 @@ fn records(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, parts: Parts) {
 }
 
 /// A stretch of log whose records are not shown one by one: full to the watermark, hatched beyond.
-fn band(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, (from, to): (i64, i64), parts: Parts) {
+fn band(
+    layout: &mut LaneLayout,
+    scale: &OffsetScale<'_>,
+    row: &LaneRow<'_>,
+    (from, to): (i64, i64),
+    parts: LaneSections,
+) {
     let hw = row.partition.high_watermark.0.clamp(from, to);
     let inset = scale.canvas.metrics.gap;
     let (top, bottom) = (parts.cells + inset, parts.cells_end - inset);
     if from < hw {
-        plan.in_lanes(scale.rect(from, hw, top, bottom), Ink::Band, Form::Filled);
+        layout.add_clipped(
+            scale.rect(from, hw, top, bottom),
+            ColorRole::Band,
+            QuadStyle::Filled,
+        );
     }
     if hw < to {
-        plan.in_lanes(scale.rect(hw, to, top, bottom), Ink::Waiting, Form::Hatched);
+        layout.add_clipped(
+            scale.rect(hw, to, top, bottom),
+            ColorRole::Waiting,
+            QuadStyle::Hatched,
+        );
     }
 }
 
-fn cells(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, lane: &Lane, parts: Parts) {
+fn cells(
+    layout: &mut LaneLayout,
+    scale: &OffsetScale<'_>,
+    row: &LaneRow<'_>,
+    lane: &RecordLane,
+    parts: LaneSections,
+) {
     let m = scale.canvas.metrics;
-    let width = scale.canvas.view.cell();
+    let width = scale.canvas.view.cell_width();
     let round = width >= m.cell_round;
     let gap = if round { m.line } else { 0.0 };
     let log_end = row.partition.log_end.0.min(scale.end);
-    for (from, to) in lane_gaps::of(lane, scale.first, log_end) {
+    for (from, to) in lane_gaps::find(lane, scale.first, log_end) {
         let top = snap((parts.cells + parts.cells_end) / 2.0, m);
         let line = scale.rect(from, to, top, top + m.line);
-        plan.in_lanes(line, Ink::Bracket, Form::Filled);
+        layout.add_clipped(line, ColorRole::Bracket, QuadStyle::Filled);
     }
     let reader = scale.canvas.transactions;
-    let reader = reader.and_then(|shown| shown.seen_by.isolation());
-    let kept = reader.map(|level| Kept::from(row.partition, Some(lane), level));
-    let obsolete = cleaning::obsolete(row.partition, lane, Offset(scale.first));
+    let reader = reader.and_then(|overlay| overlay.seen_by.isolation());
+    let filter = reader.map(|level| IsolationFilter::new(row.partition, Some(lane), level));
+    let obsolete = compaction::obsolete_offsets(row.partition, lane, Offset(scale.first));
     let start = lane
         .cells
         .partition_point(|cell| cell.offset.0 < scale.first);
@@ -255,50 +319,63 @@ fn cells(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, lane: &Lane, parts: 
         );
         rect.max.x -= gap;
         if obsolete.binary_search(&cell.offset).is_ok() {
-            rect = sunken(rect, m);
+            rect = obsolete_rect(rect, m);
         }
-        let form = cell_form(cell.kind, width, m);
-        let ink = cell_ink(scale.canvas.keys, cell, committed);
-        let is_kept = kept.as_ref().is_some_and(|kept| kept.has(cell.offset));
-        if is_kept && is_record(cell.kind) {
-            hollow(plan, rect, ink, form, m);
+        let style = cell_style(cell.kind, width, m);
+        let color_role = cell_color_role(scale.canvas.keys, cell, committed);
+        let is_hidden = filter
+            .as_ref()
+            .is_some_and(|filter| filter.hides(cell.offset));
+        if is_hidden && is_record(cell.kind) {
+            hidden_cell(layout, rect, color_role, style, m);
             continue;
         }
-        plan.in_lanes(rect, ink, form);
-        let in_sight = plan.lanes.x_range().contains(rect.center().x);
+        layout.add_clipped(rect, color_role, style);
+        let is_visible = layout.lanes.x_range().contains(rect.center().x);
         if let Some(letter) = letter(cell.kind)
-            && in_sight
+            && is_visible
             && width >= m.cell_glyph
             && scale.canvas.keys.followed().is_none()
         {
-            let face = outcome(cell.kind).map_or(Face::Glyph, Face::Marker);
-            plan.text(rect.center(), Align2::CENTER_CENTER, letter.into(), face);
+            let label_style = outcome(cell.kind).map_or(LabelStyle::Glyph, LabelStyle::Marker);
+            layout.add_text(
+                rect.center(),
+                Align2::CENTER_CENTER,
+                letter.into(),
+                label_style,
+            );
         }
     }
 }
 
-/// The place of a record that the cleaner will remove: the lower half of its cell.
-pub(super) fn sunken(cell: Rect, m: &Metrics) -> Rect {
+/// The rectangle of a record that the cleaner will remove: the lower half of its cell.
+pub(super) fn obsolete_rect(cell: Rect, m: &LaneMetrics) -> Rect {
     cell.with_min_y(snap(cell.center().y, m))
 }
 
-/// A record that the reader is not given: only its edge is drawn.
-fn hollow(plan: &mut Plan, rect: Rect, ink: Ink, form: Form, m: &Metrics) {
-    let ink = match ink {
-        Ink::Key { shade, .. } => Ink::Kept(shade),
+/// Draws only the outline of a record that is hidden from the consumer.
+fn hidden_cell(
+    layout: &mut LaneLayout,
+    rect: Rect,
+    color_role: ColorRole,
+    style: QuadStyle,
+    m: &LaneMetrics,
+) {
+    let color_role = match color_role {
+        ColorRole::Key { shade, .. } => ColorRole::Hidden(shade),
         other => other,
     };
     if rect.width() >= m.cell_round - m.line {
-        let form = match form {
-            Form::Struck => Form::Struck,
-            _ => Form::Outline,
+        let style = match style {
+            QuadStyle::Struck => QuadStyle::Struck,
+            _ => QuadStyle::Outline,
         };
-        return plan.in_lanes(rect, ink, form);
+        return layout.add_clipped(rect, color_role, style);
     }
-    // Edges beside each other would fill it.
+    // In a narrow cell the side edges would fill it, so only top and bottom are drawn.
     for top in [rect.top(), rect.bottom() - m.line] {
         let edge = Rect::from_x_y_ranges(rect.x_range(), top..=top + m.line);
-        plan.in_lanes(edge, ink, Form::Filled);
+        layout.add_clipped(edge, color_role, QuadStyle::Filled);
     }
 }
 
@@ -311,26 +388,26 @@ fn outcome(kind: CellKind) -> Option<TransactionOutcome> {
     }
 }
 
-/// The ink of a record's cell.
-pub fn cell_ink(keys: &RecordKeys, cell: &Cell, committed: bool) -> Ink {
+/// The colour role of a record's cell.
+pub fn cell_color_role(keys: &KeyPalette, cell: &RecordCell, committed: bool) -> ColorRole {
     let is_control = !matches!(cell.kind, CellKind::Record | CellKind::Tombstone);
-    // A marker belongs to no key, and steps back where one is followed.
+    // A marker belongs to no key, so it is dimmed while a key is followed.
     let hash = cell.key_hash.filter(|_| !is_control);
     match (keys.shade(hash), outcome(cell.kind)) {
-        (Shade::Null, Some(outcome)) => Ink::Marker { outcome, committed },
-        (Shade::Null, None) if is_control => Ink::Control { committed },
-        (shade, _) => Ink::Key { shade, committed },
+        (KeyShade::Null, Some(outcome)) => ColorRole::Marker { outcome, committed },
+        (KeyShade::Null, None) if is_control => ColorRole::Control { committed },
+        (shade, _) => ColorRole::Key { shade, committed },
     }
 }
 
-/// The form of a record's cell of this width.
-pub fn cell_form(kind: CellKind, width: f32, m: &Metrics) -> Form {
+/// The style of a record's cell of this width.
+pub fn cell_style(kind: CellKind, width: f32, m: &LaneMetrics) -> QuadStyle {
     match kind {
-        CellKind::Tombstone if width >= m.cell_glyph => Form::Struck,
-        CellKind::Tombstone => Form::Outline,
-        CellKind::Commit | CellKind::Abort if width >= m.cell_glyph => Form::Outline,
-        _ if width >= m.cell_round => Form::Round,
-        _ => Form::Filled,
+        CellKind::Tombstone if width >= m.cell_glyph => QuadStyle::Struck,
+        CellKind::Tombstone => QuadStyle::Outline,
+        CellKind::Commit | CellKind::Abort if width >= m.cell_glyph => QuadStyle::Outline,
+        _ if width >= m.cell_round => QuadStyle::Round,
+        _ => QuadStyle::Filled,
     }
 }
 
@@ -345,7 +422,7 @@ fn letter(kind: CellKind) -> Option<&'static str> {
 }
 
 /// A line under a range with both its ends turned up; ends outside the lanes are left open.
-fn bracket(plan: &mut Plan, scale: &Scale<'_>, (from, to): (i64, i64), top: f32) {
+fn bracket(layout: &mut LaneLayout, scale: &OffsetScale<'_>, (from, to): (i64, i64), top: f32) {
     let m = scale.canvas.metrics;
     let left = scale.x(from);
     let right = scale.x(to) - m.line * 2.0;
@@ -354,19 +431,25 @@ fn bracket(plan: &mut Plan, scale: &Scale<'_>, (from, to): (i64, i64), top: f32)
     }
     let bottom = top + m.bracket;
     let line = Rect::from_min_max(pos2(left, bottom - m.line), pos2(right, bottom));
-    plan.in_lanes(line, Ink::Bracket, Form::Filled);
+    layout.add_clipped(line, ColorRole::Bracket, QuadStyle::Filled);
     for (x, drawn) in [
         (left, from >= scale.first),
         (right - m.line, to <= scale.end),
     ] {
         if drawn {
             let end = Rect::from_min_max(pos2(x, top), pos2(x + m.line, bottom - m.line));
-            plan.in_lanes(end, Ink::Bracket, Form::Filled);
+            layout.add_clipped(end, ColorRole::Bracket, QuadStyle::Filled);
         }
     }
 }
 
-fn epochs(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, parts: Parts, taken: &[Rect]) {
+fn epochs(
+    layout: &mut LaneLayout,
+    scale: &OffsetScale<'_>,
+    row: &LaneRow<'_>,
+    parts: LaneSections,
+    taken: &[Rect],
+) {
     let m = scale.canvas.metrics;
     for &(epoch, offset) in &row.partition.epochs {
         // An epoch that began with the log changed nothing that could be seen.
@@ -379,21 +462,26 @@ fn epochs(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, parts: Parts, taken
             pos2(x, parts.cells - m.gap),
             pos2(x + m.line, parts.cells_end + m.gap),
         );
-        plan.in_lanes(edge, Ink::Epoch, Form::Filled);
-        // Who reads is worth more than when somebody began to lead.
+        layout.add_clipped(edge, ColorRole::Epoch, QuadStyle::Filled);
+        // A group's flag has priority over an epoch's label.
         let is_free = || taken.iter().all(|flag| !flag.x_range().contains(x));
-        if parts.placed().names_above && is_free() {
-            plan.text(
+        if parts.placement().names_above && is_free() {
+            layout.add_text(
                 pos2(x, parts.epochs),
                 Align2::LEFT_BOTTOM,
                 format!("epoch {epoch}"),
-                Face::Small,
+                LabelStyle::Small,
             );
         }
     }
 }
 
-fn watermark(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, parts: Parts) {
+fn watermark(
+    layout: &mut LaneLayout,
+    scale: &OffsetScale<'_>,
+    row: &LaneRow<'_>,
+    parts: LaneSections,
+) {
     let p = row.partition;
     let m = scale.canvas.metrics;
     let hw = p.high_watermark.0;
@@ -403,37 +491,42 @@ fn watermark(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, parts: Parts) {
             pos2(x, parts.cells - m.gap),
             pos2(x + m.line * 2.0, parts.cells_end + m.gap),
         );
-        plan.in_lanes(tick, Ink::Watermark, Form::Filled);
+        layout.add_clipped(tick, ColorRole::Watermark, QuadStyle::Filled);
     }
     let waiting = p.log_end - p.high_watermark;
     let x = scale.x(p.log_end.0) + m.gap * 2.0;
-    if waiting > 0 && p.log_end.0 <= scale.end && plan.lanes.x_range().contains(x) {
+    if waiting > 0 && p.log_end.0 <= scale.end && layout.lanes.x_range().contains(x) {
         let whole = waiting_for(p, waiting);
-        // Small letters are no wider than those of file names.
-        let fits = x + whole.chars().count() as f32 * m.mono_char <= plan.lanes.right();
+        // Estimate the width with the fixed-width font, which is at least as wide.
+        let fits = x + whole.chars().count() as f32 * m.mono_char <= layout.lanes.right();
         let text = if fits {
             whole
         } else {
             format!("{} waiting", signed(waiting))
         };
-        plan.text(
+        layout.add_text(
             pos2(x, (parts.cells + parts.cells_end) / 2.0),
             Align2::LEFT_CENTER,
             text,
-            Face::Small,
+            LabelStyle::Small,
         );
     }
 }
 
 /// What the records above the high watermark wait for.
 fn waiting_for(p: &PartitionSnapshot, waiting: i64) -> String {
-    match awaited(p) {
+    match lagging_isr_followers(p) {
         ids if ids.is_empty() => format!("{} not committed yet", signed(waiting)),
-        ids => format!("{} waiting for {}", signed(waiting), brokers(&ids)),
+        ids => format!("{} waiting for {}", signed(waiting), brokers_text(&ids)),
     }
 }
 
-fn segments(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, parts: Parts) {
+fn segments(
+    layout: &mut LaneLayout,
+    scale: &OffsetScale<'_>,
+    row: &LaneRow<'_>,
+    parts: LaneSections,
+) {
     let all = &row.partition.segments;
     let start = all.partition_point(|segment| segment.end_offset.0 <= scale.first);
     let mut drawn_to = f32::NEG_INFINITY;
@@ -444,72 +537,87 @@ fn segments(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, parts: Parts) {
         let (from, to) = (segment.base_offset.0, segment.end_offset.0);
         let right = scale.x(to);
         // Thousands of segments may share a pixel: one bracket stands for them.
-        if right - drawn_to < SEGMENT_LEAST {
+        if right - drawn_to < MIN_SEGMENT_WIDTH {
             continue;
         }
         drawn_to = right;
         if parts.segments_fit {
-            bracket(plan, scale, (from, to), parts.segments);
+            bracket(layout, scale, (from, to), parts.segments);
         }
         if parts.line_fits {
-            segment_name(plan, scale, segment, parts);
+            segment_name(layout, scale, segment, parts);
         }
     }
 }
 
 /// The file's name under its bracket, shortened until it fits, or not at all.
-fn segment_name(plan: &mut Plan, scale: &Scale<'_>, segment: &SegmentSnapshot, parts: Parts) {
+fn segment_name(
+    layout: &mut LaneLayout,
+    scale: &OffsetScale<'_>,
+    segment: &SegmentSnapshot,
+    parts: LaneSections,
+) {
     let m = scale.canvas.metrics;
-    let left = scale.x(segment.base_offset.0).max(plan.lanes.left()) + m.gap;
+    let left = scale.x(segment.base_offset.0).max(layout.lanes.left()) + m.gap;
     let right = if segment.active {
-        plan.lanes.right()
+        layout.lanes.right()
     } else {
-        scale.x(segment.end_offset.0).min(plan.lanes.right())
+        scale.x(segment.end_offset.0).min(layout.lanes.right())
     };
     let state = if segment.active { " active" } else { "" };
     let whole = format!("{:020}.log{state}", segment.base_offset.0);
     let short = format!("{}.log{state}", segment.base_offset.0);
     for name in [whole, short] {
         let ends = left + name.len() as f32 * m.mono_char;
-        if ends <= right && plan.is_free(left, ends, parts.line) {
-            plan.text(
+        if ends <= right && layout.is_free(left, ends, parts.line) {
+            layout.add_text(
                 pos2(left, parts.line + m.line),
                 Align2::LEFT_TOP,
                 name,
-                Face::Mono,
+                LabelStyle::Mono,
             );
             return;
         }
     }
 }
 
-fn selection(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, parts: Parts) {
+fn selection(
+    layout: &mut LaneLayout,
+    scale: &OffsetScale<'_>,
+    row: &LaneRow<'_>,
+    parts: LaneSections,
+) {
     let m = scale.canvas.metrics;
     let Some((partition, offset)) = scale.canvas.selected else {
         return;
     };
     let p = row.partition;
     let in_log = (p.log_start..p.log_end).contains(&offset);
-    let in_sight = offset.0 >= scale.first && offset.0 < scale.end;
-    if partition != p.index || !in_log || !in_sight {
+    let is_visible = offset.0 >= scale.first && offset.0 < scale.end;
+    if partition != p.index || !in_log || !is_visible {
         return;
     }
     let mut ring = scale.rect(offset.0, offset.0 + 1, parts.cells, parts.cells_end);
-    ring.max.x = ring.max.x.max(ring.min.x + m.cell_least);
-    plan.in_lanes(
+    ring.max.x = ring.max.x.max(ring.min.x + m.cell_min);
+    layout.add_clipped(
         ring.expand2(egui::vec2(m.line, m.gap)),
-        Ink::Selected,
-        Form::Outline,
+        ColorRole::Selected,
+        QuadStyle::Outline,
     );
 }
 
-/// Says where the log is when none of it is in sight.
-fn out_of_sight(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, parts: Parts) {
+/// Says where the log is when none of it is visible.
+fn off_screen_note(
+    layout: &mut LaneLayout,
+    scale: &OffsetScale<'_>,
+    row: &LaneRow<'_>,
+    parts: LaneSections,
+) {
     let p = row.partition;
     let middle = (parts.cells + parts.cells_end) / 2.0;
     let gap = scale.canvas.metrics.gap;
     let (lanes, ended, begins) = (
-        plan.lanes,
+        layout.lanes,
         p.log_end.0 <= scale.first,
         p.log_start.0 >= scale.end,
     );
@@ -520,14 +628,14 @@ fn out_of_sight(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, parts: Parts)
             end => format!("no records left below {}", signed(end)),
         };
         let at = pos2(lanes.left() + gap * 2.0, middle);
-        plan.text(at, Align2::LEFT_CENTER, text, Face::Small);
+        layout.add_text(at, Align2::LEFT_CENTER, text, LabelStyle::Small);
     } else if ended {
         let at = pos2(lanes.left() + gap * 2.0, middle);
         let text = format!("← log ends at {}", signed(p.log_end.0));
-        plan.text(at, Align2::LEFT_CENTER, text, Face::Small);
+        layout.add_text(at, Align2::LEFT_CENTER, text, LabelStyle::Small);
     } else if begins {
         let at = pos2(lanes.right() - gap * 2.0, middle);
         let text = format!("log starts at {} →", signed(p.log_start.0));
-        plan.text(at, Align2::RIGHT_CENTER, text, Face::Small);
+        layout.add_text(at, Align2::RIGHT_CENTER, text, LabelStyle::Small);
     }
 }

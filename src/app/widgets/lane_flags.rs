@@ -1,6 +1,6 @@
-//! Committed offsets of consumer groups as flags above a lane: a pole where the group reads on, its name beside it.
+//! Committed offsets of consumer groups as flags above a lane: a pole at the offset, with the group's name beside it.
 //!
-//! Groups whose flags would cover each other share one. A flag left of what is in sight stands at the edge.
+//! Groups whose flags would overlap share one. A flag left of the visible range is drawn at the edge.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,35 +9,34 @@ use egui::{Align2, Rect, pos2};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_inspect::GroupSnapshot;
 
-use super::lane::{Face, Form, Ink, Metrics, Plan};
+use super::lane::{ColorRole, LabelStyle, LaneLayout, LaneMetrics, QuadStyle};
 use crate::format::signed;
 
 /// Characters of a group's name on its flag.
-const NAME_CHARS: usize = 18;
-/// Width of a character on a flag, in those of file names: names are semibold.
-const CHAR: f32 = 1.02;
-/// Flags named in a row's text alternative.
-const NAMED: usize = 8;
+const MAX_NAME_CHARS: usize = 18;
+/// The width of a semibold character on a flag, relative to the fixed-width font.
+const CHAR_WIDTH_RATIO: f32 = 1.02;
+/// The maximum number of flags named in a row's accessible description.
+const MAX_DESCRIBED_FLAGS: usize = 8;
 
 /// What a group has committed for a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Flag<'a> {
+pub struct CommitFlag<'a> {
     pub group: &'a str,
-    /// What it reads next.
     pub offset: Offset,
 }
 
-/// The flags of a topic's partitions, each partition's by offset.
-pub fn of_topic<'a>(
+/// The flags of a topic's partitions, sorted by offset within each partition.
+pub fn for_topic<'a>(
     groups: &'a [Arc<GroupSnapshot>],
     topic: &str,
-) -> BTreeMap<PartitionIndex, Vec<Flag<'a>>> {
-    let mut flags: BTreeMap<PartitionIndex, Vec<Flag<'_>>> = BTreeMap::new();
+) -> BTreeMap<PartitionIndex, Vec<CommitFlag<'a>>> {
+    let mut flags: BTreeMap<PartitionIndex, Vec<CommitFlag<'_>>> = BTreeMap::new();
     for group in groups {
         let start = group.offsets.partition_point(|o| o.topic.as_str() < topic);
         let of_topic = group.offsets[start..].iter();
         for offset in of_topic.take_while(|o| o.topic == topic) {
-            flags.entry(offset.partition).or_default().push(Flag {
+            flags.entry(offset.partition).or_default().push(CommitFlag {
                 group: &group.group,
                 offset: offset.committed,
             });
@@ -49,26 +48,26 @@ pub fn of_topic<'a>(
     flags
 }
 
-/// Where flags of a row stand.
-pub struct Place<'a> {
+/// The geometry of a row's flags.
+pub struct FlagPlacement<'a> {
     /// Top of the cells.
     pub cells: f32,
     pub cells_end: f32,
     /// There is room for names above the cells.
     pub names: bool,
-    /// Below this, committed offsets are behind.
+    /// A committed offset below this has lag.
     pub high_watermark: Offset,
-    pub m: &'a Metrics,
+    pub metrics: &'a LaneMetrics,
 }
 
-/// Plans a row's flags, `x` being where an offset begins; what they cover.
-pub fn plan(
-    plan: &mut Plan,
-    flags: &[Flag<'_>],
-    place: &Place<'_>,
+/// Lays out a row's flags; `x` maps an offset to its left edge. Returns the areas they cover.
+pub fn add_flags(
+    layout: &mut LaneLayout,
+    flags: &[CommitFlag<'_>],
+    place: &FlagPlacement<'_>,
     x: impl Fn(i64) -> f32,
 ) -> Vec<Rect> {
-    let (m, lanes) = (place.m, plan.lanes.x_range());
+    let (m, lanes) = (place.metrics, layout.lanes.x_range());
     let mut taken: Vec<Rect> = Vec::new();
     let mut at = 0;
     while at < flags.len() {
@@ -78,10 +77,10 @@ pub fn plan(
             break;
         }
         let before = x(first.offset.0) < lanes.min;
-        let (name, count) = shared(&flags[at..], left, m, &x, before);
+        let (name, count) = merged_label(&flags[at..], left, m, &x, before);
         at += count;
         let behind = first.offset < place.high_watermark;
-        let ink = Ink::Flag { behind };
+        let color_role = ColorRole::Flag { behind };
         let top = place.cells - m.text_height - m.line * 2.0;
         let end = if place.names {
             place.cells
@@ -94,33 +93,33 @@ pub fn plan(
             place.cells - m.gap
         };
         let pole = Rect::from_min_max(pos2(left, top), pos2(left + m.line * 2.0, end));
-        plan.in_lanes(pole, ink, Form::Filled);
+        layout.add_clipped(pole, color_role, QuadStyle::Filled);
         if !place.names {
             continue;
         }
-        let cloth = Rect::from_min_max(
+        let label_rect = Rect::from_min_max(
             pos2(left, top),
             pos2(left + width(&name, m), place.cells - m.line),
         );
-        plan.in_lanes(cloth, ink, Form::Round);
-        let inner = pos2(left + m.gap, cloth.center().y);
-        if cloth.right() <= lanes.max {
-            plan.text(inner, Align2::LEFT_CENTER, name, Face::Glyph);
+        layout.add_clipped(label_rect, color_role, QuadStyle::Round);
+        let inner = pos2(left + m.gap, label_rect.center().y);
+        if label_rect.right() <= lanes.max {
+            layout.add_text(inner, Align2::LEFT_CENTER, name, LabelStyle::Glyph);
         }
-        taken.push(cloth);
+        taken.push(label_rect);
     }
     taken
 }
 
 /// What is written on a flag, and how many flags it stands for.
-fn shared(
-    flags: &[Flag<'_>],
+fn merged_label(
+    flags: &[CommitFlag<'_>],
     left: f32,
-    m: &Metrics,
+    m: &LaneMetrics,
     x: &impl Fn(i64) -> f32,
     before: bool,
 ) -> (String, usize) {
-    let short: String = flags[0].group.chars().take(NAME_CHARS).collect();
+    let short: String = flags[0].group.chars().take(MAX_NAME_CHARS).collect();
     let arrow = if before { "← " } else { "" };
     let plus = format!("{arrow}{short} +{}", flags.len());
     let right = left + width(&plus, m);
@@ -132,19 +131,19 @@ fn shared(
     }
 }
 
-fn width(name: &str, m: &Metrics) -> f32 {
-    name.chars().count() as f32 * m.mono_char * CHAR + m.gap * 2.0
+fn width(name: &str, m: &LaneMetrics) -> f32 {
+    name.chars().count() as f32 * m.mono_char * CHAR_WIDTH_RATIO + m.gap * 2.0
 }
 
 /// A row's flags as words; empty without any.
-pub fn describe(flags: &[Flag<'_>]) -> String {
+pub fn describe(flags: &[CommitFlag<'_>]) -> String {
     if flags.is_empty() {
         return String::new();
     }
-    let named = flags.iter().take(NAMED);
+    let named = flags.iter().take(MAX_DESCRIBED_FLAGS);
     let named = named.map(|flag| format!("{} {}", flag.group, signed(flag.offset.0)));
     let named: Vec<String> = named.collect();
-    match flags.len().saturating_sub(NAMED) {
+    match flags.len().saturating_sub(MAX_DESCRIBED_FLAGS) {
         0 => format!("committed by {}", named.join(", ")),
         more => format!("committed by {} and {more} more", named.join(", ")),
     }

@@ -1,33 +1,37 @@
-//! Records that are gone as a red gap in their lane, with their offsets.
+//! Draws lost records as a red gap in their lane, labelled with their offsets.
 //!
-//! Where the log ends before them, the gap stands in their place. Offsets that were written anew since have it upon
-//! their new records. What is out of sight is named at the edge.
+//! If the log ends before them, the gap is drawn in their place. If their offsets have been reused, it is drawn on top
+//! of the new records. A gap that is off screen is labelled at the edge.
 
 use egui::{Align2, Rect, pos2};
 use klar_base::ids::Offset;
-use klar_inspect::faults::Lost;
+use klar_inspect::faults::LostRange;
 
-use super::lane::{Canvas, Face, Form, Ink, Metrics, Plan, snap};
+use super::lane::{ColorRole, LabelStyle, LaneCanvas, LaneLayout, LaneMetrics, QuadStyle, snap};
 
-/// Width of a character on the gap's flag, in those of file names: it is semibold.
-const CHAR: f32 = 1.02;
+/// The width of a semibold character on the gap's label, relative to the fixed-width font.
+const CHAR_WIDTH_RATIO: f32 = 1.02;
 
-/// Adds the gaps of a topic to the plan of its lanes.
-pub fn plan<'a>(plan: &mut Plan, canvas: &Canvas<'_>, lost: impl Iterator<Item = &'a Lost>) {
+/// Adds a topic's lost records to the layout of its lanes.
+pub fn add_lost_records<'a>(
+    layout: &mut LaneLayout,
+    canvas: &LaneCanvas<'_>,
+    lost: impl Iterator<Item = &'a LostRange>,
+) {
     for lost in lost {
-        gap(plan, canvas, lost);
+        gap(layout, canvas, lost);
     }
 }
 
-fn gap(plan: &mut Plan, canvas: &Canvas<'_>, lost: &Lost) {
+fn gap(layout: &mut LaneLayout, canvas: &LaneCanvas<'_>, lost: &LostRange) {
     let m = canvas.metrics;
     let mut rows = canvas.rows.iter();
     let row = rows.find(|row| row.partition.index == lost.partition);
-    let (Some(row), Some((placed, anchor))) = (row, plan.place(lost.partition)) else {
+    let (Some(row), Some((placed, anchor))) = (row, layout.row_placement(lost.partition)) else {
         return;
     };
-    let (first, end) = canvas.view.visible(plan.lanes.width());
-    let left = plan.lanes.left();
+    let (first, end) = canvas.view.visible(layout.lanes.width());
+    let left = layout.lanes.left();
     let x = |offset: Offset| {
         let at = (offset.0 - anchor).clamp(first - 1, end + 1);
         snap(left + canvas.view.x_of(at), m)
@@ -36,43 +40,44 @@ fn gap(plan: &mut Plan, canvas: &Canvas<'_>, lost: &Lost) {
     let log_end = row.partition.log_end;
     let within = |from, to, bottom| Rect::from_min_max(pos2(x(from), top), pos2(x(to), bottom));
     if lost.below > log_end {
-        let gone = within(lost.from.max(log_end), lost.below, bottom);
-        plan.in_lanes(gone, Ink::Lost, Form::Hatched);
+        let lost_rect = within(lost.from.max(log_end), lost.below, bottom);
+        layout.add_clipped(lost_rect, ColorRole::Lost, QuadStyle::Hatched);
     }
     if lost.from < log_end {
-        let anew = within(lost.from, lost.below.min(log_end), top + m.gap);
-        plan.in_lanes(anew, Ink::Lost, Form::Filled);
+        let reused_rect = within(lost.from, lost.below.min(log_end), top + m.gap);
+        layout.add_clipped(reused_rect, ColorRole::Lost, QuadStyle::Filled);
     }
-    if plan.shows_cells() {
-        let words = match (x(lost.below) <= left, x(lost.from) >= plan.lanes.right()) {
-            (true, _) => format!("\u{2190} {}", lost.words()),
-            (_, true) => format!("{} \u{2192}", lost.words()),
-            _ => lost.words(),
+    if layout.shows_cells() {
+        let words = match (x(lost.below) <= left, x(lost.from) >= layout.lanes.right()) {
+            (true, _) => format!("\u{2190} {}", lost.describe()),
+            (_, true) => format!("{} \u{2192}", lost.describe()),
+            _ => lost.describe(),
         };
-        // Names of groups and epochs stand above the cells, too.
+        // Group names and epoch labels are also drawn above the cells.
         let inside = top + m.gap + m.line;
         let line = if placed.names_above {
             top - m.text_height - m.line * 2.0
         } else {
             inside
         };
-        flag(plan, words, pos2(x(lost.from), line), inside, m);
+        flag(layout, words, pos2(x(lost.from), line), inside, m);
     }
 }
 
-/// The offsets on a red cloth, as near to where they were as the others in the line let it.
-fn flag(plan: &mut Plan, words: String, at: egui::Pos2, inside: f32, m: &Metrics) {
-    let lanes = plan.lanes.x_range();
-    let wide = |text: &str| text.chars().count() as f32 * m.mono_char * CHAR + 2.0 * m.gap;
-    let width = wide(&words);
+/// Draws the offsets on a red label, as close to their position as the other labels in that line allow.
+fn flag(layout: &mut LaneLayout, words: String, at: egui::Pos2, inside: f32, m: &LaneMetrics) {
+    let lanes = layout.lanes.x_range();
+    let text_width =
+        |text: &str| text.chars().count() as f32 * m.mono_char * CHAR_WIDTH_RATIO + 2.0 * m.gap;
+    let width = text_width(&words);
     let last = (lanes.max - width).max(lanes.min);
     let mut left = at.x.clamp(lanes.min, last);
     let line = at.y..=at.y + m.text_height + m.line * 2.0;
-    let mut taken: Vec<(f32, f32)> = plan
+    let mut taken: Vec<(f32, f32)> = layout
         .texts
         .iter()
         .filter(|text| text.align.x() == egui::Align::LEFT && line.contains(&text.at.y))
-        .map(|text| (text.at.x - m.gap, text.at.x + wide(&text.text)))
+        .map(|text| (text.at.x - m.gap, text.at.x + text_width(&text.text)))
         .collect();
     taken.sort_by(|a, b| a.0.total_cmp(&b.0));
     for (from, to) in taken {
@@ -80,16 +85,16 @@ fn flag(plan: &mut Plan, words: String, at: egui::Pos2, inside: f32, m: &Metrics
             left = to + m.gap;
         }
     }
-    // Where the others leave no room, it covers the oldest records in sight.
+    // If the other labels leave no space, it covers the oldest visible records.
     let (left, top) = if left <= last {
         (left, at.y)
     } else {
         (lanes.min, inside)
     };
-    let cloth = Rect::from_min_max(pos2(left, top), pos2(left + width, top + m.text_height));
-    plan.in_lanes(cloth, Ink::Lost, Form::Round);
-    let inner = pos2(left + m.gap, cloth.center().y);
-    plan.text(inner, Align2::LEFT_CENTER, words, Face::Glyph);
+    let label_rect = Rect::from_min_max(pos2(left, top), pos2(left + width, top + m.text_height));
+    layout.add_clipped(label_rect, ColorRole::Lost, QuadStyle::Round);
+    let inner = pos2(left + m.gap, label_rect.center().y);
+    layout.add_text(inner, Align2::LEFT_CENTER, words, LabelStyle::Glyph);
 }
 
 #[cfg(test)]
@@ -98,57 +103,60 @@ mod tests {
     use klar_inspect::PartitionSnapshot;
 
     use super::*;
-    use crate::query::keys::RecordKeys;
-    use crate::widgets::lane::{self, Row};
+    use crate::query::key_colours::KeyPalette;
+    use crate::widgets::lane::{self, LaneRow};
     use crate::widgets::lane_paint::metrics;
-    use crate::widgets::lane_view::{Align, Viewport};
+    use crate::widgets::lane_viewport::{LaneAlignment, LaneViewport};
 
     /// The forms and words of a gap in a log that ends there.
-    fn drawn(log_end: i64, from: i64, below: i64) -> (Vec<Form>, String) {
+    fn drawn(log_end: i64, from: i64, below: i64) -> (Vec<QuadStyle>, String) {
         let partition = PartitionSnapshot {
             log_end: Offset(log_end),
             high_watermark: Offset(log_end),
             ..PartitionSnapshot::default()
         };
         let m = metrics(1.0);
-        let mut view = Viewport::following(m.cell);
+        let mut view = LaneViewport::following(m.cell);
         let all = std::iter::once(&partition);
-        view.settle(lane::bounds(all, Align::Offsets, 900.0, &m));
-        let rows = [Row {
+        view.constrain(lane::bounds(all, LaneAlignment::Offsets, 900.0, &m));
+        let rows = [LaneRow {
             partition: &partition,
             lane: None,
             flags: &[],
             heat: 0.0,
         }];
-        let canvas = Canvas {
+        let canvas = LaneCanvas {
             rect: Rect::from_min_max(pos2(0.0, 0.0), pos2(900.0, 200.0)),
             rows: &rows,
             view: &view,
             scrolled: 0.0,
             selected: None,
-            keys: &RecordKeys::default(),
+            keys: &KeyPalette::default(),
             transactions: None,
             metrics: &m,
         };
-        let mut plan = lane::plan(&canvas);
-        let lost = Lost {
+        let mut layout = lane::layout(&canvas);
+        let lost = LostRange {
             topic: "orders".into(),
             partition: PartitionIndex(0),
             from: Offset(from),
             below: Offset(below),
         };
-        super::plan(&mut plan, &canvas, std::iter::once(&lost));
-        let quads = plan.quads.iter().filter(|quad| quad.ink == Ink::Lost);
-        let last = plan.texts.last().map(|text| text.text.clone());
+        super::add_lost_records(&mut layout, &canvas, std::iter::once(&lost));
+        let quads = layout
+            .quads
+            .iter()
+            .filter(|quad| quad.color_role == ColorRole::Lost);
+        let last = layout.texts.last().map(|text| text.text.clone());
         (
-            quads.map(|quad| quad.form).collect(),
+            quads.map(|quad| quad.style).collect(),
             last.unwrap_or_default(),
         )
     }
 
     #[test]
-    fn a_gap_stands_where_the_records_were_and_keeps_its_offsets_in_sight() {
-        use Form::{Filled, Hatched, Round};
+    fn a_gap_marks_the_lost_records_and_its_label_stays_visible() {
+        use QuadStyle::{Filled, Hatched, Round};
         for (log_end, from, below, forms, words) in [
             (
                 1_000,

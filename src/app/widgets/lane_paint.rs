@@ -1,33 +1,35 @@
-//! A lane [`Plan`] on the screen: all its rectangles as one `Mesh`, its few labels as text above.
+//! Paints a [`LaneLayout`]: all its rectangles as one `Mesh`, and its few labels as text on top.
 //!
-//! The one place where a lane's inks become colours of the theme. Decides nothing about what is shown.
+//! This is the only place where colour roles become theme colours. It decides nothing about what is shown.
 
 use egui::{Color32, FontId, Mesh, Painter, Pos2, Rect, Shape, Vec2, pos2, vec2};
 use klar_inspect::TransactionOutcome;
 
-use super::lane::{Face, Form, HEAT_LEVELS, Ink, Metrics, Plan, Quad, Text};
-use super::{lane_cells, lane_spans};
-use crate::query::keys::Shade;
-use crate::query::replicas::ReplicaRole;
-use crate::theme::{self, Theme};
+use super::lane::{
+    ColorRole, HEAT_LEVELS, LabelStyle, LaneLabel, LaneLayout, LaneMetrics, LaneQuad, QuadStyle,
+};
+use super::{lane_cells, lane_transactions};
+use crate::query::key_colours::KeyShade;
+use crate::query::replicas::ReplicaDisplayRole;
+use crate::theme::{self, ColorTheme};
 
 /// Points between the strokes of a hatching, in line widths.
 const HATCH_PITCH: f32 = 6.0;
 
 /// The lanes' measures on a screen with `pixels_per_point`.
-pub fn metrics(pixels_per_point: f32) -> Metrics {
+pub fn metrics(pixels_per_point: f32) -> LaneMetrics {
     use theme::lane as l;
-    Metrics {
+    LaneMetrics {
         label_width: l::LABEL_WIDTH,
         axis_height: l::AXIS_HEIGHT,
-        tick_apart: l::TICK_APART,
+        tick_spacing: l::TICK_SPACING,
         end_margin: l::END_MARGIN,
-        row_least: l::ROW_LEAST,
-        row_most: l::ROW_MOST,
+        row_min: l::ROW_MIN,
+        row_max: l::ROW_MAX,
         cell: l::CELL,
-        cell_most: l::CELL_MOST,
+        cell_max: l::CELL_MAX,
         cell_height: l::CELL_HEIGHT,
-        cell_least: l::CELL_LEAST,
+        cell_min: l::CELL_MIN,
         cell_round: l::CELL_ROUND,
         cell_glyph: l::CELL_GLYPH,
         bracket: l::BRACKET,
@@ -38,95 +40,95 @@ pub fn metrics(pixels_per_point: f32) -> Metrics {
         bar_row: l::BAR_ROW,
         bar_height: l::BAR_HEIGHT,
         heat: l::HEAT,
-        heat_most: l::HEAT_MOST,
+        heat_max: l::HEAT_MAX,
         gap: theme::space::XS,
         line: theme::size::LINE,
         pixel: 1.0 / pixels_per_point.max(1.0),
     }
 }
 
-/// Paints the plan: one mesh, then the labels.
-pub fn paint(painter: &Painter, plan: &Plan, metrics: &Metrics, theme: &Theme) {
+/// Paints the layout: one mesh, then the labels.
+pub fn paint(painter: &Painter, layout: &LaneLayout, metrics: &LaneMetrics, theme: &ColorTheme) {
     let below_axis = painter.with_clip_rect(
         painter
             .clip_rect()
-            .intersect(Rect::everything_below(plan.lanes.top())),
+            .intersect(Rect::everything_below(layout.lanes.top())),
     );
-    below_axis.add(Shape::mesh(mesh(&plan.quads, metrics, theme)));
-    for text in &plan.texts {
-        let on_axis = text.at.y < plan.lanes.top() && text.face == Face::Mono;
+    below_axis.add(Shape::mesh(mesh(&layout.quads, metrics, theme)));
+    for text in &layout.texts {
+        let on_axis = text.at.y < layout.lanes.top() && text.style == LabelStyle::Mono;
         label(if on_axis { painter } else { &below_axis }, text, theme);
     }
 }
 
-fn label(painter: &Painter, text: &Text, theme: &Theme) {
-    let (font, color) = face(text.face, theme);
+fn label(painter: &Painter, text: &LaneLabel, theme: &ColorTheme) {
+    let (font, color) = font_and_color(text.style, theme);
     painter.text(text.at, text.align, &text.text, font, color);
 }
 
-fn face(face: Face, theme: &Theme) -> (FontId, Color32) {
+fn font_and_color(face: LabelStyle, theme: &ColorTheme) -> (FontId, Color32) {
     match face {
-        Face::Name => (theme::heading(), theme.text),
-        Face::Small => (theme::small(), theme.muted),
-        Face::Mono => (theme::mono_small(), theme.muted),
-        Face::Glyph => (theme::small_heading(), theme.on_leader),
-        Face::Outcome(outcome) => (theme::small(), theme.outcome(outcome)),
-        Face::Marker(outcome) => (theme::letter(), theme.outcome(outcome)),
-        Face::Warning => (theme::small_heading(), theme.warning),
-        Face::Trouble => (theme::small_heading(), theme.bad),
+        LabelStyle::Name => (theme::heading(), theme.text),
+        LabelStyle::Small => (theme::small(), theme.muted),
+        LabelStyle::Mono => (theme::mono_small(), theme.muted),
+        LabelStyle::Glyph => (theme::small_heading(), theme.on_leader),
+        LabelStyle::Outcome(outcome) => (theme::small(), theme.outcome(outcome)),
+        LabelStyle::Marker(outcome) => (theme::letter(), theme.outcome(outcome)),
+        LabelStyle::Warning => (theme::small_heading(), theme.warning),
+        LabelStyle::Trouble => (theme::small_heading(), theme.bad),
     }
 }
 
 /// All rectangles as one mesh.
-pub fn mesh(quads: &[Quad], metrics: &Metrics, theme: &Theme) -> Mesh {
+pub fn mesh(quads: &[LaneQuad], metrics: &LaneMetrics, theme: &ColorTheme) -> Mesh {
     let mut mesh = Mesh::default();
     mesh.reserve_triangles(quads.len() * 6);
     mesh.reserve_vertices(quads.len() * 12);
     for quad in quads {
-        let (rect, color) = (room_of(quad), ink(quad.ink, theme));
-        match quad.form {
-            Form::Filled => mesh.add_colored_rect(rect, color),
-            Form::Round => round(&mut mesh, rect, color, metrics),
-            Form::Outline => outline(&mut mesh, rect, color, edge(quad.ink)),
-            Form::Struck => {
+        let (rect, color) = (painted_rect(quad), role_to_color(quad.color_role, theme));
+        match quad.style {
+            QuadStyle::Filled => mesh.add_colored_rect(rect, color),
+            QuadStyle::Round => round(&mut mesh, rect, color, metrics),
+            QuadStyle::Outline => outline(&mut mesh, rect, color, outline_width(quad.color_role)),
+            QuadStyle::Struck => {
                 outline(&mut mesh, rect, color, theme::size::LINE);
                 strike(&mut mesh, rect, color, theme::size::LINE);
             }
-            Form::Hatched => hatch(&mut mesh, rect, color, metrics),
-            Form::Dashed => dashed(&mut mesh, rect, color),
+            QuadStyle::Hatched => hatch(&mut mesh, rect, color, metrics),
+            QuadStyle::Dashed => dashed(&mut mesh, rect, color),
         }
     }
     mesh
 }
 
-/// What a shape takes of its place. A record steps back by its height, too: that can be seen without its colour.
-fn room_of(quad: &Quad) -> Rect {
-    let steps_back = matches!(
-        quad.ink,
-        Ink::Key {
-            shade: Shade::Back,
+/// The rectangle to paint. A dimmed record is also drawn lower, so that it can be told apart without colour.
+fn painted_rect(quad: &LaneQuad) -> Rect {
+    let is_dimmed = matches!(
+        quad.color_role,
+        ColorRole::Key {
+            shade: KeyShade::Dimmed,
             ..
         }
     );
-    if !steps_back {
+    if !is_dimmed {
         return quad.rect;
     }
-    let spare = quad.rect.height() * (1.0 - theme::lane::STEPS_BACK);
+    let spare = quad.rect.height() * (1.0 - theme::lane::DIMMED_HEIGHT_FRACTION);
     quad.rect.shrink2(vec2(0.0, (spare / 2.0).round()))
 }
 
 /// The colour of a record by its key.
-pub fn key_color(shade: Shade, theme: &Theme) -> Color32 {
+pub fn key_color(shade: KeyShade, theme: &ColorTheme) -> Color32 {
     match shade {
-        Shade::Hue(hue) => theme.keys[hue % theme.keys.len()],
-        Shade::Other | Shade::Back => theme.key_other,
-        Shade::Null => theme.key_null,
+        KeyShade::Hue(hue) => theme.keys[hue % theme.keys.len()],
+        KeyShade::Other | KeyShade::Dimmed => theme.key_other,
+        KeyShade::Null => theme.key_null,
     }
 }
 
 /// A shape of the legend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mark {
+pub enum LegendSymbol {
     Keys,
     Waiting,
     Watermark,
@@ -137,171 +139,183 @@ pub enum Mark {
     Marker,
     /// The bracket of a transaction.
     Span(TransactionOutcome),
-    /// A record that a reader is not given.
-    Kept,
+    /// A record that is hidden from the consumer.
+    Hidden,
     /// A record that the cleaner will remove.
     Obsolete,
     Band,
     Hatched,
-    Replica(ReplicaRole),
+    Replica(ReplicaDisplayRole),
 }
 
 /// Hues shown for "colour = key".
-const MARK_KEYS: [usize; 3] = [0, 1, 2];
+const LEGEND_HUES: [usize; 3] = [0, 1, 2];
 
-/// The room a legend's shape takes.
-pub fn mark_size(mark: Mark) -> Vec2 {
+/// The size of a legend symbol.
+pub fn symbol_size(mark: LegendSymbol) -> Vec2 {
     let cells = match mark {
-        Mark::Keys => MARK_KEYS.len() as f32,
-        Mark::Span(_) => 2.5,
-        Mark::Band | Mark::Hatched | Mark::Replica(_) => 2.0,
+        LegendSymbol::Keys => LEGEND_HUES.len() as f32,
+        LegendSymbol::Span(_) => 2.5,
+        LegendSymbol::Band | LegendSymbol::Hatched | LegendSymbol::Replica(_) => 2.0,
         _ => 1.0,
     };
     vec2(theme::lane::CELL * cells, theme::lane::MARK_HEIGHT)
 }
 
-/// A pole with its cloth.
-fn flag(rect: Rect, metrics: &Metrics) -> Vec<Quad> {
+/// A committed offset's flag.
+fn flag(rect: Rect, metrics: &LaneMetrics) -> Vec<LaneQuad> {
     let pole = vec2(metrics.line * 2.0, rect.height());
-    let cloth = vec2(rect.width(), rect.height() * 0.6);
-    let part = |size: Vec2| Quad {
+    let banner = vec2(rect.width(), rect.height() * 0.6);
+    let part = |size: Vec2| LaneQuad {
         rect: Rect::from_min_size(rect.min, size),
-        ink: Ink::Flag { behind: true },
-        form: Form::Filled,
+        color_role: ColorRole::Flag { behind: true },
+        style: QuadStyle::Filled,
     };
-    vec![part(pole), part(cloth)]
+    vec![part(pole), part(banner)]
 }
 
 /// The high watermark's mark.
-fn tick(rect: Rect, metrics: &Metrics) -> Quad {
+fn tick(rect: Rect, metrics: &LaneMetrics) -> LaneQuad {
     let middle = rect.center().x;
-    Quad {
+    LaneQuad {
         rect: Rect::from_x_y_ranges(
             middle - metrics.line..=middle + metrics.line,
             rect.y_range(),
         ),
-        ink: Ink::Watermark,
-        form: Form::Filled,
+        color_role: ColorRole::Watermark,
+        style: QuadStyle::Filled,
     }
 }
 
 /// Paints one shape of the legend.
-pub fn mark(painter: &Painter, rect: Rect, mark: Mark, theme: &Theme) {
+pub fn paint_symbol(painter: &Painter, rect: Rect, mark: LegendSymbol, theme: &ColorTheme) {
     let metrics = metrics(painter.ctx().pixels_per_point());
-    let cell = |index: usize, ink: Ink, form: Form| {
+    let cell = |index: usize, color_role: ColorRole, style: QuadStyle| {
         let left = rect.left() + theme::lane::CELL * index as f32;
         let cell = Rect::from_min_max(
             pos2(left, rect.top()),
             pos2(left + theme::lane::CELL - metrics.line, rect.bottom()),
         );
-        Quad {
+        LaneQuad {
             rect: cell,
-            ink,
-            form,
+            color_role,
+            style,
         }
     };
-    let key = |hue, committed| Ink::Key {
-        shade: Shade::Hue(hue),
+    let key = |hue, committed| ColorRole::Key {
+        shade: KeyShade::Hue(hue),
         committed,
     };
     let quads = match mark {
-        Mark::Keys => MARK_KEYS
+        LegendSymbol::Keys => LEGEND_HUES
             .iter()
             .enumerate()
-            .map(|(index, hue)| cell(index, key(*hue, true), Form::Round))
+            .map(|(index, hue)| cell(index, key(*hue, true), QuadStyle::Round))
             .collect(),
-        Mark::Waiting => vec![cell(0, key(MARK_KEYS[0], false), Form::Round)],
-        Mark::Tombstone => vec![cell(0, key(MARK_KEYS[0], true), Form::Struck)],
-        Mark::Control => vec![cell(0, Ink::Control { committed: true }, Form::Round)],
-        Mark::Marker => {
+        LegendSymbol::Waiting => vec![cell(0, key(LEGEND_HUES[0], false), QuadStyle::Round)],
+        LegendSymbol::Tombstone => vec![cell(0, key(LEGEND_HUES[0], true), QuadStyle::Struck)],
+        LegendSymbol::Control => vec![cell(
+            0,
+            ColorRole::Control { committed: true },
+            QuadStyle::Round,
+        )],
+        LegendSymbol::Marker => {
             let outcome = TransactionOutcome::Committed;
             let committed = true;
-            vec![cell(0, Ink::Marker { outcome, committed }, Form::Outline)]
+            vec![cell(
+                0,
+                ColorRole::Marker { outcome, committed },
+                QuadStyle::Outline,
+            )]
         }
-        Mark::Kept => vec![cell(0, Ink::Kept(Shade::Hue(MARK_KEYS[0])), Form::Outline)],
-        Mark::Obsolete => {
-            let whole = cell(0, key(MARK_KEYS[0], true), Form::Round);
-            let rect = lane_cells::sunken(whole.rect, &metrics);
-            vec![Quad { rect, ..whole }]
+        LegendSymbol::Hidden => vec![cell(
+            0,
+            ColorRole::Hidden(KeyShade::Hue(LEGEND_HUES[0])),
+            QuadStyle::Outline,
+        )],
+        LegendSymbol::Obsolete => {
+            let whole = cell(0, key(LEGEND_HUES[0], true), QuadStyle::Round);
+            let rect = lane_cells::obsolete_rect(whole.rect, &metrics);
+            vec![LaneQuad { rect, ..whole }]
         }
-        Mark::Span(outcome) => {
+        LegendSymbol::Span(outcome) => {
             let top = rect.center().y - metrics.bracket / 2.0;
-            lane_spans::bracket(rect.x_range(), top, outcome, &metrics)
+            lane_transactions::bracket(rect.x_range(), top, outcome, &metrics)
         }
-        Mark::Watermark => vec![tick(rect, &metrics)],
-        Mark::Flag => flag(rect, &metrics),
-        Mark::Band => vec![Quad {
+        LegendSymbol::Watermark => vec![tick(rect, &metrics)],
+        LegendSymbol::Flag => flag(rect, &metrics),
+        LegendSymbol::Band => vec![LaneQuad {
             rect: rect.shrink2(vec2(0.0, metrics.line)),
-            ink: Ink::Band,
-            form: Form::Filled,
+            color_role: ColorRole::Band,
+            style: QuadStyle::Filled,
         }],
-        Mark::Replica(role) => {
+        LegendSymbol::Replica(role) => {
             let height = theme::lane::STRIP.min(rect.height());
             let strip = Rect::from_center_size(rect.center(), vec2(rect.width(), height));
-            vec![Quad {
+            vec![LaneQuad {
                 rect: strip,
-                ink: Ink::Replica(role),
-                form: Form::of_replica(role),
+                color_role: ColorRole::Replica(role),
+                style: QuadStyle::for_replica(role),
             }]
         }
-        Mark::Hatched => vec![Quad {
+        LegendSymbol::Hatched => vec![LaneQuad {
             rect: rect.shrink2(vec2(0.0, metrics.line)),
-            ink: Ink::Waiting,
-            form: Form::Hatched,
+            color_role: ColorRole::Waiting,
+            style: QuadStyle::Hatched,
         }],
     };
     painter.add(Shape::mesh(mesh(&quads, &metrics, theme)));
 }
 
-fn ink(ink: Ink, theme: &Theme) -> Color32 {
-    match ink {
-        Ink::Key { shade, committed } => {
+fn role_to_color(color_role: ColorRole, theme: &ColorTheme) -> Color32 {
+    match color_role {
+        ColorRole::Key { shade, committed } => {
             committed_or_not(theme, key_color(shade, theme), committed)
         }
-        Ink::Control { committed } => committed_or_not(theme, theme.leader, committed),
-        Ink::Marker { outcome, committed } => {
+        ColorRole::Control { committed } => committed_or_not(theme, theme.leader, committed),
+        ColorRole::Marker { outcome, committed } => {
             committed_or_not(theme, theme.outcome(outcome), committed)
         }
-        Ink::Kept(shade) => theme.kept(key_color(shade, theme)),
-        Ink::Outcome(outcome) => theme.outcome(outcome),
-        Ink::Band => theme.faint,
-        Ink::Waiting => theme.muted,
-        Ink::Grid => theme.hover,
-        Ink::Bracket => theme.faint,
-        Ink::Watermark => theme.watermark,
-        Ink::Flag { behind: true } => theme.warning,
-        Ink::Flag { behind: false } => theme.ok,
-        Ink::Epoch => theme.muted,
-        Ink::Selected => theme.accent,
-        Ink::Cut => theme.offline,
-        Ink::Lost => theme.bad,
-        Ink::Replica(role) => role_color(role, theme),
-        Ink::Chosen => theme.selected,
-        Ink::Pointed => theme.text,
-        Ink::Log { level, inside } => {
+        ColorRole::Hidden(shade) => theme.hidden_record(key_color(shade, theme)),
+        ColorRole::Outcome(outcome) => theme.outcome(outcome),
+        ColorRole::Band => theme.faint,
+        ColorRole::Waiting => theme.muted,
+        ColorRole::Grid => theme.hover,
+        ColorRole::Bracket => theme.faint,
+        ColorRole::Watermark => theme.watermark,
+        ColorRole::Flag { behind: true } => theme.warning,
+        ColorRole::Flag { behind: false } => theme.ok,
+        ColorRole::Epoch => theme.muted,
+        ColorRole::Selected => theme.accent,
+        ColorRole::Cut => theme.offline,
+        ColorRole::Lost => theme.bad,
+        ColorRole::Replica(role) => role_color(role, theme),
+        ColorRole::SelectedBackground => theme.selected,
+        ColorRole::Hovered => theme.text,
+        ColorRole::Log { level, inside } => {
             let heat = theme.heat(f32::from(level) / f32::from(HEAT_LEVELS - 1));
-            if inside { theme.within(heat) } else { heat }
+            if inside { theme.heat_fill(heat) } else { heat }
         }
-        Ink::Heat(0) => theme.card,
-        Ink::Heat(level) => {
+        ColorRole::Heat(0) => theme.card,
+        ColorRole::Heat(level) => {
             let share = f32::from(level) / f32::from(HEAT_LEVELS - 1);
             theme.card.lerp_to_gamma(theme.accent, share)
         }
     }
 }
 
-/// What a replica is, as the colour of its shape.
-pub fn role_color(role: ReplicaRole, theme: &Theme) -> Color32 {
+/// The colour of a replica's role.
+pub fn role_color(role: ReplicaDisplayRole, theme: &ColorTheme) -> Color32 {
     match role {
-        ReplicaRole::Leader => theme.leader,
-        ReplicaRole::InSync | ReplicaRole::Adding => theme.muted,
-        ReplicaRole::OutOfSync | ReplicaRole::Unknown => theme.warning,
-        ReplicaRole::Offline => theme.offline,
-        ReplicaRole::Failed => theme.bad,
+        ReplicaDisplayRole::Leader => theme.leader,
+        ReplicaDisplayRole::InSync | ReplicaDisplayRole::Adding => theme.muted,
+        ReplicaDisplayRole::OutOfSync | ReplicaDisplayRole::Unknown => theme.warning,
+        ReplicaDisplayRole::Offline => theme.offline,
+        ReplicaDisplayRole::Failed => theme.bad,
     }
 }
 
-fn committed_or_not(theme: &Theme, color: Color32, committed: bool) -> Color32 {
+fn committed_or_not(theme: &ColorTheme, color: Color32, committed: bool) -> Color32 {
     if committed {
         color
     } else {
@@ -309,15 +323,15 @@ fn committed_or_not(theme: &Theme, color: Color32, committed: bool) -> Color32 {
     }
 }
 
-fn edge(ink: Ink) -> f32 {
-    match ink {
-        Ink::Selected => theme::size::LINE_STRONG,
+fn outline_width(color_role: ColorRole) -> f32 {
+    match color_role {
+        ColorRole::Selected => theme::size::LINE_STRONG,
         _ => theme::size::LINE,
     }
 }
 
 /// A rectangle without its four corner pixels.
-fn round(mesh: &mut Mesh, rect: Rect, color: Color32, metrics: &Metrics) {
+fn round(mesh: &mut Mesh, rect: Rect, color: Color32, metrics: &LaneMetrics) {
     let pixel = metrics.pixel;
     if rect.width() < pixel * 4.0 {
         mesh.add_colored_rect(rect, color);
@@ -384,7 +398,7 @@ fn strike(mesh: &mut Mesh, rect: Rect, color: Color32, width: f32) {
 }
 
 /// Slanted strokes, cut at the rectangle's edges.
-fn hatch(mesh: &mut Mesh, rect: Rect, color: Color32, metrics: &Metrics) {
+fn hatch(mesh: &mut Mesh, rect: Rect, color: Color32, metrics: &LaneMetrics) {
     let (width, height) = (metrics.line, rect.height());
     let pitch = metrics.line * HATCH_PITCH;
     let mut x = rect.left() - (rect.left() + height).rem_euclid(pitch);

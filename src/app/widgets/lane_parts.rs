@@ -1,17 +1,17 @@
-//! Where the parts of one lane of cells are, top to bottom, and which of them have room.
+//! The vertical layout of one lane of cells: where its parts are and which of them fit.
 
 use egui::Rect;
 
-use super::lane::{Metrics, snap};
+use super::lane::{LaneMetrics, snap};
 
-/// Lines that brackets of transactions are drawn in: those that overlap lie above each other.
-pub(super) const LEVELS: usize = 3;
-/// Groups whose records are shown below a lane.
-pub const READERS: usize = 3;
+/// The number of levels on which overlapping transaction brackets are stacked.
+pub(super) const BRACKET_LEVELS: usize = 3;
+/// The maximum number of groups with a delivery bar below a lane.
+pub const MAX_GROUP_BARS: usize = 3;
 
-/// Heights from the top of the canvas on.
+/// The y coordinates of a lane's parts, and which parts fit.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Parts {
+pub(super) struct LaneSections {
     pub epochs: f32,
     pub cells: f32,
     pub cells_end: f32,
@@ -21,23 +21,23 @@ pub(super) struct Parts {
     pub segments: f32,
     /// The line of text below the brackets of segments.
     pub line: f32,
-    /// What the first group was given.
-    pub readers: f32,
-    /// Lines of transactions above the cells; 0 where none are shown.
+    /// Where the first group's delivery bar begins.
+    pub group_bars: f32,
+    /// The number of bracket levels above the cells; 0 if no transactions are shown.
     pub levels: usize,
-    pub readers_fit: usize,
+    pub group_bar_count: usize,
     pub strips_fit: bool,
     pub batches_fit: bool,
     pub segments_fit: bool,
-    /// There is a line of text above the cells, and one below the segments.
+    /// Whether a line of text fits above the cells; `line_fits` is the same for below the segments.
     pub above_fits: bool,
     pub line_fits: bool,
 }
 
-impl Parts {
-    /// Replicas come before batches, batches before names, where there is not room for all.
-    pub fn of(rect: Rect, replicas: usize, m: &Metrics) -> Parts {
-        let strips = strips(replicas, m);
+impl LaneSections {
+    /// If not everything fits, replicas have priority over batches, and batches over names.
+    pub fn new(rect: Rect, replicas: usize, m: &LaneMetrics) -> LaneSections {
+        let strips = strips_height(replicas, m);
         let least = m.text_height + m.cell_height + m.bracket + m.gap * 5.0;
         let strips_fit = strips > 0.0 && rect.height() >= least - m.text_height + strips;
         let strips = if strips_fit { strips } else { 0.0 };
@@ -49,7 +49,7 @@ impl Parts {
         let batches = cells_end + m.gap;
         let below = if batches_fit { m.bracket + m.gap } else { 0.0 };
         let segments = batches + below + strips;
-        Parts {
+        LaneSections {
             epochs: cells - m.gap / 2.0,
             cells,
             cells_end,
@@ -57,9 +57,9 @@ impl Parts {
             strips: batches + below,
             segments,
             line: segments + m.bracket,
-            readers: segments,
+            group_bars: segments,
             levels: 0,
-            readers_fit: 0,
+            group_bar_count: 0,
             strips_fit,
             batches_fit,
             segments_fit: true,
@@ -68,30 +68,38 @@ impl Parts {
         }
     }
 
-    /// The same with transactions above the cells, and below them what `readers` groups were given.
-    pub fn with_transactions(rect: Rect, replicas: usize, readers: usize, m: &Metrics) -> Parts {
-        let mut room = rect.height() - m.gap * 2.0 - m.bracket - m.cell_height;
-        let mut takes = |height: f32| {
-            let fits = room >= height;
-            room -= if fits { height } else { 0.0 };
+    /// Like [`Self::new`], with transactions above the cells and delivery bars for `readers` groups below them.
+    pub fn with_transactions(
+        rect: Rect,
+        replicas: usize,
+        group_bars: usize,
+        m: &LaneMetrics,
+    ) -> LaneSections {
+        let mut remaining = rect.height() - m.gap * 2.0 - m.bracket - m.cell_height;
+        let mut reserve = |height: f32| {
+            let fits = remaining >= height;
+            remaining -= if fits { height } else { 0.0 };
             fits
         };
-        // What is worth most comes first.
-        let reader = reader_height(m);
-        let above_fits = takes(m.text_height);
-        let line_fits = takes(m.text_height + m.gap);
-        let mut readers_fit = usize::from(readers > 0 && takes(reader));
-        let levels = if takes(m.bracket * (LEVELS - 1) as f32) {
-            LEVELS
+        // Space is given out in order of priority.
+        let reader = group_bar_height(m);
+        let above_fits = reserve(m.text_height);
+        let line_fits = reserve(m.text_height + m.gap);
+        let mut group_bar_count = usize::from(group_bars > 0 && reserve(reader));
+        let levels = if reserve(m.bracket * (BRACKET_LEVELS - 1) as f32) {
+            BRACKET_LEVELS
         } else {
             1
         };
-        let batches_fit = takes(m.bracket + m.gap);
-        let segments_fit = takes(m.bracket);
-        let strips = strips(replicas, m);
-        let strips_fit = strips > 0.0 && takes(strips + m.gap);
-        while readers_fit > 0 && readers_fit < readers.min(READERS) && takes(reader) {
-            readers_fit += 1;
+        let batches_fit = reserve(m.bracket + m.gap);
+        let segments_fit = reserve(m.bracket);
+        let strips = strips_height(replicas, m);
+        let strips_fit = strips > 0.0 && reserve(strips + m.gap);
+        while group_bar_count > 0
+            && group_bar_count < group_bars.min(MAX_GROUP_BARS)
+            && reserve(reader)
+        {
+            group_bar_count += 1;
         }
         let above = if above_fits { m.text_height } else { 0.0 };
         let spans = m.bracket * levels as f32;
@@ -100,23 +108,23 @@ impl Parts {
         let batches = cells_end + m.gap;
         let segments = batches + if batches_fit { m.bracket + m.gap } else { 0.0 };
         let line = segments + if segments_fit { m.bracket } else { 0.0 };
-        let readers = line
+        let group_bars = line
             + if line_fits {
                 m.text_height + m.gap
             } else {
                 0.0
             };
-        Parts {
+        LaneSections {
             epochs: cells,
             cells,
             cells_end,
             batches,
-            strips: readers + reader * readers_fit as f32 + m.gap,
+            strips: group_bars + reader * group_bar_count as f32 + m.gap,
             segments,
             line,
-            readers,
+            group_bars,
             levels,
-            readers_fit,
+            group_bar_count,
             strips_fit,
             batches_fit,
             segments_fit,
@@ -125,33 +133,33 @@ impl Parts {
         }
     }
 
-    /// What of it others have to know.
-    pub fn placed(&self) -> Placed {
-        Placed {
+    /// The coordinates that other modules need.
+    pub fn placement(&self) -> RowPlacement {
+        RowPlacement {
             cells: self.cells,
             cells_end: self.cells_end,
-            // Names of groups and epochs stand there.
+            // Group names and epoch labels go there.
             names_above: self.above_fits && self.levels == 0,
             segments: self.segments,
         }
     }
 }
 
-/// Where the records of a row are, down, and its segments.
+/// The y coordinates of a row's cells and segment brackets.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) struct Placed {
+pub(super) struct RowPlacement {
     pub cells: f32,
     pub cells_end: f32,
     pub names_above: bool,
     pub segments: f32,
 }
 
-/// A group's name with the bar below it.
-pub(super) fn reader_height(m: &Metrics) -> f32 {
+/// The height of a group's name and its delivery bar.
+pub(super) fn group_bar_height(m: &LaneMetrics) -> f32 {
     m.text_height + m.strip
 }
 
-fn strips(replicas: usize, m: &Metrics) -> f32 {
+fn strips_height(replicas: usize, m: &LaneMetrics) -> f32 {
     match replicas {
         0 | 1 => 0.0,
         many => m.strip_pitch * many as f32,

@@ -2,22 +2,22 @@
 
 use egui::{Rect, pos2};
 use klar_base::ids::{BrokerId, LeaderEpoch};
-use klar_inspect::{Cell, CellKind, ReplicaSnapshot, SegmentSnapshot};
+use klar_inspect::{CellKind, RecordCell, ReplicaSnapshot, SegmentSnapshot};
 
 use super::*;
 
-fn metrics() -> Metrics {
-    Metrics {
+fn metrics() -> LaneMetrics {
+    LaneMetrics {
         label_width: 80.0,
         axis_height: 20.0,
-        tick_apart: 80.0,
+        tick_spacing: 80.0,
         end_margin: 100.0,
-        row_least: 48.0,
-        row_most: 140.0,
+        row_min: 48.0,
+        row_max: 140.0,
         cell: 9.0,
-        cell_most: 40.0,
+        cell_max: 40.0,
         cell_height: 28.0,
-        cell_least: 2.0,
+        cell_min: 2.0,
         cell_round: 5.0,
         cell_glyph: 7.0,
         bracket: 5.0,
@@ -28,7 +28,7 @@ fn metrics() -> Metrics {
         bar_row: 16.0,
         bar_height: 8.0,
         heat: 14.0,
-        heat_most: 18.0,
+        heat_max: 18.0,
         gap: 4.0,
         line: 1.0,
         pixel: 1.0,
@@ -73,8 +73,8 @@ fn partition(index: i32, start: i64, hw: i64, end: i64) -> PartitionSnapshot {
     }
 }
 
-fn lane(index: i32, from: i64, to: i64) -> Lane {
-    let cell = |offset: i64| Cell {
+fn lane(index: i32, from: i64, to: i64) -> RecordLane {
+    let cell = |offset: i64| RecordCell {
         offset: Offset(offset),
         key_hash: (offset % 5 != 0).then_some(offset as u32 % 7),
         bytes: 100,
@@ -85,7 +85,7 @@ fn lane(index: i32, from: i64, to: i64) -> Lane {
             _ => CellKind::Record,
         },
     };
-    Lane {
+    RecordLane {
         transactions: Vec::new(),
         topic: "orders".into(),
         partition: PartitionIndex(index),
@@ -104,82 +104,88 @@ fn screen() -> Rect {
     Rect::from_min_max(pos2(10.0, 50.0), pos2(990.0, 650.0))
 }
 
-fn plan_of(
+fn layout_of(
     partitions: &[PartitionSnapshot],
-    lanes: &[Lane],
-    change: impl Fn(&mut Viewport, Bounds),
-) -> (Plan, Viewport) {
+    lanes: &[RecordLane],
+    change: impl Fn(&mut LaneViewport, ViewportBounds),
+) -> (LaneLayout, LaneViewport) {
     let m = metrics();
-    let rows: Vec<Row<'_>> = partitions
+    let rows: Vec<LaneRow<'_>> = partitions
         .iter()
-        .map(|partition| Row {
+        .map(|partition| LaneRow {
             partition,
             lane: lanes.iter().find(|lane| lane.partition == partition.index),
             flags: &[],
             heat: 0.5,
         })
         .collect();
-    let mut view = Viewport::following(m.cell);
+    let mut view = LaneViewport::following(m.cell);
     let bounds = bounds(partitions.iter(), view.align, screen().width(), &m);
-    view.settle(bounds);
+    view.constrain(bounds);
     change(&mut view, bounds);
-    let canvas = Canvas {
+    let canvas = LaneCanvas {
         rect: screen(),
         rows: &rows,
         view: &view,
         scrolled: 0.0,
         selected: Some((PartitionIndex(0), Offset(990))),
-        keys: &RecordKeys::default(),
+        keys: &KeyPalette::default(),
         transactions: None,
         metrics: &m,
     };
-    (plan(&canvas), view)
+    (layout(&canvas), view)
 }
 
-fn count(plan: &Plan, wanted: impl Fn(&Quad) -> bool) -> usize {
+fn count(plan: &LaneLayout, wanted: impl Fn(&LaneQuad) -> bool) -> usize {
     plan.quads.iter().filter(|quad| wanted(quad)).count()
 }
 
-fn texts(plan: &Plan) -> Vec<&str> {
+fn texts(plan: &LaneLayout) -> Vec<&str> {
     plan.texts.iter().map(|text| text.text.as_str()).collect()
 }
 
 #[test]
 fn detail_follows_the_number_of_rows() {
     for (rows, expected) in [
-        (0, Detail::Cells),
-        (12, Detail::Cells),
-        (13, Detail::Bars),
-        (200, Detail::Bars),
-        (201, Detail::Heatmap),
+        (0, LaneDetail::Cells),
+        (12, LaneDetail::Cells),
+        (13, LaneDetail::Bars),
+        (200, LaneDetail::Bars),
+        (201, LaneDetail::Heatmap),
     ] {
         assert_eq!(detail(rows), expected, "{rows}");
     }
 }
 
 #[test]
-fn every_record_in_sight_is_one_cell_faded_above_the_watermark() {
-    let (plan, view) = plan_of(
+fn every_visible_record_is_one_cell_faded_above_the_watermark() {
+    let (plan, view) = layout_of(
         &[partition(0, 0, 997, 1_000)],
         &[lane(0, 800, 1_000)],
         |_, _| {},
     );
     let (first, _) = view.visible(plan.lanes.width());
     let cells = count(&plan, |quad| {
-        matches!(quad.ink, Ink::Key { .. } | Ink::Marker { .. })
+        matches!(
+            quad.color_role,
+            ColorRole::Key { .. } | ColorRole::Marker { .. }
+        )
     });
     assert_eq!(cells as i64, 1_000 - first);
-    let faded = |quad: &Quad| {
+    let faded = |quad: &LaneQuad| {
         matches!(
-            quad.ink,
-            Ink::Key {
+            quad.color_role,
+            ColorRole::Key {
                 committed: false,
                 ..
             }
         )
     };
     assert_eq!(count(&plan, faded), 3);
-    assert_eq!(count(&plan, |quad| quad.ink == Ink::Watermark), 1);
+    assert_eq!(
+        count(&plan, |quad| quad.color_role == ColorRole::Watermark),
+        1
+    );
     assert!(
         texts(&plan).contains(&"3 waiting"),
         "there is no room for more"
@@ -194,44 +200,62 @@ fn every_record_in_sight_is_one_cell_faded_above_the_watermark() {
 
 #[test]
 fn tombstones_and_control_records_have_their_own_signs() {
-    let (plan, _) = plan_of(
+    let (plan, _) = layout_of(
         &[partition(0, 0, 1_000, 1_000)],
         &[lane(0, 950, 1_000)],
         |_, _| {},
     );
-    assert_eq!(count(&plan, |quad| quad.form == Form::Struck), 1);
+    assert_eq!(count(&plan, |quad| quad.style == QuadStyle::Struck), 1);
     assert_eq!(
-        count(&plan, |quad| matches!(quad.ink, Ink::Marker { .. })),
+        count(&plan, |quad| matches!(
+            quad.color_role,
+            ColorRole::Marker { .. }
+        )),
         2
     );
     assert!(texts(&plan).contains(&"C") && texts(&plan).contains(&"A"));
 }
 
 #[test]
-fn what_the_picture_does_not_hold_is_a_band_and_never_a_cell() {
-    let (plan, _) = plan_of(&[partition(0, 0, 1_000, 1_000)], &[], |_, _| {});
-    assert_eq!(count(&plan, |quad| matches!(quad.ink, Ink::Key { .. })), 0);
-    assert_eq!(count(&plan, |quad| quad.ink == Ink::Band), 1);
+fn records_missing_from_the_snapshot_are_a_band_and_never_a_cell() {
+    let (plan, _) = layout_of(&[partition(0, 0, 1_000, 1_000)], &[], |_, _| {});
+    assert_eq!(
+        count(&plan, |quad| matches!(
+            quad.color_role,
+            ColorRole::Key { .. }
+        )),
+        0
+    );
+    assert_eq!(count(&plan, |quad| quad.color_role == ColorRole::Band), 1);
 }
 
 #[test]
 fn zoomed_out_the_log_is_a_band_hatched_beyond_the_watermark() {
-    let (plan, _) = plan_of(
+    let (plan, _) = layout_of(
         &[partition(0, 0, 90_000, 100_000)],
         &[lane(0, 99_000, 100_000)],
         |view, bounds| view.fit(bounds),
     );
-    assert_eq!(count(&plan, |quad| matches!(quad.ink, Ink::Key { .. })), 0);
-    assert_eq!(count(&plan, |quad| quad.form == Form::Hatched), 1);
+    assert_eq!(
+        count(&plan, |quad| matches!(
+            quad.color_role,
+            ColorRole::Key { .. }
+        )),
+        0
+    );
+    assert_eq!(count(&plan, |quad| quad.style == QuadStyle::Hatched), 1);
 }
 
 #[test]
 fn a_missing_offset_leaves_a_gap() {
     let mut compacted = lane(0, 950, 1_000);
     compacted.cells.retain(|cell| cell.offset.0 % 2 == 0);
-    let (plan, _) = plan_of(&[partition(0, 0, 1_000, 1_000)], &[compacted], |_, _| {});
+    let (plan, _) = layout_of(&[partition(0, 0, 1_000, 1_000)], &[compacted], |_, _| {});
     let cells = count(&plan, |quad| {
-        matches!(quad.ink, Ink::Key { .. } | Ink::Marker { .. })
+        matches!(
+            quad.color_role,
+            ColorRole::Key { .. } | ColorRole::Marker { .. }
+        )
     });
     assert_eq!(cells, 25);
 }
@@ -244,12 +268,12 @@ fn segments_are_named_and_shortened_before_they_vanish() {
     sealed.active = false;
     p.segments[0].base_offset = Offset(940);
     p.segments.insert(0, sealed);
-    let (plan, _) = plan_of(&[p.clone()], &[], |_, _| {});
+    let (plan, _) = layout_of(&[p.clone()], &[], |_, _| {});
     assert!(texts(&plan).contains(&"00000000000000000000.log"));
     assert!(texts(&plan).contains(&"00000000000000000940.log active"));
-    let (plan, _) = plan_of(&[p], &[], |view, bounds| {
+    let (plan, _) = layout_of(&[p], &[], |view, bounds| {
         view.zoom(0.1, 900.0, bounds);
-        view.settle(bounds);
+        view.constrain(bounds);
     });
     assert!(
         texts(&plan).contains(&"940.log active"),
@@ -270,39 +294,39 @@ fn thousands_of_segments_do_not_draw_thousands_of_brackets() {
             ..one.clone()
         })
         .collect();
-    let (plan, _) = plan_of(&[p], &[], |view, bounds| view.fit(bounds));
-    assert!(count(&plan, |quad| quad.ink == Ink::Bracket) < 1_000);
+    let (plan, _) = layout_of(&[p], &[], |view, bounds| view.fit(bounds));
+    assert!(count(&plan, |quad| quad.color_role == ColorRole::Bracket) < 1_000);
 }
 
 #[test]
 fn a_new_leader_epoch_is_an_edge_with_its_number() {
     let mut p = partition(0, 0, 1_000, 1_000);
     p.epochs.push((LeaderEpoch(4), Offset(960)));
-    let (plan, _) = plan_of(&[p], &[], |_, _| {});
-    assert_eq!(count(&plan, |quad| quad.ink == Ink::Epoch), 1);
+    let (plan, _) = layout_of(&[p], &[], |_, _| {});
+    assert_eq!(count(&plan, |quad| quad.color_role == ColorRole::Epoch), 1);
     assert!(texts(&plan).contains(&"epoch 4"));
 }
 
 #[test]
-fn a_log_out_of_sight_says_where_it_is() {
+fn an_off_screen_log_says_where_it_is() {
     let both = [partition(0, 0, 10, 10), partition(1, 0, 9_000, 9_000)];
-    let (plan, _) = plan_of(&both, &[], |_, _| {});
+    let (plan, _) = layout_of(&both, &[], |_, _| {});
     assert!(texts(&plan).contains(&"← log ends at 10"));
     let late = [
         partition(0, 5_000, 9_000, 9_000),
         partition(1, 0, 9_000, 9_000),
     ];
-    let (plan, _) = plan_of(&late, &[], |view, bounds| view.show(100, bounds));
+    let (plan, _) = layout_of(&late, &[], |view, bounds| view.center_on(100, bounds));
     assert!(texts(&plan).contains(&"log starts at 5,000 →"));
-    let (plan, _) = plan_of(&[partition(0, 0, 0, 0)], &[], |_, _| {});
+    let (plan, _) = layout_of(&[partition(0, 0, 0, 0)], &[], |_, _| {});
     assert!(texts(&plan).contains(&"no records yet"));
 }
 
 #[test]
-fn fifty_partitions_are_bars_and_only_those_in_sight() {
+fn fifty_partitions_are_bars_and_only_visible_ones_are_laid_out() {
     let many: Vec<_> = (0..50).map(|n| partition(n, 0, 900, 1_000)).collect();
-    let (plan, _) = plan_of(&many, &[], |_, _| {});
-    let bars = count(&plan, |quad| quad.form == Form::Hatched);
+    let (plan, _) = layout_of(&many, &[], |_, _| {});
+    let bars = count(&plan, |quad| quad.style == QuadStyle::Hatched);
     assert!((35..=37).contains(&bars), "{bars}");
     assert_eq!(plan.content_height, 50.0 * 16.0);
 }
@@ -310,8 +334,11 @@ fn fifty_partitions_are_bars_and_only_those_in_sight() {
 #[test]
 fn a_thousand_partitions_are_squares() {
     let many: Vec<_> = (0..1_000).map(|n| partition(n, 0, 900, 1_000)).collect();
-    let (plan, view) = plan_of(&many, &[], |_, _| {});
-    assert_eq!(count(&plan, |quad| matches!(quad.ink, Ink::Heat(_))), 1_000);
+    let (plan, view) = layout_of(&many, &[], |_, _| {});
+    assert_eq!(
+        count(&plan, |quad| matches!(quad.color_role, ColorRole::Heat(_))),
+        1_000
+    );
     let hit = plan.hit(&view, pos2(10.0 + 22.0 + 3.0, 53.0)).unwrap();
     assert!(plan.content_height <= screen().height());
     assert_eq!((hit.partition, hit.offset), (PartitionIndex(1), None));
@@ -320,7 +347,7 @@ fn a_thousand_partitions_are_squares() {
 #[test]
 fn a_point_names_its_partition_and_offset() {
     let both = [partition(0, 0, 1_000, 1_000), partition(1, 0, 1_000, 1_000)];
-    let (plan, view) = plan_of(&both, &[], |_, _| {});
+    let (plan, view) = layout_of(&both, &[], |_, _| {});
     let x = plan.lanes.left() + view.x_of(971) + 4.0;
     let hit = plan.hit(&view, pos2(x, plan.lanes.top() + 150.0)).unwrap();
     assert_eq!(
@@ -349,14 +376,14 @@ fn a_point_names_its_partition_and_offset() {
 fn aligned_at_their_ends_rows_of_unequal_length_end_in_one_column() {
     let both = [partition(0, 0, 10, 10), partition(1, 0, 9_000, 9_000)];
     let m = metrics();
-    let mut view = Viewport::following(m.cell);
-    view.align = Align::Ends;
+    let mut view = LaneViewport::following(m.cell);
+    view.align = LaneAlignment::Ends;
     let b = bounds(both.iter(), view.align, screen().width(), &m);
     assert_eq!((b.first, b.end), (-9_000, 0));
-    view.settle(b);
-    assert_eq!(axis_label(Align::Ends, 0), "end");
-    assert_eq!(axis_label(Align::Ends, -1_000), "−1,000");
-    let focus = wanted("orders", both.iter(), &view, 900.0, &m).unwrap();
+    view.constrain(b);
+    assert_eq!(axis_label(LaneAlignment::Ends, 0), "end");
+    assert_eq!(axis_label(LaneAlignment::Ends, -1_000), "−1,000");
+    let focus = records_to_request("orders", both.iter(), &view, 900.0, &m).unwrap();
     assert_eq!(focus.ranges[0].1, Offset(0));
     assert!(focus.ranges[1].1 > Offset(8_800));
 }
@@ -364,13 +391,13 @@ fn aligned_at_their_ends_rows_of_unequal_length_end_in_one_column() {
 #[test]
 fn logs_of_very_unequal_length_line_up_at_their_ends() {
     for (ends, expected) in [
-        (&[1_000, 1_042][..], Align::Offsets),
-        (&[1_000, 2_000], Align::Ends),
-        (&[7], Align::Offsets),
-        (&[], Align::Offsets),
+        (&[1_000, 1_042][..], LaneAlignment::Offsets),
+        (&[1_000, 2_000], LaneAlignment::Ends),
+        (&[7], LaneAlignment::Offsets),
+        (&[], LaneAlignment::Offsets),
     ] {
         let all: Vec<_> = ends.iter().map(|end| partition(0, 0, *end, *end)).collect();
-        assert_eq!(natural_align(&all), expected, "{ends:?}");
+        assert_eq!(default_align(&all), expected, "{ends:?}");
     }
 }
 
@@ -379,15 +406,15 @@ fn requests_cover_what_is_seen_and_stay_within_the_limits() {
     for rows in [1, 3, 12] {
         let all: Vec<_> = (0..rows).map(|n| partition(n, 0, 90_000, 90_000)).collect();
         let m = metrics();
-        let mut view = Viewport::following(m.cell_least);
+        let mut view = LaneViewport::following(m.cell_min);
         let b = bounds(all.iter(), view.align, screen().width(), &m);
-        view.settle(b);
+        view.constrain(b);
         for follow in [true, false] {
             view.follow = follow;
             let (first, _) = view.visible(b.width);
-            let focus = wanted("orders", all.iter(), &view, b.width, &m).unwrap();
+            let focus = records_to_request("orders", all.iter(), &view, b.width, &m).unwrap();
             let cells: u32 = focus.ranges.iter().map(|range| range.2).sum();
-            assert!(cells <= PICTURE_CELLS, "{rows} rows: {cells}");
+            assert!(cells <= MAX_SNAPSHOT_CELLS, "{rows} rows: {cells}");
             for (_, from, count) in focus.ranges {
                 assert!(count <= LANE_CELLS);
                 assert!(from.0 <= first && from.0 + i64::from(count) >= 90_000);
@@ -395,10 +422,10 @@ fn requests_cover_what_is_seen_and_stay_within_the_limits() {
         }
     }
     assert_eq!(
-        wanted(
+        records_to_request(
             "orders",
             [partition(0, 0, 9, 9)].iter(),
-            &Viewport::following(1.0),
+            &LaneViewport::following(1.0),
             900.0,
             &metrics()
         ),

@@ -6,26 +6,26 @@ use egui::{
 };
 
 use super::{elided, key_mark};
-use crate::theme::{self, Theme, radius, space};
+use crate::theme::{self, ColorTheme, radius, space};
 
 /// One row with a name on the left and a live number on the right.
-pub struct Row<'a> {
+pub struct ListRow<'a> {
     pub name: &'a str,
     pub number: &'a str,
     pub selected: bool,
     pub height: f32,
-    /// Drawn struck back: going away, or not there.
+    /// Drawn in a muted colour, for something that is being removed or is missing.
     pub dimmed: bool,
 }
 
 /// Draws a row across the available width; the response is the whole row.
-pub fn row(ui: &mut Ui, row: &Row<'_>) -> Response {
+pub fn row(ui: &mut Ui, row: &ListRow<'_>) -> Response {
     marked_row(ui, row, None)
 }
 
-/// The same with a square in a key's colour before the name.
-pub fn marked_row(ui: &mut Ui, row: &Row<'_>, mark: Option<Color32>) -> Response {
-    let theme = Theme::of(ui);
+/// Like [`row`], with a square in a key's colour before the name.
+pub fn marked_row(ui: &mut Ui, row: &ListRow<'_>, mark: Option<Color32>) -> Response {
+    let theme = ColorTheme::of(ui);
     let (rect, response) =
         ui.allocate_exact_size(vec2(ui.available_width(), row.height), Sense::click());
     let label = if row.number.is_empty() {
@@ -50,19 +50,19 @@ pub fn marked_row(ui: &mut Ui, row: &Row<'_>, mark: Option<Color32>) -> Response
     let number =
         ui.painter()
             .layout_no_wrap(row.number.to_owned(), theme::mono_small(), theme.muted);
-    let ink = if row.dimmed { theme.muted } else { theme.text };
+    let text_color = if row.dimmed { theme.muted } else { theme.text };
     let mut left = inner.left();
     if let Some(color) = mark {
         key_mark(ui, inner.left_center(), color);
         left += theme::size::KEY_MARK + space::S;
     }
-    let room = inner.right() - left - number.size().x - space::S;
-    let name = elided(ui, row.name, theme::body(), ink, room);
+    let available = inner.right() - left - number.size().x - space::S;
+    let name = elided(ui, row.name, theme::body(), text_color, available);
     let cut = name.elided;
     ui.painter().galley(
         pos2(left, inner.center().y - name.size().y / 2.0),
         name,
-        ink,
+        text_color,
     );
     ui.painter().galley(
         pos2(
@@ -79,36 +79,36 @@ pub fn marked_row(ui: &mut Ui, row: &Row<'_>, mark: Option<Color32>) -> Response
     }
 }
 
-/// A ring around what has the keyboard.
+/// Draws a ring around the widget if it has keyboard focus.
 pub fn focus_ring(ui: &Ui, response: &Response, rect: egui::Rect) {
     if response.has_focus() {
         ui.painter().rect_stroke(
             rect,
             CornerRadius::same(radius::CONTROL),
-            egui::Stroke::new(theme::size::LINE, Theme::of(ui).accent),
+            egui::Stroke::new(theme::size::LINE, ColorTheme::of(ui).accent),
             egui::StrokeKind::Inside,
         );
     }
 }
 
-/// What the keyboard did to a list.
+/// The result of keyboard navigation in a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Keyed {
+pub struct ListNavigation {
     /// The row that should be selected now.
     pub moved: Option<usize>,
     /// `Enter`: the current row should be opened.
     pub opened: bool,
 }
 
-impl Keyed {
+impl ListNavigation {
     /// The row that was moved to or opened.
     pub fn chosen(&self, current: Option<usize>) -> Option<usize> {
         self.moved.or(current.filter(|_| self.opened))
     }
 }
 
-/// Rows of one height, of which only the visible ones are drawn; `↑ ↓ Page Home End Enter` work while no
-/// control has the keyboard. `draw` draws one row of `height` across the width.
+/// A virtualized list with rows of equal height. `↑ ↓ Page Home End Enter` work while no control has keyboard focus.
+/// `draw` draws one row of `height` across the width.
 pub fn rows(
     ui: &mut Ui,
     salt: &str,
@@ -116,8 +116,8 @@ pub fn rows(
     height: f32,
     current: Option<usize>,
     mut draw: impl FnMut(&mut Ui, usize),
-) -> Keyed {
-    let keyed = list_keys(ui, len, current);
+) -> ListNavigation {
+    let navigation = list_keys(ui, len, current);
     ScrollArea::vertical()
         .id_salt(salt)
         .auto_shrink([false, false])
@@ -135,23 +135,23 @@ pub fn rows(
                     draw(ui, index);
                 }
             });
-            if let Some(index) = keyed.moved {
+            if let Some(index) = navigation.moved {
                 let target = Rect::from_x_y_ranges(whole.x_range(), at(index)..=at(index + 1));
                 ui.scroll_to_rect(target, None);
             }
         });
-    keyed
+    navigation
 }
 
 /// Rows a page key moves by.
-const PAGE: usize = 15;
+const PAGE_ROWS: usize = 15;
 
-fn list_keys(ui: &Ui, len: usize, current: Option<usize>) -> Keyed {
+fn list_keys(ui: &Ui, len: usize, current: Option<usize>) -> ListNavigation {
     let busy = ui
         .ctx()
         .memory(|memory| memory.focused().is_some() || memory.top_modal_layer().is_some());
     if busy || len == 0 || !ui.is_enabled() {
-        return Keyed::default();
+        return ListNavigation::default();
     }
     let last = len - 1;
     let step = |by: usize, down: bool| match current {
@@ -162,12 +162,12 @@ fn list_keys(ui: &Ui, len: usize, current: Option<usize>) -> Keyed {
     let moves = [
         (Key::ArrowDown, step(1, true)),
         (Key::ArrowUp, step(1, false)),
-        (Key::PageDown, step(PAGE, true)),
-        (Key::PageUp, step(PAGE, false)),
+        (Key::PageDown, step(PAGE_ROWS, true)),
+        (Key::PageUp, step(PAGE_ROWS, false)),
         (Key::Home, 0),
         (Key::End, last),
     ];
-    ui.input_mut(|input| Keyed {
+    ui.input_mut(|input| ListNavigation {
         moved: moves
             .iter()
             .find(|(key, _)| input.consume_key(Modifiers::NONE, *key))

@@ -3,30 +3,30 @@
 //! Each takes its colours and sizes from the theme and gives its control an accessible name.
 
 mod button;
-mod facts;
+pub mod glossary_label;
+mod inline_code;
 mod key_legend;
 pub mod lane;
 mod lane_bars;
 pub mod lane_cells;
 pub mod lane_flags;
 mod lane_gaps;
+mod lane_groups;
 pub mod lane_lost;
 pub mod lane_paint;
 mod lane_parts;
-mod lane_readers;
-pub mod lane_spans;
-pub mod lane_view;
+pub mod lane_transactions;
+pub mod lane_viewport;
 mod list;
-mod named;
+mod properties;
 mod table;
-pub mod term;
 mod text;
 
 pub use button::*;
-pub use facts::*;
+pub use glossary_label::{glossary_card, muted_term, small_term, term_cell, term_heading};
+pub use inline_code::*;
 pub use key_legend::*;
 pub use list::*;
-pub use named::*;
+pub use properties::*;
 pub use table::*;
-pub use term::{muted_term, small_term, term_cell, term_heading, word_card};
 pub use text::*;

@@ -11,60 +11,59 @@ use egui::{
     Stroke, Ui, WidgetInfo, pos2, vec2,
 };
 
-use super::list::{Keyed, rows};
-use super::{elided, focus_ring, key_mark, term};
-use crate::input::dropping;
-use crate::query::words;
-use crate::theme::{self, Theme, radius, size, space};
+use super::list::{ListNavigation, rows};
+use super::{elided, focus_ring, glossary_label, key_mark};
+use crate::input::file_drop;
+use crate::query::glossary;
+use crate::theme::{self, ColorTheme, radius, size, space};
 
 /// One column of a table.
 #[derive(Debug, Clone, Copy)]
-pub struct Column {
+pub struct TableColumn {
     pub name: &'static str,
     /// Points; columns without a width share what is left.
     pub width: Option<f32>,
-    /// `Align::Max` for numbers.
+    /// `LaneAlignment::Max` for numbers.
     pub align: Align,
-    /// Which is left out first where texts have no room: 1, then 2. One with 0 stays.
-    goes: u8,
+    /// The order in which columns are hidden when space is short: 1 first, then 2. A column with 0 is never hidden.
+    hide_order: u8,
 }
 
-impl Column {
+impl TableColumn {
     /// A column of text that takes its share of the width.
-    pub const fn text(name: &'static str) -> Column {
-        Column {
+    pub const fn text(name: &'static str) -> TableColumn {
+        TableColumn {
             name,
             width: None,
             align: Align::Min,
-            goes: 0,
+            hide_order: 0,
         }
     }
 
     /// A column of text of a fixed width.
-    pub const fn fixed(name: &'static str, width: f32) -> Column {
-        Column {
+    pub const fn fixed(name: &'static str, width: f32) -> TableColumn {
+        TableColumn {
             width: Some(width),
-            ..Column::text(name)
+            ..TableColumn::text(name)
         }
     }
 
-    /// A column of numbers.
-    pub const fn number(name: &'static str, width: f32) -> Column {
-        Column {
+    pub const fn number(name: &'static str, width: f32) -> TableColumn {
+        TableColumn {
             align: Align::Max,
-            ..Column::fixed(name, width)
+            ..TableColumn::fixed(name, width)
         }
     }
 
-    /// The same, left out as the `nth` where texts have no room.
-    pub const fn goes(mut self, nth: u8) -> Column {
-        self.goes = nth;
+    /// Makes this the `nth` column to be hidden when space is short.
+    pub const fn hide_order(mut self, nth: u8) -> TableColumn {
+        self.hide_order = nth;
         self
     }
 }
 
 /// The leading columns that fit into a width; at least one.
-pub fn fitting_columns(columns: &[Column], mut width: f32) -> &[Column] {
+pub fn fitting_columns(columns: &[TableColumn], mut width: f32) -> &[TableColumn] {
     let fit = columns.iter().take_while(|column| {
         width -= column.width.unwrap_or(0.0) + space::M;
         width >= 0.0
@@ -74,7 +73,7 @@ pub fn fitting_columns(columns: &[Column], mut width: f32) -> &[Column] {
 
 /// One cell: its text, font and colour.
 #[derive(Default)]
-pub struct Cell {
+pub struct TableCell {
     text: String,
     font: FontId,
     color: Option<Color32>,
@@ -83,53 +82,53 @@ pub struct Cell {
     drop_topic: Option<String>,
 }
 
-impl Cell {
-    /// Words.
-    pub fn text(text: impl Into<String>) -> Cell {
-        Cell {
+impl TableCell {
+    /// A cell in the body font.
+    pub fn text(text: impl Into<String>) -> TableCell {
+        TableCell {
             text: text.into(),
             font: theme::body(),
-            ..Cell::default()
+            ..TableCell::default()
         }
     }
 
     /// Numbers, offsets, ids, bytes.
-    pub fn mono(text: impl Into<String>) -> Cell {
-        Cell {
+    pub fn mono(text: impl Into<String>) -> TableCell {
+        TableCell {
             font: theme::mono(),
-            ..Cell::text(text)
+            ..TableCell::text(text)
         }
     }
 
     /// Creates a small curve, scaled from 0 to the largest value. Screen readers get the description instead.
-    pub fn sparkline(values: Vec<f32>, description: &str) -> Cell {
-        Cell {
+    pub fn sparkline(values: Vec<f32>, description: &str) -> TableCell {
+        TableCell {
             sparkline: Some(values),
-            ..Cell::text(description)
+            ..TableCell::text(description)
         }
     }
 
     /// The same in another colour.
-    pub fn color(mut self, color: Color32) -> Cell {
+    pub fn color(mut self, color: Color32) -> TableCell {
         self.color = Some(color);
         self
     }
 
     /// Puts a small coloured square before the text.
-    pub fn marked(mut self, mark: Option<Color32>) -> Cell {
+    pub fn text_with_swatch(mut self, mark: Option<Color32>) -> TableCell {
         self.mark = mark;
         self
     }
 
     /// Sends files that are dropped anywhere on this cell's row to a topic.
-    pub fn takes_files(mut self, topic: &str) -> Cell {
+    pub fn accept_dropped_files(mut self, topic: &str) -> TableCell {
         self.drop_topic = Some(topic.to_owned());
         self
     }
 
     /// Paints the cell and returns whether its text was cut.
     fn paint(&self, ui: &Ui, mut place: Rect, align: Align) -> bool {
-        let color = self.color.unwrap_or(Theme::of(ui).text);
+        let color = self.color.unwrap_or(ColorTheme::of(ui).text);
         if let Some(values) = &self.sparkline {
             paint_sparkline(ui, place, values, color);
             return false;
@@ -138,13 +137,13 @@ impl Cell {
             key_mark(ui, place.left_center(), mark);
             place.min.x += size::KEY_MARK + space::S;
         }
-        let (_, cut) = put(ui, place, align, &self.text, self.font.clone(), color);
+        let (_, cut) = paint_cell_text(ui, place, align, &self.text, self.font.clone(), color);
         cut
     }
 }
 
-/// Writes a text into its place; where it stands, and whether it was cut.
-fn put(
+/// Paints a cell's text. Returns its rectangle and whether it was elided.
+fn paint_cell_text(
     ui: &Ui,
     place: Rect,
     align: Align,
@@ -159,9 +158,9 @@ fn put(
         _ => place.left(),
     };
     let at = pos2(x, place.center().y - galley.size().y / 2.0);
-    let stands = Rect::from_min_size(at, galley.size());
+    let text_rect = Rect::from_min_size(at, galley.size());
     ui.painter().galley(at, galley, color);
-    (stands, cut)
+    (text_rect, cut)
 }
 
 fn paint_sparkline(ui: &Ui, place: Rect, values: &[f32], color: Color32) {
@@ -178,7 +177,7 @@ fn paint_sparkline(ui: &Ui, place: Rect, values: &[f32], color: Color32) {
 }
 
 /// A row's accessible name: each cell after its column's name.
-pub fn spoken(columns: &[Column], cells: &[Cell]) -> String {
+pub fn accessible_row_name(columns: &[TableColumn], cells: &[TableCell]) -> String {
     let each = columns
         .iter()
         .zip(cells)
@@ -192,10 +191,10 @@ pub struct TableRows {
     pub count: usize,
     /// Which row is selected, if it is among them.
     pub selected: Option<usize>,
-    /// Bring the selected row into sight.
-    pub reveal: bool,
-    /// Rows that came in above the first since the last frame: what is read stays where it is.
-    pub pushed: usize,
+    pub scroll_to_selected: bool,
+    /// The number of rows inserted above the first since the last frame. The table scrolls by as much, so that the
+    /// visible rows stay in place.
+    pub inserted_above: usize,
 }
 
 /// The width that a plain table keeps for each text column while it has other columns to hide, in points.
@@ -204,16 +203,16 @@ const PLAIN_MIN_TEXT_WIDTH: f32 = 72.0;
 /// A table's columns and style.
 #[derive(Clone, Copy)]
 pub struct DataTable<'a> {
-    columns: &'a [Column],
+    columns: &'a [TableColumn],
     is_ruled: bool,
 }
 
 impl<'a> DataTable<'a> {
     /// Creates a table without lines between its rows.
     ///
-    /// When it is too narrow, it hides the columns marked with [`Column::goes`] and then shrinks its text columns. A tooltip
+    /// When it is too narrow, it hides the columns marked with [`TableColumn::hide_order`] and then shrinks its text columns. A tooltip
     /// shows text that was cut.
-    pub fn plain(columns: &'a [Column]) -> Self {
+    pub fn plain(columns: &'a [TableColumn]) -> Self {
         DataTable {
             columns,
             is_ruled: false,
@@ -223,8 +222,8 @@ impl<'a> DataTable<'a> {
     /// Creates a denser table with a line under each row.
     ///
     /// When it is too narrow, its text columns keep a minimum width. It hides fixed columns instead, one by one from the right,
-    /// starting with those marked with [`Column::goes`]. The first column always stays.
-    pub fn ruled(columns: &'a [Column]) -> Self {
+    /// starting with those marked with [`TableColumn::hide_order`]. The first column always stays.
+    pub fn ruled(columns: &'a [TableColumn]) -> Self {
         DataTable {
             columns,
             is_ruled: true,
@@ -234,7 +233,7 @@ impl<'a> DataTable<'a> {
     /// Returns when a column is hidden, if ever. Lower ranks go first, and equal ranks go together.
     fn hiding_rank(self, index: usize) -> Option<usize> {
         let (column, count) = (&self.columns[index], self.columns.len());
-        let marked = (column.goes > 0).then_some(usize::from(column.goes));
+        let marked = (column.hide_order > 0).then_some(usize::from(column.hide_order));
         if !self.is_ruled {
             return marked;
         }
@@ -243,9 +242,9 @@ impl<'a> DataTable<'a> {
     }
 
     /// Returns where each column lies in a row, or `None` for a hidden column.
-    fn places(self, row: Rect) -> Vec<Option<Rect>> {
+    fn column_rects(self, row: Rect) -> Vec<Option<Rect>> {
         let (gap, wanted_text_width, min_text_width) = if self.is_ruled {
-            (space::M, size::COLUMN_LEAST, size::COLUMN_LEAST)
+            (space::M, size::COLUMN_MIN, size::COLUMN_MIN)
         } else {
             (space::L, PLAIN_MIN_TEXT_WIDTH, 0.0)
         };
@@ -277,16 +276,17 @@ impl<'a> DataTable<'a> {
 
     /// Draws the column names, and explains those that are glossary terms.
     pub fn header(self, ui: &mut Ui) {
-        let muted = Theme::of(ui).muted;
+        let muted = ColorTheme::of(ui).muted;
         self.header_with(ui, |ui, id, _, column, place| {
-            let (text, _) = put(ui, place, column.align, column.name, theme::small(), muted);
-            term::column_term(ui, text, id.with(column.name), column.name);
+            let (text, _) =
+                paint_cell_text(ui, place, column.align, column.name, theme::small(), muted);
+            glossary_label::column_term(ui, text, id.with(column.name), column.name);
         });
     }
 
     /// Draws the column names as sort buttons and returns the column that was clicked.
     pub fn sortable_header(self, ui: &mut Ui, sorted_by: usize, descending: bool) -> Option<usize> {
-        let theme = Theme::of(ui);
+        let theme = ColorTheme::of(ui);
         let mut clicked = None;
         self.header_with(ui, |ui, _, index, column, place| {
             let id = ui.scope_id().with(("column", index));
@@ -300,8 +300,8 @@ impl<'a> DataTable<'a> {
             if response.clicked() {
                 clicked = Some(index);
             }
-            if let Some(word) = words::of_label(column.name) {
-                term::explain_hovered(&response, word);
+            if let Some(word) = glossary::by_label(column.name) {
+                glossary_label::explain_hovered(&response, word);
             }
             let (arrow, color) = match (is_sorted, descending) {
                 (true, true) => (" ↓", theme.text),
@@ -310,22 +310,22 @@ impl<'a> DataTable<'a> {
                 (false, _) => ("", theme.muted),
             };
             let name = format!("{}{arrow}", column.name);
-            put(ui, place, column.align, &name, theme::small(), color);
+            paint_cell_text(ui, place, column.align, &name, theme::small(), color);
         });
         clicked
     }
 
     /// Lays out the header and calls `draw` with the header's id and each visible column's index and place.
-    fn header_with(self, ui: &mut Ui, mut draw: impl FnMut(&Ui, Id, usize, &Column, Rect)) {
+    fn header_with(self, ui: &mut Ui, mut draw: impl FnMut(&Ui, Id, usize, &TableColumn, Rect)) {
         let (rect, header) =
             ui.allocate_exact_size(vec2(ui.available_width(), size::HEADER), Sense::hover());
-        for (index, place) in self.places(rect).into_iter().enumerate() {
+        for (index, place) in self.column_rects(rect).into_iter().enumerate() {
             if let Some(place) = place {
                 draw(ui, header.id, index, &self.columns[index], place);
             }
         }
         ui.painter()
-            .hline(rect.x_range(), rect.bottom(), Theme::of(ui).hairline());
+            .hline(rect.x_range(), rect.bottom(), ColorTheme::of(ui).hairline());
         if self.is_ruled {
             // The rows begin right below the line.
             ui.add_space(-ui.spacing().item_spacing.y);
@@ -333,7 +333,7 @@ impl<'a> DataTable<'a> {
     }
 
     /// Draws one row. Screen readers get `name` instead of its cells.
-    pub fn row(self, ui: &mut Ui, cells: &[Cell], selected: bool, name: &str) -> Response {
+    pub fn row(self, ui: &mut Ui, cells: &[TableCell], selected: bool, name: &str) -> Response {
         let (rect, response) =
             ui.allocate_exact_size(vec2(ui.available_width(), size::ROW), Sense::click());
         response.widget_info(|| WidgetInfo::selected(Role::ListBoxOption, true, selected, name));
@@ -342,11 +342,16 @@ impl<'a> DataTable<'a> {
         }
         self.paint_background(ui, &response, rect, selected);
         if let Some(topic) = cells.iter().find_map(|cell| cell.drop_topic.as_ref()) {
-            dropping::takes_files(ui, rect.shrink2(vec2(space::S, 0.0)), topic);
+            file_drop::register_drop_target(ui, rect.shrink2(vec2(space::S, 0.0)), topic);
         }
         let pointer = response.hover_pos();
         let mut tooltip = None;
-        for ((place, column), cell) in self.places(rect).into_iter().zip(self.columns).zip(cells) {
+        for ((place, column), cell) in self
+            .column_rects(rect)
+            .into_iter()
+            .zip(self.columns)
+            .zip(cells)
+        {
             let Some(place) = place else {
                 continue;
             };
@@ -362,7 +367,7 @@ impl<'a> DataTable<'a> {
     }
 
     fn paint_background(self, ui: &Ui, response: &Response, rect: Rect, selected: bool) {
-        let theme = Theme::of(ui);
+        let theme = ColorTheme::of(ui);
         if selected || response.hovered() {
             let fill = if selected {
                 theme.selected
@@ -394,22 +399,22 @@ impl<'a> DataTable<'a> {
         salt: &str,
         len: usize,
         current: Option<usize>,
-        mut cells: impl FnMut(usize) -> Vec<Cell>,
-    ) -> Keyed {
+        mut cells: impl FnMut(usize) -> Vec<TableCell>,
+    ) -> ListNavigation {
         self.header(ui);
         let mut clicked = None;
-        let keyed = rows(ui, salt, len, size::ROW, current, |ui, index| {
+        let navigation = rows(ui, salt, len, size::ROW, current, |ui, index| {
             let cells = cells(index);
-            let name = spoken(self.columns, &cells);
+            let name = accessible_row_name(self.columns, &cells);
             let row = self.row(ui, &cells, current == Some(index), &name);
             if row.clicked() {
-                clicked = Some(Keyed {
+                clicked = Some(ListNavigation {
                     moved: Some(index),
                     opened: row.double_clicked(),
                 });
             }
         });
-        clicked.unwrap_or(keyed)
+        clicked.unwrap_or(navigation)
     }
 
     /// Draws the visible rows into the remaining space and returns the one that was clicked. The caller handles keys.
@@ -418,13 +423,13 @@ impl<'a> DataTable<'a> {
         ui: &mut Ui,
         salt: impl Hash + Debug,
         rows: &TableRows,
-        mut cells: impl FnMut(usize) -> Vec<Cell>,
+        mut cells: impl FnMut(usize) -> Vec<TableCell>,
     ) -> Option<usize> {
         let id = ui.scope_id().with(salt);
         let mut area = ScrollArea::vertical()
             .id_salt(id)
             .auto_shrink([false, false]);
-        if let Some(offset) = jump(ui, id, rows) {
+        if let Some(offset) = scroll_target(ui, id, rows) {
             area = area.vertical_scroll_offset(offset);
         }
         let mut clicked = None;
@@ -451,14 +456,17 @@ impl<'a> DataTable<'a> {
     }
 }
 
-/// Where to scroll to, when the selected row must be seen or rows came in above.
-fn jump(ui: &Ui, id: Id, rows: &TableRows) -> Option<f32> {
+/// The offset to scroll to, if the selected row must become visible or rows were inserted above.
+fn scroll_target(ui: &Ui, id: Id, rows: &TableRows) -> Option<f32> {
     let Some((offset, height)) = ui.data(|kept| kept.get_temp::<(f32, f32)>(id)) else {
-        // The first frame: the height is not known yet, so the row comes to the top but for one.
-        let above = rows.selected.filter(|_| rows.reveal)?.saturating_sub(1);
+        // In the first frame the height is not known yet, so the row is placed second from the top.
+        let above = rows
+            .selected
+            .filter(|_| rows.scroll_to_selected)?
+            .saturating_sub(1);
         return Some(above as f32 * size::ROW);
     };
-    if rows.reveal
+    if rows.scroll_to_selected
         && let Some(selected) = rows.selected
     {
         let top = selected as f32 * size::ROW;
@@ -469,7 +477,8 @@ fn jump(ui: &Ui, id: Id, rows: &TableRows) -> Option<f32> {
             return Some(top + size::ROW - height);
         }
     }
-    (rows.pushed > 0 && offset > 0.0).then_some(offset + rows.pushed as f32 * size::ROW)
+    (rows.inserted_above > 0 && offset > 0.0)
+        .then_some(offset + rows.inserted_above as f32 * size::ROW)
 }
 
 #[cfg(test)]
@@ -477,23 +486,23 @@ mod tests {
     use super::*;
 
     /// Returns each column's left and right edge in a table that is `width` wide inside its margins.
-    fn edges(table: DataTable<'_>, width: f32) -> Vec<Option<(f32, f32)>> {
+    fn column_edges(table: DataTable<'_>, width: f32) -> Vec<Option<(f32, f32)>> {
         let row = Rect::from_x_y_ranges(-space::S..=width + space::S, 0.0..=size::ROW);
-        let places = table.places(row).into_iter();
+        let places = table.column_rects(row).into_iter();
         places
             .map(|place| place.map(|place| (place.left(), place.right())))
             .collect()
     }
 
     #[test]
-    fn names_keep_room_while_a_number_can_go() {
+    fn number_columns_are_hidden_before_text_columns_shrink() {
         let columns = [
-            Column::text("name"),
-            Column::number("sent", 80.0).goes(1),
-            Column::number("failed", 80.0),
+            TableColumn::text("name"),
+            TableColumn::number("sent", 80.0).hide_order(1),
+            TableColumn::number("failed", 80.0),
         ];
         let width = |whole: f32| {
-            let edges = edges(DataTable::plain(&columns), whole).into_iter();
+            let edges = column_edges(DataTable::plain(&columns), whole).into_iter();
             let widths = edges.map(|edge| edge.map(|(left, right)| right - left));
             widths.collect::<Vec<_>>()
         };
@@ -505,11 +514,11 @@ mod tests {
     #[test]
     fn a_column_without_a_width_takes_what_is_left() {
         let columns = [
-            Column::text("a"),
-            Column::number("b", 100.0),
-            Column::number("c", 60.0),
+            TableColumn::text("a"),
+            TableColumn::number("b", 100.0),
+            TableColumn::number("c", 60.0),
         ];
-        let edges = edges(DataTable::ruled(&columns), 500.0);
+        let edges = column_edges(DataTable::ruled(&columns), 500.0);
         assert_eq!(edges[0], Some((0.0, 316.0)));
         assert_eq!(edges[2], Some((440.0, 500.0)));
     }
@@ -517,14 +526,14 @@ mod tests {
     #[test]
     fn a_column_that_would_be_cut_is_left_out() {
         let columns = [
-            Column::number("a", 100.0),
-            Column::number("b", 200.0),
-            Column::text("c"),
+            TableColumn::number("a", 100.0),
+            TableColumn::number("b", 200.0),
+            TableColumn::text("c"),
         ];
         let narrow = [Some((0.0, 100.0)), None, Some((112.0, 300.0))];
-        assert_eq!(edges(DataTable::ruled(&columns), 300.0), narrow);
-        let columns = [columns[2], columns[0].goes(1), columns[1]];
+        assert_eq!(column_edges(DataTable::ruled(&columns), 300.0), narrow);
+        let columns = [columns[2], columns[0].hide_order(1), columns[1]];
         let narrow = [Some((0.0, 138.0)), None, Some((150.0, 350.0))];
-        assert_eq!(edges(DataTable::ruled(&columns), 350.0), narrow);
+        assert_eq!(column_edges(DataTable::ruled(&columns), 350.0), narrow);
     }
 }

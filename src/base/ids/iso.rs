@@ -1,4 +1,4 @@
-//! Moments as ISO 8601 writes them.
+//! ISO 8601 formatting and parsing for [`Time`].
 
 use std::fmt;
 
@@ -9,23 +9,23 @@ use super::Time;
 
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 
-struct Iso(Time);
+struct IsoTime(Time);
 
 impl Time {
     /// This moment in UTC with milliseconds: `2024-02-29T12:34:56.789Z`. Beyond the year 9999 it is `ms 253402300800000`.
     pub fn iso(self) -> impl fmt::Display {
-        Iso(self)
+        IsoTime(self)
     }
 
     /// Reads what [`Time::iso`] writes; the fraction of the second may be left out.
     pub fn from_iso(text: &str) -> Option<Time> {
         let (date, clock) = text.strip_suffix('Z')?.split_once('T')?;
         let (clock, ms) = match clock.split_once('.') {
-            Some((clock, fraction)) => (clock, number(fraction, 3, 999)?),
+            Some((clock, fraction)) => (clock, parse_number(fraction, 3, 999)?),
             None => (clock, 0),
         };
-        let [year, month, day] = parts(date, '-', [(4, 9_999), (2, 12), (2, 31)])?;
-        let [hour, minute, second] = parts(clock, ':', [(2, 23), (2, 59), (2, 59)])?;
+        let [year, month, day] = parse_parts(date, '-', [(4, 9_999), (2, 12), (2, 31)])?;
+        let [hour, minute, second] = parse_parts(clock, ':', [(2, 23), (2, 59), (2, 59)])?;
         let date = Date::new(year, month.try_into().ok()?, day.try_into().ok()?).ok()?;
         let day_ms = date.duration_since(EPOCH.date()).as_secs() * 1_000;
         let seconds = (i64::from(hour) * 60 + i64::from(minute)) * 60 + i64::from(second);
@@ -33,23 +33,23 @@ impl Time {
     }
 }
 
-/// A number of so many digits, and how large it may be.
-fn number(text: &str, digits: usize, most: i16) -> Option<i16> {
+/// Parses a number that has exactly `digits` digits and is at most `max`.
+fn parse_number(text: &str, digits: usize, max: i16) -> Option<i16> {
     let plain = text.len() == digits && text.bytes().all(|byte| byte.is_ascii_digit());
     let number = text.parse().ok().filter(|_| plain)?;
-    (number <= most).then_some(number)
+    (number <= max).then_some(number)
 }
 
-fn parts(text: &str, between: char, sizes: [(usize, i16); 3]) -> Option<[i16; 3]> {
-    let mut parts = text.split(between);
+fn parse_parts(text: &str, separator: char, sizes: [(usize, i16); 3]) -> Option<[i16; 3]> {
+    let mut parts = text.split(separator);
     let mut numbers = [0; 3];
-    for (into, (digits, most)) in numbers.iter_mut().zip(sizes) {
-        *into = number(parts.next()?, digits, most)?;
+    for (into, (digits, max)) in numbers.iter_mut().zip(sizes) {
+        *into = parse_number(parts.next()?, digits, max)?;
     }
     parts.next().is_none().then_some(numbers)
 }
 
-impl fmt::Display for Iso {
+impl fmt::Display for IsoTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = self.0.as_ms();
         match EPOCH.checked_add(SignedDuration::from_millis(ms)) {
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leap_days_and_moments_before_the_epoch_are_dates() {
+    fn formats_leap_days_and_times_before_the_epoch() {
         for (ms, expected) in [
             (0, "1970-01-01T00:00:00.000Z"),
             (-1, "1969-12-31T23:59:59.999Z"),
@@ -79,13 +79,13 @@ mod tests {
     }
 
     #[test]
-    fn a_moment_beyond_the_calendar_is_a_number() {
+    fn formats_an_out_of_range_time_as_a_number() {
         let beyond = Time::from_ms(253_402_300_800_000);
         assert_eq!(beyond.iso().to_string(), "ms 253402300800000");
     }
 
     #[test]
-    fn what_is_no_moment_is_refused() {
+    fn rejects_invalid_times() {
         let read = |text| Time::from_iso(text).map(Time::as_ms);
         assert_eq!(read("1970-01-01T00:00:01Z"), Some(1_000));
         for text in [

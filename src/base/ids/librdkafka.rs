@@ -1,11 +1,11 @@
-//! Where librdkafka puts a key: its default partitioner (`consistent_random`) takes CRC-32, not murmur2.
+//! librdkafka's default partitioner (`consistent_random`), which hashes keys with CRC-32 instead of murmur2.
 
 use super::PartitionIndex;
 
-/// The polynomial of CRC-32 as zlib has it, its bits reversed.
+/// zlib's CRC-32 polynomial, bit-reversed.
 const POLYNOMIAL: u32 = 0xedb8_8320;
 
-/// CRC-32 bit by bit: keys are short, and few are asked for.
+/// Computes CRC-32 bit by bit, which is fast enough for a few short keys.
 fn crc32(bytes: &[u8]) -> u32 {
     let shifted = |crc: u32| match crc & 1 {
         0 => crc >> 1,
@@ -15,8 +15,8 @@ fn crc32(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(u32::MAX, byte)
 }
 
-/// The partition of `key` among `partitions`, as librdkafka and the clients built on it choose it. `None` for an empty
-/// key, which they spread as they do null, and where there are no partitions.
+/// The partition that librdkafka and the clients built on it choose for `key`. Returns `None` if there are no
+/// partitions, or for an empty key, which they spread like a null key.
 pub fn partition_by_librdkafka(key: &[u8], partitions: i32) -> Option<PartitionIndex> {
     let partitions = u32::try_from(partitions).ok().filter(|count| *count > 0)?;
     let place = (!key.is_empty()).then(|| crc32(key) % partitions)?;
@@ -36,7 +36,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_may_lie_elsewhere_than_java_puts_it() {
+    fn partition_can_differ_from_the_java_client() {
         let place = partition_by_librdkafka(b"123456789", 10);
         assert_eq!(place, Some(PartitionIndex(2)), "0xcbf43926 = 3421780262");
         assert_eq!(partition_by_librdkafka(b"", 3), None);

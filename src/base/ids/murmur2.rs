@@ -1,5 +1,5 @@
-//! The hash that decides which partition a key belongs to, as every Kafka client computes it. It stands here
-//! because brokers, clients and the window name the same hash.
+//! The murmur2 key hash of the Java client's default partitioner. It lives here because brokers, clients and the window
+//! all use it.
 
 use super::PartitionIndex;
 
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_is_always_there() {
+    fn always_returns_a_valid_partition() {
         assert_eq!(partition_for_key(b"abc", 10), PartitionIndex(7));
         assert_eq!(partition_for_key(b"foobar", 1), PartitionIndex(0));
         assert_eq!(partition_for_key(b"foobar", 0), PartitionIndex(0));

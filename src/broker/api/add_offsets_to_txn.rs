@@ -1,58 +1,58 @@
-//! AddOffsetsToTxn (25): a transaction will commit offsets of a group.
+//! AddOffsetsToTxn (25): announces that a transaction will commit offsets of a group.
 //!
-//! Its coordinator adds the partition of `__consumer_offsets` that has the group, as AddPartitionsToTxn would.
+//! The transaction coordinator adds the group's partition of `__consumer_offsets`, as AddPartitionsToTxn would.
 //!
 //! Differs from Apache Kafka: in nothing.
 
-use crate::coordinator_steps::internal_topics::make_internal_topic;
-use crate::coordinator_steps::transactions::on_transaction;
-use crate::coordinator_steps::waits::answer_once_committed;
-use crate::coordinators::finding::GROUPS;
-use crate::coordinators::transaction_answers::{TransactionAnswer, code_in};
-use crate::request::{Answer, Answered, Asked};
-use crate::state::Broker;
 use klar_base::ids::{ProducerEpoch, ProducerId};
-use klar_state::group::partition_of;
-use klar_state::txn::{Partitions, Producer};
+use klar_state::group::partition_for_group;
+use klar_state::txn::{TxnPartitions, TxnProducer};
 use klar_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// First version that knows PRODUCER_FENCED.
-const KNOWS_FENCED: i16 = 2;
+use crate::coordinator_steps::internal_topics::ensure_internal_topic;
+use crate::coordinator_steps::transactions::update_txn_shard;
+use crate::coordinator_steps::waits::respond_once_committed;
+use crate::coordinators::lookup::GROUPS_INTERNAL_TOPIC;
+use crate::coordinators::txn_responses::{TxnResponse, txn_result_code};
+use crate::request::{Disposition, HandlerResult, RequestContext};
+use crate::state::Broker;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = AddOffsetsToTxnRequest::decode(reader, asked.version)?;
+const FIRST_VERSION_WITH_PRODUCER_FENCED: i16 = 2;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = AddOffsetsToTxnRequest::decode(reader, context.version)?;
     // A producer may be the first to need a group's coordinator.
-    make_internal_topic(broker, asked, &GROUPS);
+    ensure_internal_topic(broker, context, &GROUPS_INTERNAL_TOPIC);
     let (id, group) = (&request.transactional_id, &request.group_id);
-    let topic = broker.node.image.topic_named(GROUPS.name);
+    let topic = broker.node.image.topic_by_name(GROUPS_INTERNAL_TOPIC.name);
     let added = match topic.map(|topic| topic.partitions.len()) {
-        None if asked.patience.get().is_some() => None,
+        None if context.wait_deadline.get().is_some() => None,
         None => Some((Err(ErrorCode::CoordinatorNotAvailable), vec![])),
         Some(count) => {
-            let index = partition_of(group, i32::try_from(count).unwrap_or(i32::MAX));
-            let partitions = Partitions::from([(GROUPS.name.to_owned(), [index].into())]);
-            let producer = Producer {
+            let index = partition_for_group(group, i32::try_from(count).unwrap_or(i32::MAX));
+            let partitions =
+                TxnPartitions::from([(GROUPS_INTERNAL_TOPIC.name.to_owned(), [index].into())]);
+            let producer = TxnProducer {
                 id: ProducerId(request.producer_id),
                 epoch: ProducerEpoch(request.producer_epoch),
             };
-            on_transaction(broker, asked, id, |shard, turn, caller| {
-                shard.add(turn, caller, (id, producer), &partitions, 0)
+            update_txn_shard(broker, context, id, |shard, turn, caller| {
+                shard.add_partitions(turn, caller, (id, producer), &partitions, 0)
             })
         }
     };
-    let Some((added, gates)) = added else {
-        return Ok(Answer::Later);
+    let Some((added, barriers)) = added else {
+        return Ok(Disposition::RetryLater);
     };
     let response = AddOffsetsToTxnResponse {
-        error_code: code_in(asked.version, KNOWS_FENCED, &added),
+        error_code: txn_result_code(context.version, FIRST_VERSION_WITH_PRODUCER_FENCED, &added),
         ..AddOffsetsToTxnResponse::default()
     };
-    answer_once_committed(
-        broker,
-        asked,
-        TransactionAnswer::AddOffsets(response),
-        gates,
-    );
-    Ok(Answer::Parked)
+    respond_once_committed(broker, context, TxnResponse::AddOffsets(response), barriers);
+    Ok(Disposition::Parked)
 }

@@ -1,185 +1,193 @@
-//! AddPartitionsToTxn (24): a transaction will write to these partitions.
+//! AddPartitionsToTxn (24): announces that a transaction will write to these partitions.
 //!
-//! Clients ask it up to version 3. From version 4 on the leaders of partitions ask it, for several transactions at once
-//! (KIP-890): to add a partition that a producer has begun to write to, or only to verify that it was added. What comes while
-//! the transaction before is still being ended waits a moment.
+//! Clients send it up to version 3. From version 4 on, partition leaders send it, for several transactions at once
+//! (KIP-890), either to add a partition that a producer has begun to write to, or only to verify that it was added. A
+//! request that arrives while the previous transaction is still completing waits briefly.
 //!
 //! Differs from Apache Kafka: a transaction has at most 10,000 partitions.
 
-use crate::coordinator_steps::transactions::on_transaction;
-use crate::coordinator_steps::waits::answer_once_committed;
-use crate::coordinators::transaction_answers::{TransactionAnswer, code_in};
-use crate::coordinators::transactions::{BATCHED, Outcome};
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::state::Broker;
 use klar_base::ids::{PartitionIndex, ProducerEpoch, ProducerId};
-use klar_state::metadata::Image;
+use klar_state::metadata::MetadataImage;
 use klar_state::metadata::decide::is_internal;
-use klar_state::txn::{BUMPS_EPOCHS, Partitions, Producer};
+use klar_state::txn::{EPOCH_BUMP_VERSION, TxnPartitions, TxnProducer};
 use klar_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
     AddPartitionsToTxnResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
     AddPartitionsToTxnTransaction,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// First version that knows PRODUCER_FENCED.
-const KNOWS_FENCED: i16 = 2;
-/// First version that knows TRANSACTION_ABORTABLE.
-const KNOWS_ABORTABLE: i16 = 5;
+use crate::coordinator_steps::transactions::update_txn_shard;
+use crate::coordinator_steps::waits::respond_once_committed;
+use crate::coordinators::transactions::{FIRST_BATCHED_VERSION, TxnOutcome};
+use crate::coordinators::txn_responses::{TxnResponse, txn_result_code};
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::state::Broker;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = AddPartitionsToTxnRequest::decode(reader, asked.version)?;
+const FIRST_VERSION_WITH_PRODUCER_FENCED: i16 = 2;
+const FIRST_VERSION_WITH_TRANSACTION_ABORTABLE: i16 = 5;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = AddPartitionsToTxnRequest::decode(reader, context.version)?;
     let transactions = request.transactions.iter();
     let topics = transactions.flat_map(|transaction| &transaction.topics);
     let topics = topics.chain(&request.v3_and_below_topics);
-    check_lists(topics.map(|topic| topic.partitions.len()))?;
-    if asked.version >= BATCHED {
-        add_for_brokers(broker, asked, &request.transactions)
+    check_nested_entry_count(topics.map(|topic| topic.partitions.len()))?;
+    if context.version >= FIRST_BATCHED_VERSION {
+        add_txn_partitions_for_broker(broker, context, &request.transactions)
     } else {
-        add_for_client(broker, asked, &request)
+        add_txn_partitions_for_client(broker, context, &request)
     }
 }
 
-fn add_for_client(
+fn add_txn_partitions_for_client(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     request: &AddPartitionsToTxnRequest,
-) -> Answered {
+) -> HandlerResult {
     let topics = &request.v3_and_below_topics;
-    if let Some(results) = refused(&broker.node.image, topics, true) {
+    if let Some(results) = reject_invalid_partitions(&broker.node.image, topics, true) {
         let response = AddPartitionsToTxnResponse {
             results_by_topic_v3_and_below: results,
             ..AddPartitionsToTxnResponse::default()
         };
-        answer_once_committed(
+        respond_once_committed(
             broker,
-            asked,
-            TransactionAnswer::AddPartitions(response),
+            context,
+            TxnResponse::AddPartitions(response),
             vec![],
         );
-        return Ok(Answer::Parked);
+        return Ok(Disposition::Parked);
     }
     let id = &request.v3_and_below_transactional_id;
-    let producer = Producer {
+    let producer = TxnProducer {
         id: ProducerId(request.v3_and_below_producer_id),
         epoch: ProducerEpoch(request.v3_and_below_producer_epoch),
     };
     let partitions = partitions_of(topics);
-    let added = on_transaction(broker, asked, id, |shard, turn, caller| {
-        shard.add(turn, caller, (id, producer), &partitions, 0)
+    let added = update_txn_shard(broker, context, id, |shard, turn, caller| {
+        shard.add_partitions(turn, caller, (id, producer), &partitions, 0)
     });
-    let Some((added, gates)) = added else {
-        return Ok(Answer::Later);
+    let Some((added, barriers)) = added else {
+        return Ok(Disposition::RetryLater);
     };
-    let code = code_in(asked.version, KNOWS_FENCED, &added);
+    let code = txn_result_code(context.version, FIRST_VERSION_WITH_PRODUCER_FENCED, &added);
     let response = AddPartitionsToTxnResponse {
-        results_by_topic_v3_and_below: results(topics, |_, _| code),
+        results_by_topic_v3_and_below: topic_results(topics, |_, _| code),
         ..AddPartitionsToTxnResponse::default()
     };
-    answer_once_committed(
+    respond_once_committed(
         broker,
-        asked,
-        TransactionAnswer::AddPartitions(response),
-        gates,
+        context,
+        TxnResponse::AddPartitions(response),
+        barriers,
     );
-    Ok(Answer::Parked)
+    Ok(Disposition::Parked)
 }
 
-fn add_for_brokers(
+fn add_txn_partitions_for_broker(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     transactions: &[AddPartitionsToTxnTransaction],
-) -> Answered {
-    let (mut response, mut all_gates) = (AddPartitionsToTxnResponse::default(), Vec::new());
-    for (place, one) in transactions.iter().enumerate() {
-        let topic_results = match refused(&broker.node.image, &one.topics, false) {
-            Some(results) => results,
-            None => {
-                let judged = if one.verify_only {
-                    verify_partitions(broker, asked, place, one)
-                } else {
-                    add_partitions(broker, asked, one)
-                };
-                let Some((results, gates)) = judged else {
-                    return Ok(Answer::Later);
-                };
-                let gates = gates.into_iter();
-                all_gates.extend(gates.map(|gate| gate.about(place)));
-                results.unwrap_or_else(|error| results_of(asked, &one.topics, error))
-            }
-        };
+) -> HandlerResult {
+    let (mut response, mut all_barriers) = (AddPartitionsToTxnResponse::default(), Vec::new());
+    for (position, transaction) in transactions.iter().enumerate() {
+        let results_by_topic =
+            match reject_invalid_partitions(&broker.node.image, &transaction.topics, false) {
+                Some(results) => results,
+                None => {
+                    let outcome = if transaction.verify_only {
+                        verify_txn_partitions(broker, context, position, transaction)
+                    } else {
+                        add_txn_partitions(broker, context, transaction)
+                    };
+                    let Some((results, barriers)) = outcome else {
+                        return Ok(Disposition::RetryLater);
+                    };
+                    let barriers = barriers.into_iter();
+                    all_barriers.extend(barriers.map(|barrier| barrier.with_position(position)));
+                    results
+                        .unwrap_or_else(|error| error_results(context, &transaction.topics, error))
+                }
+            };
         response
             .results_by_transaction
             .push(AddPartitionsToTxnResult {
-                transactional_id: one.transactional_id.clone(),
-                topic_results,
+                transactional_id: transaction.transactional_id.clone(),
+                topic_results: results_by_topic,
             });
     }
-    answer_once_committed(
+    respond_once_committed(
         broker,
-        asked,
-        TransactionAnswer::AddPartitions(response),
-        all_gates,
+        context,
+        TxnResponse::AddPartitions(response),
+        all_barriers,
     );
-    Ok(Answer::Parked)
+    Ok(Disposition::Parked)
 }
 
-fn add_partitions(
+fn add_txn_partitions(
     broker: &mut Broker,
-    asked: &Asked,
-    one: &AddPartitionsToTxnTransaction,
-) -> Option<Outcome<Vec<AddPartitionsToTxnTopicResult>>> {
-    let (id, partitions) = (&one.transactional_id, partitions_of(&one.topics));
-    on_transaction(broker, asked, id, |shard, turn, caller| {
-        let by = (id.as_str(), producer_of(one));
-        shard.add(turn, caller, by, &partitions, BUMPS_EPOCHS)?;
-        Ok(results(&one.topics, |_, _| 0))
+    context: &RequestContext,
+    transaction: &AddPartitionsToTxnTransaction,
+) -> Option<TxnOutcome<Vec<AddPartitionsToTxnTopicResult>>> {
+    let (id, partitions) = (
+        &transaction.transactional_id,
+        partitions_of(&transaction.topics),
+    );
+    update_txn_shard(broker, context, id, |shard, turn, caller| {
+        let by = (id.as_str(), producer_of(transaction));
+        shard.add_partitions(turn, caller, by, &partitions, EPOCH_BUMP_VERSION)?;
+        Ok(topic_results(&transaction.topics, |_, _| 0))
     })
 }
 
-fn verify_partitions(
+fn verify_txn_partitions(
     broker: &Broker,
-    asked: &Asked,
-    place: usize,
-    one: &AddPartitionsToTxnTransaction,
-) -> Option<Outcome<Vec<AddPartitionsToTxnTopicResult>>> {
-    let id = one.transactional_id.as_str();
-    broker.transactions.read_transaction(
+    context: &RequestContext,
+    position: usize,
+    transaction: &AddPartitionsToTxnTransaction,
+) -> Option<TxnOutcome<Vec<AddPartitionsToTxnTopicResult>>> {
+    let id = transaction.transactional_id.as_str();
+    broker.transactions.read_txn_shard(
         &broker.node,
         &broker.replicas,
-        asked,
-        (id, place),
+        context,
+        (id, position),
         |shard| {
-            let open = shard.open_to(id, producer_of(one))?;
-            Ok(results(&one.topics, |topic, index| {
+            let open = shard.validate_producer(id, producer_of(transaction))?;
+            Ok(topic_results(&transaction.topics, |topic, index| {
                 if open.writes_to(topic, index) {
                     0
                 } else {
-                    abortable(asked.version).code()
+                    abortable_error_code(context.version).code()
                 }
             }))
         },
     )
 }
 
-fn producer_of(one: &AddPartitionsToTxnTransaction) -> Producer {
-    Producer {
-        id: ProducerId(one.producer_id),
-        epoch: ProducerEpoch(one.producer_epoch),
+fn producer_of(transaction: &AddPartitionsToTxnTransaction) -> TxnProducer {
+    TxnProducer {
+        id: ProducerId(transaction.producer_id),
+        epoch: ProducerEpoch(transaction.producer_epoch),
     }
 }
 
-fn abortable(version: i16) -> ErrorCode {
-    if version >= KNOWS_ABORTABLE {
+fn abortable_error_code(version: i16) -> ErrorCode {
+    if version >= FIRST_VERSION_WITH_TRANSACTION_ABORTABLE {
         ErrorCode::TransactionAbortable
     } else {
         ErrorCode::InvalidTxnState
     }
 }
 
-fn partitions_of(topics: &[AddPartitionsToTxnTopic]) -> Partitions {
-    let mut partitions = Partitions::new();
+fn partitions_of(topics: &[AddPartitionsToTxnTopic]) -> TxnPartitions {
+    let mut partitions = TxnPartitions::new();
     for topic in topics.iter().filter(|topic| !topic.partitions.is_empty()) {
         let own = partitions.entry(topic.name.clone()).or_default();
         own.extend(&topic.partitions);
@@ -187,14 +195,15 @@ fn partitions_of(topics: &[AddPartitionsToTxnTopic]) -> Partitions {
     partitions
 }
 
-/// The answer if some of the partitions cannot be added: nothing is done for the others. Only brokers add internal ones.
-fn refused(
-    image: &Image,
+/// The results if some of the partitions cannot be added; the others are then not attempted. Only brokers may add
+/// partitions of internal topics.
+fn reject_invalid_partitions(
+    image: &MetadataImage,
     topics: &[AddPartitionsToTxnTopic],
     by_client: bool,
 ) -> Option<Vec<AddPartitionsToTxnTopicResult>> {
     let error = |name: &str, index: i32| {
-        let topic = image.topic_named(name);
+        let topic = image.topic_by_name(name);
         let exists = topic.is_some_and(|topic| topic.partition(PartitionIndex(index)).is_some());
         if by_client && is_internal(name) {
             Some(ErrorCode::TopicAuthorizationFailed)
@@ -206,31 +215,35 @@ fn refused(
         let mut indexes = topic.partitions.iter();
         indexes.any(|index| error(&topic.name, *index).is_some())
     });
-    let answered = || {
-        // Only this answer of Kafka has each partition once, and no topic without partitions.
+    let build_results = || {
+        // This is the only case in which Kafka lists each partition once and omits topics without partitions.
         let merged = partitions_of(topics).into_iter();
         let merged = merged.map(|(name, indexes)| AddPartitionsToTxnTopic {
             name,
             partitions: indexes.into_iter().collect(),
         });
-        results(&merged.collect::<Vec<_>>(), |topic, index| {
+        topic_results(&merged.collect::<Vec<_>>(), |topic, index| {
             let error = error(topic, index);
             error.unwrap_or(ErrorCode::OperationNotAttempted).code()
         })
     };
-    any.then(answered)
+    any.then(build_results)
 }
 
-fn results_of(
-    asked: &Asked,
+fn error_results(
+    context: &RequestContext,
     topics: &[AddPartitionsToTxnTopic],
     error: ErrorCode,
 ) -> Vec<AddPartitionsToTxnTopicResult> {
-    let code = code_in::<()>(asked.version, KNOWS_FENCED, &Err(error));
-    results(topics, |_, _| code)
+    let code = txn_result_code::<()>(
+        context.version,
+        FIRST_VERSION_WITH_PRODUCER_FENCED,
+        &Err(error),
+    );
+    topic_results(topics, |_, _| code)
 }
 
-fn results(
+fn topic_results(
     topics: &[AddPartitionsToTxnTopic],
     code: impl Fn(&str, i32) -> i16,
 ) -> Vec<AddPartitionsToTxnTopicResult> {

@@ -1,39 +1,45 @@
-//! AlterPartition (56): a leader asks the controller for other in-sync replicas.
+//! AlterPartition (56): a partition leader asks the controller to change the ISR.
 //!
-//! Answered once committed. Partitions of one request are independent.
+//! The response is sent once the change is committed. The partitions of one request are independent.
 //!
 //! Differs from Apache Kafka: nothing known.
 
-use super::brokers::check_asked_as_controller;
-use crate::control::controller::NotDone;
-use crate::control::error_codes::{code_of, refusal_code};
-use crate::control_steps::controller::commit;
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::state::Broker;
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TopicId};
-use klar_state::metadata::decide::{NewIsr, alter_partition};
+use klar_state::metadata::decide::{ProposedIsr, alter_partition};
 use klar_state::metadata::{LeaderRecovery, PartitionImage};
 use klar_wire::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionResponse, PartitionData, PartitionResult, TopicResult,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
+
+use super::brokers::check_controller_request;
+use crate::control::controller::MetadataChangeError;
+use crate::control::error_codes::{change_error_code_and_message, metadata_error_code};
+use crate::control_steps::controller::write_metadata_records;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::state::Broker;
 
 /// First version with the members' broker epochs (KIP-903).
-const WITH_EPOCHS: i16 = 3;
+const FIRST_VERSION_WITH_BROKER_EPOCHS: i16 = 3;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = AlterPartitionRequest::decode(reader, asked.version)?;
-    check_lists(request.topics.iter().map(|t| t.partitions.len()))?;
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = AlterPartitionRequest::decode(reader, context.version)?;
+    check_nested_entry_count(request.topics.iter().map(|t| t.partitions.len()))?;
     let mut response = AlterPartitionResponse::default();
     let from = BrokerId(request.broker_id);
     let epoch = BrokerEpoch(request.broker_epoch);
-    match check_asked_as_controller(&broker.node, &broker.control, from, epoch) {
-        Err(refusal) => response.error_code = asked.code(refusal_code(&refusal)),
+    match check_controller_request(&broker.node, &broker.control, from, epoch) {
+        Err(error) => response.error_code = context.error_code(metadata_error_code(&error)),
         Ok(()) => {
             for topic in request.topics {
                 let topic_id = topic.topic_id;
                 let results = topic.partitions.into_iter();
-                let results = results.map(|p| change_isr_asked(broker, asked, from, topic_id, p));
+                let results =
+                    results.map(|p| alter_partition_result(broker, context, from, topic_id, p));
                 response.topics.push(TopicResult {
                     topic_id,
                     partitions: results.collect(),
@@ -41,19 +47,19 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             }
         }
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-fn change_isr_asked(
+fn alter_partition_result(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     from: BrokerId,
     topic: TopicId,
     partition: PartitionData,
 ) -> PartitionResult {
-    let isr = match asked.version {
-        ..WITH_EPOCHS => {
+    let isr = match context.version {
+        ..FIRST_VERSION_WITH_BROKER_EPOCHS => {
             let members = partition.new_isr.iter();
             members
                 .map(|id| (BrokerId(*id), BrokerEpoch::NONE))
@@ -66,7 +72,7 @@ fn change_isr_asked(
                 .collect()
         }
     };
-    let new = NewIsr {
+    let new = ProposedIsr {
         topic,
         index: PartitionIndex(partition.partition_index),
         leader_epoch: LeaderEpoch(partition.leader_epoch),
@@ -79,10 +85,10 @@ fn change_isr_asked(
     };
     let failed = |error: ErrorCode| PartitionResult {
         partition_index: partition.partition_index,
-        error_code: asked.code(error),
+        error_code: context.error_code(error),
         ..PartitionResult::default()
     };
-    match carry_out_alter(broker, asked, from, &new) {
+    match commit_isr_change(broker, context, from, &new) {
         Ok((_, true)) => failed(ErrorCode::NewLeaderElected),
         Ok((after, false)) => PartitionResult {
             partition_index: partition.partition_index,
@@ -93,20 +99,20 @@ fn change_isr_asked(
             leader_recovery_state: after.recovery as i8,
             partition_epoch: after.partition_epoch,
         },
-        Err(not_done) => failed(code_of(&not_done).0),
+        Err(change_error) => failed(change_error_code_and_message(&change_error).0),
     }
 }
 
-fn carry_out_alter(
+fn commit_isr_change(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     from: BrokerId,
-    new: &NewIsr,
-) -> Result<(PartitionImage, bool), NotDone> {
-    let altered = alter_partition(broker.control.facts(&broker.node), from, new)?;
+    new: &ProposedIsr,
+) -> Result<(PartitionImage, bool), MetadataChangeError> {
+    let altered = alter_partition(broker.control.decision_inputs(&broker.node), from, new)?;
     if !altered.records.is_empty() {
         let cause = format!("its leader, broker {from}, asked for it");
-        commit(broker, asked.now, &altered.records, &cause)?;
+        write_metadata_records(broker, context.now, &altered.records, &cause)?;
     }
     Ok((altered.partition, altered.new_leader))
 }

@@ -7,21 +7,26 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::node::Node;
-use crate::replicas::Replicas;
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::state::Broker;
 use klar_wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsRequest,
     AlterReplicaLogDirsResponse,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = AlterReplicaLogDirsRequest::decode(reader, asked.version)?;
+use crate::node::BrokerNode;
+use crate::replicas::ReplicaManager;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::state::Broker;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = AlterReplicaLogDirsRequest::decode(reader, context.version)?;
     let topics = request.dirs.iter().flat_map(|dir| &dir.topics);
-    check_lists(topics.map(|topic| topic.partitions.len()))?;
-    // A partition named twice is answered once.
+    check_nested_entry_count(topics.map(|topic| topic.partitions.len()))?;
+    // A duplicate partition gets one result.
     let mut topics: BTreeMap<String, BTreeMap<i32, ErrorCode>> = BTreeMap::new();
     for dir in request.dirs {
         let is_here = Path::new(&dir.path) == broker.node.dir.path();
@@ -29,7 +34,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             for index in topic.partitions {
                 let error = match is_here {
                     false => ErrorCode::LogDirNotFound,
-                    true if hosts(&broker.node, &broker.replicas, &topic.name, index) => {
+                    true if hosts_partition(&broker.node, &broker.replicas, &topic.name, index) => {
                         ErrorCode::None
                     }
                     true => ErrorCode::UnknownTopicOrPartition,
@@ -42,7 +47,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     let results = topics.into_iter();
     let result = |(partition_index, error)| AlterReplicaLogDirPartitionResult {
         partition_index,
-        error_code: asked.code(error),
+        error_code: context.error_code(error),
     };
     let response = AlterReplicaLogDirsResponse {
         results: results
@@ -53,12 +58,12 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             .collect(),
         ..AlterReplicaLogDirsResponse::default()
     };
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-fn hosts(node: &Node, replicas: &Replicas, topic: &str, index: i32) -> bool {
-    let topic = node.image.topic_named(topic);
+fn hosts_partition(node: &BrokerNode, replicas: &ReplicaManager, topic: &str, index: i32) -> bool {
+    let topic = node.image.topic_by_name(topic);
     let hosted = topic.and_then(|topic| replicas.topics.get(&topic.id));
     let partition = usize::try_from(index)
         .ok()

@@ -1,44 +1,49 @@
-//! DescribeClientQuotas (48) and AlterClientQuotas (49): what users, clients and addresses may use.
+//! DescribeClientQuotas (48) and AlterClientQuotas (49): quotas of users, client ids and IP addresses.
 //!
-//! Differs from Apache Kafka: quotas are stored and described, but not enforced. An address has to be a number, not a
+//! Differs from Apache Kafka: quotas are stored and described, but not enforced. An address has to be numeric, not a
 //! host name.
 
 use std::collections::BTreeSet;
 
-use crate::control::controller::NotDone;
-use crate::control::error_codes::code_of;
-use crate::control_steps::controller::commit;
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::state::Broker;
 use klar_state::metadata::QuotaEntity;
-use klar_state::metadata::decide::{QUOTA_ENTITIES, Refusal, alter_quotas};
+use klar_state::metadata::decide::{ControllerError, QUOTA_ENTITIES, alter_quotas};
 use klar_wire::messages::alter_client_quotas;
 use klar_wire::messages::describe_client_quotas::{
     self, ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData,
     EntryData, ValueData,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// What a component of a filter accepts: this name, the default, or any.
-const EXACT: i8 = 0;
-const DEFAULT: i8 = 1;
-const ANY: i8 = 2;
+use crate::control::controller::MetadataChangeError;
+use crate::control::error_codes::change_error_code_and_message;
+use crate::control_steps::controller::write_metadata_records;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::state::Broker;
 
-pub(super) fn answer_describe(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = DescribeClientQuotasRequest::decode(reader, asked.version)?;
-    check_lists([request.components.len()])?;
+/// The match types of a filter component: an exact name, the default entity, or any name.
+const MATCH_EXACT: i8 = 0;
+const MATCH_DEFAULT: i8 = 1;
+const MATCH_ANY: i8 = 2;
+
+pub(super) fn handle_describe_client_quotas(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = DescribeClientQuotasRequest::decode(reader, context.version)?;
+    check_nested_entry_count([request.components.len()])?;
     let mut response = DescribeClientQuotasResponse::default();
     match check_filter(&request.components) {
-        Err((error, why)) => {
-            response.error_code = asked.code(error);
-            response.error_message = Some(why);
+        Err((error, message)) => {
+            response.error_code = context.error_code(error);
+            response.error_message = Some(message);
             response.entries = None;
         }
         Ok(()) => {
             let quotas = broker.node.image.clients().quotas();
-            let found = quotas.filter(|(entity, _)| is_meant(&request, entity));
+            let found = quotas.filter(|(entity, _)| matches_filter(&request, entity));
             let found = found.map(|(entity, quotas)| EntryData {
-                entity: entity.iter().map(described).collect(),
+                entity: entity.iter().map(entity_data).collect(),
                 values: quotas
                     .iter()
                     .map(|(key, value)| ValueData {
@@ -50,11 +55,11 @@ pub(super) fn answer_describe(broker: &mut Broker, asked: &Asked, reader: &mut R
             response.entries = Some(found.collect());
         }
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-fn described((kind, name): (&String, &Option<String>)) -> EntityData {
+fn entity_data((kind, name): (&String, &Option<String>)) -> EntityData {
     describe_client_quotas::EntityData {
         entity_type: kind.clone(),
         entity_name: name.clone(),
@@ -65,17 +70,20 @@ fn check_filter(components: &[ComponentData]) -> Result<(), (ErrorCode, String)>
     let mut seen = BTreeSet::new();
     for component in components {
         let kind = component.entity_type.as_str();
-        let refuse = |why: String| Err((ErrorCode::InvalidRequest, why));
+        let refuse = |message: String| Err((ErrorCode::InvalidRequest, message));
         if !QUOTA_ENTITIES.contains(&kind) {
-            let why = format!("Unsupported entity type {kind}");
-            return Err((ErrorCode::UnsupportedVersion, why));
+            let message = format!("Unsupported entity type {kind}");
+            return Err((ErrorCode::UnsupportedVersion, message));
         }
         if !seen.insert(kind) {
             return refuse(format!(
                 "Entity type {kind} cannot appear more than once in the filter."
             ));
         }
-        if !matches!(component.match_type, EXACT | DEFAULT | ANY) {
+        if !matches!(
+            component.match_type,
+            MATCH_EXACT | MATCH_DEFAULT | MATCH_ANY
+        ) {
             return refuse(format!("Unexpected match type {}", component.match_type));
         }
     }
@@ -91,12 +99,12 @@ fn check_filter(components: &[ComponentData]) -> Result<(), (ErrorCode, String)>
     }
 }
 
-fn is_meant(request: &DescribeClientQuotasRequest, entity: &QuotaEntity) -> bool {
+fn matches_filter(request: &DescribeClientQuotasRequest, entity: &QuotaEntity) -> bool {
     let accepts = |component: &ComponentData| match entity.get(&component.entity_type) {
         None => false,
         Some(name) => match component.match_type {
-            EXACT => name.is_some() && *name == component.r#match,
-            DEFAULT => name.is_none(),
+            MATCH_EXACT => name.is_some() && *name == component.r#match,
+            MATCH_DEFAULT => name.is_none(),
             _ => true,
         },
     };
@@ -104,12 +112,16 @@ fn is_meant(request: &DescribeClientQuotasRequest, entity: &QuotaEntity) -> bool
     request.components.iter().all(accepts) && (whole || !request.strict)
 }
 
-pub(super) fn answer_alter(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
+pub(super) fn handle_alter_client_quotas(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
     use alter_client_quotas::{
         AlterClientQuotasRequest, AlterClientQuotasResponse, EntityData, EntryResult,
     };
-    let request = AlterClientQuotasRequest::decode(reader, asked.version)?;
-    check_lists(request.entries.iter().map(|entry| entry.ops.len()))?;
+    let request = AlterClientQuotasRequest::decode(reader, context.version)?;
+    check_nested_entry_count(request.entries.iter().map(|entry| entry.ops.len()))?;
     let mut response = AlterClientQuotasResponse::default();
     let mut seen = BTreeSet::new();
     for entry in request.entries {
@@ -121,16 +133,16 @@ pub(super) fn answer_alter(broker: &mut Broker, asked: &Asked, reader: &mut Read
         let changes: Vec<_> = ops
             .map(|op| (op.key, (!op.remove).then_some(op.value)))
             .collect();
-        let done = if entity.len() == entry.entity.len() && seen.insert(entity.clone()) {
-            alter_quotas_asked(broker, asked, &entity, &changes, request.validate_only)
+        let result = if entity.len() == entry.entity.len() && seen.insert(entity.clone()) {
+            alter_entity_quotas(broker, context, &entity, &changes, request.validate_only)
         } else {
-            Err(Refusal::InvalidRequest("Ignoring duplicate entity".to_owned()).into())
+            Err(ControllerError::InvalidRequest("Ignoring duplicate entity".to_owned()).into())
         };
-        let (error, why) = match &done {
+        let (error, message) = match &result {
             Ok(()) => (ErrorCode::None, None),
-            Err(not_done) => {
-                let (error, why) = code_of(not_done);
-                (error, Some(why))
+            Err(change_error) => {
+                let (error, message) = change_error_code_and_message(change_error);
+                (error, Some(message))
             }
         };
         let entity = entity
@@ -140,26 +152,30 @@ pub(super) fn answer_alter(broker: &mut Broker, asked: &Asked, reader: &mut Read
                 entity_name,
             });
         response.entries.push(EntryResult {
-            error_code: asked.code(error),
-            error_message: why,
+            error_code: context.error_code(error),
+            error_message: message,
             entity: entity.collect(),
         });
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-fn alter_quotas_asked(
+fn alter_entity_quotas(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     entity: &QuotaEntity,
     changes: &[(String, Option<f64>)],
     validate_only: bool,
-) -> Result<(), NotDone> {
-    let records = alter_quotas(broker.control.facts(&broker.node), entity, changes)?;
+) -> Result<(), MetadataChangeError> {
+    let records = alter_quotas(
+        broker.control.decision_inputs(&broker.node),
+        entity,
+        changes,
+    )?;
     if validate_only {
         return Ok(());
     }
-    let cause = broker.connections.who(asked);
-    commit(broker, asked.now, &records, &cause)
+    let cause = broker.connections.describe_requester(context);
+    write_metadata_records(broker, context.now, &records, &cause)
 }

@@ -1,48 +1,59 @@
 //! AlterConfigs (33) and IncrementalAlterConfigs (44): change the configurations of topics and brokers.
 //!
-//! AlterConfigs replaces all of a resource's configurations, IncrementalAlterConfigs changes single ones
-//! (KIP-339). A resource named twice is refused, both times. Changes are in force when the answer leaves.
+//! AlterConfigs replaces all of a resource's configurations; IncrementalAlterConfigs changes single ones (KIP-339). If
+//! a resource appears twice, both entries are rejected. Changes are in force when the response is sent.
 //!
 //! Differs from Apache Kafka: a broker has no loggers to change; some broker configurations that are read-only in Kafka
 //! can be changed here, such as `group.consumer.session.timeout.ms`.
 
 use std::collections::BTreeMap;
 
-use crate::control::Control;
-use crate::control::controller::NotDone;
-use crate::control::error_codes::code_of;
-use crate::control_steps::controller::commit;
-use crate::node::Node;
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
 use klar_base::ids::BrokerId;
 use klar_state::metadata::decide::{
-    ConfigChange, ConfigOp, Refusal, alter_configs, replace_configs,
+    ConfigChange, ConfigOp, ControllerError, alter_configs, replace_configs,
 };
-use klar_state::metadata::{Record, Resource};
+use klar_state::metadata::{ConfigResourceId, MetadataRecord};
 use klar_wire::messages::{alter_configs, incremental_alter_configs};
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// What a resource's configurations shall become.
-enum Wish {
+use crate::control::ControlPlane;
+use crate::control::controller::MetadataChangeError;
+use crate::control::error_codes::change_error_code_and_message;
+use crate::control_steps::controller::write_metadata_records;
+use crate::node::BrokerNode;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
+
+/// The requested update of one resource's configurations.
+enum ConfigUpdate {
     Replace(Vec<(String, Option<String>)>),
-    Change(Vec<ConfigChange>),
+    Incremental(Vec<ConfigChange>),
 }
 
-pub(super) fn answer_alter(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
+pub(super) fn handle_alter_configs(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
     use alter_configs::{AlterConfigsRequest, AlterConfigsResourceResponse, AlterConfigsResponse};
-    let request = AlterConfigsRequest::decode(reader, asked.version)?;
-    check_entries(request.resources.len())?;
+    let request = AlterConfigsRequest::decode(reader, context.version)?;
+    check_entry_count(request.resources.len())?;
     let named =
         |r: &alter_configs::AlterConfigsResource| (r.resource_type, r.resource_name.clone());
-    let repeated = repeated(request.resources.iter().map(named));
+    let duplicates = duplicate_resources(request.resources.iter().map(named));
     let mut response = AlterConfigsResponse::default();
     for resource in request.resources {
         let name = (resource.resource_type, resource.resource_name);
         let configs = resource.configs.into_iter().map(|c| (c.name, c.value));
-        let wish = Ok(Wish::Replace(configs.collect()));
-        let (error_code, error_message) =
-            alter_asked(broker, asked, &name, &repeated, wish, request.validate_only);
+        let update = Ok(ConfigUpdate::Replace(configs.collect()));
+        let (error_code, error_message) = alter_resource_configs(
+            broker,
+            context,
+            &name,
+            &duplicates,
+            update,
+            request.validate_only,
+        );
         response.responses.push(AlterConfigsResourceResponse {
             error_code,
             error_message,
@@ -50,27 +61,27 @@ pub(super) fn answer_alter(broker: &mut Broker, asked: &Asked, reader: &mut Read
             resource_name: name.1,
         });
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-pub(super) fn answer_incremental(
+pub(super) fn handle_incremental_alter_configs(
     broker: &mut Broker,
-    asked: &Asked,
-    reader: &mut Reader,
-) -> Answered {
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
     use incremental_alter_configs::{
         AlterConfigsResource, AlterConfigsResourceResponse, IncrementalAlterConfigsRequest,
         IncrementalAlterConfigsResponse,
     };
-    let request = IncrementalAlterConfigsRequest::decode(reader, asked.version)?;
-    check_entries(request.resources.len())?;
+    let request = IncrementalAlterConfigsRequest::decode(reader, context.version)?;
+    check_entry_count(request.resources.len())?;
     let named = |r: &AlterConfigsResource| (r.resource_type, r.resource_name.clone());
-    let repeated = repeated(request.resources.iter().map(named));
+    let duplicates = duplicate_resources(request.resources.iter().map(named));
     // As in Kafka, an unknown operation fails every resource, unless its own is refused before its operations are read.
     let read = request.resources.iter().filter(|resource| {
-        !repeated.contains_key(&named(resource))
-            && resource_named(resource.resource_type, &resource.resource_name).is_ok()
+        !duplicates.contains_key(&named(resource))
+            && parse_resource(resource.resource_type, &resource.resource_name).is_ok()
     });
     let mut operations = read.flat_map(|resource| &resource.configs);
     let known = operations.try_for_each(|config| config_op(config.config_operation).map(drop));
@@ -85,9 +96,15 @@ pub(super) fn answer_incremental(
             })
         });
         let changes = known.clone().and_then(|()| changes.collect());
-        let wish = changes.map(Wish::Change);
-        let (error_code, error_message) =
-            alter_asked(broker, asked, &name, &repeated, wish, request.validate_only);
+        let update = changes.map(ConfigUpdate::Incremental);
+        let (error_code, error_message) = alter_resource_configs(
+            broker,
+            context,
+            &name,
+            &duplicates,
+            update,
+            request.validate_only,
+        );
         response.responses.push(AlterConfigsResourceResponse {
             error_code,
             error_message,
@@ -95,11 +112,11 @@ pub(super) fn answer_incremental(
             resource_name: name.1,
         });
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-fn config_op(number: i8) -> Result<ConfigOp, Refusal> {
+fn config_op(number: i8) -> Result<ConfigOp, ControllerError> {
     let all = [
         ConfigOp::Set,
         ConfigOp::Delete,
@@ -107,88 +124,97 @@ fn config_op(number: i8) -> Result<ConfigOp, Refusal> {
         ConfigOp::Subtract,
     ];
     let found = all.into_iter().find(|op| *op as i8 == number);
-    found.ok_or_else(|| Refusal::InvalidRequest(format!("Unknown config operation {number}")))
+    found.ok_or_else(|| {
+        ControllerError::InvalidRequest(format!("Unknown config operation {number}"))
+    })
 }
 
-/// Resources named more than once.
-fn repeated(names: impl Iterator<Item = (i8, String)>) -> BTreeMap<(i8, String), u32> {
-    let mut times = BTreeMap::new();
+/// The resources that appear more than once, with their counts.
+fn duplicate_resources(names: impl Iterator<Item = (i8, String)>) -> BTreeMap<(i8, String), u32> {
+    let mut counts = BTreeMap::new();
     for name in names {
-        *times.entry(name).or_default() += 1;
+        *counts.entry(name).or_default() += 1;
     }
-    times.retain(|_, times| *times > 1);
-    times
+    counts.retain(|_, counts| *counts > 1);
+    counts
 }
 
-fn alter_asked(
+fn alter_resource_configs(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     resource: &(i8, String),
-    repeated: &BTreeMap<(i8, String), u32>,
-    wish: Result<Wish, Refusal>,
+    duplicates: &BTreeMap<(i8, String), u32>,
+    update: Result<ConfigUpdate, ControllerError>,
     validate_only: bool,
 ) -> (i16, Option<String>) {
-    let done = if repeated.contains_key(resource) {
-        let why = "Each resource must appear at most once.".to_owned();
-        Err(Refusal::InvalidRequest(why).into())
+    let result = if duplicates.contains_key(resource) {
+        let message = "Each resource must appear at most once.".to_owned();
+        Err(ControllerError::InvalidRequest(message).into())
     } else {
-        wish.and_then(|wish| decide_configs(&broker.node, &broker.control, resource, &wish))
-            .map_err(NotDone::from)
+        update
+            .and_then(|update| {
+                config_update_records(&broker.node, &broker.control, resource, &update)
+            })
+            .map_err(MetadataChangeError::from)
             .and_then(|records| {
                 if validate_only {
                     Ok(())
                 } else {
-                    let cause = broker.connections.who(asked);
-                    commit(broker, asked.now, &records, &cause)
+                    let cause = broker.connections.describe_requester(context);
+                    write_metadata_records(broker, context.now, &records, &cause)
                 }
             })
     };
-    match done {
-        Ok(()) => (asked.code(ErrorCode::None), None),
-        Err(not_done) => {
-            let (error, why) = code_of(&not_done);
-            (asked.code(error), Some(why))
+    match result {
+        Ok(()) => (context.error_code(ErrorCode::None), None),
+        Err(change_error) => {
+            let (error, message) = change_error_code_and_message(&change_error);
+            (context.error_code(error), Some(message))
         }
     }
 }
 
-fn decide_configs(
-    node: &Node,
-    control: &Control,
+fn config_update_records(
+    node: &BrokerNode,
+    control: &ControlPlane,
     (kind, name): &(i8, String),
-    wish: &Wish,
-) -> Result<Vec<Record>, Refusal> {
-    let resource = resource_named(*kind, name)?;
-    match wish {
-        Wish::Replace(configs) => replace_configs(control.facts(node), &resource, configs),
-        Wish::Change(changes) => alter_configs(control.facts(node), &resource, changes),
+    update: &ConfigUpdate,
+) -> Result<Vec<MetadataRecord>, ControllerError> {
+    let resource = parse_resource(*kind, name)?;
+    match update {
+        ConfigUpdate::Replace(configs) => {
+            replace_configs(control.decision_inputs(node), &resource, configs)
+        }
+        ConfigUpdate::Incremental(changes) => {
+            alter_configs(control.decision_inputs(node), &resource, changes)
+        }
     }
 }
 
-/// The numbers of resources with configurations.
+/// The protocol's ids of the resource types that have configurations.
 pub(super) const TOPIC: i8 = 2;
 pub(super) const BROKER: i8 = 4;
 pub(super) const BROKER_LOGGER: i8 = 8;
 pub(super) const CLIENT_METRICS: i8 = 16;
 pub(super) const GROUP: i8 = 32;
 
-/// The resource a request means. A broker's name is a number, or empty for all brokers.
-fn resource_named(kind: i8, name: &str) -> Result<Resource, Refusal> {
+/// Parses the resource of a request. A broker's name is its id, or empty for all brokers.
+fn parse_resource(kind: i8, name: &str) -> Result<ConfigResourceId, ControllerError> {
     Ok(match kind {
-        TOPIC => Resource::Topic(name.to_owned()),
-        CLIENT_METRICS => Resource::ClientMetrics(name.to_owned()),
-        GROUP => Resource::Group(name.to_owned()),
-        BROKER if name.is_empty() => Resource::Broker(None),
+        TOPIC => ConfigResourceId::Topic(name.to_owned()),
+        CLIENT_METRICS => ConfigResourceId::ClientMetrics(name.to_owned()),
+        GROUP => ConfigResourceId::Group(name.to_owned()),
+        BROKER if name.is_empty() => ConfigResourceId::Broker(None),
         BROKER => match name.parse() {
-            Ok(id) => Resource::Broker(Some(BrokerId(id))),
+            Ok(id) => ConfigResourceId::Broker(Some(BrokerId(id))),
             Err(_) => {
-                let why = format!("Node id must be an integer, but it is: {name}");
-                return Err(Refusal::InvalidRequest(why));
+                let message = format!("Node id must be an integer, but it is: {name}");
+                return Err(ControllerError::InvalidRequest(message));
             }
         },
         other => {
-            let why = format!("Unsupported resource type: {other}");
-            return Err(Refusal::InvalidRequest(why));
+            let message = format!("Unsupported resource type: {other}");
+            return Err(ControllerError::InvalidRequest(message));
         }
     })
 }

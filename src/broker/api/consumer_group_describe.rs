@@ -1,53 +1,65 @@
-//! ConsumerGroupDescribe (69): groups of the new protocol: epochs, members, what they own and are to own (KIP-848).
+//! ConsumerGroupDescribe (69): describes groups of the consumer protocol: epochs, members, and their current and target
+//! assignments (KIP-848).
 //!
-//! Differs from Apache Kafka: what members own leaves out deleted topics; a request may name 10 groups twice, and
+//! Differs from Apache Kafka: a member's assignment leaves out deleted topics; a request may name 10 groups twice, and
 //! further duplicates get INVALID_REQUEST.
 
-use super::OPERATIONS_NOT_ASKED;
-use super::describe_groups::GROUP_OPERATIONS;
-use crate::coordinator_steps::groups::coordinated;
-use crate::coordinator_steps::waits::answer_once_committed;
-use crate::coordinators::answers::{GroupAnswer, refusal_code};
-use crate::coordinators::groups::{Groups, Named, NotHere};
-use crate::coordinators::waits::Gate;
-use crate::node::Node;
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
-use klar_state::group::{ConsumerGroup, ConsumerMember, GroupKind, Partitions, Refusal, Shard};
-use klar_state::metadata::Image;
+use klar_state::group::{
+    ConsumerGroup, ConsumerMember, GroupError, GroupKind, GroupShard, PartitionSet,
+};
+use klar_state::metadata::MetadataImage;
 use klar_wire::messages::consumer_group_describe::{
     Assignment, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup,
     Member, TopicPartitions,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// What a member speaks.
+use super::AUTHORIZED_OPERATIONS_OMITTED;
+use super::describe_groups::GROUP_OPERATIONS;
+use crate::coordinator_steps::groups::group_shard_index;
+use crate::coordinator_steps::waits::respond_once_committed;
+use crate::coordinators::group_responses::{GroupResponse, group_error_code};
+use crate::coordinators::groups::{DuplicateLimiter, GroupCoordinator, ShardLookupError};
+use crate::coordinators::waits::CommitBarrier;
+use crate::node::BrokerNode;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
+
+/// The member types: which group protocol a member uses.
 const CLASSIC_MEMBER: i8 = 0;
 const CONSUMER_MEMBER: i8 = 1;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = ConsumerGroupDescribeRequest::decode(reader, asked.version)?;
-    check_entries(request.group_ids.len())?;
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = ConsumerGroupDescribeRequest::decode(reader, context.version)?;
+    check_entry_count(request.group_ids.len())?;
     let mut response = ConsumerGroupDescribeResponse::default();
-    let mut gates = Vec::new();
-    let mut named = Named::nothing();
+    let mut barriers = Vec::new();
+    let mut duplicates = DuplicateLimiter::new();
     for group_id in request.group_ids {
-        let place = response.groups.len();
-        let here = named.take(group_id.clone()).map_err(NotHere::from);
-        let here = here.and_then(|()| coordinated(broker, asked, &group_id));
-        let told = match here {
-            Err(NotHere::Later) => return Ok(Answer::Later),
-            Err(NotHere::Refused(refusal)) => Err(refusal),
-            Ok(index) => consumer_described(&broker.node, &broker.groups, index, place, &group_id),
+        let position = response.groups.len();
+        let shard_index = duplicates
+            .admit(group_id.clone())
+            .map_err(ShardLookupError::from);
+        let shard_index = shard_index.and_then(|()| group_shard_index(broker, context, &group_id));
+        let result = match shard_index {
+            Err(ShardLookupError::RetryLater) => return Ok(Disposition::RetryLater),
+            Err(ShardLookupError::Rejected(error)) => Err(error),
+            Ok(index) => {
+                describe_consumer_group(&broker.node, &broker.groups, index, position, &group_id)
+            }
         };
-        let mut group = match told {
-            Ok((group, gate)) => {
-                gates.push(gate);
+        let mut group = match result {
+            Ok((group, barrier)) => {
+                barriers.push(barrier);
                 group
             }
-            Err(refusal) => DescribedGroup {
-                error_code: asked.code(refusal_code(refusal)),
-                error_message: Some(refusal.to_string()),
+            Err(error) => DescribedGroup {
+                error_code: context.error_code(group_error_code(error)),
+                error_message: Some(error.to_string()),
                 ..DescribedGroup::default()
             },
         };
@@ -55,35 +67,35 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         group.authorized_operations = if found && request.include_authorized_operations {
             GROUP_OPERATIONS
         } else {
-            OPERATIONS_NOT_ASKED
+            AUTHORIZED_OPERATIONS_OMITTED
         };
         group.group_id = group_id;
         response.groups.push(group);
     }
-    answer_once_committed(
+    respond_once_committed(
         broker,
-        asked,
-        GroupAnswer::ConsumerDescribe(response),
-        gates,
+        context,
+        GroupResponse::ConsumerDescribe(response),
+        barriers,
     );
-    Ok(Answer::Parked)
+    Ok(Disposition::Parked)
 }
 
-fn consumer_described(
-    node: &Node,
-    groups: &Groups,
+fn describe_consumer_group(
+    node: &BrokerNode,
+    groups: &GroupCoordinator,
     index: i32,
-    place: usize,
+    position: usize,
     name: &str,
-) -> Result<(DescribedGroup, Gate), Refusal> {
-    groups.read_shard(index, place, |shard| {
+) -> Result<(DescribedGroup, CommitBarrier), GroupError> {
+    groups.read_group_shard(index, position, |shard| {
         let not_found = |why: String| DescribedGroup {
             error_code: ErrorCode::GroupIdNotFound.code(),
             error_message: Some(why),
             ..DescribedGroup::default()
         };
         match shard.groups().get(name).map(|group| group.kind()) {
-            Some(GroupKind::Consumer(group)) => described(shard, &node.image, group),
+            Some(GroupKind::Consumer(group)) => to_described_group(shard, &node.image, group),
             Some(GroupKind::Classic(_)) => {
                 not_found(format!("Group {name} is not a consumer group."))
             }
@@ -92,20 +104,24 @@ fn consumer_described(
     })
 }
 
-fn described(shard: &Shard, image: &Image, group: &ConsumerGroup) -> DescribedGroup {
-    let nothing = Partitions::default();
+fn to_described_group(
+    shard: &GroupShard,
+    image: &MetadataImage,
+    group: &ConsumerGroup,
+) -> DescribedGroup {
+    let empty = PartitionSet::default();
     let member = |(id, member): (&String, &ConsumerMember)| Member {
         member_id: id.clone(),
-        instance_id: member.about.instance.clone(),
-        rack_id: member.about.rack.clone(),
+        instance_id: member.info.instance_id.clone(),
+        rack_id: member.info.rack.clone(),
         member_epoch: member.current.epoch,
-        client_id: member.about.client_id.clone(),
-        client_host: member.about.client_host.clone(),
-        subscribed_topic_names: member.about.topics.clone(),
-        // Without one it is an empty text, never null.
-        subscribed_topic_regex: Some(member.about.pattern.clone().unwrap_or_default()),
+        client_id: member.info.client_id.clone(),
+        client_host: member.info.client_host.clone(),
+        subscribed_topic_names: member.info.topics.clone(),
+        // A member without a regex gets an empty string, never null.
+        subscribed_topic_regex: Some(member.info.pattern.clone().unwrap_or_default()),
         assignment: assignment(image, &member.current.owned().collect()),
-        target_assignment: assignment(image, group.target(id).unwrap_or(&nothing)),
+        target_assignment: assignment(image, group.target(id).unwrap_or(&empty)),
         member_type: if member.is_classic() {
             CLASSIC_MEMBER
         } else {
@@ -122,7 +138,7 @@ fn described(shard: &Shard, image: &Image, group: &ConsumerGroup) -> DescribedGr
     }
 }
 
-fn assignment(image: &Image, partitions: &Partitions) -> Assignment {
+fn assignment(image: &MetadataImage, partitions: &PartitionSet) -> Assignment {
     let topics = partitions.topics().filter_map(|(topic_id, indexes)| {
         Some(TopicPartitions {
             topic_id,

@@ -1,75 +1,85 @@
-//! ConsumerGroupHeartbeat (68): a member of a group joins, says what it owns, hears what to own and leaves (KIP-848).
+//! ConsumerGroupHeartbeat (68): a group member joins, reports its owned partitions, receives its assignment, or leaves
+//! (KIP-848).
 //!
-//! Answered once everything it reveals is committed, so that another coordinator knows it, too. Regular expressions
-//! are resolved with the heartbeat that brings them.
+//! The response is sent once everything that it reveals is committed, so that a new coordinator would know it, too. A
+//! regular expression is resolved during the heartbeat that carries it.
 //!
-//! Differs from Apache Kafka: assignors ignore racks, which are only stored and described. A static member may join again
-//! with its own member id, where Kafka answers UNRELEASED_INSTANCE_ID until its session has expired. When a classic group
-//! migrates, the partitions that a member reported on joining count as its own, and the epochs of an empty group
-//! continue its generations (on the way back, too). A regular expression has at most 4096 bytes, and a group 256 of
-//! them. The metadata of all members of a group takes at most 8 MiB (GROUP_MAX_SIZE_REACHED). Of assignors with equally
-//! many votes, the first in `group.consumer.assignors` is used.
+//! Differs from Apache Kafka: assignors ignore racks, which are only stored and described. A static member may join
+//! again with its own member id, where Kafka answers UNRELEASED_INSTANCE_ID until its session has expired. When a
+//! classic group migrates, the partitions that a member reported on joining count as its own, and the epochs of an
+//! empty group continue its generations (on the way back, too). A regular expression has at most 4096 bytes, and a
+//! group 256 of them. The metadata of all members of a group takes at most 8 MiB (GROUP_MAX_SIZE_REACHED). Of assignors
+//! with equally many votes, the first in `group.consumer.assignors` is used.
 
-use crate::coordinator_steps::groups::{coordinated, on_shard};
-use crate::coordinator_steps::waits::answer_once_committed;
-use crate::coordinators::answers::{GroupAnswer, refusal_code};
-use crate::coordinators::groups::NotHere;
-use crate::request::{Answer, Answered, Asked, check_entries, check_lists};
-use crate::state::Broker;
-use klar_state::group::{ConsumerHeard, Partitions, Refusal, Reply};
-use klar_wire::Reader;
+use klar_state::group::{ConsumerHeartbeatResult, GroupError, GroupReply, PartitionSet};
+use klar_wire::WireReader;
 use klar_wire::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = ConsumerGroupHeartbeatRequest::decode(reader, asked.version)?;
-    check_entries(request.subscribed_topic_names.as_ref().map_or(0, Vec::len))?;
+use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
+use crate::coordinator_steps::waits::respond_once_committed;
+use crate::coordinators::group_responses::{GroupResponse, group_error_code};
+use crate::coordinators::groups::ShardLookupError;
+use crate::request::{
+    Disposition, HandlerResult, RequestContext, check_entry_count, check_nested_entry_count,
+};
+use crate::state::Broker;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = ConsumerGroupHeartbeatRequest::decode(reader, context.version)?;
+    check_entry_count(request.subscribed_topic_names.as_ref().map_or(0, Vec::len))?;
     let owned = request.topic_partitions.iter().flatten();
-    check_lists(owned.map(|topic| topic.partitions.len()))?;
-    let refuse = |refusal: Refusal| GroupAnswer::ConsumerHeartbeat(refused(refusal)).send(asked);
-    if request.group_id.is_empty() {
-        return refuse(Refusal::InvalidRequest("GroupId can't be empty."));
-    }
-    let index = match coordinated(broker, asked, &request.group_id) {
-        Ok(index) => index,
-        Err(NotHere::Later) => return Ok(Answer::Later),
-        Err(NotHere::Refused(refusal)) => return refuse(refusal),
+    check_nested_entry_count(owned.map(|topic| topic.partitions.len()))?;
+    let refuse = |error: GroupError| {
+        GroupResponse::ConsumerHeartbeat(error_response(error)).to_reply(context)
     };
-    let heard = on_shard(broker, asked, index, true, |shard, caller| {
-        shard.consumer_heartbeat(caller, &request, asked.version)
+    if request.group_id.is_empty() {
+        return refuse(GroupError::InvalidRequest("GroupId can't be empty."));
+    }
+    let index = match group_shard_index(broker, context, &request.group_id) {
+        Ok(index) => index,
+        Err(ShardLookupError::RetryLater) => return Ok(Disposition::RetryLater),
+        Err(ShardLookupError::Rejected(error)) => return refuse(error),
+    };
+    let result = update_group_shard(broker, context, index, true, |shard, caller| {
+        shard.consumer_heartbeat(caller, &request, context.version)
     });
-    let (heard, gate) = match heard {
-        Ok((Some(Reply::ConsumerHeartbeat(heard)), gate)) => (heard, gate),
-        Ok(_) => return refuse(Refusal::NotAvailable),
-        Err(refusal) => {
-            // Whether it can be written is not the member's fault.
-            let _heard = on_shard(broker, asked, index, false, |shard, caller| {
-                shard.consumer_heard(caller, &request.group_id, &request.member_id)
+    let (result, barrier) = match result {
+        Ok((Some(GroupReply::ConsumerHeartbeat(result)), barrier)) => (result, barrier),
+        Ok(_) => return refuse(GroupError::NotAvailable),
+        Err(error) => {
+            // The heartbeat still counts, because it is not the member's fault that the coordinator cannot write.
+            let _result = update_group_shard(broker, context, index, false, |shard, caller| {
+                shard.keep_session_alive(caller, &request.group_id, &request.member_id)
             });
-            return refuse(refusal);
+            return refuse(error);
         }
     };
-    match heard {
-        Err(refusal) => refuse(refusal),
-        Ok(heard) => {
-            let response = GroupAnswer::ConsumerHeartbeat(told(heard));
-            answer_once_committed(broker, asked, response, vec![gate]);
-            Ok(Answer::Parked)
+    match result {
+        Err(error) => refuse(error),
+        Ok(result) => {
+            let response = GroupResponse::ConsumerHeartbeat(success_response(result));
+            respond_once_committed(broker, context, response, vec![barrier]);
+            Ok(Disposition::Parked)
         }
     }
 }
 
-fn refused(refusal: Refusal) -> ConsumerGroupHeartbeatResponse {
+fn error_response(error: GroupError) -> ConsumerGroupHeartbeatResponse {
     ConsumerGroupHeartbeatResponse {
-        error_code: refusal_code(refusal).code(),
-        error_message: Some(refusal.to_string()),
+        error_code: group_error_code(error).code(),
+        error_message: Some(error.to_string()),
         ..ConsumerGroupHeartbeatResponse::default()
     }
 }
 
-fn told(heard: ConsumerHeard) -> ConsumerGroupHeartbeatResponse {
-    let assignment = |partitions: Partitions| {
+fn success_response(result: ConsumerHeartbeatResult) -> ConsumerGroupHeartbeatResponse {
+    let assignment = |partitions: PartitionSet| {
         let topic = |(topic_id, indexes): (_, &std::collections::BTreeSet<i32>)| TopicPartitions {
             topic_id,
             partitions: indexes.iter().copied().collect(),
@@ -79,10 +89,10 @@ fn told(heard: ConsumerHeard) -> ConsumerGroupHeartbeatResponse {
         }
     };
     ConsumerGroupHeartbeatResponse {
-        member_id: Some(heard.member_id),
-        member_epoch: heard.epoch,
-        heartbeat_interval_ms: heard.heartbeat_interval_ms,
-        assignment: heard.assignment.map(assignment),
+        member_id: Some(result.member_id),
+        member_epoch: result.epoch,
+        heartbeat_interval_ms: result.heartbeat_interval_ms,
+        assignment: result.assignment.map(assignment),
         ..ConsumerGroupHeartbeatResponse::default()
     }
 }

@@ -1,73 +1,82 @@
-//! CreatePartitions (37): lets topics grow; every live broker knows the new partitions when the answer leaves.
+//! CreatePartitions (37): adds partitions to topics. Every live broker knows the new partitions when the response is
+//! sent.
 //!
-//! Where that takes longer than the request's timeout, topics that have grown are answered with REQUEST_TIMED_OUT.
+//! If that takes longer than the request's timeout, the topics that were changed get REQUEST_TIMED_OUT.
 //!
-//! Differs from Apache Kafka: the answer waits for all live brokers, not for the controller's commit alone.
+//! Differs from Apache Kafka: the response waits for all live brokers, not for the controller's commit alone.
 
 use std::collections::BTreeMap;
 
-use super::{check_in_time, say_late, spread_timeout_ms};
-use crate::control::controller::NotDone;
-use crate::control::error_codes::code_of;
-use crate::control_steps::controller::commit;
-use crate::request::{Answered, Asked, check_entries};
-use crate::state::Broker;
 use klar_base::ids::BrokerId;
-use klar_state::metadata::decide::{MorePartitions, Refusal, add_partitions};
+use klar_state::metadata::decide::{ControllerError, PartitionIncrease, add_partitions};
 use klar_wire::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
     CreatePartitionsTopicResult,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = CreatePartitionsRequest::decode(reader, asked.version)?;
-    check_entries(request.topics.len())?;
-    let mut times: BTreeMap<&str, u32> = BTreeMap::new();
+use super::{check_timeout_positive, mark_propagation_timeout, propagation_timeout_ms};
+use crate::control::controller::MetadataChangeError;
+use crate::control::error_codes::change_error_code_and_message;
+use crate::control_steps::controller::write_metadata_records;
+use crate::request::{HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = CreatePartitionsRequest::decode(reader, context.version)?;
+    check_entry_count(request.topics.len())?;
+    let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
     for topic in &request.topics {
-        *times.entry(&topic.name).or_default() += 1;
+        *counts.entry(&topic.name).or_default() += 1;
     }
     let mut response = CreatePartitionsResponse::default();
     for topic in &request.topics {
-        let result = match times.remove(topic.name.as_str()) {
-            // Said once already.
+        let result = match counts.remove(topic.name.as_str()) {
+            // This duplicate already has its result.
             None => continue,
-            Some(1) => check_in_time(request.timeout_ms)
-                .and_then(|()| grow_asked(broker, asked, topic, request.validate_only)),
-            Some(_) => Err(Refusal::InvalidRequest("Duplicate topic name.".to_owned()).into()),
+            Some(1) => check_timeout_positive(request.timeout_ms).and_then(|()| {
+                create_topic_partitions(broker, context, topic, request.validate_only)
+            }),
+            Some(_) => {
+                Err(ControllerError::InvalidRequest("Duplicate topic name.".to_owned()).into())
+            }
         };
-        let (error, why) = match result {
+        let (error, message) = match result {
             Ok(()) => (ErrorCode::None, None),
-            Err(not_done) => {
-                let (error, why) = code_of(&not_done);
-                (error, Some(why))
+            Err(change_error) => {
+                let (error, message) = change_error_code_and_message(&change_error);
+                (error, Some(message))
             }
         };
         response.results.push(CreatePartitionsTopicResult {
             name: topic.name.clone(),
-            error_code: asked.code(error),
-            error_message: why,
+            error_code: context.error_code(error),
+            error_message: message,
         });
     }
     let encode = |response: &_, writer: &mut _| {
-        CreatePartitionsResponse::encode(response, writer, asked.version)
+        CreatePartitionsResponse::encode(response, writer, context.version)
     };
-    let timeout_ms = spread_timeout_ms(request.timeout_ms, request.validate_only);
-    asked.reply_once_spread(timeout_ms, response, encode, |response| {
+    let timeout_ms = propagation_timeout_ms(request.timeout_ms, request.validate_only);
+    context.reply_after_propagation(timeout_ms, response, encode, |response| {
         for topic in &mut response.results {
-            say_late(&mut topic.error_code, &mut topic.error_message);
+            mark_propagation_timeout(&mut topic.error_code, &mut topic.error_message);
         }
     })
 }
 
-fn grow_asked(
+fn create_topic_partitions(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     topic: &CreatePartitionsTopic,
     validate_only: bool,
-) -> Result<(), NotDone> {
+) -> Result<(), MetadataChangeError> {
     let replicas = |brokers: &[i32]| brokers.iter().copied().map(BrokerId).collect();
-    let more = MorePartitions {
+    let more = PartitionIncrease {
         topic: topic.name.clone(),
         total: topic.count,
         assignments: topic
@@ -75,10 +84,10 @@ fn grow_asked(
             .as_ref()
             .map(|all| all.iter().map(|a| replicas(&a.broker_ids)).collect()),
     };
-    let records = add_partitions(broker.control.facts(&broker.node), &more)?;
+    let records = add_partitions(broker.control.decision_inputs(&broker.node), &more)?;
     if !validate_only {
-        let cause = broker.connections.who(asked);
-        commit(broker, asked.now, &records, &cause)?;
+        let cause = broker.connections.describe_requester(context);
+        write_metadata_records(broker, context.now, &records, &cause)?;
     }
     Ok(())
 }

@@ -1,62 +1,68 @@
-//! CreateTopics (19): makes topics; each is there, and every live broker knows it, when the answer leaves.
+//! CreateTopics (19): creates topics. Each exists, and every live broker knows it, when the response is sent.
 //!
-//! If that takes longer than the request's timeout, the answer is REQUEST_TIMED_OUT, and the topics are there all the
-//! same. Topics of one request are independent: one that is refused does not hold up another. A topic named twice is
-//! refused, both times. With validate_only nothing is written.
+//! If that takes longer than the request's timeout, the response is REQUEST_TIMED_OUT, although the topics exist. The
+//! topics of one request are independent: a rejected one does not affect the others. A topic that appears twice is
+//! rejected. With validate_only nothing is written.
 //!
-//! Differs from Apache Kafka: the answer waits for all live brokers, not for the controller's commit alone. The
-//! cluster's limit of partitions is POLICY_VIOLATION.
+//! Differs from Apache Kafka: the response waits for all live brokers, not for the controller's commit alone. Exceeding
+//! the cluster's partition limit gives POLICY_VIOLATION.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::describe_configs::held_by_cluster;
-use super::{check_in_time, say_late, spread_timeout_ms};
-use crate::control::controller::NotDone;
-use crate::control::error_codes::code_of;
-use crate::control_steps::controller::commit;
-use crate::request::{Answered, Asked, check_entries};
-use crate::state::Broker;
 use klar_base::ids::BrokerId;
-use klar_state::metadata::configs::TopicRow;
-use klar_state::metadata::decide::{NewTopic, Refusal, create_topic};
-use klar_state::metadata::{EffectiveConfig, Record};
+use klar_state::metadata::configs::TopicConfigDef;
+use klar_state::metadata::decide::{ControllerError, NewTopic, create_topic};
+use klar_state::metadata::{EffectiveConfig, MetadataRecord};
 use klar_wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
     CreateTopicsResponse,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// An answer about one topic lists its configurations, so it counts for this many entries.
-const WEIGHT: usize = 10;
+use super::describe_configs::with_cluster_min_isr;
+use super::{check_timeout_positive, mark_propagation_timeout, propagation_timeout_ms};
+use crate::control::controller::MetadataChangeError;
+use crate::control::error_codes::change_error_code_and_message;
+use crate::control_steps::controller::write_metadata_records;
+use crate::request::{HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = CreateTopicsRequest::decode(reader, asked.version)?;
-    check_entries(request.topics.len().saturating_mul(WEIGHT))?;
-    let mut times: BTreeMap<&str, u32> = BTreeMap::new();
+/// A topic's result lists its configurations, so it counts as this many entries towards the request limit.
+const ENTRIES_PER_TOPIC: usize = 10;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = CreateTopicsRequest::decode(reader, context.version)?;
+    check_entry_count(request.topics.len().saturating_mul(ENTRIES_PER_TOPIC))?;
+    let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
     for topic in &request.topics {
-        *times.entry(&topic.name).or_default() += 1;
+        *counts.entry(&topic.name).or_default() += 1;
     }
     let mut response = CreateTopicsResponse::default();
-    let mut done: BTreeSet<&str> = BTreeSet::new();
+    let mut seen: BTreeSet<&str> = BTreeSet::new();
     for topic in &request.topics {
-        if !done.insert(&topic.name) {
+        if !seen.insert(&topic.name) {
             continue;
         }
-        let result = if times[topic.name.as_str()] > 1 {
-            let why = "Duplicate topic name.".to_owned();
-            Err(Refusal::InvalidRequest(why).into())
+        let result = if counts[topic.name.as_str()] > 1 {
+            let message = "Duplicate topic name.".to_owned();
+            Err(ControllerError::InvalidRequest(message).into())
         } else {
-            check_in_time(request.timeout_ms)
-                .and_then(|()| create_asked(broker, asked, topic, request.validate_only))
+            check_timeout_positive(request.timeout_ms).and_then(|()| {
+                create_requested_topic(broker, context, topic, request.validate_only)
+            })
         };
         response.topics.push(match result {
             Ok(result) => result,
-            Err(not_done) => {
-                let (error, why) = code_of(&not_done);
+            Err(change_error) => {
+                let (error, message) = change_error_code_and_message(&change_error);
                 CreatableTopicResult {
                     name: topic.name.clone(),
-                    error_code: asked.code(error),
-                    error_message: Some(why),
+                    error_code: context.error_code(error),
+                    error_message: Some(message),
                     topic_config_error_code: ErrorCode::None.code(),
                     configs: Some(Vec::new()),
                     ..CreatableTopicResult::default()
@@ -65,22 +71,22 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         });
     }
     let encode = |response: &_, writer: &mut _| {
-        CreateTopicsResponse::encode(response, writer, asked.version)
+        CreateTopicsResponse::encode(response, writer, context.version)
     };
-    let timeout_ms = spread_timeout_ms(request.timeout_ms, request.validate_only);
-    asked.reply_once_spread(timeout_ms, response, encode, |response| {
+    let timeout_ms = propagation_timeout_ms(request.timeout_ms, request.validate_only);
+    context.reply_after_propagation(timeout_ms, response, encode, |response| {
         for topic in &mut response.topics {
-            say_late(&mut topic.error_code, &mut topic.error_message);
+            mark_propagation_timeout(&mut topic.error_code, &mut topic.error_message);
         }
     })
 }
 
-fn create_asked(
+fn create_requested_topic(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     topic: &CreatableTopic,
     validate_only: bool,
-) -> Result<CreatableTopicResult, NotDone> {
+) -> Result<CreatableTopicResult, MetadataChangeError> {
     let new = NewTopic {
         name: topic.name.clone(),
         partitions: topic.num_partitions,
@@ -101,10 +107,10 @@ fn create_asked(
             .map(|config| (config.name.clone(), config.value.clone()))
             .collect(),
     };
-    let id = broker.node.fresh_topic_id();
-    let records = create_topic(broker.control.facts(&broker.node), &new, id)?;
+    let id = broker.node.new_topic_id();
+    let records = create_topic(broker.control.decision_inputs(&broker.node), &new, id)?;
     let overrides = records.iter().filter_map(|record| match record {
-        Record::Config { name, value, .. } => Some((name.clone(), value.clone()?)),
+        MetadataRecord::Config { name, value, .. } => Some((name.clone(), value.clone()?)),
         _ => None,
     });
     let overrides = overrides.collect();
@@ -113,14 +119,14 @@ fn create_asked(
         .node
         .settings
         .topic_configs(&broker.node.image, &overrides, all);
-    // What the request sets is answered as the client wrote it; DescribeConfigs shows how it was read.
-    let as_written = |row: &TopicRow| overrides.get(row.name).cloned();
+    // Values set by the request are returned as the client wrote them; DescribeConfigs shows them as parsed.
+    let as_written = |row: &TopicConfigDef| overrides.get(row.name).cloned();
     let configs = configs.into_iter().map(|(row, effective)| {
         let written = as_written(row);
-        config(row, effective, written)
+        creatable_topic_config(row, effective, written)
     });
     let mut factors = records.iter().filter_map(|record| match record {
-        Record::Partition { partition, .. } => Some(partition.replicas.len()),
+        MetadataRecord::Partition { partition, .. } => Some(partition.replicas.len()),
         _ => None,
     });
     let replication_factor = factors
@@ -129,8 +135,8 @@ fn create_asked(
     let more = factors.count();
     let num_partitions = i32::try_from(more + 1).unwrap_or(i32::MAX);
     if !validate_only {
-        let cause = broker.connections.who(asked);
-        commit(broker, asked.now, &records, &cause)?;
+        let cause = broker.connections.describe_requester(context);
+        write_metadata_records(broker, context.now, &records, &cause)?;
     }
     Ok(CreatableTopicResult {
         name: new.name,
@@ -143,12 +149,12 @@ fn create_asked(
     })
 }
 
-fn config(
-    row: &TopicRow,
+fn creatable_topic_config(
+    row: &TopicConfigDef,
     effective: EffectiveConfig,
     written: Option<String>,
 ) -> CreatableTopicConfigs {
-    let effective = held_by_cluster(row.name, effective);
+    let effective = with_cluster_min_isr(row.name, effective);
     CreatableTopicConfigs {
         name: row.name.to_owned(),
         value: written.or(effective.value),

@@ -1,36 +1,42 @@
-//! DeleteRecords (21): moves a partition's log start up (KIP-107). Offset −1 is the high watermark.
+//! DeleteRecords (21): advances a partition's log start offset (KIP-107). Offset −1 means the high watermark.
 //!
-//! The records are unreadable at once, and whole segments below go with them; the log start is synced with the next
-//! sync. The answer leaves when every live replica has moved its log start as far, or `timeout_ms` is over: before that
-//! another leader could serve the records again. A partition named more than once counts once, as the last one said.
+//! The records become unreadable at once, and whole segments below the offset are deleted; the log start is persisted
+//! by the next sync. The response is sent when every live replica has advanced its log start as far, or after
+//! `timeout_ms`; until then another leader could serve the records again. If a partition appears more than once, the
+//! last entry counts.
 //!
 //! Differs from Apache Kafka: nothing known.
 
 use std::collections::BTreeMap;
 
-use super::fetch_wakeups::wake_followers;
-use crate::parked::Waiting;
-use crate::parked::deletion::{DeletionWait, Done};
-use crate::partition_key::PartitionKey;
-use crate::replicas::Replicas;
-use crate::replicas::partition::Role;
-use crate::replicas::roles::partition_of;
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::responses::conclude;
-use crate::state::Broker;
 use klar_base::ids::{ConnectionId, Offset, PartitionIndex};
 use klar_inspect::EventKind;
 use klar_state::metadata::decide::is_internal;
 use klar_wire::messages::delete_records::DeleteRecordsRequest;
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// Everything below the high watermark.
-const ALL: i64 = -1;
+use super::fetch_wakeups::wake_follower_fetches;
+use crate::parked::ParkedRequest;
+use crate::parked::deletion::{DelayedDeleteRecords, DeleteRecordsStatus};
+use crate::partition_key::PartitionKey;
+use crate::replicas::ReplicaManager;
+use crate::replicas::partition::PartitionRole;
+use crate::replicas::roles::find_partition_mut;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::responses::finish_request;
+use crate::state::Broker;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = DeleteRecordsRequest::decode(reader, asked.version)?;
-    check_lists(request.topics.iter().map(|topic| topic.partitions.len()))?;
-    // A partition named twice is emptied once, as it is said last.
+/// The offset that requests deletion of everything below the high watermark.
+const UP_TO_HIGH_WATERMARK: i64 = -1;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = DeleteRecordsRequest::decode(reader, context.version)?;
+    check_nested_entry_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
+    // For a duplicate partition the last entry counts.
     let mut wanted = BTreeMap::new();
     for topic in &request.topics {
         for partition in &topic.partitions {
@@ -38,42 +44,50 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             wanted.insert(key, partition.offset);
         }
     }
-    let done = wanted.into_iter().map(|((name, index), offset)| {
-        let done = delete_records(broker, asked, &name, index, offset);
-        ((name, index), done.unwrap_or_else(Done::Failed))
+    let status = wanted.into_iter().map(|((name, index), offset)| {
+        let status = delete_partition_records(broker, context, &name, index, offset);
+        (
+            (name, index),
+            status.unwrap_or_else(DeleteRecordsStatus::Failed),
+        )
     });
-    let done: BTreeMap<_, _> = done.collect();
-    let wait = DeletionWait {
-        asked: asked.clone(),
-        waits_at: done.values().filter_map(Done::waits_at).collect(),
-        done,
+    let status: BTreeMap<_, _> = status.collect();
+    let wait = DelayedDeleteRecords {
+        context: context.clone(),
+        watched: status
+            .values()
+            .filter_map(DeleteRecordsStatus::watched)
+            .collect(),
+        statuses: status,
     };
-    if wait.waits_at.is_empty() || request.timeout_ms <= 0 {
-        return wait.answer();
+    if wait.watched.is_empty() || request.timeout_ms <= 0 {
+        return wait.into_response();
     }
-    for key in &wait.waits_at {
-        if let Some(partition) = partition_of(&mut broker.replicas.topics, *key) {
-            partition.ack_waiters.insert(asked.connection);
+    for key in &wait.watched {
+        if let Some(partition) = find_partition_mut(&mut broker.replicas.topics, *key) {
+            partition.ack_waiters.insert(context.connection);
         }
-        wake_followers(&mut broker.replicas, &mut broker.parked, *key);
+        wake_follower_fetches(&mut broker.replicas, &mut broker.parked, *key);
     }
-    let deadline = asked.now.plus_ms(i64::from(request.timeout_ms));
-    let waiting = Waiting::Deletion(Box::new(wait));
-    broker.parked.put(asked.connection, Some(deadline), waiting);
-    Ok(Answer::Parked)
+    let deadline = context.now.plus_ms(i64::from(request.timeout_ms));
+    let waiting = ParkedRequest::DeleteRecords(Box::new(wait));
+    broker
+        .parked
+        .park(context.connection, Some(deadline), waiting);
+    Ok(Disposition::Parked)
 }
 
-fn delete_records(
+fn delete_partition_records(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     name: &str,
     index: i32,
     offset: i64,
-) -> Result<Done, ErrorCode> {
+) -> Result<DeleteRecordsStatus, ErrorCode> {
     if is_internal(name) {
         return Err(ErrorCode::InvalidTopicException);
     }
-    let id = broker.node.image.topic_named(name).map(|topic| topic.id);
+    let id = broker.node.image.topic_by_name(name).map(|topic| topic.id);
     let key = (id.ok_or(ErrorCode::UnknownTopicOrPartition)?, index);
     let topic = broker
         .replicas
@@ -84,12 +98,12 @@ fn delete_records(
     let partition = topic
         .partition_mut(index)
         .ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    super::check_leads(partition)?;
+    super::check_is_leader(partition)?;
     if !deletes {
         return Err(ErrorCode::PolicyViolation);
     }
     let target = match offset {
-        ALL => partition.high_watermark,
+        UP_TO_HIGH_WATERMARK => partition.high_watermark,
         offset => Offset(offset),
     };
     if target < Offset::ZERO || target > partition.high_watermark {
@@ -99,93 +113,101 @@ fn delete_records(
     let (before, bytes) = (log.log_start(), log.bytes());
     let moved = log.set_log_start(&mut *broker.node.disk, target);
     let start = log.log_start();
-    // Whole segments go at once if the disk lets them; else with the next round of retention.
-    let gone = moved.is_ok()
+    // Whole segments are deleted at once, or by the next retention check if that fails.
+    let segments_deleted = moved.is_ok()
         && log
-            .apply_retention(&mut *broker.node.disk, asked.now, target)
+            .apply_retention(&mut *broker.node.disk, context.now, target)
             .is_ok();
-    let freed = if gone {
+    let freed = if segments_deleted {
         bytes.saturating_sub(log.bytes())
     } else {
         0
     };
-    broker.replicas.unshown.touch(key.0);
+    broker.replicas.snapshot_changes.mark_topic_changed(key.0);
     broker
         .replicas
-        .take_log_notes(&mut broker.node, asked.now, key);
-    broker.replicas.flushes.note_dirty(asked.now, key);
+        .report_log_events(&mut broker.node, context.now, key);
+    broker.replicas.flushes.mark_dirty(context.now, key);
     moved.map_err(|_| ErrorCode::KafkaStorageError)?;
     if start > before && freed == 0 {
-        broker.node.note(EventKind::SegmentsDeleted {
+        broker.node.emit_event(EventKind::SegmentsDeleted {
             topic: name.to_owned(),
             partition: PartitionIndex(index),
             log_start: start,
             bytes: freed,
-            cause: format!("DeleteRecords {}", broker.connections.who(asked)),
+            cause: format!(
+                "DeleteRecords {}",
+                broker.connections.describe_requester(context)
+            ),
         });
     }
-    deleted_everywhere(&broker.replicas, key, target)
+    delete_records_status(&broker.replicas, key, target)
 }
 
 /// Whether every live replica's log starts at `target` or later.
-fn deleted_everywhere(
-    replicas: &Replicas,
+fn delete_records_status(
+    replicas: &ReplicaManager,
     key: PartitionKey,
     target: Offset,
-) -> Result<Done, ErrorCode> {
+) -> Result<DeleteRecordsStatus, ErrorCode> {
     let partition = replicas.partition(key);
     let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    super::check_leads(partition)?;
+    super::check_is_leader(partition)?;
     let log = partition.log.as_ref().ok_or(ErrorCode::KafkaStorageError)?;
     let low = match &partition.role {
-        Role::Leader(leader) => leader.low_watermark(log.log_start()),
+        PartitionRole::Leader(leader) => leader.low_watermark(log.log_start()),
         _ => log.log_start(),
     };
     Ok(if low >= target {
-        Done::Everywhere(low)
+        DeleteRecordsStatus::Complete(low)
     } else {
-        Done::Waiting { key, target, low }
+        DeleteRecordsStatus::Waiting { key, target, low }
     })
 }
 
-/// Looks again at a deletion that waits for other replicas.
-pub(crate) fn retry_deletion(broker: &mut Broker, connection: ConnectionId) {
-    let Some(Waiting::Deletion(wait)) = broker.parked.get(connection) else {
+/// Completes a delayed DeleteRecords request if all replicas have caught up.
+pub(crate) fn try_complete_delete_records(broker: &mut Broker, connection: ConnectionId) {
+    let Some(ParkedRequest::DeleteRecords(wait)) = broker.parked.get(connection) else {
         return;
     };
     let mut settled = Vec::new();
-    for (name, done) in &wait.done {
-        if let Done::Waiting { key, target, .. } = done {
-            let done = deleted_everywhere(&broker.replicas, *key, *target);
-            settled.push((name.clone(), done.unwrap_or_else(Done::Failed)));
+    for (name, status) in &wait.statuses {
+        if let DeleteRecordsStatus::Waiting { key, target, .. } = status {
+            let status = delete_records_status(&broker.replicas, *key, *target);
+            settled.push((
+                name.clone(),
+                status.unwrap_or_else(DeleteRecordsStatus::Failed),
+            ));
         }
     }
-    settled.retain(|(_, done)| done.waits_at().is_none());
-    let Some(wait) = broker.parked.deletion_mut(connection) else {
+    settled.retain(|(_, status)| status.watched().is_none());
+    let Some(wait) = broker.parked.delete_records_mut(connection) else {
         return;
     };
-    wait.done.extend(settled);
-    if wait.done.values().all(|done| done.waits_at().is_none()) {
-        end_deletion(broker, connection);
+    wait.statuses.extend(settled);
+    if wait
+        .statuses
+        .values()
+        .all(|status| status.watched().is_none())
+    {
+        complete_delete_records(broker, connection);
     }
 }
 
-/// Answers a deletion that waited for other replicas as long as it may.
-pub(crate) fn time_deletion_out(broker: &mut Broker, connection: ConnectionId) {
-    retry_deletion(broker, connection);
-    end_deletion(broker, connection);
+/// Responds to a delayed DeleteRecords request whose timeout has expired.
+pub(crate) fn expire_delete_records(broker: &mut Broker, connection: ConnectionId) {
+    try_complete_delete_records(broker, connection);
+    complete_delete_records(broker, connection);
 }
 
-fn end_deletion(broker: &mut Broker, connection: ConnectionId) {
-    if broker.parked.deletion_mut(connection).is_none() {
+fn complete_delete_records(broker: &mut Broker, connection: ConnectionId) {
+    if broker.parked.delete_records_mut(connection).is_none() {
         return;
     }
-    if let Some(Waiting::Deletion(wait)) = broker.parked.take(connection) {
-        broker
-            .replicas
-            .stop_waiting_for_acks(connection, &wait.waits_at);
-        let asked = wait.asked.clone();
-        let answered = wait.answer();
-        conclude(broker, &asked, answered);
+    if let Some(ParkedRequest::DeleteRecords(wait)) = broker.parked.unpark(connection) {
+        broker.replicas.unwatch_produce(connection, &wait.watched);
+        let context = wait.context.clone();
+        let result = wait.into_response();
+        finish_request(broker, &context, result);
     }
 }

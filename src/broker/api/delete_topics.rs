@@ -1,36 +1,40 @@
 //! DeleteTopics (20): deletes topics by name or, since version 6, by id.
 //!
-//! Records and directories are gone when the answer leaves; who reads from a segment still open keeps it. A topic named
-//! twice is refused and stays.
+//! Records and directories are deleted when the response is sent; a read that still has a segment open can finish. A
+//! topic that appears twice is rejected and not deleted.
 //!
-//! Differs from Apache Kafka: the answer leaves once the deletion is committed, however long the timeout is.
+//! Differs from Apache Kafka: the response is sent once the deletion is committed, however long the timeout is.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::check_in_time;
-use crate::control::Control;
-use crate::control::controller::NotDone;
-use crate::control::error_codes::code_of;
-use crate::control_steps::controller::commit;
-use crate::node::Node;
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
 use klar_base::ids::TopicId;
-use klar_state::metadata::decide::{Refusal, delete_topic};
+use klar_state::metadata::decide::{ControllerError, delete_topic};
 use klar_wire::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
+
+use super::check_timeout_positive;
+use crate::control::ControlPlane;
+use crate::control::controller::MetadataChangeError;
+use crate::control::error_codes::change_error_code_and_message;
+use crate::control_steps::controller::write_metadata_records;
+use crate::node::BrokerNode;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
 
 /// First version that names topics in a struct, by name or id.
-const STATES: i16 = 6;
-/// First version whose clients know TOPIC_DELETION_DISABLED.
-const KNOWS_DISABLED: i16 = 3;
+const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 6;
+const FIRST_VERSION_WITH_DELETION_DISABLED: i16 = 3;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = DeleteTopicsRequest::decode(reader, asked.version)?;
-    check_entries(request.topics.len() + request.topic_names.len())?;
-    let topics = if asked.version >= STATES {
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = DeleteTopicsRequest::decode(reader, context.version)?;
+    check_entry_count(request.topics.len() + request.topic_names.len())?;
+    let topics = if context.version >= FIRST_VERSION_WITH_TOPIC_IDS {
         request.topics
     } else {
         let named = |name| DeleteTopicState {
@@ -40,7 +44,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         request.topic_names.into_iter().map(named).collect()
     };
     let mut response = DeleteTopicsResponse::default();
-    let mut left = named_twice(&broker.node, &broker.control, &topics);
+    let mut duplicates = find_duplicate_topics(&broker.node, &broker.control, &topics);
     let mut seen = BTreeSet::new();
     for topic in topics {
         // An entry with both name and id, or with neither, is refused each time.
@@ -48,106 +52,115 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         if names_one && !seen.insert((topic.name.clone(), topic.topic_id)) {
             continue;
         }
-        if let Err(late) = check_in_time(request.timeout_ms) {
-            let (error, why) = code_of(&late);
+        if let Err(timeout_error) = check_timeout_positive(request.timeout_ms) {
+            let (error, message) = change_error_code_and_message(&timeout_error);
             response.responses.push(DeletableTopicResult {
                 name: topic.name,
                 topic_id: topic.topic_id,
-                error_code: asked.code(error),
-                error_message: Some(why),
+                error_code: context.error_code(error),
+                error_message: Some(message),
             });
             continue;
         }
-        let result = match left.remove(&(topic.name.clone(), topic.topic_id)) {
-            Some(Twice::NamedElsewhere) => continue,
-            Some(Twice::Refused(id, why)) => DeletableTopicResult {
+        let result = match duplicates.remove(&(topic.name.clone(), topic.topic_id)) {
+            Some(DuplicateTopicEntry::ReportedByName) => continue,
+            Some(DuplicateTopicEntry::Rejected(id, message)) => DeletableTopicResult {
                 name: topic.name,
                 topic_id: id,
-                error_code: asked.code(ErrorCode::InvalidRequest),
-                error_message: Some(why.to_owned()),
+                error_code: context.error_code(ErrorCode::InvalidRequest),
+                error_message: Some(message.to_owned()),
             },
-            None => delete_asked(broker, asked, topic),
+            None => delete_requested_topic(broker, context, topic),
         };
         response.responses.push(result);
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-/// Why an entry of a request deletes nothing: another one means the same topic.
-enum Twice {
-    /// With the id to answer.
-    Refused(TopicId, &'static str),
-    /// The entry with its name says so.
-    NamedElsewhere,
+/// An entry that deletes nothing, because another entry of the request refers to the same topic.
+enum DuplicateTopicEntry {
+    /// The entry is rejected, with this topic id and message.
+    Rejected(TopicId, &'static str),
+    /// The entry is omitted; the entry with the topic's name carries the error.
+    ReportedByName,
 }
 
-/// The entries that mean a topic another one means, too, by name and id.
-fn named_twice(
-    node: &Node,
-    control: &Control,
+/// Finds the entries that refer to the same topic as another entry, keyed by name and id.
+fn find_duplicate_topics(
+    node: &BrokerNode,
+    control: &ControlPlane,
     topics: &[DeleteTopicState],
-) -> BTreeMap<(Option<String>, TopicId), Twice> {
-    let mut times: BTreeMap<(Option<&str>, TopicId), u32> = BTreeMap::new();
+) -> BTreeMap<(Option<String>, TopicId), DuplicateTopicEntry> {
+    let mut counts: BTreeMap<(Option<&str>, TopicId), u32> = BTreeMap::new();
     for topic in topics {
-        *times
+        *counts
             .entry((topic.name.as_deref(), topic.topic_id))
             .or_default() += 1;
     }
-    let mut twice = BTreeMap::new();
-    for ((name, id), count) in &times {
+    let mut duplicates = BTreeMap::new();
+    for ((name, id), count) in &counts {
         let own = (name.map(str::to_owned), *id);
         match name {
             None if *id == TopicId::ZERO => {}
             None if *count > 1 => {
-                twice.insert(own, Twice::Refused(*id, "Duplicate topic id."));
+                duplicates.insert(
+                    own,
+                    DuplicateTopicEntry::Rejected(*id, "Duplicate topic id."),
+                );
             }
             Some(_) if *id != TopicId::ZERO => {}
             Some(_) if *count > 1 => {
-                twice.insert(own, Twice::Refused(*id, "Duplicate topic name."));
+                duplicates.insert(
+                    own,
+                    DuplicateTopicEntry::Rejected(*id, "Duplicate topic name."),
+                );
             }
             Some(name) => {
                 let known = control
-                    .facts(node)
+                    .decision_inputs(node)
                     .image
-                    .topic_named(name)
+                    .topic_by_name(name)
                     .map(|topic| topic.id);
-                if let Some(id) = known.filter(|id| times.contains_key(&(None, *id))) {
-                    let why = "The provided topic name maps to an ID that was already supplied.";
-                    twice.insert(own, Twice::Refused(id, why));
-                    twice.entry((None, id)).or_insert(Twice::NamedElsewhere);
+                if let Some(id) = known.filter(|id| counts.contains_key(&(None, *id))) {
+                    let message =
+                        "The provided topic name maps to an ID that was already supplied.";
+                    duplicates.insert(own, DuplicateTopicEntry::Rejected(id, message));
+                    duplicates
+                        .entry((None, id))
+                        .or_insert(DuplicateTopicEntry::ReportedByName);
                 }
             }
             None => {}
         }
     }
-    twice
+    duplicates
 }
 
-fn delete_asked(
+fn delete_requested_topic(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     topic: DeleteTopicState,
 ) -> DeletableTopicResult {
     let found = match (&topic.name, topic.topic_id) {
-        (Some(_), id) if id != TopicId::ZERO => Err(Refusal::InvalidRequest(
+        (Some(_), id) if id != TopicId::ZERO => Err(ControllerError::InvalidRequest(
             "You may not specify both topic name and topic id.".to_owned(),
         )),
-        (None, TopicId::ZERO) => Err(Refusal::InvalidRequest(
+        (None, TopicId::ZERO) => Err(ControllerError::InvalidRequest(
             "Neither topic name nor id were specified.".to_owned(),
         )),
         (Some(name), _) => broker
             .control
-            .facts(&broker.node)
+            .decision_inputs(&broker.node)
             .image
-            .topic_named(name)
-            .ok_or(Refusal::UnknownTopic),
+            .topic_by_name(name)
+            .ok_or(ControllerError::UnknownTopic),
         (None, id) => broker
             .control
-            .facts(&broker.node)
+            .decision_inputs(&broker.node)
             .image
             .topic(id)
-            .ok_or(Refusal::UnknownTopicId),
+            .ok_or(ControllerError::UnknownTopicId),
     };
     let found = found.map(|topic| (topic.id, topic.name.clone()));
     let named = (topic.topic_id, topic.name.clone());
@@ -155,20 +168,24 @@ fn delete_asked(
         Ok((id, name)) => (*id, Some(name.clone())),
         Err(_) => named,
     };
-    let done = found.map_err(NotDone::from).and_then(|(id, _)| {
-        let records = delete_topic(broker.control.facts(&broker.node), id)?;
-        let cause = broker.connections.who(asked);
-        commit(broker, asked.now, &records, &cause)
-    });
-    let (error, why) = match done {
+    let result = found
+        .map_err(MetadataChangeError::from)
+        .and_then(|(id, _)| {
+            let records = delete_topic(broker.control.decision_inputs(&broker.node), id)?;
+            let cause = broker.connections.describe_requester(context);
+            write_metadata_records(broker, context.now, &records, &cause)
+        });
+    let (error, message) = match result {
         Ok(()) => (ErrorCode::None, None),
-        Err(not_done) => {
-            let (error, why) = code_of(&not_done);
-            (error, Some(why))
+        Err(change_error) => {
+            let (error, message) = change_error_code_and_message(&change_error);
+            (error, Some(message))
         }
     };
     let error = match error {
-        ErrorCode::TopicDeletionDisabled if asked.version < KNOWS_DISABLED => {
+        ErrorCode::TopicDeletionDisabled
+            if context.version < FIRST_VERSION_WITH_DELETION_DISABLED =>
+        {
             ErrorCode::InvalidRequest
         }
         error => error,
@@ -176,7 +193,7 @@ fn delete_asked(
     DeletableTopicResult {
         name,
         topic_id,
-        error_code: asked.code(error),
-        error_message: why,
+        error_code: context.error_code(error),
+        error_message: message,
     }
 }

@@ -4,28 +4,33 @@
 //!
 //! Differs from Apache Kafka: only broker endpoints can be described.
 
-use super::metadata::brokers_for;
-use super::{CLUSTER_OPERATIONS, OPERATIONS_NOT_ASKED};
-use crate::request::{Answer, Answered, Asked};
-use crate::state::Broker;
 use klar_wire::messages::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-const BROKERS: i8 = 1;
-const CONTROLLERS: i8 = 2;
+use super::metadata::advertised_endpoints;
+use super::{AUTHORIZED_OPERATIONS_OMITTED, CLUSTER_OPERATIONS};
+use crate::request::{Disposition, HandlerResult, RequestContext};
+use crate::state::Broker;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = DescribeClusterRequest::decode(reader, asked.version)?;
+const ENDPOINT_TYPE_BROKER: i8 = 1;
+const ENDPOINT_TYPE_CONTROLLER: i8 = 2;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = DescribeClusterRequest::decode(reader, context.version)?;
     let error = match request.endpoint_type {
-        BROKERS => ErrorCode::None,
-        CONTROLLERS => ErrorCode::MismatchedEndpointType,
+        ENDPOINT_TYPE_BROKER => ErrorCode::None,
+        ENDPOINT_TYPE_CONTROLLER => ErrorCode::MismatchedEndpointType,
         _ => ErrorCode::UnsupportedEndpointType,
     };
     let mut response = DescribeClusterResponse {
-        error_code: asked.code(error),
-        cluster_authorized_operations: OPERATIONS_NOT_ASKED,
+        error_code: context.error_code(error),
+        cluster_authorized_operations: AUTHORIZED_OPERATIONS_OMITTED,
         ..DescribeClusterResponse::default()
     };
     if error == ErrorCode::None {
@@ -34,7 +39,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             .control
             .controller_for_clients(&broker.node)
             .map_or(-1, |id| id.0);
-        let brokers = brokers_for(&broker.node, &broker.connections, asked).into_iter();
+        let brokers = advertised_endpoints(&broker.node, &broker.connections, context).into_iter();
         response.brokers = brokers
             .filter(|broker| request.include_fenced_brokers || !broker.fenced)
             .map(|broker| DescribeClusterBroker {
@@ -49,8 +54,8 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             response.cluster_authorized_operations = CLUSTER_OPERATIONS;
         }
     } else {
-        response.error_message = Some("This endpoint is a broker's.".to_owned());
+        response.error_message = Some("Only broker endpoints can be described here.".to_owned());
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }

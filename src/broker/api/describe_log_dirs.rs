@@ -2,22 +2,28 @@
 //!
 //! Differs from Apache Kafka: there is one directory; a follower's lag is counted from the high watermark it knows.
 
-use super::named_partitions;
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::state::Broker;
-use klar_wire::Reader;
+use klar_wire::WireReader;
 use klar_wire::messages::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
     DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = DescribeLogDirsRequest::decode(reader, asked.version)?;
-    let named = request.topics.as_ref();
-    check_lists(named.into_iter().flatten().map(|t| t.partitions.len()))?;
-    let named = named.map(|topics| named_partitions(topics, |t| (&t.topic, &t.partitions)));
+use super::requested_partition_set;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::state::Broker;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = DescribeLogDirsRequest::decode(reader, context.version)?;
+    let requested = request.topics.as_ref();
+    check_nested_entry_count(requested.into_iter().flatten().map(|t| t.partitions.len()))?;
+    let requested =
+        requested.map(|topics| requested_partition_set(topics, |t| (&t.topic, &t.partitions)));
     let is_wanted = |name: &str, index| {
-        let wanted = named.as_ref();
+        let wanted = requested.as_ref();
         wanted.is_none_or(|wanted| wanted.contains(&(name, index)))
     };
     let mut topics = Vec::new();
@@ -43,18 +49,18 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         }
     }
     let path = broker.node.dir.path().to_owned();
-    let room = broker.node.disk.room(&path).ok().flatten();
+    let space = broker.node.disk.volume_space(&path).ok().flatten();
     let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
     let response = DescribeLogDirsResponse {
         results: vec![DescribeLogDirsResult {
             log_dir: path.display().to_string(),
             topics,
-            total_bytes: room.map_or(-1, |room| bytes(room.total_bytes)),
-            usable_bytes: room.map_or(-1, |room| bytes(room.usable_bytes)),
+            total_bytes: space.map_or(-1, |space| bytes(space.total_bytes)),
+            usable_bytes: space.map_or(-1, |space| bytes(space.usable_bytes)),
             ..DescribeLogDirsResult::default()
         }],
         ..DescribeLogDirsResponse::default()
     };
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }

@@ -1,44 +1,49 @@
-//! DescribeProducers (61): who wrote to a partition, and where its transactions begin (KIP-664).
+//! DescribeProducers (61): a partition's producers and the first offsets of their open transactions (KIP-664).
 //!
-//! `kafka-transactions.sh find-hanging` looks for transactions that no coordinator knows with it. Followers answer, too.
+//! `kafka-transactions.sh find-hanging` uses it to find transactions that no coordinator knows. Followers respond, too.
 //!
 //! Differs from Apache Kafka: a partition that a request names again gets INVALID_REQUEST.
 
 use std::collections::BTreeSet;
 
-use crate::node::Node;
-use crate::replicas::Replicas;
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::state::Broker;
 use klar_base::ids::{Offset, ProducerId};
-use klar_storage::ProducerEntry;
+use klar_storage::ProducerStateEntry;
 use klar_wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState,
     TopicResponse,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = DescribeProducersRequest::decode(reader, asked.version)?;
-    check_lists(
+use crate::node::BrokerNode;
+use crate::replicas::ReplicaManager;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::state::Broker;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = DescribeProducersRequest::decode(reader, context.version)?;
+    check_nested_entry_count(
         request
             .topics
             .iter()
             .map(|topic| topic.partition_indexes.len()),
     )?;
-    let mut named = BTreeSet::new();
+    let mut seen = BTreeSet::new();
     let mut response = DescribeProducersResponse::default();
     for topic in &request.topics {
         let partitions = topic.partition_indexes.iter().map(|index| {
-            let described = if named.insert((topic.name.as_str(), *index)) {
-                producers_of(&broker.node, &broker.replicas, &topic.name, *index)
+            let described = if seen.insert((topic.name.as_str(), *index)) {
+                describe_partition_producers(&broker.node, &broker.replicas, &topic.name, *index)
             } else {
                 Err(ErrorCode::InvalidRequest)
             };
             let error = described.as_ref().err().copied();
             PartitionResponse {
                 partition_index: *index,
-                error_code: asked.code(error.unwrap_or(ErrorCode::None)),
+                error_code: context.error_code(error.unwrap_or(ErrorCode::None)),
                 error_message: error.map(|error| error.message().to_owned()),
                 active_producers: described.unwrap_or_default(),
             }
@@ -48,26 +53,26 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             partitions: partitions.collect(),
         });
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-fn producers_of(
-    node: &Node,
-    replicas: &Replicas,
+fn describe_partition_producers(
+    node: &BrokerNode,
+    replicas: &ReplicaManager,
     topic: &str,
     index: i32,
 ) -> Result<Vec<ProducerState>, ErrorCode> {
-    let id = node.image.topic_named(topic).map(|topic| topic.id);
+    let id = node.image.topic_by_name(topic).map(|topic| topic.id);
     let key = (id.ok_or(ErrorCode::UnknownTopicOrPartition)?, index);
     let partition = replicas.partition(key);
     let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let log = partition.log.as_ref();
     let log = log.ok_or(ErrorCode::NotLeaderOrFollower)?;
-    Ok(log.producers().entries().map(described).collect())
+    Ok(log.producers().entries().map(producer_state).collect())
 }
 
-fn described((id, entry): (ProducerId, &ProducerEntry)) -> ProducerState {
+fn producer_state((id, entry): (ProducerId, &ProducerStateEntry)) -> ProducerState {
     ProducerState {
         producer_id: id.0,
         producer_epoch: i32::from(entry.epoch.0),

@@ -1,63 +1,72 @@
-//! DescribeQuorum (55): who leads the metadata quorum, and how far its members are.
+//! DescribeQuorum (55): the leader of the metadata quorum and the log positions of its members.
 //!
-//! Only the leader knows: other brokers pass the question on to it. One that has just lost control answers
-//! NOT_LEADER_OR_FOLLOWER with who it thinks leads. A request that names any other partition, too, is told of none.
+//! Only the leader has this information, so other brokers forward the request. A broker that has just lost the
+//! leadership responds with NOT_LEADER_OR_FOLLOWER and the leader that it knows. A request that also names any other
+//! partition gets an error for all of them.
 //!
 //! Differs from Apache Kafka: directory ids are zero; endpoints are those of registered brokers.
 
-use crate::node::Node;
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
 use klar_base::ids::{Offset, Time};
-use klar_state::quorum::{METADATA_TOPIC, QuorumView, ReplicaView};
+use klar_state::quorum::{METADATA_TOPIC, QuorumReplicaView, QuorumView};
 use klar_wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node as QuorumNode, PartitionData,
     PartitionResult, ReplicaState, TopicData, TopicResult,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// First version that tells where voters are.
-const WITH_NODES: i16 = 2;
-/// First version with sentences beside errors.
-const WITH_MESSAGES: i16 = 2;
+use crate::node::BrokerNode;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = DescribeQuorumRequest::decode(reader, asked.version)?;
-    check_entries(request.topics.iter().map(|t| t.partitions.len() + 1).sum())?;
+const FIRST_VERSION_WITH_NODES: i16 = 2;
+const FIRST_VERSION_WITH_ERROR_MESSAGES: i16 = 2;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = DescribeQuorumRequest::decode(reader, context.version)?;
+    check_entry_count(request.topics.iter().map(|t| t.partitions.len() + 1).sum())?;
     let mut response = DescribeQuorumResponse::default();
-    if asks_for_the_quorum(&request) {
-        let view = broker.control.quorum_view(&broker.node, asked.now);
-        let partition = describe_partition(&broker.node, asked, &view);
+    if is_for_metadata_partition(&request) {
+        let view = broker.control.quorum_view(&broker.node, context.now);
+        let partition = describe_quorum_partition(&broker.node, context, &view);
         response.topics.push(TopicResult {
             topic_name: METADATA_TOPIC.to_owned(),
             partitions: vec![partition],
         });
-        if asked.version >= WITH_NODES {
+        if context.version >= FIRST_VERSION_WITH_NODES {
             response.nodes = quorum_nodes(&broker.node, &view);
         }
     } else {
         let topics = request.topics.into_iter();
-        response.topics = topics.map(|topic| unknown(asked, topic)).collect();
+        response.topics = topics
+            .map(|topic| unknown_topic_result(context, topic))
+            .collect();
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-/// Whether it names the one partition there is, and nothing else.
-fn asks_for_the_quorum(request: &DescribeQuorumRequest) -> bool {
+/// Whether the request names the metadata partition and nothing else.
+fn is_for_metadata_partition(request: &DescribeQuorumRequest) -> bool {
     let [topic] = request.topics.as_slice() else {
         return false;
     };
-    let indexes = topic.partitions.iter().map(|one| one.partition_index);
+    let indexes = topic
+        .partitions
+        .iter()
+        .map(|requested| requested.partition_index);
     topic.topic_name == METADATA_TOPIC && indexes.eq([0])
 }
 
-/// A topic of a request that names anything else.
-fn unknown(asked: &Asked, topic: TopicData) -> TopicResult {
-    let partition = |one: &PartitionData| PartitionResult {
-        partition_index: one.partition_index,
-        error_code: asked.code(ErrorCode::UnknownTopicOrPartition),
-        error_message: (asked.version >= WITH_MESSAGES)
+/// The error result for a topic of a request that names any other partition.
+fn unknown_topic_result(context: &RequestContext, topic: TopicData) -> TopicResult {
+    let partition = |requested: &PartitionData| PartitionResult {
+        partition_index: requested.partition_index,
+        error_code: context.error_code(ErrorCode::UnknownTopicOrPartition),
+        error_message: (context.version >= FIRST_VERSION_WITH_ERROR_MESSAGES)
             .then(|| "Only partition 0 of __cluster_metadata has a quorum.".to_owned()),
         ..PartitionResult::default()
     };
@@ -67,7 +76,11 @@ fn unknown(asked: &Asked, topic: TopicData) -> TopicResult {
     }
 }
 
-fn describe_partition(node: &Node, asked: &Asked, view: &QuorumView) -> PartitionResult {
+fn describe_quorum_partition(
+    node: &BrokerNode,
+    context: &RequestContext,
+    view: &QuorumView,
+) -> PartitionResult {
     let leads = view.leader == Some(node.config.id);
     let error = if leads {
         ErrorCode::None
@@ -76,21 +89,21 @@ fn describe_partition(node: &Node, asked: &Asked, view: &QuorumView) -> Partitio
     };
     let mut result = PartitionResult {
         partition_index: 0,
-        error_code: asked.code(error),
+        error_code: context.error_code(error),
         leader_id: view.leader.map_or(-1, |leader| leader.0),
         leader_epoch: view.epoch.0,
         high_watermark: view.high_watermark.unwrap_or(Offset::NONE).0,
         ..PartitionResult::default()
     };
     if leads {
-        let state = |replica: &ReplicaView| replica_state(asked.version, replica);
+        let state = |replica: &QuorumReplicaView| replica_state(context.version, replica);
         result.current_voters = view.voters.iter().map(state).collect();
         result.observers = view.observers.iter().map(state).collect();
     }
     result
 }
 
-fn quorum_nodes(node: &Node, view: &QuorumView) -> Vec<QuorumNode> {
+fn quorum_nodes(node: &BrokerNode, view: &QuorumView) -> Vec<QuorumNode> {
     let known = view.voters.iter().chain(&view.observers);
     let known = known.filter_map(|replica| node.image.broker(replica.id));
     let described = |broker: &klar_state::metadata::BrokerImage| QuorumNode {
@@ -108,7 +121,7 @@ fn quorum_nodes(node: &Node, view: &QuorumView) -> Vec<QuorumNode> {
     known.map(described).collect()
 }
 
-fn replica_state(version: i16, replica: &ReplicaView) -> ReplicaState {
+fn replica_state(version: i16, replica: &QuorumReplicaView) -> ReplicaState {
     let ms = |time: Option<Time>| time.map_or(-1, Time::as_ms);
     let mut state = ReplicaState {
         replica_id: replica.id.0,

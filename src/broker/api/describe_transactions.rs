@@ -2,41 +2,46 @@
 //!
 //! Differs from Apache Kafka: a request may name 10 ids twice; further duplicates get INVALID_REQUEST.
 
-use crate::coordinator_steps::waits::answer_once_committed;
-use crate::coordinators::groups::Named;
-use crate::coordinators::transaction_answers::TransactionAnswer;
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
-use klar_state::txn::{Refusal, Transaction};
+use klar_state::txn::{TransactionMetadata, TxnError};
 use klar_wire::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TopicData, TransactionState,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = DescribeTransactionsRequest::decode(reader, asked.version)?;
-    check_entries(request.transactional_ids.len())?;
-    let (mut response, mut all_gates) = (DescribeTransactionsResponse::default(), Vec::new());
-    let mut named = Named::nothing();
-    for (place, id) in request.transactional_ids.into_iter().enumerate() {
-        let read = if named.take(id.clone()).is_err() || id.is_empty() {
+use crate::coordinator_steps::waits::respond_once_committed;
+use crate::coordinators::groups::DuplicateLimiter;
+use crate::coordinators::txn_responses::TxnResponse;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = DescribeTransactionsRequest::decode(reader, context.version)?;
+    check_entry_count(request.transactional_ids.len())?;
+    let (mut response, mut all_barriers) = (DescribeTransactionsResponse::default(), Vec::new());
+    let mut duplicates = DuplicateLimiter::new();
+    for (position, id) in request.transactional_ids.into_iter().enumerate() {
+        let read = if duplicates.admit(id.clone()).is_err() || id.is_empty() {
             Some((Err(ErrorCode::InvalidRequest), vec![]))
         } else {
-            broker.transactions.read_transaction(
+            broker.transactions.read_txn_shard(
                 &broker.node,
                 &broker.replicas,
-                asked,
-                (&id, place),
+                context,
+                (&id, position),
                 |shard| {
-                    let known = shard.ids().get(&id).ok_or(Refusal::UnknownId)?;
-                    Ok(described(&known.transaction))
+                    let known = shard.ids().get(&id).ok_or(TxnError::UnknownId)?;
+                    Ok(transaction_state(&known.transaction))
                 },
             )
         };
-        let Some((described, gates)) = read else {
-            return Ok(Answer::Later);
+        let Some((described, barriers)) = read else {
+            return Ok(Disposition::RetryLater);
         };
-        all_gates.extend(gates);
+        all_barriers.extend(barriers);
         let mut state = described.unwrap_or_else(|error| TransactionState {
             error_code: error.code(),
             ..TransactionState::default()
@@ -44,16 +49,16 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         state.transactional_id = id;
         response.transaction_states.push(state);
     }
-    answer_once_committed(
+    respond_once_committed(
         broker,
-        asked,
-        TransactionAnswer::Describe(response),
-        all_gates,
+        context,
+        TxnResponse::Describe(response),
+        all_barriers,
     );
-    Ok(Answer::Parked)
+    Ok(Disposition::Parked)
 }
 
-fn described(transaction: &Transaction) -> TransactionState {
+fn transaction_state(transaction: &TransactionMetadata) -> TransactionState {
     let topics = transaction.partitions.iter();
     let topics = topics.map(|(topic, indexes)| TopicData {
         topic: topic.clone(),

@@ -1,40 +1,46 @@
-//! ElectLeaders (43): gives leadership back to preferred replicas, or to any where records may be lost.
+//! ElectLeaders (43): runs preferred leader elections, or unclean ones, which may lose records.
 //!
-//! Without partitions all are meant; then those that need no election are left out of the answer, and their topics stay
-//! in it.
+//! A request without partitions applies to all of them. Partitions that need no election are then omitted from the
+//! response, but their topics are not.
 //!
-//! Differs from Apache Kafka: the answer leaves once the elections are committed, however long the timeout is.
+//! Differs from Apache Kafka: the response is sent once the elections are committed, however long the timeout is.
 
-use super::check_in_time;
-use crate::control::Control;
-use crate::control::controller::NotDone;
-use crate::control::error_codes::code_of;
-use crate::control_steps::controller::commit;
-use crate::node::Node;
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::state::Broker;
 use klar_base::ids::PartitionIndex;
-use klar_state::metadata::decide::{ElectionType, Refusal, elect_leader};
+use klar_state::metadata::decide::{ControllerError, ElectionType, elect_leader};
 use klar_wire::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
     TopicPartitions,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// First version with an error for the whole request.
-const WHOLE_ERROR: i16 = 1;
+use super::check_timeout_positive;
+use crate::control::ControlPlane;
+use crate::control::controller::MetadataChangeError;
+use crate::control::error_codes::change_error_code_and_message;
+use crate::control_steps::controller::write_metadata_records;
+use crate::node::BrokerNode;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::state::Broker;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = ElectLeadersRequest::decode(reader, asked.version)?;
+const FIRST_VERSION_WITH_TOP_LEVEL_ERROR: i16 = 1;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = ElectLeadersRequest::decode(reader, context.version)?;
     let named = request.topic_partitions.as_ref();
-    check_lists(named.into_iter().flatten().map(|t| t.partitions.len()))?;
+    check_nested_entry_count(named.into_iter().flatten().map(|t| t.partitions.len()))?;
     let mut response = ElectLeadersResponse::default();
     let kind = match request.election_type {
         0 => Ok(ElectionType::Preferred),
         1 => Ok(ElectionType::Unclean),
-        other => Err(Refusal::InvalidRequest(format!("Unknown election type {other}")).into()),
+        other => {
+            Err(ControllerError::InvalidRequest(format!("Unknown election type {other}")).into())
+        }
     };
-    let kind = kind.and_then(|kind| check_in_time(request.timeout_ms).map(|()| kind));
+    let kind = kind.and_then(|kind| check_timeout_positive(request.timeout_ms).map(|()| kind));
     match kind {
         Ok(kind) => {
             let all = request.topic_partitions.is_none();
@@ -43,10 +49,11 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
                     .into_iter()
                     .map(|t| (t.topic, t.partitions))
                     .collect(),
-                None => all_partitions(&broker.node, &broker.control),
+                None => all_topic_partitions(&broker.node, &broker.control),
             };
             for (topic, partitions) in wanted {
-                let partition_result = elect_asked(broker, asked, &topic, &partitions, kind, all);
+                let partition_result =
+                    elect_topic_leaders(broker, context, &topic, &partitions, kind, all);
                 response
                     .replica_election_results
                     .push(ReplicaElectionResult {
@@ -55,27 +62,27 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
                     });
             }
         }
-        Err(not_done) => {
-            let (error, why) = code_of(&not_done);
-            let code = asked.code(error);
-            if asked.version >= WHOLE_ERROR {
+        Err(change_error) => {
+            let (error, message) = change_error_code_and_message(&change_error);
+            let code = context.error_code(error);
+            if context.version >= FIRST_VERSION_WITH_TOP_LEVEL_ERROR {
                 response.error_code = code;
             }
             let topics = request.topic_partitions.into_iter().flatten();
-            let results = topics.map(|topic| refused(topic, code, &why));
+            let results = topics.map(|topic| error_result(topic, code, &message));
             response.replica_election_results = results.collect();
         }
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-/// No partition of this topic is elected a leader for.
-fn refused(topic: TopicPartitions, error_code: i16, why: &str) -> ReplicaElectionResult {
+/// The result that gives every partition of a topic the same error.
+fn error_result(topic: TopicPartitions, error_code: i16, message: &str) -> ReplicaElectionResult {
     let result = |partition_id| PartitionResult {
         partition_id,
         error_code,
-        error_message: Some(why.to_owned()),
+        error_message: Some(message.to_owned()),
     };
     ReplicaElectionResult {
         topic: topic.topic,
@@ -83,17 +90,17 @@ fn refused(topic: TopicPartitions, error_code: i16, why: &str) -> ReplicaElectio
     }
 }
 
-fn all_partitions(node: &Node, control: &Control) -> Vec<(String, Vec<i32>)> {
-    let topics = control.facts(node).image.topics_by_name();
+fn all_topic_partitions(node: &BrokerNode, control: &ControlPlane) -> Vec<(String, Vec<i32>)> {
+    let topics = control.decision_inputs(node).image.topics_by_name();
     let indexes = |count: usize| (0..).take(count).collect();
     topics
         .map(|topic| (topic.name.clone(), indexes(topic.partitions.len())))
         .collect()
 }
 
-fn elect_asked(
+fn elect_topic_leaders(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     topic: &str,
     partitions: &[i32],
     kind: ElectionType,
@@ -102,20 +109,20 @@ fn elect_asked(
     let mut results = Vec::new();
     for index in partitions {
         let decided = elect_leader(
-            broker.control.facts(&broker.node),
+            broker.control.decision_inputs(&broker.node),
             topic,
             PartitionIndex(*index),
             kind,
         );
-        let cause = broker.connections.who(asked);
-        let done = decided
-            .map_err(NotDone::from)
-            .and_then(|records| commit(broker, asked.now, &records, &cause));
-        let (error, why) = match done {
+        let cause = broker.connections.describe_requester(context);
+        let result = decided
+            .map_err(MetadataChangeError::from)
+            .and_then(|records| write_metadata_records(broker, context.now, &records, &cause));
+        let (error, message) = match result {
             Ok(()) => (ErrorCode::None, None),
-            Err(not_done) => {
-                let (error, why) = code_of(&not_done);
-                (error, Some(why))
+            Err(change_error) => {
+                let (error, message) = change_error_code_and_message(&change_error);
+                (error, Some(message))
             }
         };
         if all && error == ErrorCode::ElectionNotNeeded {
@@ -123,8 +130,8 @@ fn elect_asked(
         }
         results.push(PartitionResult {
             partition_id: *index,
-            error_code: asked.code(error),
-            error_message: why,
+            error_code: context.error_code(error),
+            error_message: message,
         });
     }
     results

@@ -9,52 +9,57 @@
 
 use std::net::IpAddr;
 
-use super::{Row, row_of};
-use crate::principal::KafkaPrincipal;
-use crate::request::{Answer, Answered, Asked};
-use crate::responses::conclude;
-use crate::state::Broker;
 use klar_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 use klar_wire::request::{RequestHeader, decode_header};
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let envelope = EnvelopeRequest::decode(reader, asked.version)?;
+use super::{ApiHandler, row_of};
+use crate::principal::KafkaPrincipal;
+use crate::request::{Disposition, HandlerResult, RequestContext};
+use crate::responses::finish_request;
+use crate::state::Broker;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let envelope = EnvelopeRequest::decode(reader, context.version)?;
     let opened = if broker.control.is_controller() {
-        open(asked, envelope)
+        open(context, envelope)
     } else {
         Err(ErrorCode::NotController)
     };
     let (row, inner, mut body) = match opened {
         Ok(opened) => opened,
-        Err(error) => return refuse(asked, error),
+        Err(error) => return refuse(context, error),
     };
-    if let Some(connection) = broker.connections.get_mut(asked.connection) {
+    if let Some(connection) = broker.connections.get_mut(context.connection) {
         // Snapshots show the client's request while it waits for its commit.
         connection.last_api = Some((inner.api, inner.version));
     }
-    let answered = (row.answer)(broker, &inner, &mut body);
-    conclude(broker, &inner, answered);
-    Ok(Answer::Parked)
+    let answered = (row.handle)(broker, &inner, &mut body);
+    finish_request(broker, &inner, answered);
+    Ok(Disposition::Parked)
 }
 
 /// Checks an Envelope. Returns the API, the context and the body of the request inside.
 fn open(
-    asked: &Asked,
+    context: &RequestContext,
     envelope: EnvelopeRequest,
-) -> Result<(&'static Row, Asked, Reader), ErrorCode> {
+) -> Result<(&'static ApiHandler, RequestContext, WireReader), ErrorCode> {
     let principal = envelope.request_principal.and_then(KafkaPrincipal::decode);
     let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     let address = ip_address(&envelope.client_host_address).ok_or(ErrorCode::InvalidRequest)?;
-    let mut body = Reader::new(envelope.request_data);
+    let mut body = WireReader::new(envelope.request_data);
     let header = decode_header(&mut body).ok();
-    let header = header.filter(RequestHeader::version_known);
+    let header = header.filter(RequestHeader::is_version_supported);
     let header = header.ok_or(ErrorCode::UnsupportedVersion)?;
     let row = row_of(header.api_key as i16).filter(|row| row.route.is_forwarded());
     let row = row.ok_or(ErrorCode::InvalidRequest)?;
     Ok((
         row,
-        asked.enveloped(header, row.route, principal, address),
+        context.enveloped(header, row.route, principal, address),
         body,
     ))
 }
@@ -65,13 +70,13 @@ fn ip_address(octets: &[u8]) -> Option<IpAddr> {
         .ok()
 }
 
-fn refuse(asked: &Asked, error: ErrorCode) -> Answered {
+fn refuse(context: &RequestContext, error: ErrorCode) -> HandlerResult {
     let response = EnvelopeResponse {
         response_data: None,
-        error_code: asked.code(error),
+        error_code: context.error_code(error),
     };
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
 #[cfg(test)]
@@ -79,11 +84,11 @@ mod tests {
     use std::net::{Ipv4Addr, Ipv6Addr};
 
     use bytes::Bytes;
+    use klar_base::ids::{ConnectionId, Time};
+    use klar_wire::{ApiKey, WireWriter};
 
     use super::*;
     use crate::request::ApiRoute;
-    use klar_base::ids::{ConnectionId, Time};
-    use klar_wire::{ApiKey, Writer};
 
     fn header(api_key: ApiKey, correlation_id: i32) -> RequestHeader {
         RequestHeader {
@@ -98,7 +103,7 @@ mod tests {
     fn the_request_inside_has_the_clients_principal_and_address() {
         let origin = (1, IpAddr::from(Ipv4Addr::LOCALHOST));
         let outer = header(ApiKey::Envelope, 5);
-        let outer = Asked::new(
+        let outer = RequestContext::new(
             Time(0),
             ConnectionId(3),
             origin,
@@ -106,7 +111,7 @@ mod tests {
             ApiRoute::PeersOnly,
         );
         assert_eq!(outer.principal, KafkaPrincipal::Anonymous);
-        let mut request = Writer::new();
+        let mut request = WireWriter::new();
         header(ApiKey::UnregisterBroker, 77)
             .encode(&mut request)
             .unwrap();

@@ -1,155 +1,167 @@
-//! Fetch (1): whole batches from offsets on, waiting for them if there are none yet.
+//! Fetch (1): returns record batches from the requested offsets, and waits if there are none yet.
 //!
-//! Answers carry whole batches beginning with the one that holds the offset, the first even when it is larger
-//! than the limits. Sessions follow KIP-227. A fetch that finds less than `min_bytes` waits until there is more or
-//! `max_wait_ms` is over. If `min_bytes` is more than its partitions may return, it always waits that long.
-//! From version 12 on, the answer names the epoch at which the logs diverge (KIP-595).
+//! A response carries whole batches, starting with the one that contains the offset. The first batch is returned even
+//! if it exceeds the limits. Sessions follow KIP-227. A fetch that finds less than `min_bytes` waits until there is
+//! more or `max_wait_ms` has passed. If `min_bytes` is more than its partitions may return, it always waits that long.
+//! From version 12 on, the response names the epoch at which the logs diverge (KIP-595).
 //!
-//! A fetch that says which replica asks reads up to the log end and tells the leader how far the follower is; one
-//! of the metadata topic goes to the quorum (`quorum_log`).
+//! A fetch with a replica id reads up to the log end and reports the follower's position to the leader. A fetch of the
+//! metadata topic goes to the quorum (`quorum_log`).
 //!
-//! A reader of committed records gets those below the last stable offset, and the transactions among them that were
-//! aborted.
+//! A `read_committed` consumer gets the records below the last stable offset, and the aborted transactions among them.
 //!
 //! Differs from Apache Kafka: only leaders serve clients; a negative partition_max_bytes counts as 0 instead of causing
-//! an internal error. Consumers get no batches that compaction has emptied; where no record follows removed offsets, they
-//! get a commit marker without a producer.
+//! an internal error. Consumers get no batches that compaction has emptied; where no record follows removed offsets,
+//! they get a commit marker without a producer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::fetch_bytes::counted_bytes;
-use super::fetch_log::read_log;
-use super::metadata::{Reached, brokers_for};
-use super::replica_fetch::{asking_replica, judge_replica};
-use super::{check_epoch, check_leads};
-use crate::connections::Connections;
-use crate::control_steps::quorum_log::answer_metadata_fetch;
-use crate::fetch_sessions::{self, Context, SessionError, Told, TopicRef, Wanted};
-use crate::node::Node;
-use crate::parked::Waiting;
-use crate::parked::fetch::{FetchWait, Limits, Replica};
-use crate::partition_key::PartitionKey;
-use crate::replicas::Replicas;
-use crate::replicas::partition::Partition;
-use crate::replicas::roles::partition_of;
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::state::Broker;
 use klar_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_inspect::Isolation;
-use klar_state::quorum::FetchAsked;
+use klar_state::quorum::QuorumFetchRequest;
 use klar_storage::ConsumerRead;
 use klar_wire::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse,
     LeaderIdAndEpoch, NodeEndpoint, PartitionData,
 };
 use klar_wire::records::GapMarker;
-use klar_wire::{ErrorCode, Reader, RecordRanges};
+use klar_wire::{ErrorCode, RecordRanges, WireReader};
 
-/// First version that names topics by id.
-const BY_ID: i16 = 13;
-/// First version with sessions.
-const SESSIONS: i16 = 7;
-/// First version whose clients all keep markers from the application: the reader of kafka-go uses version 10 at most.
+use super::fetch_bytes::bytes_towards_min_bytes;
+use super::fetch_log::read_log_for_fetch;
+use super::metadata::{AdvertisedEndpoint, advertised_endpoints};
+use super::replica_fetch::{fetching_follower, validate_follower_fetch};
+use super::{check_is_leader, check_leader_epoch};
+use crate::connections::ConnectionTable;
+use crate::control_steps::quorum_log::handle_metadata_fetch;
+use crate::fetch_sessions::{
+    self, FetchContext, FetchSessionError, FetchTopicRef, PartitionResultSummary,
+    RequestedPartition,
+};
+use crate::node::BrokerNode;
+use crate::parked::ParkedRequest;
+use crate::parked::fetch::{DelayedFetch, FetchReadLimits, FetchingFollower};
+use crate::partition_key::PartitionKey;
+use crate::replicas::ReplicaManager;
+use crate::replicas::partition::HostedPartition;
+use crate::replicas::roles::find_partition_mut;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::state::Broker;
+
+const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 13;
+const FIRST_VERSION_WITH_SESSIONS: i16 = 7;
+/// The first version whose clients all hide markers from the application. The reader of kafka-go, which does not, uses
+/// at most version 10.
 const FIRST_VERSION_SKIPPING_MARKERS: i16 = 11;
 /// First version whose clients understand epochs as the reason for a truncation.
-const DIVERGENCE: i16 = 12;
-/// First version that says who leads instead, and where that broker is (KIP-951).
-const SAYS_LEADER: i16 = 16;
-/// Isolation level of consumers that read committed transactions alone.
+const FIRST_VERSION_WITH_DIVERGING_EPOCH: i16 = 12;
+/// The first version whose errors include the current leader and its address (KIP-951).
+const FIRST_VERSION_WITH_CURRENT_LEADER: i16 = 16;
 const READ_COMMITTED: i8 = 1;
 
-/// What one partition has for a fetch.
+/// The result of reading one partition for a fetch.
 #[derive(Debug, Default)]
-pub(super) struct Part {
+pub(super) struct PartitionFetchResult {
     pub error: Option<ErrorCode>,
     pub high_watermark: i64,
     pub last_stable: i64,
-    /// Up to where whoever asked may read.
-    pub readable: Offset,
+    /// The offset up to which the requester may read.
+    pub readable_end: Offset,
     pub log_start: i64,
     pub diverging: Option<(LeaderEpoch, Offset)>,
     pub records: RecordRanges,
     /// How many records a consumer gets. Those for followers are not counted.
     pub record_count: u64,
-    /// Who leads instead.
-    pub leader: Option<(BrokerId, LeaderEpoch)>,
-    /// The answer has a list of aborted transactions.
-    pub lists_aborted: bool,
+    /// The current leader, if it is another broker.
+    pub current_leader: Option<(BrokerId, LeaderEpoch)>,
+    /// Whether the response has a list of aborted transactions, as opposed to null.
+    pub has_aborted_list: bool,
     pub aborted: Vec<klar_storage::AbortedTransaction>,
 }
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
+pub(super) fn handle(
+    broker: &mut Broker,
+    asked: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
     let request = FetchRequest::decode(reader, asked.version)?;
-    check_lists(request.topics.iter().map(|topic| topic.partitions.len()))?;
-    if let Some(fetch) = FetchAsked::from_request(&request) {
+    check_nested_entry_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
+    if let Some(fetch) = QuorumFetchRequest::from_request(&request) {
         let cluster_id = request.cluster_id.as_deref();
-        return answer_metadata_fetch(broker, asked, cluster_id, request.max_wait_ms, fetch);
+        return handle_metadata_fetch(broker, asked, cluster_id, request.max_wait_ms, fetch);
     }
-    let replica = asking_replica(asked.version, &request);
+    let replica = fetching_follower(asked.version, &request);
     if replica.is_none() {
-        note_isolation(
+        record_isolation_level(
             &mut broker.connections,
             asked.connection,
             request.isolation_level,
         );
     }
-    let by_id = asked.version >= BY_ID;
-    let (wanted, forgotten) = named_partitions(&broker.node, &broker.replicas, &request, by_id);
-    let session = fetch_sessions::Asked {
+    let by_id = asked.version >= FIRST_VERSION_WITH_TOPIC_IDS;
+    let (partitions, forgotten) =
+        parse_fetch_partitions(&broker.node, &broker.replicas, &request, by_id);
+    let session = fetch_sessions::FetchSessionRequest {
         session_id: request.session_id,
-        session_epoch: if asked.version < SESSIONS {
+        session_epoch: if asked.version < FIRST_VERSION_WITH_SESSIONS {
             -1
         } else {
             request.session_epoch
         },
         by_id,
     };
-    let fresh_id = fresh_session_id(&mut broker.node);
+    let fresh_id = new_fetch_session_id(&mut broker.node);
     let begun = broker
         .sessions
-        .begin(asked.now, session, wanted, &forgotten, fresh_id);
-    let (context, wanted) = match begun {
+        .new_fetch_context(asked.now, session, partitions, &forgotten, fresh_id);
+    let (fetch_context, partitions) = match begun {
         Ok(begun) => begun,
-        Err(error) => return refuse_session(asked, error),
+        Err(error) => return session_error_response(asked, error),
     };
     let limits = limits_of(
         &request,
         asked.version,
-        broker.node.number("fetch.max.bytes"),
+        broker.node.config_number("fetch.max.bytes"),
     );
     let (node, replicas) = (&mut broker.node, &mut broker.replicas);
-    let (parts, bytes) = read_all(node, replicas, asked.now, &wanted, limits, replica);
-    let at_once =
-        wanted.is_empty() || request.max_wait_ms <= 0 || parts.iter().any(Part::must_tell);
-    let counted = if at_once || bytes >= limits.min_bytes {
+    let (results, bytes) =
+        read_fetch_partitions(node, replicas, asked.now, &partitions, limits, replica);
+    let immediate = partitions.is_empty()
+        || request.max_wait_ms <= 0
+        || results
+            .iter()
+            .any(PartitionFetchResult::needs_immediate_response);
+    let counted = if immediate || bytes >= limits.min_bytes {
         bytes
     } else {
-        counted_bytes(node, replicas, &wanted, &parts)
+        bytes_towards_min_bytes(node, replicas, &partitions, &results)
     };
-    if at_once || counted >= limits.min_bytes {
-        return fetched(broker, asked, context, &wanted, parts);
+    if immediate || counted >= limits.min_bytes {
+        return build_fetch_response(broker, asked, fetch_context, &partitions, results);
     }
     let deadline = asked.now.plus_ms(i64::from(request.max_wait_ms));
-    let watched = watch(node, replicas, asked.connection, &wanted);
-    let wait = FetchWait {
-        asked: asked.clone(),
-        context,
-        wanted,
+    let watched = watch_fetch_partitions(node, replicas, asked.connection, &partitions);
+    let wait = DelayedFetch {
+        context: asked.clone(),
+        fetch_context,
+        partitions,
         limits,
         replica,
-        more_bytes: counted,
+        accumulated_bytes: counted,
         watched,
     };
-    let waiting = Waiting::Fetch(Box::new(wait));
-    broker.parked.put(asked.connection, Some(deadline), waiting);
-    Ok(Answer::Parked)
+    let waiting = ParkedRequest::Fetch(Box::new(wait));
+    broker
+        .parked
+        .park(asked.connection, Some(deadline), waiting);
+    Ok(Disposition::Parked)
 }
 
 /// The limits of a request, within the broker's own limit of `max_bytes`.
-fn limits_of(request: &FetchRequest, version: i16, max_bytes: i64) -> Limits {
-    Limits {
+fn limits_of(request: &FetchRequest, version: i16, max_bytes: i64) -> FetchReadLimits {
+    FetchReadLimits {
         min_bytes: usize::try_from(request.min_bytes).unwrap_or(0),
         max_bytes: usize::try_from(i64::from(request.max_bytes).min(max_bytes)).unwrap_or(0),
         read_committed: request.isolation_level == READ_COMMITTED,
@@ -160,33 +172,36 @@ fn limits_of(request: &FetchRequest, version: i16, max_bytes: i64) -> Limits {
     }
 }
 
-fn refuse_session(asked: &Asked, error: SessionError) -> Answered {
+fn session_error_response(context: &RequestContext, error: FetchSessionError) -> HandlerResult {
     let error = match error {
-        SessionError::NotFound => ErrorCode::FetchSessionIdNotFound,
-        SessionError::WrongEpoch => ErrorCode::InvalidFetchSessionEpoch,
-        SessionError::NamesAndIdsMixed => ErrorCode::FetchSessionTopicIdError,
+        FetchSessionError::NotFound => ErrorCode::FetchSessionIdNotFound,
+        FetchSessionError::WrongEpoch => ErrorCode::InvalidFetchSessionEpoch,
+        FetchSessionError::NamesAndIdsMixed => ErrorCode::FetchSessionTopicIdError,
     };
     let response = FetchResponse {
-        error_code: asked.code(error),
+        error_code: context.error_code(error),
         ..FetchResponse::default()
     };
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let results = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(results))
 }
 
-/// Where this log parts from the one a client read its last record from, if it does (KIP-320).
-fn parted(partition: &Partition, one: &Wanted) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
-    if one.last_fetched_epoch < 0 {
+/// The epoch and offset at which this log diverges from the one that the client last read, if it does (KIP-320).
+fn diverging_epoch(
+    partition: &HostedPartition,
+    requested: &RequestedPartition,
+) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
+    if requested.last_fetched_epoch < 0 {
         return Ok(None);
     }
-    let ended = partition.end_of_epoch(LeaderEpoch(one.last_fetched_epoch));
+    let ended = partition.end_of_epoch(LeaderEpoch(requested.last_fetched_epoch));
     let (epoch, end) = ended.ok_or(ErrorCode::OffsetOutOfRange)?;
-    let parts = epoch.0 < one.last_fetched_epoch || end.0 < one.fetch_offset;
-    Ok(parts.then_some((epoch, end)))
+    let results = epoch.0 < requested.last_fetched_epoch || end.0 < requested.fetch_offset;
+    Ok(results.then_some((epoch, end)))
 }
 
-/// Remembers for pictures which records a client wants to be given.
-fn note_isolation(connections: &mut Connections, id: ConnectionId, level: i8) {
+/// Records a connection's isolation level, for snapshots.
+fn record_isolation_level(connections: &mut ConnectionTable, id: ConnectionId, level: i8) {
     let isolation = match level {
         READ_COMMITTED => Isolation::ReadCommitted,
         _ => Isolation::ReadUncommitted,
@@ -196,28 +211,29 @@ fn note_isolation(connections: &mut Connections, id: ConnectionId, level: i8) {
     }
 }
 
-/// The partitions a request names, and those it forgets. Names are shared, not copied per partition.
-fn named_partitions(
-    node: &Node,
-    replicas: &Replicas,
+/// The partitions that a request fetches, and those it removes from its session. Topic names are shared, not copied per
+/// partition.
+fn parse_fetch_partitions(
+    node: &BrokerNode,
+    replicas: &ReplicaManager,
     request: &FetchRequest,
     by_id: bool,
-) -> (Vec<Wanted>, Vec<(TopicRef, i32)>) {
+) -> (Vec<RequestedPartition>, Vec<(FetchTopicRef, i32)>) {
     let named = |name: &str, id: TopicId| {
         if by_id {
-            TopicRef::Id(id)
+            FetchTopicRef::Id(id)
         } else {
             let known = node
                 .image
-                .topic_named(name)
+                .topic_by_name(name)
                 .and_then(|t| replicas.topics.get(&t.id));
-            TopicRef::Name(known.map_or_else(|| Arc::from(name), |t| Arc::clone(&t.name)))
+            FetchTopicRef::Name(known.map_or_else(|| Arc::from(name), |t| Arc::clone(&t.name)))
         }
     };
     let mut wanted = Vec::new();
     for topic in &request.topics {
         let name = named(&topic.topic, topic.topic_id);
-        wanted.extend(topic.partitions.iter().map(|partition| Wanted {
+        wanted.extend(topic.partitions.iter().map(|partition| RequestedPartition {
             topic: name.clone(),
             partition: partition.partition,
             fetch_offset: partition.fetch_offset,
@@ -235,21 +251,21 @@ fn named_partitions(
     (wanted, forgotten)
 }
 
-fn fresh_session_id(node: &mut Node) -> i32 {
+fn new_fetch_session_id(node: &mut BrokerNode) -> i32 {
     use rand::Rng as _;
-    node.random.random_range(1..=i32::MAX)
+    node.rng.random_range(1..=i32::MAX)
 }
 
-pub(super) fn fetched_topic(
-    node: &Node,
-    replicas: &Replicas,
-    topic: &TopicRef,
+pub(super) fn resolve_fetch_topic(
+    node: &BrokerNode,
+    replicas: &ReplicaManager,
+    topic: &FetchTopicRef,
 ) -> Result<TopicId, ErrorCode> {
     match topic {
-        TopicRef::Id(id) if replicas.topics.contains_key(id) => Ok(*id),
-        TopicRef::Id(_) => Err(ErrorCode::UnknownTopicId),
-        TopicRef::Name(name) => {
-            let image = node.image.topic_named(name);
+        FetchTopicRef::Id(id) if replicas.topics.contains_key(id) => Ok(*id),
+        FetchTopicRef::Id(_) => Err(ErrorCode::UnknownTopicId),
+        FetchTopicRef::Name(name) => {
+            let image = node.image.topic_by_name(name);
             image
                 .map(|topic| topic.id)
                 .ok_or(ErrorCode::UnknownTopicOrPartition)
@@ -257,239 +273,262 @@ pub(super) fn fetched_topic(
     }
 }
 
-/// Reads every partition in order until `limits.max_bytes` are together; what was read, and its bytes.
-pub(super) fn read_all(
-    node: &mut Node,
-    replicas: &mut Replicas,
+/// Reads the partitions in order, up to `limits.max_bytes` in total. Returns the results and their size in bytes.
+pub(super) fn read_fetch_partitions(
+    node: &mut BrokerNode,
+    replicas: &mut ReplicaManager,
     now: Time,
-    wanted: &[Wanted],
-    limits: Limits,
-    replica: Option<Replica>,
-) -> (Vec<Part>, usize) {
+    wanted: &[RequestedPartition],
+    limits: FetchReadLimits,
+    replica: Option<FetchingFollower>,
+) -> (Vec<PartitionFetchResult>, usize) {
     let mut bytes = 0;
-    let mut parts = Vec::with_capacity(wanted.len());
-    let mut last: Option<(&TopicRef, Result<TopicId, ErrorCode>)> = None;
-    for one in wanted {
+    let mut results = Vec::with_capacity(wanted.len());
+    let mut last: Option<(&FetchTopicRef, Result<TopicId, ErrorCode>)> = None;
+    for requested in wanted {
         let id = match &last {
-            Some((topic, id)) if *topic == &one.topic => *id,
-            _ => fetched_topic(node, replicas, &one.topic),
+            Some((topic, id)) if *topic == &requested.topic => *id,
+            _ => resolve_fetch_topic(node, replicas, &requested.topic),
         };
-        last = Some((&one.topic, id));
-        let room = limits.max_bytes.saturating_sub(bytes);
-        let mut part = match id {
+        last = Some((&requested.topic, id));
+        let remaining_bytes = limits.max_bytes.saturating_sub(bytes);
+        let mut result = match id {
             Ok(id) => {
-                let key = (id, one.partition);
-                let judged = match replica {
-                    Some(replica) => judge_replica(replicas, now, key, one, replica),
+                let key = (id, requested.partition);
+                let validated = match replica {
+                    Some(replica) => {
+                        validate_follower_fetch(replicas, now, key, requested, replica)
+                    }
                     None => Ok(None),
                 };
-                match judged {
+                match validated {
                     Ok(below) => {
-                        let way = (below, limits);
-                        read_part(node, replicas, key, one, room, bytes == 0, way)
+                        let bounds = (below, limits);
+                        read_fetch_partition(
+                            node,
+                            replicas,
+                            key,
+                            requested,
+                            remaining_bytes,
+                            bytes == 0,
+                            bounds,
+                        )
                     }
-                    Err(part) => *part,
+                    Err(result) => *result,
                 }
             }
-            Err(error) => Part::unknown(error),
+            Err(error) => PartitionFetchResult::unknown(error),
         };
-        part.lists_aborted |= limits.read_committed && !part.must_tell();
-        if let (Ok(id), Some(ErrorCode::CorruptMessage)) = (id, part.error) {
-            replicas.take_quiet_log_notes(node, now, (id, one.partition));
+        result.has_aborted_list |= limits.read_committed && !result.needs_immediate_response();
+        if let (Ok(id), Some(ErrorCode::CorruptMessage)) = (id, result.error) {
+            replicas.report_log_events_untouched(node, now, (id, requested.partition));
         }
-        bytes += part.records.len();
-        parts.push(part);
+        bytes += result.records.len();
+        results.push(result);
     }
-    (parts, bytes)
+    (results, bytes)
 }
 
 /// Reads one partition below the last stable offset or the high watermark, or below `below` for a follower.
-fn read_part(
-    node: &mut Node,
-    replicas: &mut Replicas,
+fn read_fetch_partition(
+    node: &mut BrokerNode,
+    replicas: &mut ReplicaManager,
     key: PartitionKey,
-    one: &Wanted,
-    room: usize,
+    requested: &RequestedPartition,
+    remaining_bytes: usize,
     first: bool,
-    (below, limits): (Option<Offset>, Limits),
-) -> Part {
+    (below, limits): (Option<Offset>, FetchReadLimits),
+) -> PartitionFetchResult {
     let Some(topic) = replicas.topics.get_mut(&key.0) else {
-        return Part::unknown(ErrorCode::UnknownTopicOrPartition);
+        return PartitionFetchResult::unknown(ErrorCode::UnknownTopicOrPartition);
     };
     let index = usize::try_from(key.1).ok();
     let Some(partition) = index.and_then(|index| topic.partitions.get_mut(index)) else {
-        return Part::unknown(ErrorCode::UnknownTopicOrPartition);
+        return PartitionFetchResult::unknown(ErrorCode::UnknownTopicOrPartition);
     };
-    let checked = check_leads(partition).and_then(|()| check_epoch(partition, one.leader_epoch));
+    let checked = check_is_leader(partition)
+        .and_then(|()| check_leader_epoch(partition, requested.leader_epoch));
     if let Err(error) = checked {
         let known = node.image.topic(key.0);
         let known = known.and_then(|topic| topic.partition(PartitionIndex(key.1)));
         let known = known.filter(|_| error != ErrorCode::UnknownLeaderEpoch);
-        return Part {
-            leader: known.and_then(|p| Some((p.leader?, p.leader_epoch))),
-            ..Part::failed(error)
+        return PartitionFetchResult {
+            current_leader: known.and_then(|p| Some((p.leader?, p.leader_epoch))),
+            ..PartitionFetchResult::failed(error)
         };
     }
     let (high_watermark, last_stable) = (partition.high_watermark, partition.last_stable());
-    let follows = below.is_some();
-    let parted = parted(partition, one);
+    let is_follower = below.is_some();
+    let divergence = diverging_epoch(partition, requested);
     let Some(log) = partition.log.as_mut() else {
-        return Part::failed(ErrorCode::KafkaStorageError);
+        return PartitionFetchResult::failed(ErrorCode::KafkaStorageError);
     };
     let below = match below {
         Some(below) => below,
-        None if planted(Plant::ReadsUncommitted) => log.log_end(),
+        None if is_planted(PlantedBug::ReadsUncommitted) => log.log_end(),
         None if limits.read_committed => last_stable,
         None => high_watermark,
     };
-    let part = Part {
+    let result = PartitionFetchResult {
         high_watermark: high_watermark.0,
         last_stable: last_stable.0,
-        readable: below,
+        readable_end: below,
         log_start: log.log_start().0,
-        ..Part::default()
+        ..PartitionFetchResult::default()
     };
-    // A follower's log was compared when its fetch was judged.
-    match parted {
-        _ if follows => {}
+    // A follower's log was already checked for divergence when its fetch was validated.
+    match divergence {
+        _ if is_follower => {}
         Ok(None) => {}
-        Ok(diverging) => return Part { diverging, ..part },
-        Err(error) => return Part::failed(error),
+        Ok(diverging) => {
+            return PartitionFetchResult {
+                diverging,
+                ..result
+            };
+        }
+        Err(error) => return PartitionFetchResult::failed(error),
     }
     let read = ConsumerRead {
-        from: Offset(one.fetch_offset),
+        from: Offset(requested.fetch_offset),
         below,
-        max_bytes: usize::try_from(one.max_bytes).unwrap_or(0).min(room),
+        max_bytes: usize::try_from(requested.max_bytes)
+            .unwrap_or(0)
+            .min(remaining_bytes),
         at_least_one: first,
         gap_marker: limits.gap_marker,
     };
     let disk = &mut *node.disk;
-    let (batches, aborted) = match read_log(log, disk, read, follows, limits.read_committed) {
-        Ok(found) => found,
-        Err(error) => return Part::failed(error),
-    };
+    let (batches, aborted) =
+        match read_log_for_fetch(log, disk, read, is_follower, limits.read_committed) {
+            Ok(found) => found,
+            Err(error) => return PartitionFetchResult::failed(error),
+        };
     let records = RecordRanges::from(batches.pieces);
     if !records.is_empty() {
         partition.counters.bytes_out += records.len() as u64;
-        replicas.unshown.touch(key.0);
+        replicas.snapshot_changes.mark_topic_changed(key.0);
     }
-    Part {
+    PartitionFetchResult {
         records,
         record_count: batches.record_count,
         aborted,
-        ..part
+        ..result
     }
 }
 
-/// Builds the answer from what was read.
-pub(super) fn fetched(
+pub(super) fn build_fetch_response(
     broker: &mut Broker,
-    asked: &Asked,
-    context: Context,
-    wanted: &[Wanted],
-    parts: Vec<Part>,
-) -> Answered {
+    asked: &RequestContext,
+    fetch_context: FetchContext,
+    wanted: &[RequestedPartition],
+    results: Vec<PartitionFetchResult>,
+) -> HandlerResult {
     let mut response = FetchResponse {
-        session_id: context.session_id,
+        session_id: fetch_context.session_id,
         ..FetchResponse::default()
     };
-    let mut places: BTreeMap<TopicRef, usize> = BTreeMap::new();
-    let leaders = parts.iter().filter_map(|part| Some(part.leader?.0));
+    let mut positions: BTreeMap<FetchTopicRef, usize> = BTreeMap::new();
+    let leaders = results
+        .iter()
+        .filter_map(|result| Some(result.current_leader?.0));
     let leaders: BTreeSet<BrokerId> = leaders.collect();
-    if !leaders.is_empty() && asked.version >= SAYS_LEADER {
-        let brokers = brokers_for(&broker.node, &broker.connections, asked).into_iter();
+    if !leaders.is_empty() && asked.version >= FIRST_VERSION_WITH_CURRENT_LEADER {
+        let brokers = advertised_endpoints(&broker.node, &broker.connections, asked).into_iter();
         let live = brokers.filter(|broker| !broker.fenced && leaders.contains(&broker.id));
         response.node_endpoints = live.map(node_endpoint).collect();
     }
-    for (one, part) in wanted.iter().zip(parts) {
-        let told = Told {
-            high_watermark: part.high_watermark,
-            log_start: part.log_start,
-            has_records: !part.records.is_empty(),
-            must_tell: part.must_tell(),
+    for (requested, result) in wanted.iter().zip(results) {
+        let sent = PartitionResultSummary {
+            high_watermark: result.high_watermark,
+            log_start: result.log_start,
+            has_records: !result.records.is_empty(),
+            must_include: result.needs_immediate_response(),
         };
-        if !broker.sessions.tell(context, one, told) {
+        if !broker
+            .sessions
+            .update_and_should_include(fetch_context, requested, sent)
+        {
             continue;
         }
-        // Followers say where their own log begins, and consume nothing.
-        if one.log_start < 0 {
-            broker.totals.bytes_out += part.records.len() as u64;
-            broker.totals.records_out += part.record_count;
+        // Only followers send their log start offset; their fetches do not count as consumed.
+        if requested.log_start < 0 {
+            broker.totals.bytes_out += result.records.len() as u64;
+            broker.totals.records_out += result.record_count;
         }
         // Sessions reorder partitions, so a topic may come up again.
-        let place = *places.entry(one.topic.clone()).or_insert_with(|| {
-            response.responses.push(topic_response(&one.topic));
+        let position = *positions.entry(requested.topic.clone()).or_insert_with(|| {
+            response.responses.push(topic_response(&requested.topic));
             response.responses.len() - 1
         });
-        let data = part.into_data(asked, one.partition);
-        response.responses[place].partitions.push(data);
+        let data = result.into_data(asked, requested.partition);
+        response.responses[position].partitions.push(data);
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let results = asked.encode_response(|writer| response.encode(writer, asked.version))?;
+    Ok(Disposition::Reply(results))
 }
 
-/// Has appends to these partitions wake a connection; those that exist.
-fn watch(
-    node: &Node,
-    replicas: &mut Replicas,
+/// Registers a connection to be woken by appends to these partitions. Returns those that exist.
+fn watch_fetch_partitions(
+    node: &BrokerNode,
+    replicas: &mut ReplicaManager,
     connection: ConnectionId,
-    wanted: &[Wanted],
+    wanted: &[RequestedPartition],
 ) -> Vec<PartitionKey> {
     let mut watched = Vec::with_capacity(wanted.len());
-    for one in wanted {
-        let Ok(id) = fetched_topic(node, replicas, &one.topic) else {
+    for requested in wanted {
+        let Ok(id) = resolve_fetch_topic(node, replicas, &requested.topic) else {
             continue;
         };
-        let key = (id, one.partition);
-        if let Some(partition) = partition_of(&mut replicas.topics, key) {
-            partition.watch(connection);
+        let key = (id, requested.partition);
+        if let Some(partition) = find_partition_mut(&mut replicas.topics, key) {
+            partition.add_watcher(connection);
             watched.push(key);
         }
     }
     watched
 }
 
-impl Part {
-    pub(crate) fn failed(error: ErrorCode) -> Part {
-        Part {
+impl PartitionFetchResult {
+    pub(crate) fn failed(error: ErrorCode) -> PartitionFetchResult {
+        PartitionFetchResult {
             error: Some(error),
             high_watermark: -1,
             last_stable: -1,
             log_start: -1,
-            ..Part::default()
+            ..PartitionFetchResult::default()
         }
     }
 
-    /// There is nothing to read of.
-    fn unknown(error: ErrorCode) -> Part {
-        Part {
-            lists_aborted: true,
-            ..Part::failed(error)
+    /// The result for an unknown topic or partition.
+    fn unknown(error: ErrorCode) -> PartitionFetchResult {
+        PartitionFetchResult {
+            has_aborted_list: true,
+            ..PartitionFetchResult::failed(error)
         }
     }
 
-    /// Whether it says something that cannot wait.
-    pub(super) fn must_tell(&self) -> bool {
+    /// Whether the result has an error or a divergence, which must be reported without waiting.
+    pub(super) fn needs_immediate_response(&self) -> bool {
         self.error.is_some() || self.diverging.is_some()
     }
 
-    fn into_data(self, asked: &Asked, partition_index: i32) -> PartitionData {
-        let aborted = self.aborted.iter().map(|one| AbortedTransaction {
-            producer_id: one.producer.0,
-            first_offset: one.first.0,
+    fn into_data(self, context: &RequestContext, partition_index: i32) -> PartitionData {
+        let aborted = self.aborted.iter().map(|requested| AbortedTransaction {
+            producer_id: requested.producer.0,
+            first_offset: requested.first_offset.0,
         });
         let mut data = PartitionData {
             partition_index,
-            error_code: asked.code(self.error.unwrap_or(ErrorCode::None)),
+            error_code: context.error_code(self.error.unwrap_or(ErrorCode::None)),
             high_watermark: self.high_watermark,
             last_stable_offset: self.last_stable,
             log_start_offset: self.log_start,
-            aborted_transactions: self.lists_aborted.then_some(aborted.collect()),
+            aborted_transactions: self.has_aborted_list.then_some(aborted.collect()),
             records: Some(self.records),
             ..PartitionData::default()
         };
-        if let Some((leader, epoch)) = self.leader
-            && asked.version >= SAYS_LEADER
+        if let Some((leader, epoch)) = self.current_leader
+            && context.version >= FIRST_VERSION_WITH_CURRENT_LEADER
         {
             data.current_leader = LeaderIdAndEpoch {
                 leader_id: leader.0,
@@ -497,7 +536,7 @@ impl Part {
             };
         }
         if let Some((epoch, end)) = self.diverging
-            && asked.version >= DIVERGENCE
+            && context.version >= FIRST_VERSION_WITH_DIVERGING_EPOCH
         {
             data.diverging_epoch = EpochEndOffset {
                 epoch: epoch.0,
@@ -508,7 +547,7 @@ impl Part {
     }
 }
 
-fn node_endpoint(broker: Reached) -> NodeEndpoint {
+fn node_endpoint(broker: AdvertisedEndpoint) -> NodeEndpoint {
     NodeEndpoint {
         node_id: broker.id.0,
         host: broker.host,
@@ -517,10 +556,10 @@ fn node_endpoint(broker: Reached) -> NodeEndpoint {
     }
 }
 
-fn topic_response(topic: &TopicRef) -> FetchableTopicResponse {
+fn topic_response(topic: &FetchTopicRef) -> FetchableTopicResponse {
     let (topic, topic_id) = match topic {
-        TopicRef::Name(name) => (name.to_string(), TopicId::ZERO),
-        TopicRef::Id(id) => (String::new(), *id),
+        FetchTopicRef::Name(name) => (name.to_string(), TopicId::ZERO),
+        FetchTopicRef::Id(id) => (String::new(), *id),
     };
     FetchableTopicResponse {
         topic,

@@ -1,44 +1,45 @@
-//! How much of what a fetch would be answered counts towards its `min_bytes`.
+//! Computes how many of the readable bytes count towards a fetch's `min_bytes`.
 //!
 //! Differs from Apache Kafka: nothing known.
 
-use super::fetch::{Part, fetched_topic};
-use crate::fetch_sessions::Wanted;
-use crate::node::Node;
-use crate::replicas::Replicas;
 use klar_base::ids::Offset;
 use klar_wire::RecordRanges;
 
-/// Bytes that count towards `min_bytes`. Whole batches rarely fill what may be read of a partition: one that has
-/// more counts with all of that, and with any number where what is read lies in an older segment than the end.
-pub(super) fn counted_bytes(
-    node: &Node,
-    replicas: &Replicas,
-    wanted: &[Wanted],
-    parts: &[Part],
+use super::fetch::{PartitionFetchResult, resolve_fetch_topic};
+use crate::fetch_sessions::RequestedPartition;
+use crate::node::BrokerNode;
+use crate::replicas::ReplicaManager;
+
+/// The bytes that count towards `min_bytes`. Whole batches rarely fill a partition's byte limit exactly, so a partition
+/// that has more to read counts with its full limit. It counts as unlimited if the read starts in an older segment than
+/// the readable end.
+pub(super) fn bytes_towards_min_bytes(
+    node: &BrokerNode,
+    replicas: &ReplicaManager,
+    wanted: &[RequestedPartition],
+    results: &[PartitionFetchResult],
 ) -> usize {
-    let counted = wanted.iter().zip(parts).map(|(one, part)| {
-        let bytes = part.records.len();
-        let (from, below) = (Offset(one.fetch_offset), part.readable);
+    let counted = wanted.iter().zip(results).map(|(requested, result)| {
+        let bytes = result.records.len();
+        let (from, below) = (Offset(requested.fetch_offset), result.readable_end);
         if bytes == 0 && from >= below {
             return 0;
         }
-        let id = fetched_topic(node, replicas, &one.topic).ok();
-        let partition = id.and_then(|id| replicas.partition((id, one.partition)));
+        let id = resolve_fetch_topic(node, replicas, &requested.topic).ok();
+        let partition = id.and_then(|id| replicas.partition((id, requested.partition)));
         let Some(log) = partition.and_then(|partition| partition.log.as_ref()) else {
             return bytes;
         };
-        match end_of(&part.records).unwrap_or(from) {
+        match last_batch_end(&result.records).unwrap_or(from) {
             end if end >= below => bytes,
             _ if log.whole_segments_end(below + -1) > from => usize::MAX,
-            _ => bytes.max(usize::try_from(one.max_bytes).unwrap_or(0)),
+            _ => bytes.max(usize::try_from(requested.max_bytes).unwrap_or(0)),
         }
     });
     counted.fold(0, usize::saturating_add)
 }
 
-/// Where the last batch ends.
-fn end_of(records: &RecordRanges) -> Option<Offset> {
+fn last_batch_end(records: &RecordRanges) -> Option<Offset> {
     let batches = klar_wire::records::batches(records.pieces().last()?);
     batches
         .flatten()

@@ -1,20 +1,21 @@
-//! What a fetch reads from one log: stored batches for a follower, and batches with records for a consumer.
+//! Reads one log for a fetch: the stored batches for a follower, and only batches with records for a consumer.
 //!
 //! Differs from Apache Kafka: nothing known.
 
-use super::read_code;
 use klar_storage::{AbortedTransaction, ConsumerBatches, ConsumerRead, Disk, Log};
 use klar_wire::ErrorCode;
 
+use super::read_error_code;
+
 /// The batches of one log, and the aborted transactions among them.
-pub(super) fn read_log(
+pub(super) fn read_log_for_fetch(
     log: &mut Log,
     disk: &mut dyn Disk,
     read: ConsumerRead,
-    follows: bool,
+    is_follower: bool,
     read_committed: bool,
 ) -> Result<(ConsumerBatches, Vec<AbortedTransaction>), ErrorCode> {
-    let found = if follows {
+    let found = if is_follower {
         let stored = log.read(
             disk,
             read.from,
@@ -29,11 +30,11 @@ pub(super) fn read_log(
     } else {
         log.read_for_consumer(disk, read)
     };
-    let found = found.map_err(|error| read_code(&error))?;
-    if follows || !read_committed {
+    let found = found.map_err(|error| read_error_code(&error))?;
+    if is_follower || !read_committed {
         return Ok((found, Vec::new()));
     }
-    // Without the list nobody could tell which of the records count.
-    let aborted = log.aborted_among(disk, read.from, &found.pieces);
+    // Without this list the consumer could not filter out aborted records.
+    let aborted = log.aborted_transactions_for(disk, read.from, &found.pieces);
     Ok((found, aborted.map_err(|_| ErrorCode::KafkaStorageError)?))
 }

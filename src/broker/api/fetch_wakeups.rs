@@ -1,117 +1,136 @@
-//! Fetches that wait: what wakes them, and how they are read again.
+//! Wakes delayed fetches and reads their partitions again.
 //!
-//! Readers of everything are woken by bytes. Readers of committed records wait for the last stable offset, which stays
-//! where it is while a transaction is open and then passes many records at once: what they can read is counted anew
-//! whenever it moves.
+//! A `read_uncommitted` fetch is woken by counting appended bytes. A `read_committed` fetch waits for the last stable
+//! offset, which stands still while a transaction is open and then passes many records at once, so its readable bytes
+//! are recounted whenever that offset moves.
 //!
 //! Differs from Apache Kafka: nothing known.
 
 use std::collections::BTreeSet;
 
-use super::fetch::{Part, fetched, read_all};
-use super::fetch_bytes::counted_bytes;
-use crate::parked::fetch::Replica;
-use crate::parked::{Parked, Waiting};
-use crate::partition_key::PartitionKey;
-use crate::replicas::Replicas;
-use crate::replicas::roles::partition_of;
-use crate::responses::conclude;
-use crate::state::Broker;
 use klar_base::ids::{ConnectionId, Time};
 
-/// Has followers that wait for a partition answered, because its log start moved.
-pub(super) fn wake_followers(replicas: &mut Replicas, parked: &mut Parked, key: PartitionKey) {
+use super::fetch::{PartitionFetchResult, build_fetch_response, read_fetch_partitions};
+use super::fetch_bytes::bytes_towards_min_bytes;
+use crate::parked::fetch::FetchingFollower;
+use crate::parked::{ParkedRequest, ParkedRequests};
+use crate::partition_key::PartitionKey;
+use crate::replicas::ReplicaManager;
+use crate::replicas::roles::find_partition_mut;
+use crate::responses::finish_request;
+use crate::state::Broker;
+
+/// Wakes the delayed follower fetches of a partition whose log start has moved.
+pub(super) fn wake_follower_fetches(
+    replicas: &mut ReplicaManager,
+    parked: &mut ParkedRequests,
+    key: PartitionKey,
+) {
     let topic = replicas.topics.get(&key.0);
     let Some(partition) = topic.and_then(|topic| topic.partition(key.1)) else {
         return;
     };
     for connection in &partition.watchers {
         let wait = parked.fetch_mut(*connection);
-        if wait.is_some_and(|wait| wait.is_replicas()) {
-            replicas.news.woken.insert(*connection);
+        if wait.is_some_and(|wait| wait.is_from_follower()) {
+            replicas.pending_wakeups.fetches.insert(*connection);
         }
     }
 }
 
-/// Counts what partitions have more of for the fetches that wait, and wakes those that have enough.
+/// Adds newly readable bytes to the delayed fetches, and wakes those that have enough.
 pub(crate) fn wake_fetches(broker: &mut Broker, now: Time) {
-    let mut counted_anew = BTreeSet::new();
-    let news = &mut broker.replicas.news;
-    for grown in news.grown.drain(..) {
-        let Some(partition) = partition_of(&mut broker.replicas.topics, grown.key) else {
+    let mut to_recount = BTreeSet::new();
+    let wakeups = &mut broker.replicas.pending_wakeups;
+    for growth in wakeups.new_data.drain(..) {
+        let Some(partition) = find_partition_mut(&mut broker.replicas.topics, growth.key) else {
             continue;
         };
-        let more_stable = !grown.by_followers && partition.has_stable_news();
+        let more_stable = !growth.for_followers && partition.take_last_stable_change();
         for connection in &partition.watchers {
             let Some(wait) = broker.parked.fetch_mut(*connection) else {
                 continue;
             };
-            if wait.is_replicas() != grown.by_followers {
+            if wait.is_from_follower() != growth.for_followers {
                 continue;
             }
             if wait.reads_committed() {
                 if more_stable {
-                    counted_anew.insert(*connection);
+                    to_recount.insert(*connection);
                 }
-            } else if wait.has_enough_with(grown.bytes) {
-                news.woken.insert(*connection);
+            } else if wait.accumulate_bytes(growth.bytes) {
+                wakeups.fetches.insert(*connection);
             }
         }
     }
-    for connection in counted_anew {
-        count_anew(broker, now, connection);
+    for connection in to_recount {
+        try_complete_fetch(broker, now, connection);
     }
 }
 
-/// Answers a fetch if there is enough for it by now.
-fn count_anew(broker: &mut Broker, now: Time, id: ConnectionId) {
+/// Recounts a delayed fetch's bytes and completes it if they are enough.
+fn try_complete_fetch(broker: &mut Broker, now: Time, id: ConnectionId) {
     let deadline = broker.parked.deadline_of(id);
-    let Some(Waiting::Fetch(mut wait)) = broker.parked.take(id) else {
+    let Some(ParkedRequest::Fetch(mut wait)) = broker.parked.unpark(id) else {
         return;
     };
-    wait.asked.now = now;
-    let (parts, bytes) = read_all(
+    wait.context.now = now;
+    let (results, bytes) = read_fetch_partitions(
         &mut broker.node,
         &mut broker.replicas,
         now,
-        &wait.wanted,
+        &wait.partitions,
         wait.limits,
         None,
     );
     let enough = bytes >= wait.limits.min_bytes
-        || parts.iter().any(Part::must_tell)
-        || counted_bytes(&broker.node, &broker.replicas, &wait.wanted, &parts)
+        || results
+            .iter()
+            .any(PartitionFetchResult::needs_immediate_response)
+        || bytes_towards_min_bytes(&broker.node, &broker.replicas, &wait.partitions, &results)
             >= wait.limits.min_bytes;
     if !enough {
-        return broker.parked.put(id, deadline, Waiting::Fetch(wait));
+        return broker.parked.park(id, deadline, ParkedRequest::Fetch(wait));
     }
-    broker.replicas.stop_watching(id, &wait.watched);
-    let answered = fetched(broker, &wait.asked, wait.context, &wait.wanted, parts);
-    conclude(broker, &wait.asked, answered);
+    broker.replicas.unwatch_fetch_partitions(id, &wait.watched);
+    let result = build_fetch_response(
+        broker,
+        &wait.context,
+        wait.fetch_context,
+        &wait.partitions,
+        results,
+    );
+    finish_request(broker, &wait.context, result);
 }
 
-/// Reads again for a long poll that was woken, and answers it.
-pub(crate) fn retry_fetch(broker: &mut Broker, now: Time, id: ConnectionId) {
+/// Reads the partitions of a woken fetch again and responds.
+pub(crate) fn complete_fetch(broker: &mut Broker, now: Time, id: ConnectionId) {
     if broker.parked.fetch_mut(id).is_none() {
         return;
     }
-    let Some(Waiting::Fetch(mut wait)) = broker.parked.take(id) else {
+    let Some(ParkedRequest::Fetch(mut wait)) = broker.parked.unpark(id) else {
         return;
     };
-    broker.replicas.stop_watching(id, &wait.watched);
-    wait.asked.now = now;
-    let replica = wait.replica.map(|replica| Replica {
-        counts: false,
+    broker.replicas.unwatch_fetch_partitions(id, &wait.watched);
+    wait.context.now = now;
+    let replica = wait.replica.map(|replica| FetchingFollower {
+        updates_position: false,
         ..replica
     });
-    let (parts, _) = read_all(
+    let (results, _) = read_fetch_partitions(
         &mut broker.node,
         &mut broker.replicas,
         now,
-        &wait.wanted,
+        &wait.partitions,
         wait.limits,
         replica,
     );
-    let answered = fetched(broker, &wait.asked, wait.context, &wait.wanted, parts);
-    conclude(broker, &wait.asked, answered);
+    let result = build_fetch_response(
+        broker,
+        &wait.context,
+        wait.fetch_context,
+        &wait.partitions,
+        results,
+    );
+    finish_request(broker, &wait.context, result);
 }

@@ -1,101 +1,111 @@
-//! FindCoordinator (10): who coordinates a group or a transactional id.
+//! FindCoordinator (10): the coordinator of a group or a transactional id.
 //!
-//! The first one to ask has `__consumer_offsets` or `__transaction_state` made. Until it is there and led the request waits a
-//! second, so that clients need not come again. Batched from version 4 on (KIP-699).
+//! The first request creates `__consumer_offsets` or `__transaction_state`. The request waits up to a second for the
+//! topic to exist and have a leader, so that clients need not retry. Batched from version 4 on (KIP-699).
 //!
 //! Differs from Apache Kafka: these topics have as many replicas as there are brokers if those are fewer than
-//! `offsets.topic.replication.factor` or `transaction.state.log.replication.factor`; share groups have no coordinator. A
-//! share group's key, which only brokers ask for, gets INVALID_REQUEST.
+//! `offsets.topic.replication.factor` or `transaction.state.log.replication.factor`; share groups have no coordinator.
+//! A share group's key, which only brokers ask for, gets INVALID_REQUEST.
 
-use super::metadata::brokers_for;
-use crate::coordinator_steps::internal_topics::make_internal_topic;
-use crate::coordinators::finding::{GROUPS, TRANSACTIONS};
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
 use klar_wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
+
+use super::metadata::advertised_endpoints;
+use crate::coordinator_steps::internal_topics::ensure_internal_topic;
+use crate::coordinators::lookup::{GROUPS_INTERNAL_TOPIC, TXN_INTERNAL_TOPIC};
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
 
 /// First version that asks for several keys at once.
-const BATCHED: i16 = 4;
+const FIRST_BATCHED_VERSION: i16 = 4;
 /// Group, transaction, share group.
 const KEY_TYPES: std::ops::RangeInclusive<i8> = 0..=2;
-const GROUP: i8 = 0;
-const TRANSACTION: i8 = 1;
+const KEY_TYPE_GROUP: i8 = 0;
+const KEY_TYPE_TRANSACTION: i8 = 1;
 const NO_SHARE_GROUPS: &str = "This broker has no share groups.";
-const NOT_YET: &str = "The coordinator is not available.";
+const NOT_AVAILABLE_MESSAGE: &str = "The coordinator is not available.";
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = FindCoordinatorRequest::decode(reader, asked.version)?;
-    check_entries(request.coordinator_keys.len())?;
-    let keys = if asked.version >= BATCHED {
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = FindCoordinatorRequest::decode(reader, context.version)?;
+    check_entry_count(request.coordinator_keys.len())?;
+    let keys = if context.version >= FIRST_BATCHED_VERSION {
         request.coordinator_keys
     } else {
         vec![request.key]
     };
     let mut found = Vec::with_capacity(keys.len());
     for key in keys {
-        match find_coordinator(broker, asked, request.key_type, key) {
+        match find_coordinator_for_key(broker, context, request.key_type, key) {
             Some(coordinator) => found.push(coordinator),
-            None => return Ok(Answer::Later),
+            None => return Ok(Disposition::RetryLater),
         }
     }
     let mut response = FindCoordinatorResponse::default();
-    if asked.version >= BATCHED {
+    if context.version >= FIRST_BATCHED_VERSION {
         response.coordinators = found;
-    } else if let Some(one) = found.pop() {
-        response.error_code = one.error_code;
-        response.error_message = one.error_message.filter(|_| asked.version >= 1);
-        response.node_id = one.node_id;
-        response.host = one.host;
-        response.port = one.port;
+    } else if let Some(coordinator_result) = found.pop() {
+        response.error_code = coordinator_result.error_code;
+        response.error_message = coordinator_result
+            .error_message
+            .filter(|_| context.version >= 1);
+        response.node_id = coordinator_result.node_id;
+        response.host = coordinator_result.host;
+        response.port = coordinator_result.port;
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-/// Who coordinates; `None` if that may be known soon.
-fn find_coordinator(
+/// The coordinator of a key, or `None` if the request should wait because it may be known soon.
+fn find_coordinator_for_key(
     broker: &mut Broker,
-    asked: &Asked,
-    kind: i8,
+    context: &RequestContext,
+    key_type: i8,
     key: String,
 ) -> Option<Coordinator> {
-    let nobody = |error: ErrorCode, why: &str| Coordinator {
+    let error_result = |error: ErrorCode, why: &str| Coordinator {
         key: key.clone(),
         node_id: -1,
         port: -1,
-        error_code: asked.code(error),
+        error_code: context.error_code(error),
         error_message: Some(why.to_owned()),
         ..Coordinator::default()
     };
-    if !KEY_TYPES.contains(&kind) {
-        return Some(nobody(ErrorCode::InvalidRequest, "Unknown key type."));
+    if !KEY_TYPES.contains(&key_type) {
+        return Some(error_result(ErrorCode::InvalidRequest, "Unknown key type."));
     }
-    let topic = match kind {
-        GROUP => GROUPS,
-        TRANSACTION => TRANSACTIONS,
-        _ => return Some(nobody(ErrorCode::InvalidRequest, NO_SHARE_GROUPS)),
+    let topic = match key_type {
+        KEY_TYPE_GROUP => GROUPS_INTERNAL_TOPIC,
+        KEY_TYPE_TRANSACTION => TXN_INTERNAL_TOPIC,
+        _ => return Some(error_result(ErrorCode::InvalidRequest, NO_SHARE_GROUPS)),
     };
-    make_internal_topic(broker, asked, &topic);
-    let leader = broker.node.coordinator_of(topic.name, &key);
-    let mut brokers = brokers_for(&broker.node, &broker.connections, asked).into_iter();
-    let reached = brokers.find(|broker| Some(broker.id) == leader && !broker.fenced);
-    match reached {
-        Some(reached) => Some(Coordinator {
+    ensure_internal_topic(broker, context, &topic);
+    let leader = broker.node.coordinator_for_key(topic.name, &key);
+    let mut brokers = advertised_endpoints(&broker.node, &broker.connections, context).into_iter();
+    let endpoint = brokers.find(|broker| Some(broker.id) == leader && !broker.fenced);
+    match endpoint {
+        Some(endpoint) => Some(Coordinator {
             key,
-            node_id: reached.id.0,
-            host: reached.host,
-            port: reached.port,
+            node_id: endpoint.id.0,
+            host: endpoint.host,
+            port: endpoint.port,
             error_code: 0,
-            error_message: Some(if asked.version >= BATCHED {
+            error_message: Some(if context.version >= FIRST_BATCHED_VERSION {
                 String::new()
             } else {
                 "NONE".to_owned()
             }),
         }),
-        None if asked.patience.get().is_some() => None,
-        None => Some(nobody(ErrorCode::CoordinatorNotAvailable, NOT_YET)),
+        None if context.wait_deadline.get().is_some() => None,
+        None => Some(error_result(
+            ErrorCode::CoordinatorNotAvailable,
+            NOT_AVAILABLE_MESSAGE,
+        )),
     }
 }

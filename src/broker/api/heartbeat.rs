@@ -1,36 +1,41 @@
-//! Heartbeat (12): a member of the classic protocol says that it lives, and hears whether to join again.
+//! Heartbeat (12): keeps the session of a classic group member alive, and tells it whether to rejoin.
 //!
 //! Differs from Apache Kafka: in a group of the new protocol, a classic member has to rejoin when topics it reads have
 //! changed, even if the group has no member of the new protocol that would notice.
 
-use crate::coordinator_steps::groups::{coordinated, on_shard};
-use crate::coordinators::answers::{GroupAnswer, code_of};
-use crate::coordinators::groups::NotHere;
-use crate::request::{Answer, Answered, Asked};
-use crate::state::Broker;
-use klar_state::group::{Refusal, Reply};
-use klar_wire::Reader;
+use klar_state::group::{GroupError, GroupReply};
+use klar_wire::WireReader;
 use klar_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = HeartbeatRequest::decode(reader, asked.version)?;
-    let heard = match coordinated(broker, asked, &request.group_id) {
-        Err(NotHere::Later) => return Ok(Answer::Later),
-        Err(NotHere::Refused(refusal)) => Err(refusal),
+use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
+use crate::coordinators::group_responses::{GroupResponse, group_result_code};
+use crate::coordinators::groups::ShardLookupError;
+use crate::request::{Disposition, HandlerResult, RequestContext};
+use crate::state::Broker;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = HeartbeatRequest::decode(reader, context.version)?;
+    let result = match group_shard_index(broker, context, &request.group_id) {
+        Err(ShardLookupError::RetryLater) => return Ok(Disposition::RetryLater),
+        Err(ShardLookupError::Rejected(error)) => Err(error),
         Ok(index) => {
-            let heard = on_shard(broker, asked, index, false, |shard, caller| {
+            let result = update_group_shard(broker, context, index, false, |shard, caller| {
                 shard.heartbeat(caller, &request)
             });
-            match heard {
-                Ok((Some(Reply::Heartbeat(heard)), _)) => heard,
-                Ok(_) => Err(Refusal::NotAvailable),
-                Err(refusal) => Err(refusal),
+            match result {
+                Ok((Some(GroupReply::Heartbeat(result)), _)) => result,
+                Ok(_) => Err(GroupError::NotAvailable),
+                Err(error) => Err(error),
             }
         }
     };
     let response = HeartbeatResponse {
-        error_code: code_of(&heard),
+        error_code: group_result_code(&result),
         ..HeartbeatResponse::default()
     };
-    GroupAnswer::Heartbeat(response).send(asked)
+    GroupResponse::Heartbeat(response).to_reply(context)
 }

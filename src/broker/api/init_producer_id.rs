@@ -1,53 +1,60 @@
-//! InitProducerId (22): the id and epoch of a producer.
+//! InitProducerId (22): assigns a producer its id and epoch.
 //!
-//! Without a transactional id a producer always gets a new id, whatever id it says it had. Ids come from blocks written to the
-//! metadata log, which is synced before the first of a block leaves, and a block begins behind every id a log knows, so none
-//! is given twice, restarts and power losses included.
+//! A producer without a transactional id always gets a new id, whatever id it had before. Ids come from blocks recorded
+//! in the metadata log, which is synced before the first id of a block is handed out. A block starts above every id
+//! found in a log, so no id is given twice, even across restarts and power losses.
 //!
-//! A transactional id keeps its producer id, and whoever begins with it gets the next epoch: earlier producers are fenced.
-//! What they left open is aborted first; the request waits a moment for that.
+//! A transactional id keeps its producer id. Each new producer gets the next epoch, which fences the earlier ones.
+//! Their open transaction is aborted first; the request waits briefly for that.
 //!
 //! Differs from Apache Kafka: after a power loss, a transactional id skips the epochs that partitions have seen.
 
-use crate::control_steps::producer_ids::{NONE, give, respond, wait_for_producer_id};
-use crate::coordinator_steps::transactions::on_transaction;
-use crate::coordinator_steps::waits::answer_once_committed;
-use crate::coordinators::epoch_recovery::EpochSafety;
-use crate::coordinators::transaction_answers::{TransactionAnswer, code_in, transaction_code};
-use crate::coordinators::transactions::transaction_config;
-use crate::request::{Answer, Answered, Asked};
-use crate::state::Broker;
 use klar_base::ids::{ProducerEpoch, ProducerId};
-use klar_state::txn::{Init, Producer, Refusal};
+use klar_state::txn::{InitProducerParams, TxnError, TxnProducer};
 use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// First version that knows PRODUCER_FENCED.
-const KNOWS_FENCED: i16 = 4;
+use crate::control_steps::producer_ids::{
+    NONE, respond, respond_with_new_producer_id, wait_for_producer_id,
+};
+use crate::coordinator_steps::transactions::update_txn_shard;
+use crate::coordinator_steps::waits::respond_once_committed;
+use crate::coordinators::epoch_recovery::EpochSafety;
+use crate::coordinators::transactions::transaction_config;
+use crate::coordinators::txn_responses::{TxnResponse, txn_error_code, txn_result_code};
+use crate::request::{Disposition, HandlerResult, RequestContext};
+use crate::state::Broker;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = InitProducerIdRequest::decode(reader, asked.version)?;
-    let half_an_id = (request.producer_id == NONE) != (i64::from(request.producer_epoch) == NONE);
+const FIRST_VERSION_WITH_PRODUCER_FENCED: i16 = 4;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = InitProducerIdRequest::decode(reader, context.version)?;
+    let only_id_or_epoch =
+        (request.producer_id == NONE) != (i64::from(request.producer_epoch) == NONE);
     match &request.transactional_id {
-        _ if half_an_id => respond(asked, Err(ErrorCode::InvalidRequest)),
-        Some(id) => begin_transactional(broker, asked, id, &request),
-        None if broker.control.must_ask_for_ids() => {
-            wait_for_producer_id(&mut broker.control, &mut broker.parked, asked)
+        _ if only_id_or_epoch => respond(context, Err(ErrorCode::InvalidRequest)),
+        Some(id) => init_transactional_producer(broker, context, id, &request),
+        None if broker.control.must_request_producer_ids() => {
+            wait_for_producer_id(&mut broker.control, &mut broker.parked, context)
         }
-        None => give(broker, asked),
+        None => respond_with_new_producer_id(broker, context),
     }
 }
 
-fn begin_transactional(
+fn init_transactional_producer(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     id: &str,
     request: &InitProducerIdRequest,
-) -> Answered {
-    let epochs = broker.transactions.recovery.safety(asked.now);
-    let init = Init {
+) -> HandlerResult {
+    let epochs = broker.transactions.recovery.epoch_safety(context.now);
+    let init = InitProducerParams {
         timeout_ms: request.transaction_timeout_ms,
-        was: (request.producer_id != NONE).then_some(Producer {
+        previous: (request.producer_id != NONE).then_some(TxnProducer {
             id: ProducerId(request.producer_id),
             epoch: ProducerEpoch(request.producer_epoch),
         }),
@@ -55,21 +62,21 @@ fn begin_transactional(
         next_epoch_may_be_used: epochs == EpochSafety::Unknown,
     };
     let allowed = transaction_config(&broker.node).timeout_ms(&init);
-    let begun = match allowed.map_err(transaction_code) {
+    let result = match allowed.map_err(txn_error_code) {
         Err(error) if !id.is_empty() => Some((Err(error), vec![])),
         _ if request.keep_prepared_txn => Some((Err(ErrorCode::UnsupportedVersion), vec![])),
-        _ => on_transaction(broker, asked, id, |shard, turn, caller| {
+        _ => update_txn_shard(broker, context, id, |shard, turn, caller| {
             if epochs == EpochSafety::Pending && shard.ids().contains_key(id) {
-                return Err(Refusal::Recovering);
+                return Err(TxnError::Recovering);
             }
-            shard.init(turn, caller, id, init)
+            shard.init_producer_id(turn, caller, id, init)
         }),
     };
-    let Some((begun, gates)) = begun else {
-        return Ok(Answer::Later);
+    let Some((result, barriers)) = result else {
+        return Ok(Disposition::RetryLater);
     };
-    let error_code = code_in(asked.version, KNOWS_FENCED, &begun);
-    let producer = begun.unwrap_or(Producer {
+    let error_code = txn_result_code(context.version, FIRST_VERSION_WITH_PRODUCER_FENCED, &result);
+    let producer = result.unwrap_or(TxnProducer {
         id: ProducerId::NONE,
         epoch: ProducerEpoch::NONE,
     });
@@ -79,6 +86,6 @@ fn begin_transactional(
         producer_epoch: producer.epoch.0,
         ..InitProducerIdResponse::default()
     };
-    answer_once_committed(broker, asked, TransactionAnswer::Init(response), gates);
-    Ok(Answer::Parked)
+    respond_once_committed(broker, context, TxnResponse::Init(response), barriers);
+    Ok(Disposition::Parked)
 }

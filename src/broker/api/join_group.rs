@@ -1,50 +1,60 @@
-//! JoinGroup (11): becomes a member of a group in the classic protocol, or says again what one subscribes to.
+//! JoinGroup (11): a member joins or rejoins a group with the classic protocol and sends its subscription.
 //!
-//! Parked until everybody has joined; answered at once in a group of the new protocol. While the coordinator is elected or reads its groups the request waits a
-//! second instead of being refused.
+//! The request is parked until all members have joined; in a group of the new protocol it is answered at once. While
+//! the coordinator is being elected or is loading its groups, the request waits up to a second instead of failing.
 //!
-//! Differs from Apache Kafka: among protocols with equally many votes, the first by name is chosen; the longest-standing
-//! member succeeds a leader, where Kafka picks any; a member id begins with at most 255 bytes of the client's id or
-//! instance id; the metadata of all members of a group takes at most 8 MiB (GROUP_MAX_SIZE_REACHED). In a group of the new
-//! protocol, a removed member that returns with its old id and partitions gets UNKNOWN_MEMBER_ID, so that it drops them
-//! before another member reads them.
+//! Differs from Apache Kafka: among protocols with equally many votes, the first by name is chosen; the
+//! longest-standing member succeeds a leader, where Kafka picks any; a member id begins with at most 255 bytes of the
+//! client's id or instance id; the metadata of all members of a group takes at most 8 MiB (GROUP_MAX_SIZE_REACHED). In
+//! a group of the new protocol, a removed member that returns with its old id and partitions gets UNKNOWN_MEMBER_ID, so
+//! that it drops them before another member reads them.
 
-use crate::coordinator_steps::groups::{coordinated, on_shard};
-use crate::coordinator_steps::waits::{answer_once_committed, await_group};
-use crate::coordinators::answers::answer_to;
-use crate::coordinators::groups::NotHere;
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
-use klar_state::group::{Refusal, Reply};
-use klar_wire::Reader;
+use klar_state::group::{GroupError, GroupReply};
+use klar_wire::WireReader;
 use klar_wire::messages::join_group::JoinGroupRequest;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = JoinGroupRequest::decode(reader, asked.version)?;
-    check_entries(request.protocols.len())?;
-    let refuse = |refusal: Refusal| {
-        let reply = Reply::NotJoined(refusal, request.member_id.clone());
-        answer_to(asked, reply).send(asked)
+use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
+use crate::coordinator_steps::waits::{park_for_rebalance, respond_once_committed};
+use crate::coordinators::group_responses::rebalance_response;
+use crate::coordinators::groups::ShardLookupError;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = JoinGroupRequest::decode(reader, context.version)?;
+    check_entry_count(request.protocols.len())?;
+    let refuse = |error: GroupError| {
+        let reply = GroupReply::JoinFailed(error, request.member_id.clone());
+        rebalance_response(context, reply).to_reply(context)
     };
-    let index = match coordinated(broker, asked, &request.group_id) {
+    let index = match group_shard_index(broker, context, &request.group_id) {
         Ok(index) => index,
-        Err(NotHere::Later) => return Ok(Answer::Later),
-        Err(NotHere::Refused(refusal)) => return refuse(refusal),
+        Err(ShardLookupError::RetryLater) => return Ok(Disposition::RetryLater),
+        Err(ShardLookupError::Rejected(error)) => return refuse(error),
     };
-    let joined = on_shard(broker, asked, index, true, |shard, caller| {
-        shard.join(caller, &request, asked.version)
+    let joined = update_group_shard(broker, context, index, true, |shard, caller| {
+        shard.join(caller, &request, context.version)
     });
     match joined {
-        Err(refusal) => refuse(refusal),
-        Ok((Some(reply @ Reply::Joined(_)), gate)) => {
-            // A static member's new id is written down: no other coordinator is to fence it.
-            answer_once_committed(broker, asked, answer_to(asked, reply), vec![gate]);
-            Ok(Answer::Parked)
+        Err(error) => refuse(error),
+        Ok((Some(reply @ GroupReply::Joined(_)), barrier)) => {
+            // A static member's new id must be committed first, so that a new coordinator does not fence it.
+            respond_once_committed(
+                broker,
+                context,
+                rebalance_response(context, reply),
+                vec![barrier],
+            );
+            Ok(Disposition::Parked)
         }
-        Ok((Some(reply), _)) => answer_to(asked, reply).send(asked),
+        Ok((Some(reply), _)) => rebalance_response(context, reply).to_reply(context),
         Ok((None, _)) => {
-            await_group(&mut broker.parked, asked);
-            Ok(Answer::Parked)
+            park_for_rebalance(&mut broker.parked, context);
+            Ok(Disposition::Parked)
         }
     }
 }

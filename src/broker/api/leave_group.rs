@@ -1,75 +1,85 @@
-//! LeaveGroup (13): members of the classic protocol leave, so that nobody waits for their sessions to end.
+//! LeaveGroup (13): members of a classic group leave, so that the group need not wait for their sessions to expire.
 //!
-//! Batched from version 3 on, for tools that remove static members by their instance (KIP-345).
+//! Batched from version 3 on, for tools that remove static members by instance id (KIP-345).
 //!
 //! Differs from Apache Kafka: in nothing.
 
-use crate::coordinator_steps::groups::{coordinated, on_shard};
-use crate::coordinator_steps::waits::answer_once_committed;
-use crate::coordinators::answers::{GroupAnswer, code_of, refusal_code};
-use crate::coordinators::groups::NotHere;
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
-use klar_state::group::{Leaver, Refusal, Reply};
-use klar_wire::Reader;
+use klar_state::group::{GroupError, GroupReply, LeavingMember};
+use klar_wire::WireReader;
 use klar_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberResponse};
 
-/// First version that names several members.
-const BATCHED: i16 = 3;
+use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
+use crate::coordinator_steps::waits::respond_once_committed;
+use crate::coordinators::group_responses::{GroupResponse, group_error_code, group_result_code};
+use crate::coordinators::groups::ShardLookupError;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = LeaveGroupRequest::decode(reader, asked.version)?;
-    check_entries(request.members.len())?;
-    let leavers: Vec<Leaver> = if asked.version >= BATCHED {
-        request.members.into_iter().map(leaver).collect()
+/// First version that names several members.
+const FIRST_BATCHED_VERSION: i16 = 3;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = LeaveGroupRequest::decode(reader, context.version)?;
+    check_entry_count(request.members.len())?;
+    let leaving: Vec<LeavingMember> = if context.version >= FIRST_BATCHED_VERSION {
+        request.members.into_iter().map(leaving_member).collect()
     } else {
-        vec![Leaver {
+        vec![LeavingMember {
             member_id: request.member_id,
-            instance: None,
+            instance_id: None,
             reason: None,
         }]
     };
-    let refuse = |refusal: Refusal| {
+    let refuse = |error: GroupError| {
         let response = LeaveGroupResponse {
-            error_code: refusal_code(refusal).code(),
+            error_code: group_error_code(error).code(),
             ..LeaveGroupResponse::default()
         };
-        GroupAnswer::Leave(response).send(asked)
+        GroupResponse::Leave(response).to_reply(context)
     };
-    let index = match coordinated(broker, asked, &request.group_id) {
+    let index = match group_shard_index(broker, context, &request.group_id) {
         Ok(index) => index,
-        Err(NotHere::Later) => return Ok(Answer::Later),
-        Err(NotHere::Refused(refusal)) => return refuse(refusal),
+        Err(ShardLookupError::RetryLater) => return Ok(Disposition::RetryLater),
+        Err(ShardLookupError::Rejected(error)) => return refuse(error),
     };
-    let left = on_shard(broker, asked, index, true, |shard, caller| {
-        shard.leave(caller, &request.group_id, &leavers)
+    let left = update_group_shard(broker, context, index, true, |shard, caller| {
+        shard.leave(caller, &request.group_id, &leaving)
     });
-    let (results, gate) = match left {
-        Ok((Some(Reply::Left(results)), gate)) => (results, gate),
-        Ok(_) => return refuse(Refusal::NotAvailable),
-        Err(refusal) => return refuse(refusal),
+    let (results, barrier) = match left {
+        Ok((Some(GroupReply::Left(results)), barrier)) => (results, barrier),
+        Ok(_) => return refuse(GroupError::NotAvailable),
+        Err(error) => return refuse(error),
     };
     let mut response = LeaveGroupResponse::default();
-    if asked.version >= BATCHED {
-        let members = leavers.into_iter().zip(&results);
+    if context.version >= FIRST_BATCHED_VERSION {
+        let members = leaving.into_iter().zip(&results);
         response.members = members
             .map(|(leaver, result)| MemberResponse {
                 member_id: leaver.member_id,
-                group_instance_id: leaver.instance,
-                error_code: code_of(result),
+                group_instance_id: leaver.instance_id,
+                error_code: group_result_code(result),
             })
             .collect();
     } else {
-        response.error_code = results.first().map_or(0, code_of);
+        response.error_code = results.first().map_or(0, group_result_code);
     }
-    answer_once_committed(broker, asked, GroupAnswer::Leave(response), vec![gate]);
-    Ok(Answer::Parked)
+    respond_once_committed(
+        broker,
+        context,
+        GroupResponse::Leave(response),
+        vec![barrier],
+    );
+    Ok(Disposition::Parked)
 }
 
-fn leaver(member: klar_wire::messages::leave_group::MemberIdentity) -> Leaver {
-    Leaver {
+fn leaving_member(member: klar_wire::messages::leave_group::MemberIdentity) -> LeavingMember {
+    LeavingMember {
         member_id: member.member_id,
-        instance: member.group_instance_id,
+        instance_id: member.group_instance_id,
         reason: member.reason,
     }
 }

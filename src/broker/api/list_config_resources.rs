@@ -1,37 +1,42 @@
-//! ListConfigResources (74): what has configurations, by kind; in version 0 client metrics subscriptions only.
+//! ListConfigResources (74): lists the resources that have configurations, by type. Version 0 lists only client metrics
+//! subscriptions.
 //!
-//! Groups and subscriptions are listed once something is set for them, brokers and topics always.
+//! Groups and subscriptions are listed once a configuration is set for them; brokers and topics always are.
 //!
 //! Differs from Apache Kafka: a broker has no loggers, so none is listed.
 
-use super::configs::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
-use crate::node::Node;
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
-use klar_state::metadata::Resource;
+use klar_state::metadata::ConfigResourceId;
 use klar_wire::messages::list_config_resources::{
     ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// A broker's loggers.
-const LOGGERS: i8 = 8;
-/// Every kind that can be asked for, in the order of the answer.
-const KINDS: &[i8] = &[GROUP, CLIENT_METRICS, LOGGERS, BROKER, TOPIC];
+use super::configs::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
+use crate::node::BrokerNode;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = ListConfigResourcesRequest::decode(reader, asked.version)?;
-    check_entries(request.resource_types.len())?;
-    let wanted = match (asked.version, request.resource_types.as_slice()) {
+const BROKER_LOGGER: i8 = 8;
+/// All supported resource types, in the order of the response.
+const RESOURCE_TYPES: &[i8] = &[GROUP, CLIENT_METRICS, BROKER_LOGGER, BROKER, TOPIC];
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = ListConfigResourcesRequest::decode(reader, context.version)?;
+    check_entry_count(request.resource_types.len())?;
+    let wanted = match (context.version, request.resource_types.as_slice()) {
         (0, _) => &[CLIENT_METRICS][..],
-        (_, []) => KINDS,
+        (_, []) => RESOURCE_TYPES,
         (_, named) => named,
     };
     let mut response = ListConfigResourcesResponse::default();
-    if wanted.iter().all(|kind| KINDS.contains(kind)) {
-        let kinds = KINDS.iter().filter(|kind| wanted.contains(kind));
+    if wanted.iter().all(|kind| RESOURCE_TYPES.contains(kind)) {
+        let kinds = RESOURCE_TYPES.iter().filter(|kind| wanted.contains(kind));
         let listed = kinds.flat_map(|kind| {
-            let names = configurable(&broker.node, *kind).into_iter();
+            let names = config_resource_names(&broker.node, *kind).into_iter();
             names.map(move |resource_name| ConfigResource {
                 resource_name,
                 resource_type: *kind,
@@ -39,20 +44,22 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         });
         response.config_resources = listed.collect();
     } else {
-        response.error_code = asked.code(ErrorCode::UnsupportedVersion);
+        response.error_code = context.error_code(ErrorCode::UnsupportedVersion);
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
 /// The names of all resources of one kind.
-fn configurable(node: &Node, kind: i8) -> Vec<String> {
+fn config_resource_names(node: &BrokerNode, kind: i8) -> Vec<String> {
     let image = &node.image;
-    let others = image.other_configs().filter_map(|(of, _)| match of {
-        Resource::Group(name) if kind == GROUP => Some(name.clone()),
-        Resource::ClientMetrics(name) if kind == CLIENT_METRICS => Some(name.clone()),
-        _ => None,
-    });
+    let others = image
+        .other_configs()
+        .filter_map(|(resource, _)| match resource {
+            ConfigResourceId::Group(name) if kind == GROUP => Some(name.clone()),
+            ConfigResourceId::ClientMetrics(name) if kind == CLIENT_METRICS => Some(name.clone()),
+            _ => None,
+        });
     match kind {
         TOPIC => image.topics_by_name().map(|t| t.name.clone()).collect(),
         BROKER => {

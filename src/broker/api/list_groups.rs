@@ -1,28 +1,33 @@
-//! ListGroups (16): the groups this broker coordinates, filtered by state (KIP-518) and type (KIP-848).
+//! ListGroups (16): the groups that this broker coordinates, filtered by state (KIP-518) and type (KIP-848).
 //!
-//! While the broker still reads some of its groups the request waits a second, then it is COORDINATOR_LOAD_IN_PROGRESS: a
-//! list that lacks groups would say that they are gone.
+//! While the broker is still loading groups, the request waits up to a second and then gets
+//! COORDINATOR_LOAD_IN_PROGRESS, because an incomplete list would suggest that groups were deleted.
 //!
 //! Differs from Apache Kafka: in nothing.
 
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
 use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = ListGroupsRequest::decode(reader, asked.version)?;
-    check_entries(request.states_filter.len() + request.types_filter.len())?;
-    if broker.groups.is_loading() {
-        if asked.patience.get().is_some() {
-            return Ok(Answer::Later);
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = ListGroupsRequest::decode(reader, context.version)?;
+    check_entry_count(request.states_filter.len() + request.types_filter.len())?;
+    if broker.groups.is_loading_groups() {
+        if context.wait_deadline.get().is_some() {
+            return Ok(Disposition::RetryLater);
         }
         let response = ListGroupsResponse {
-            error_code: asked.code(ErrorCode::CoordinatorLoadInProgress),
+            error_code: context.error_code(ErrorCode::CoordinatorLoadInProgress),
             ..ListGroupsResponse::default()
         };
-        let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-        return Ok(Answer::Reply(parts));
+        let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+        return Ok(Disposition::Reply(parts));
     }
     let passes = |filter: &[String], value: &str| {
         filter.is_empty()
@@ -31,7 +36,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
                 .any(|wanted| wanted.eq_ignore_ascii_case(value))
     };
     let mut groups = Vec::new();
-    for (_, shard) in broker.groups.shards() {
+    for (_, shard) in broker.groups.group_shards() {
         for group in shard.list() {
             let wanted = passes(&request.states_filter, group.state)
                 && passes(&request.types_filter, group.kind);
@@ -49,6 +54,6 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         groups,
         ..ListGroupsResponse::default()
     };
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }

@@ -1,28 +1,29 @@
-//! ListOffsets (2): the first, the last, or the offset at a time.
+//! ListOffsets (2): finds the earliest offset, the latest offset, or the offset for a timestamp.
 //!
-//! Special timestamps: −1 latest, −2 earliest, −3 the record with the largest timestamp (KIP-734, version 7),
-//! −4 earliest local (version 8), −5 latest tiered (version 9), −6 earliest not yet tiered (version 11). Readers of committed
-//! records find nothing from the last stable offset on, and that is their latest one.
+//! Special timestamps: −1 latest, −2 earliest, −3 the record with the largest timestamp (KIP-734, version 7), −4
+//! earliest local (version 8), −5 latest tiered (version 9), −6 earliest not yet tiered (version 11). For
+//! `read_committed` the last stable offset is the latest one, and nothing is found from there on.
 //!
 //! Differs from Apache Kafka: there is no tiered storage, so −4 equals −2, and −5 and −6 find nothing; a request
-//! decompresses at most 8 MiB to find timestamps, and beyond that answers with a batch's first offset; −3 finds the latest
-//! committed record, where Kafka finds nothing if a later one is not committed yet.
+//! decompresses at most 8 MiB to find timestamps, and beyond that answers with a batch's first offset; −3 finds the
+//! latest committed record, where Kafka finds nothing if a later one is not committed yet.
 
 use std::collections::BTreeMap;
 
-use super::{check_epoch, check_leads, read_code};
-use crate::node::Node;
-use crate::replicas::Replicas;
-use crate::replicas::partition::{Partition, Role};
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::state::Broker;
 use klar_base::ids::{LeaderEpoch, Offset};
-use klar_storage::{Disk, LookBudget};
+use klar_storage::{Disk, TimestampSearchBudget};
 use klar_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopicResponse,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
+
+use super::{check_is_leader, check_leader_epoch, read_error_code};
+use crate::node::BrokerNode;
+use crate::replicas::ReplicaManager;
+use crate::replicas::partition::{HostedPartition, PartitionRole};
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::state::Broker;
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -31,116 +32,121 @@ const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING: i64 = -6;
 
-/// Special timestamps that came later, with the version that has them.
-const SINCE: &[(i64, i16)] = &[
+/// The special timestamps that were added later, each with the first version that supports it.
+const SPECIAL_TIMESTAMP_VERSIONS: &[(i64, i16)] = &[
     (MAX_TIMESTAMP, 7),
     (EARLIEST_LOCAL, 8),
     (LATEST_TIERED, 9),
     (EARLIEST_PENDING, 11),
 ];
 
-/// What was found: timestamp, offset, leader epoch.
-type Found = (i64, Offset, LeaderEpoch);
+/// The result of a lookup: timestamp, offset, leader epoch.
+type TimestampAndOffset = (i64, Offset, LeaderEpoch);
 
-/// Isolation level of consumers that read committed transactions alone.
 const READ_COMMITTED: i8 = 1;
-const NOTHING: Found = (-1, Offset::NONE, LeaderEpoch::NONE);
+const NOT_FOUND: TimestampAndOffset = (-1, Offset::NONE, LeaderEpoch::NONE);
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = ListOffsetsRequest::decode(reader, asked.version)?;
-    check_lists(request.topics.iter().map(|topic| topic.partitions.len()))?;
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = ListOffsetsRequest::decode(reader, context.version)?;
+    check_nested_entry_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let mut response = ListOffsetsResponse::default();
-    let mut budget = LookBudget::default();
+    let mut budget = TimestampSearchBudget::default();
     let read_committed = request.isolation_level == READ_COMMITTED;
-    let mut times_named: BTreeMap<(&str, i32), u32> = BTreeMap::new();
+    let mut counts: BTreeMap<(&str, i32), u32> = BTreeMap::new();
     for topic in &request.topics {
         for wanted in &topic.partitions {
             let key = (topic.name.as_str(), wanted.partition_index);
-            *times_named.entry(key).or_default() += 1;
+            *counts.entry(key).or_default() += 1;
         }
     }
-    let mut places: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut positions: BTreeMap<&str, usize> = BTreeMap::new();
     for topic in &request.topics {
         for wanted in &topic.partitions {
-            let found = match times_named.remove(&(topic.name.as_str(), wanted.partition_index)) {
-                // It was answered where it was named first.
+            let found = match counts.remove(&(topic.name.as_str(), wanted.partition_index)) {
+                // This duplicate already has its result.
                 None => continue,
                 Some(1) => {
-                    let way = (read_committed, &mut budget);
-                    find_offset(
+                    let options = (read_committed, &mut budget);
+                    list_partition_offset(
                         &mut broker.node,
                         &mut broker.replicas,
-                        asked,
+                        context,
                         &topic.name,
                         wanted,
-                        way,
+                        options,
                     )
                 }
                 Some(_) => Err(ErrorCode::InvalidRequest),
             };
-            let place = *places.entry(&topic.name).or_insert_with(|| {
+            let position = *positions.entry(&topic.name).or_insert_with(|| {
                 response.topics.push(ListOffsetsTopicResponse {
                     name: topic.name.clone(),
                     partitions: Vec::new(),
                 });
                 response.topics.len() - 1
             });
-            let answered = partition_response(asked, wanted.partition_index, found);
-            response.topics[place].partitions.push(answered);
+            let partition_result = partition_response(context, wanted.partition_index, found);
+            response.topics[position].partitions.push(partition_result);
         }
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
 /// First version whose clients know OFFSET_NOT_AVAILABLE (KIP-207).
-const KNOWS_NOT_AVAILABLE: i16 = 5;
-/// Version from which the answer carries the epoch of the record found.
-const LEADER_EPOCH_SINCE: i16 = 4;
+const FIRST_VERSION_WITH_OFFSET_NOT_AVAILABLE: i16 = 5;
+const FIRST_VERSION_WITH_LEADER_EPOCH: i16 = 4;
 
 fn partition_response(
-    asked: &Asked,
+    context: &RequestContext,
     partition_index: i32,
-    found: Result<Found, ErrorCode>,
+    found: Result<TimestampAndOffset, ErrorCode>,
 ) -> ListOffsetsPartitionResponse {
-    let error_code = asked.code(found.err().unwrap_or(ErrorCode::None));
-    let (timestamp, offset, leader_epoch) = found.unwrap_or(NOTHING);
+    let error_code = context.error_code(found.err().unwrap_or(ErrorCode::None));
+    let (timestamp, offset, leader_epoch) = found.unwrap_or(NOT_FOUND);
     ListOffsetsPartitionResponse {
         partition_index,
         error_code,
         timestamp,
         offset: offset.0,
-        leader_epoch: match asked.version {
-            ..LEADER_EPOCH_SINCE => LeaderEpoch::NONE.0,
+        leader_epoch: match context.version {
+            ..FIRST_VERSION_WITH_LEADER_EPOCH => LeaderEpoch::NONE.0,
             _ => leader_epoch.0,
         },
     }
 }
 
-/// The error as clients of this version know it.
-fn known_in(version: i16, error: ErrorCode) -> ErrorCode {
+/// Maps an error to one that clients of this version know.
+fn error_for_version(version: i16, error: ErrorCode) -> ErrorCode {
     match error {
-        ErrorCode::OffsetNotAvailable if version < KNOWS_NOT_AVAILABLE => {
+        ErrorCode::OffsetNotAvailable if version < FIRST_VERSION_WITH_OFFSET_NOT_AVAILABLE => {
             ErrorCode::LeaderNotAvailable
         }
         error => error,
     }
 }
 
-fn find_offset(
-    node: &mut Node,
-    replicas: &mut Replicas,
-    asked: &Asked,
+fn list_partition_offset(
+    node: &mut BrokerNode,
+    replicas: &mut ReplicaManager,
+    context: &RequestContext,
     topic: &str,
     wanted: &ListOffsetsPartition,
-    (read_committed, budget): (bool, &mut LookBudget),
-) -> Result<Found, ErrorCode> {
+    (read_committed, budget): (bool, &mut TimestampSearchBudget),
+) -> Result<TimestampAndOffset, ErrorCode> {
     let special = |(special, _): &&(i64, i16)| *special == wanted.timestamp;
-    let since = SINCE.iter().find(special).map_or(0, |(_, since)| *since);
-    if asked.version < since || wanted.timestamp < EARLIEST_PENDING {
+    let since = SPECIAL_TIMESTAMP_VERSIONS
+        .iter()
+        .find(special)
+        .map_or(0, |(_, since)| *since);
+    if context.version < since || wanted.timestamp < EARLIEST_PENDING {
         return Err(ErrorCode::UnsupportedVersion);
     }
-    let id = node.image.topic_named(topic).map(|topic| topic.id);
+    let id = node.image.topic_by_name(topic).map(|topic| topic.id);
     let id = id.ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let index = usize::try_from(wanted.partition_index).ok();
     let topic = replicas.topics.get_mut(&id);
@@ -148,52 +154,56 @@ fn find_offset(
         .zip(index)
         .and_then(|(topic, index)| topic.partitions.get_mut(index))
         .ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    check_leads(partition)?;
-    check_epoch(partition, wanted.current_leader_epoch)?;
+    check_is_leader(partition)?;
+    check_leader_epoch(partition, wanted.current_leader_epoch)?;
     let below = if read_committed {
         partition.last_stable()
     } else {
         partition.high_watermark
     };
-    let found = partition.offset_at(&mut *node.disk, wanted.timestamp, below, budget);
-    found.map_err(|error| known_in(asked.version, error))
+    let found = partition.offset_for_timestamp(&mut *node.disk, wanted.timestamp, below, budget);
+    found.map_err(|error| error_for_version(context.version, error))
 }
 
-impl Partition {
-    /// Finds what was asked for among the records below `committed`.
-    fn offset_at(
+impl HostedPartition {
+    /// Looks up a timestamp, special or real, among the records below `committed`.
+    fn offset_for_timestamp(
         &mut self,
         disk: &mut dyn Disk,
         timestamp: i64,
         committed: Offset,
-        budget: &mut LookBudget,
-    ) -> Result<Found, ErrorCode> {
-        // A new leader may not know yet how far its predecessor had come (H4): what it would call not committed may
-        // have been readable. What it finds below its high watermark is certain.
-        let lags = matches!(&self.role, Role::Leader(leader) if !leader.may_answer_latest());
+        budget: &mut TimestampSearchBudget,
+    ) -> Result<TimestampAndOffset, ErrorCode> {
+        // A new leader's high watermark may lag behind its predecessor's (H4), so records that look uncommitted may
+        // already have been readable. Only results below its high watermark are certain.
+        let high_watermark_lags = matches!(&self.role, PartitionRole::Leader(leader) if !leader.is_latest_offset_available());
         let epoch = self.leader_epoch;
         let log = self.log.as_mut().ok_or(ErrorCode::KafkaStorageError)?;
-        let below = if lags { log.log_end() } else { committed };
+        let below = if high_watermark_lags {
+            log.log_end()
+        } else {
+            committed
+        };
         let found = match timestamp {
-            LATEST if lags => return Err(ErrorCode::OffsetNotAvailable),
+            LATEST if high_watermark_lags => return Err(ErrorCode::OffsetNotAvailable),
             LATEST => return Ok((-1, committed, epoch)),
             EARLIEST | EARLIEST_LOCAL => {
                 let start = log.log_start();
-                // Without a record there, it is the epoch of whoever writes the next one.
+                // In an empty log the next record will have the current leader epoch.
                 let empty = start == log.log_end();
                 let epoch = if empty { epoch } else { log.epochs().at(start) };
                 return Ok((-1, start, epoch));
             }
-            LATEST_TIERED | EARLIEST_PENDING => return Ok(NOTHING),
+            LATEST_TIERED | EARLIEST_PENDING => return Ok(NOT_FOUND),
             MAX_TIMESTAMP => log.offset_of_max_timestamp(disk, below, budget),
             time => log.offset_for_time(disk, time, below, budget),
         };
-        match found.map_err(|error| read_code(&error))? {
+        match found.map_err(|error| read_error_code(&error))? {
             Some(found) if found.offset < committed => {
                 Ok((found.timestamp_ms, found.offset, found.leader_epoch))
             }
-            _ if lags => Err(ErrorCode::OffsetNotAvailable),
-            _ => Ok(NOTHING),
+            _ if high_watermark_lags => Err(ErrorCode::OffsetNotAvailable),
+            _ => Ok(NOT_FOUND),
         }
     }
 }
@@ -204,18 +214,18 @@ mod tests {
     use std::sync::Arc;
 
     use klar_base::ids::{BrokerEpoch, BrokerId, Time};
-    use klar_replica::{Assignment, Leader, LeaderConfig};
-    use klar_storage::{Log, LogConfig, MemoryDisk, Opening};
+    use klar_replica::{LeaderAndIsrState, LeaderConfig, PartitionLeader};
+    use klar_storage::{Log, LogConfig, LogOpenMode, MemoryDisk};
     use klar_wire::records::BatchBuilder;
 
     use super::*;
 
     const NOW: Time = Time(0);
 
-    /// One of two replicas that took over a log with records of 10, 30 and 20 ms and knows of the first `committed`
-    /// that they are committed.
-    fn new_leader(disk: &mut MemoryDisk, committed: i64) -> Partition {
-        let opening = Opening::Unclean {
+    /// A new leader, one of two replicas, whose log has records with timestamps 10, 30 and 20 ms. It knows that the
+    /// first `committed` of them are committed.
+    fn new_leader(disk: &mut MemoryDisk, committed: i64) -> HostedPartition {
+        let opening = LogOpenMode::Unclean {
             recovery_point: Offset::ZERO,
         };
         let config = Arc::new(LogConfig::default());
@@ -228,7 +238,7 @@ mod tests {
             log.append(disk, NOW, batch, LeaderEpoch(0)).expect("fine");
         }
         let replicas = &[BrokerId(1), BrokerId(2)];
-        let assignment = Assignment {
+        let assignment = LeaderAndIsrState {
             leader_epoch: LeaderEpoch(1),
             partition_epoch: 1,
             replicas,
@@ -237,27 +247,28 @@ mod tests {
         };
         let (epoch, config) = (BrokerEpoch(1), LeaderConfig::default());
         let (end, committed) = (log.log_end(), Offset(committed));
-        let leader = Leader::new(BrokerId(1), epoch, config, assignment, end, committed, NOW);
-        Partition {
-            role: Role::Leader(Box::new(leader)),
+        let leader =
+            PartitionLeader::new(BrokerId(1), epoch, config, assignment, end, committed, NOW);
+        HostedPartition {
+            role: PartitionRole::Leader(Box::new(leader)),
             high_watermark: committed,
-            ..Partition::new(log, LeaderEpoch(1))
+            ..HostedPartition::new(log, LeaderEpoch(1))
         }
     }
 
     #[test]
     fn kip_207_a_new_leader_answers_only_what_is_certain_while_its_high_watermark_lags() {
-        let lags = Err(ErrorCode::OffsetNotAvailable);
+        let high_watermark_lags = Err(ErrorCode::OffsetNotAvailable);
         let at = |ms, offset| Ok((ms, offset));
         for (committed, timestamp, want) in [
-            (1, LATEST, lags),
+            (1, LATEST, high_watermark_lags),
             (1, EARLIEST, at(-1, 0)),
-            (1, MAX_TIMESTAMP, lags),
+            (1, MAX_TIMESTAMP, high_watermark_lags),
             (2, MAX_TIMESTAMP, at(30, 1)),
             (1, 10, at(10, 0)),
-            (1, 11, lags),
+            (1, 11, high_watermark_lags),
             (2, 11, at(30, 1)),
-            (2, 31, lags),
+            (2, 31, high_watermark_lags),
             (3, LATEST, at(-1, 3)),
             (3, MAX_TIMESTAMP, at(30, 1)),
             (3, 31, at(-1, -1)),
@@ -265,17 +276,23 @@ mod tests {
             let mut disk = MemoryDisk::new();
             let mut partition = new_leader(&mut disk, committed);
             let below = partition.high_watermark;
-            let budget = &mut LookBudget::default();
-            let found = partition.offset_at(&mut disk, timestamp, below, budget);
+            let budget = &mut TimestampSearchBudget::default();
+            let found = partition.offset_for_timestamp(&mut disk, timestamp, below, budget);
             let found = found.map(|(ms, offset, _)| (ms, offset.0));
             assert_eq!(found, want, "{timestamp} with {committed} committed");
         }
     }
 
     #[test]
-    fn old_clients_are_told_that_the_leader_is_not_available() {
-        let lags = ErrorCode::OffsetNotAvailable;
-        assert_eq!(known_in(4, lags), ErrorCode::LeaderNotAvailable);
-        assert_eq!(known_in(5, lags), lags);
+    fn old_clients_get_leader_not_available() {
+        let high_watermark_lags = ErrorCode::OffsetNotAvailable;
+        assert_eq!(
+            error_for_version(4, high_watermark_lags),
+            ErrorCode::LeaderNotAvailable
+        );
+        assert_eq!(
+            error_for_version(5, high_watermark_lags),
+            high_watermark_lags
+        );
     }
 }

@@ -1,63 +1,71 @@
-//! ListTransactions (66): the transactional ids this broker coordinates (KIP-664), filtered by state, producer id, how long the
-//! transaction is open (KIP-994) and a regular expression for the id (KIP-1152).
+//! ListTransactions (66): the transactional ids that this broker coordinates (KIP-664), filtered by state, producer id,
+//! duration (KIP-994) and a regular expression for the id (KIP-1152).
 //!
-//! While the broker still reads some of its transactions the request waits a second, then it is COORDINATOR_LOAD_IN_PROGRESS.
+//! While the broker is still loading transactions, the request waits up to a second and then gets
+//! COORDINATOR_LOAD_IN_PROGRESS.
 //!
 //! Differs from Apache Kafka: in nothing.
 
-use crate::coordinators::transactions::Transactions;
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
 use klar_state::group::TopicPattern;
-use klar_state::txn::Transaction;
+use klar_state::txn::TransactionMetadata;
 use klar_wire::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = ListTransactionsRequest::decode(reader, asked.version)?;
-    check_entries(request.state_filters.len() + request.producer_id_filters.len())?;
-    if broker.transactions.is_loading() && asked.patience.get().is_some() {
-        return Ok(Answer::Later);
+use crate::coordinators::transactions::TxnCoordinator;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = ListTransactionsRequest::decode(reader, context.version)?;
+    check_entry_count(request.state_filters.len() + request.producer_id_filters.len())?;
+    if broker.transactions.is_loading_transactions() && context.wait_deadline.get().is_some() {
+        return Ok(Disposition::RetryLater);
     }
     let pattern = request.transactional_id_pattern.as_deref();
     let pattern = pattern.filter(|pattern| !pattern.is_empty());
     let pattern = pattern.map(TopicPattern::new).transpose();
     let response = match pattern {
-        _ if broker.transactions.is_loading() => ListTransactionsResponse {
-            error_code: asked.code(ErrorCode::CoordinatorLoadInProgress),
+        _ if broker.transactions.is_loading_transactions() => ListTransactionsResponse {
+            error_code: context.error_code(ErrorCode::CoordinatorLoadInProgress),
             ..ListTransactionsResponse::default()
         },
         Err(_) => ListTransactionsResponse {
-            error_code: asked.code(ErrorCode::InvalidRegularExpression),
+            error_code: context.error_code(ErrorCode::InvalidRegularExpression),
             ..ListTransactionsResponse::default()
         },
-        Ok(pattern) => listed_transactions(&broker.transactions, asked, &request, pattern.as_ref()),
+        Ok(pattern) => {
+            list_transactions_response(&broker.transactions, context, &request, pattern.as_ref())
+        }
     };
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-fn listed_transactions(
-    transactions: &Transactions,
-    asked: &Asked,
+fn list_transactions_response(
+    transactions: &TxnCoordinator,
+    context: &RequestContext,
     request: &ListTransactionsRequest,
     pattern: Option<&TopicPattern>,
 ) -> ListTransactionsResponse {
     let states = &request.state_filters;
     let producers = &request.producer_id_filters;
     let duration_ms = request.duration_filter;
-    let passes = |id: &str, transaction: &Transaction| {
+    let passes = |id: &str, transaction: &TransactionMetadata| {
         let state = transaction.state.name();
-        let age_ms = asked.now.as_ms().saturating_sub(transaction.began_ms);
+        let age_ms = context.now.as_ms().saturating_sub(transaction.began_ms);
         (states.is_empty() || states.iter().any(|wanted| wanted == state))
             && (producers.is_empty() || producers.contains(&transaction.producer.id.0))
             && (duration_ms < 0 || age_ms > duration_ms)
             && pattern.is_none_or(|pattern| pattern.matches(id))
     };
     let mut response = ListTransactionsResponse::default();
-    for (_, shard) in transactions.shards() {
+    for (_, shard) in transactions.txn_shards() {
         for (id, known) in shard.ids() {
             if passes(id, &known.transaction) {
                 response.transaction_states.push(TransactionState {

@@ -1,11 +1,11 @@
-//! Metadata (3): brokers, topics, partitions, leaders; makes unknown topics when allowed to.
+//! Metadata (3): brokers, topics, partitions and leaders. It also creates unknown topics when that is allowed.
 //!
-//! A client is told every broker's address of the listener that it came in through. Without `advertised.listeners` that
-//! is the host the client connected to, so one that came over 127.0.0.1 is not sent to `localhost` or a host name.
-//! Topics are made here, as `auto.create.topics.enable` and the request allow, and nowhere else implicitly. Topic ids
-//! since version 10; asking by id since version 12 (KIP-516).
+//! A client gets every broker's address on the listener that it connected through. Without `advertised.listeners` the
+//! host is the one that the client connected to, so a client that used 127.0.0.1 is not sent to `localhost` or a host
+//! name. This is the only request that creates topics implicitly, as far as `auto.create.topics.enable` and the request
+//! allow. Responses have topic ids since version 10; requests may use them since version 12 (KIP-516).
 //!
-//! A broker that has just started answers once it has caught up with the metadata, or after a second.
+//! A broker that has just started responds once it has caught up with the metadata, or after a second.
 //!
 //! Differs from Apache Kafka: a topic created by this request exists at once, without LEADER_NOT_AVAILABLE first,
 //! unless the request asks for more than 128 of them; it creates none while the cluster has 10,000 topics, and never an
@@ -13,38 +13,37 @@
 
 use std::collections::BTreeSet;
 
-use super::{CLUSTER_OPERATIONS, OPERATIONS_NOT_ASKED, TOPIC_OPERATIONS};
-use crate::config::address;
-use crate::connections::Connections;
-use crate::control::error_codes::code_of;
-use crate::control_steps::controller::commit;
-use crate::node::Node;
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
 use klar_base::ids::{BrokerId, TopicId};
 use klar_inspect::EventKind;
 use klar_state::metadata::decide::{
-    NewTopic, Refusal, check_topic_name, create_topic, is_internal,
+    ControllerError, NewTopic, check_topic_name, create_topic, is_internal,
 };
 use klar_state::metadata::{BrokerImage, PartitionImage, TopicImage};
 use klar_wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
     MetadataResponsePartition, MetadataResponseTopic,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// Topics a cluster may have for more to be made because somebody asked for their metadata. The header above says it,
-/// too.
-const MAX_TOPICS: usize = 10_000;
-/// Topics one request makes; for the others it is told to ask again, so that others get their turn.
+use super::{AUTHORIZED_OPERATIONS_OMITTED, CLUSTER_OPERATIONS, TOPIC_OPERATIONS};
+use crate::config::format_address;
+use crate::connections::ConnectionTable;
+use crate::control::error_codes::change_error_code_and_message;
+use crate::control_steps::controller::write_metadata_records;
+use crate::node::BrokerNode;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
+
+/// No topics are created automatically once the cluster has this many. The file header repeats the number.
+const MAX_TOPICS_FOR_AUTO_CREATE: usize = 10_000;
+/// How many topics one request may create. The client must retry for the rest, so that other requests get their turn.
 const MAX_CREATED_PER_REQUEST: usize = 128;
-/// First version that may ask by id.
-const BY_ID: i16 = 12;
-/// First version that says whether topics may be made; before, they always may.
-const SAYS_AUTO_CREATE: i16 = 4;
+const FIRST_VERSION_WITH_LOOKUP_BY_ID: i16 = 12;
+/// The first version with `allow_auto_topic_creation`. Earlier versions always allow it.
+const FIRST_VERSION_WITH_AUTO_CREATE_FLAG: i16 = 4;
 
-/// One broker, and where a client reaches it.
-pub(crate) struct Reached {
+/// A broker and the address at which a particular client reaches it.
+pub(crate) struct AdvertisedEndpoint {
     pub id: BrokerId,
     pub host: String,
     pub port: i32,
@@ -52,18 +51,22 @@ pub(crate) struct Reached {
     pub fenced: bool,
 }
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = MetadataRequest::decode(reader, asked.version)?;
-    check_entries(request.topics.as_ref().map_or(0, Vec::len))?;
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = MetadataRequest::decode(reader, context.version)?;
+    check_entry_count(request.topics.as_ref().map_or(0, Vec::len))?;
     let topics = request.topics.as_deref().unwrap_or_default();
     let by_id = topics.iter().any(is_by_id);
     let nameless = topics.iter().any(|topic| topic.name.is_none());
-    // Versions 10 and 11 have ids, and no broker looks a topic up by them.
-    if by_id && asked.version < BY_ID || nameless && !by_id {
-        return refuse(asked, request);
+    // Versions 10 and 11 have a topic id field, but no broker supports lookup by id in them.
+    if by_id && context.version < FIRST_VERSION_WITH_LOOKUP_BY_ID || nameless && !by_id {
+        return invalid_request_response(context, request);
     }
-    let brokers = brokers_for(&broker.node, &broker.connections, asked);
-    note_told(&mut broker.connections, asked, &brokers);
+    let brokers = advertised_endpoints(&broker.node, &broker.connections, context);
+    record_advertised_endpoints(&mut broker.connections, context, &brokers);
     let brokers = brokers.into_iter();
     let mut response = MetadataResponse {
         brokers: brokers
@@ -83,98 +86,110 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         cluster_authorized_operations: if request.include_cluster_authorized_operations {
             CLUSTER_OPERATIONS
         } else {
-            OPERATIONS_NOT_ASKED
+            AUTHORIZED_OPERATIONS_OMITTED
         },
         ..MetadataResponse::default()
     };
     // Version 0 asks for all topics with an empty list, later ones with null.
-    let named = request
+    let requested = request
         .topics
-        .filter(|topics| asked.version > 0 || !topics.is_empty());
-    let may_create = request.allow_auto_topic_creation || asked.version < SAYS_AUTO_CREATE;
-    response.topics = match named {
+        .filter(|topics| context.version > 0 || !topics.is_empty());
+    let may_create =
+        request.allow_auto_topic_creation || context.version < FIRST_VERSION_WITH_AUTO_CREATE_FLAG;
+    response.topics = match requested {
         None => {
             let topics = broker.node.image.topics_by_name();
             topics
                 .map(|topic| topic_metadata(&broker.node, topic))
                 .collect()
         }
-        Some(topics) => named_topics(broker, asked, topics, may_create),
+        Some(topics) => requested_topics_metadata(broker, context, topics, may_create),
     };
     if request.include_topic_authorized_operations {
-        let unknown_id = asked.code(ErrorCode::UnknownTopicId);
-        let named = response.topics.iter_mut();
-        for topic in named.filter(|topic| topic.error_code != unknown_id) {
+        let unknown_id = context.error_code(ErrorCode::UnknownTopicId);
+        let requested = response.topics.iter_mut();
+        for topic in requested.filter(|topic| topic.error_code != unknown_id) {
             topic.topic_authorized_operations = TOPIC_OPERATIONS;
         }
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
 fn is_by_id(topic: &MetadataRequestTopic) -> bool {
     topic.topic_id != TopicId::ZERO
 }
 
-/// Refuses the whole request, because a topic is named by nothing that counts. The answer names no brokers either.
-fn refuse(asked: &Asked, request: MetadataRequest) -> Answered {
+/// Rejects the whole request because a topic has no usable name or id. The response lists no brokers either.
+fn invalid_request_response(context: &RequestContext, request: MetadataRequest) -> HandlerResult {
     let error = ErrorCode::InvalidRequest;
     let refuse = |topic: MetadataRequestTopic| {
         let name = topic.name.unwrap_or_default();
-        failed(asked, Some(name), topic.topic_id, error)
+        topic_error(context, Some(name), topic.topic_id, error)
     };
     let response = MetadataResponse {
-        error_code: asked.code(error),
+        error_code: context.error_code(error),
         topics: request.topics.into_iter().flatten().map(refuse).collect(),
         ..MetadataResponse::default()
     };
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-/// The registered brokers, with where this client reaches them through the listener that it used. All run in one
-/// machine, so without another address the others are where the client found this one, at their own ports.
-pub(super) fn brokers_for(node: &Node, connections: &Connections, asked: &Asked) -> Vec<Reached> {
+/// The registered brokers, with their addresses on the listener that this client used. All brokers run on one machine,
+/// so by default the others have the host that the client connected to, with their own ports.
+pub(super) fn advertised_endpoints(
+    node: &BrokerNode,
+    connections: &ConnectionTable,
+    context: &RequestContext,
+) -> Vec<AdvertisedEndpoint> {
     let config = &node.config;
-    let asker = connections.get(asked.connection);
-    let local = asker.map_or(config.between_brokers().address, |asker| asker.facts.local);
-    let listener = &config.listeners[asked.listener];
-    // klar's own clients run beside the brokers, where an advertised name may lead nowhere.
-    let is_beside_us = asker.is_some_and(|asker| asker.is_beside_us());
-    let advertised = listener.advertised.as_ref().filter(|_| !is_beside_us);
+    let client = connections.get(context.connection);
+    let local = client.map_or(config.inter_broker_listener().address, |client| {
+        client.info.local
+    });
+    let listener = &config.listeners[context.listener];
+    // klar's own clients run next to the brokers, where an advertised name may not resolve.
+    let is_local_client = client.is_some_and(|client| client.is_local_klar_client());
+    let advertised = listener.advertised.as_ref().filter(|_| !is_local_client);
     let host = advertised.and_then(|advertised| advertised.host.clone());
-    // A client of an IPv6 socket may have come over IPv4, and would not find ::ffff:127.0.0.1 again.
+    // A client of an IPv6 socket may have connected over IPv4, and could not connect to ::ffff:127.0.0.1.
     let host = host.unwrap_or_else(|| local.ip().to_canonical().to_string());
-    let place = |broker: &BrokerImage| {
-        let open = if broker.id == config.id {
+    let to_endpoint = |broker: &BrokerImage| {
+        let bound_port = if broker.id == config.id {
             local.port()
         } else {
             broker.port_of(&listener.name).unwrap_or(local.port())
         };
-        let told = advertised.and_then(|advertised| advertised.port_of(broker.id));
-        Reached {
+        let advertised_to_client = advertised.and_then(|advertised| advertised.port_for(broker.id));
+        AdvertisedEndpoint {
             id: broker.id,
             host: host.clone(),
-            port: i32::from(told.unwrap_or(open)),
+            port: i32::from(advertised_to_client.unwrap_or(bound_port)),
             rack: broker.rack.clone(),
             fenced: broker.fenced,
         }
     };
-    node.image.brokers().map(place).collect()
+    node.image.brokers().map(to_endpoint).collect()
 }
 
-/// Remembers where a client was told that the brokers are.
-fn note_told(connections: &mut Connections, asked: &Asked, brokers: &[Reached]) {
-    let told = brokers.iter().filter(|broker| !broker.fenced);
-    let told = told.map(|broker| (broker.id, address(&broker.host, broker.port)));
-    let told = told.collect();
-    if let Some(connection) = connections.get_mut(asked.connection) {
-        connection.on_told(asked.now, told);
+/// Records which broker addresses a client was given.
+fn record_advertised_endpoints(
+    connections: &mut ConnectionTable,
+    context: &RequestContext,
+    brokers: &[AdvertisedEndpoint],
+) {
+    let advertised_to_client = brokers.iter().filter(|broker| !broker.fenced);
+    let advertised_to_client =
+        advertised_to_client.map(|broker| (broker.id, format_address(&broker.host, broker.port)));
+    let advertised_to_client = advertised_to_client.collect();
+    if let Some(connection) = connections.get_mut(context.connection) {
+        connection.on_brokers_advertised(context.now, advertised_to_client);
     }
 }
 
 /// Replicas on brokers that are fenced or not registered any more.
-pub(super) fn offline_replicas(node: &Node, partition: &PartitionImage) -> Vec<i32> {
+pub(super) fn offline_replicas(node: &BrokerNode, partition: &PartitionImage) -> Vec<i32> {
     let offline = |id: &&BrokerId| node.image.broker(**id).is_none_or(|b| b.fenced);
     partition
         .replicas
@@ -184,7 +199,7 @@ pub(super) fn offline_replicas(node: &Node, partition: &PartitionImage) -> Vec<i
         .collect()
 }
 
-fn topic_metadata(node: &Node, topic: &TopicImage) -> MetadataResponseTopic {
+fn topic_metadata(node: &BrokerNode, topic: &TopicImage) -> MetadataResponseTopic {
     let partition = |(index, partition): (i32, &PartitionImage)| MetadataResponsePartition {
         error_code: match partition.leader {
             Some(_) => 0,
@@ -202,18 +217,18 @@ fn topic_metadata(node: &Node, topic: &TopicImage) -> MetadataResponseTopic {
         topic_id: topic.id,
         is_internal: is_internal(&topic.name),
         partitions: (0..).zip(&topic.partitions).map(partition).collect(),
-        topic_authorized_operations: OPERATIONS_NOT_ASKED,
+        topic_authorized_operations: AUTHORIZED_OPERATIONS_OMITTED,
         ..MetadataResponseTopic::default()
     }
 }
 
-fn named_topics(
+fn requested_topics_metadata(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     topics: Vec<MetadataRequestTopic>,
     may_create: bool,
 ) -> Vec<MetadataResponseTopic> {
-    // Who names one topic by its id gets no others by their names.
+    // If any topic is requested by id, those requested by name are ignored.
     let by_id = topics.iter().any(is_by_id);
     let mut seen = BTreeSet::new();
     let mut may_create = may_create.then_some(MAX_CREATED_PER_REQUEST);
@@ -225,48 +240,50 @@ fn named_topics(
             continue;
         }
         found.push(match (name, broker.node.image.topic(id)) {
-            (Some(name), _) => topic_or_create(broker, asked, name, &mut may_create),
+            (Some(name), _) => {
+                topic_metadata_or_auto_create(broker, context, name, &mut may_create)
+            }
             (None, Some(image)) => topic_metadata(&broker.node, image),
-            (None, None) => failed(asked, None, id, ErrorCode::UnknownTopicId),
+            (None, None) => topic_error(context, None, id, ErrorCode::UnknownTopicId),
         });
     }
     found
 }
 
-fn topic_or_create(
+fn topic_metadata_or_auto_create(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     name: String,
     may_create: &mut Option<usize>,
 ) -> MetadataResponseTopic {
-    if let Some(image) = broker.node.image.topic_named(&name) {
+    if let Some(image) = broker.node.image.topic_by_name(&name) {
         return topic_metadata(&broker.node, image);
     }
-    let error = auto_create(broker, asked, &name, may_create).err();
-    match (error, broker.node.image.topic_named(&name)) {
+    let error = auto_create_topic(broker, context, &name, may_create).err();
+    match (error, broker.node.image.topic_by_name(&name)) {
         (None, Some(image)) => topic_metadata(&broker.node, image),
         (error, _) => {
             let error = error.unwrap_or(ErrorCode::UnknownTopicOrPartition);
-            let connection = broker.connections.get_mut(asked.connection);
+            let connection = broker.connections.get_mut(context.connection);
             if let (ErrorCode::UnknownTopicOrPartition, Some(connection)) = (error, connection) {
-                connection.on_missing(&name);
+                connection.on_missing_topic(&name);
             }
-            failed(asked, Some(name), TopicId::ZERO, error)
+            topic_error(context, Some(name), TopicId::ZERO, error)
         }
     }
 }
 
-fn auto_create(
+fn auto_create_topic(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     name: &str,
     may_create: &mut Option<usize>,
 ) -> Result<(), ErrorCode> {
     check_topic_name(name)
-        .map_err(|refusal| crate::control::error_codes::refusal_code(&refusal))?;
-    let enabled = broker.node.flag("auto.create.topics.enable");
+        .map_err(|error| crate::control::error_codes::metadata_error_code(&error))?;
+    let enabled = broker.node.config_flag("auto.create.topics.enable");
     let left = match may_create {
-        Some(left) if enabled && !is_internal(name) && room_for_topics(broker) => left,
+        Some(left) if enabled && !is_internal(name) && check_auto_create_limit(broker) => left,
         _ => return Err(ErrorCode::UnknownTopicOrPartition),
     };
     *left = left.checked_sub(1).ok_or(ErrorCode::LeaderNotAvailable)?;
@@ -277,59 +294,60 @@ fn auto_create(
         ..NewTopic::default()
     };
     if !broker.control.is_controller() {
-        // It comes with the metadata, and the client asks again.
+        // The topic will arrive through the metadata log, and the client will retry.
         broker
             .control
-            .ask_for_topic(&broker.node, asked.now, &topic);
+            .request_topic_creation(&broker.node, context.now, &topic);
         return Err(ErrorCode::LeaderNotAvailable);
     }
-    let id = broker.node.fresh_topic_id();
-    let created = create_topic(broker.control.facts(&broker.node), &topic, id);
-    let records = created.map_err(|refusal| match refusal {
-        // Somebody else has asked for it, and it is not committed yet.
-        Refusal::TopicExists(_) => ErrorCode::LeaderNotAvailable,
-        other => crate::control::error_codes::refusal_code(&other),
+    let id = broker.node.new_topic_id();
+    let created = create_topic(broker.control.decision_inputs(&broker.node), &topic, id);
+    let records = created.map_err(|error| match error {
+        // Another request has created it, and that is not committed yet.
+        ControllerError::TopicExists(_) => ErrorCode::LeaderNotAvailable,
+        other => crate::control::error_codes::metadata_error_code(&other),
     })?;
-    let who = broker.connections.who(asked);
+    let who = broker.connections.describe_requester(context);
     let cause = format!("auto.create.topics.enable, metadata {who}");
-    commit(broker, asked.now, &records, &cause).map_err(|not_done| code_of(&not_done).0)?;
+    write_metadata_records(broker, context.now, &records, &cause)
+        .map_err(|change_error| change_error_code_and_message(&change_error).0)?;
     match broker.node.image.topic(id) {
         Some(_) => Ok(()),
-        // It comes with the metadata once it is committed.
+        // The topic appears once its records are committed.
         None => Err(ErrorCode::LeaderNotAvailable),
     }
 }
 
-/// Whether the cluster has room for topics nobody made on purpose. Says so once when it has not.
-fn room_for_topics(broker: &mut Broker) -> bool {
-    let room = broker.node.image.topic_count() < MAX_TOPICS;
-    if !room && !broker.told_no_room {
-        broker.node.note(EventKind::LimitReached {
+/// Whether the cluster is below the topic limit for automatic creation. Reaching the limit is reported once.
+fn check_auto_create_limit(broker: &mut Broker) -> bool {
+    let below_limit = broker.node.image.topic_count() < MAX_TOPICS_FOR_AUTO_CREATE;
+    if !below_limit && !broker.reported_topic_limit {
+        broker.node.emit_event(EventKind::LimitReached {
             what: "topics for more to be made by auto.create.topics.enable".to_owned(),
-            limit: MAX_TOPICS as u64,
+            limit: MAX_TOPICS_FOR_AUTO_CREATE as u64,
         });
     }
-    broker.told_no_room = !room;
-    room
+    broker.reported_topic_limit = !below_limit;
+    below_limit
 }
 
-fn failed(
-    asked: &Asked,
+fn topic_error(
+    context: &RequestContext,
     name: Option<String>,
     topic_id: TopicId,
     error: ErrorCode,
 ) -> MetadataResponseTopic {
     // Names may be null since version 12 only.
-    let name = if asked.version >= BY_ID {
+    let name = if context.version >= FIRST_VERSION_WITH_LOOKUP_BY_ID {
         name
     } else {
         Some(name.unwrap_or_default())
     };
     MetadataResponseTopic {
-        error_code: asked.code(error),
+        error_code: context.error_code(error),
         name,
         topic_id,
-        topic_authorized_operations: OPERATIONS_NOT_ASKED,
+        topic_authorized_operations: AUTHORIZED_OPERATIONS_OMITTED,
         ..MetadataResponseTopic::default()
     }
 }

@@ -1,6 +1,6 @@
-//! Kafka's APIs, one per file: decode, decide, encode.
+//! The request handlers, one file per Kafka API. Each decodes the request, decides, and encodes the response.
 //!
-//! Every file ends its header with what it does differently from Apache Kafka.
+//! Every file's header ends with its differences from Apache Kafka.
 
 mod acls;
 mod add_offsets_to_txn;
@@ -50,7 +50,7 @@ mod offset_fetch;
 mod offset_for_leader_epoch;
 pub(crate) mod produce;
 pub(crate) mod produce_acks;
-mod produce_refused;
+mod produce_error;
 pub(crate) mod produce_transactional;
 mod quorum;
 mod reassignments;
@@ -64,112 +64,116 @@ pub(crate) mod write_txn_markers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::control::controller::NotDone;
-use crate::replicas::partition::Partition;
-use crate::request::{Answered, ApiRoute, Asked};
-use crate::state::Broker;
 use klar_base::ids::LeaderEpoch;
 use klar_storage::{AppendError, ReadError};
-use klar_wire::{ApiKey, ErrorCode, Reader};
+use klar_wire::{ApiKey, ErrorCode, WireReader};
 
-/// One API this broker answers, in all versions the wire has of it.
-pub(super) struct Row {
+use crate::control::controller::MetadataChangeError;
+use crate::replicas::partition::HostedPartition;
+use crate::request::{ApiRoute, HandlerResult, RequestContext};
+use crate::state::Broker;
+
+/// An API that this broker supports, in all versions that the codec knows, and its handler.
+pub(super) struct ApiHandler {
     pub api: ApiKey,
-    pub answer: RequestHandler,
+    pub handle: RequestHandler,
     pub route: ApiRoute,
 }
 
 /// Decodes a request's body and handles it.
-type RequestHandler = fn(&mut Broker, &Asked, &mut Reader) -> Answered;
+type RequestHandler = fn(&mut Broker, &RequestContext, &mut WireReader) -> HandlerResult;
 
-const fn row(api: ApiKey, answer: RequestHandler, route: ApiRoute) -> Row {
-    Row { api, answer, route }
+const fn handler(api: ApiKey, handle: RequestHandler, route: ApiRoute) -> ApiHandler {
+    ApiHandler { api, handle, route }
 }
 
-/// Every API this broker answers, the most frequent first.
+/// Every API that this broker supports, the most frequent first.
 #[rustfmt::skip]
-pub(super) const ANSWERED: &[Row] = &[
-    row(ApiKey::Produce, produce::answer, ApiRoute::AnyBroker),
-    row(ApiKey::Fetch, fetch::answer, ApiRoute::AnyBroker),
-    row(ApiKey::ListOffsets, list_offsets::answer, ApiRoute::AnyBroker),
-    row(ApiKey::Metadata, metadata::answer, ApiRoute::CaughtUpBroker),
-    row(ApiKey::ApiVersions, api_versions::answer, ApiRoute::AnyBroker),
-    row(ApiKey::InitProducerId, init_producer_id::answer, ApiRoute::Coordinator),
-    row(ApiKey::OffsetForLeaderEpoch, offset_for_leader_epoch::answer, ApiRoute::AnyBroker),
-    row(ApiKey::EndTxn, end_txn::answer, ApiRoute::Coordinator),
-    row(ApiKey::AddPartitionsToTxn, add_partitions_to_txn::answer, ApiRoute::Coordinator),
-    row(ApiKey::AddOffsetsToTxn, add_offsets_to_txn::answer, ApiRoute::Coordinator),
-    row(ApiKey::FindCoordinator, find_coordinator::answer, ApiRoute::CoordinatorLookup),
-    row(ApiKey::Heartbeat, heartbeat::answer, ApiRoute::Coordinator),
-    row(ApiKey::ConsumerGroupHeartbeat, consumer_group_heartbeat::answer, ApiRoute::Coordinator),
-    row(ApiKey::OffsetCommit, offset_commit::answer, ApiRoute::Coordinator),
-    row(ApiKey::TxnOffsetCommit, txn_offset_commit::answer, ApiRoute::Coordinator),
-    row(ApiKey::OffsetFetch, offset_fetch::answer, ApiRoute::Coordinator),
-    row(ApiKey::JoinGroup, join_group::answer, ApiRoute::Coordinator),
-    row(ApiKey::SyncGroup, sync_group::answer, ApiRoute::Coordinator),
-    row(ApiKey::LeaveGroup, leave_group::answer, ApiRoute::Coordinator),
-    row(ApiKey::DescribeGroups, describe_groups::answer, ApiRoute::Coordinator),
-    row(ApiKey::ConsumerGroupDescribe, consumer_group_describe::answer, ApiRoute::Coordinator),
-    row(ApiKey::ListGroups, list_groups::answer, ApiRoute::Coordinator),
-    row(ApiKey::DeleteGroups, delete_groups::answer, ApiRoute::Coordinator),
-    row(ApiKey::OffsetDelete, offset_delete::answer, ApiRoute::Coordinator),
-    row(ApiKey::DescribeTransactions, describe_transactions::answer, ApiRoute::Coordinator),
-    row(ApiKey::ListTransactions, list_transactions::answer, ApiRoute::Coordinator),
-    row(ApiKey::CreateTopics, create_topics::answer, ApiRoute::Controller),
-    row(ApiKey::DeleteTopics, delete_topics::answer, ApiRoute::Controller),
-    row(ApiKey::CreatePartitions, create_partitions::answer, ApiRoute::Controller),
-    row(ApiKey::DeleteRecords, delete_records::answer, ApiRoute::AnyBroker),
-    row(ApiKey::DescribeConfigs, describe_configs::answer, ApiRoute::AnyBroker),
-    row(ApiKey::AlterConfigs, configs::answer_alter, ApiRoute::Controller),
-    row(ApiKey::IncrementalAlterConfigs, configs::answer_incremental, ApiRoute::Controller),
-    row(ApiKey::ListConfigResources, list_config_resources::answer, ApiRoute::AnyBroker),
-    row(ApiKey::AlterReplicaLogDirs, alter_replica_log_dirs::answer, ApiRoute::AnyBroker),
-    row(ApiKey::DescribeAcls, acls::answer_describe, ApiRoute::AnyBroker),
-    row(ApiKey::CreateAcls, acls::answer_create, ApiRoute::AnyBroker),
-    row(ApiKey::DeleteAcls, acls::answer_delete, ApiRoute::AnyBroker),
-    row(ApiKey::DescribeClientQuotas, client_quotas::answer_describe, ApiRoute::AnyBroker),
-    row(ApiKey::AlterClientQuotas, client_quotas::answer_alter, ApiRoute::Controller),
-    row(ApiKey::DescribeUserScramCredentials, scram_credentials::answer_describe, ApiRoute::AnyBroker),
-    row(ApiKey::AlterUserScramCredentials, scram_credentials::answer_alter, ApiRoute::Controller),
-    row(ApiKey::DescribeCluster, describe_cluster::answer, ApiRoute::AnyBroker),
-    row(ApiKey::DescribeTopicPartitions, describe_topic_partitions::answer, ApiRoute::CaughtUpBroker),
-    row(ApiKey::DescribeQuorum, describe_quorum::answer, ApiRoute::QuorumLeader),
-    row(ApiKey::DescribeLogDirs, describe_log_dirs::answer, ApiRoute::AnyBroker),
-    row(ApiKey::DescribeProducers, describe_producers::answer, ApiRoute::AnyBroker),
-    // Coordinators ask it, and operators who end a hanging transaction.
-    row(ApiKey::WriteTxnMarkers, write_txn_markers::answer, ApiRoute::AnyBroker),
-    row(ApiKey::ElectLeaders, elect_leaders::answer, ApiRoute::Controller),
-    row(ApiKey::AlterPartitionReassignments, reassignments::answer_alter, ApiRoute::Controller),
-    row(ApiKey::ListPartitionReassignments, reassignments::answer_list, ApiRoute::Controller),
-    row(ApiKey::UnregisterBroker, unregister_broker::answer, ApiRoute::Controller),
-    row(ApiKey::UpdateFeatures, update_features::answer, ApiRoute::AnyBroker),
-    row(ApiKey::Vote, quorum::answer_vote, ApiRoute::PeersOnly),
-    row(ApiKey::BeginQuorumEpoch, quorum::answer_begin, ApiRoute::PeersOnly),
-    row(ApiKey::EndQuorumEpoch, quorum::answer_end, ApiRoute::PeersOnly),
-    row(ApiKey::FetchSnapshot, quorum::answer_fetch_snapshot, ApiRoute::PeersOnly),
-    row(ApiKey::AlterPartition, alter_partition::answer, ApiRoute::PeersOnly),
-    row(ApiKey::AssignReplicasToDirs, assign_replicas_to_dirs::answer, ApiRoute::PeersOnly),
-    row(ApiKey::BrokerRegistration, brokers::answer_registration, ApiRoute::PeersOnly),
-    row(ApiKey::BrokerHeartbeat, brokers::answer_heartbeat, ApiRoute::PeersOnly),
-    row(ApiKey::AllocateProducerIds, brokers::answer_producer_ids, ApiRoute::PeersOnly),
-    row(ApiKey::Envelope, envelope::answer, ApiRoute::PeersOnly),
+pub(super) const API_HANDLERS: &[ApiHandler] = &[
+    handler(ApiKey::Produce, produce::handle, ApiRoute::AnyBroker),
+    handler(ApiKey::Fetch, fetch::handle, ApiRoute::AnyBroker),
+    handler(ApiKey::ListOffsets, list_offsets::handle, ApiRoute::AnyBroker),
+    handler(ApiKey::Metadata, metadata::handle, ApiRoute::CaughtUpBroker),
+    handler(ApiKey::ApiVersions, api_versions::handle, ApiRoute::AnyBroker),
+    handler(ApiKey::InitProducerId, init_producer_id::handle, ApiRoute::Coordinator),
+    handler(ApiKey::OffsetForLeaderEpoch, offset_for_leader_epoch::handle, ApiRoute::AnyBroker),
+    handler(ApiKey::EndTxn, end_txn::handle, ApiRoute::Coordinator),
+    handler(ApiKey::AddPartitionsToTxn, add_partitions_to_txn::handle, ApiRoute::Coordinator),
+    handler(ApiKey::AddOffsetsToTxn, add_offsets_to_txn::handle, ApiRoute::Coordinator),
+    handler(ApiKey::FindCoordinator, find_coordinator::handle, ApiRoute::CoordinatorLookup),
+    handler(ApiKey::Heartbeat, heartbeat::handle, ApiRoute::Coordinator),
+    handler(ApiKey::ConsumerGroupHeartbeat, consumer_group_heartbeat::handle, ApiRoute::Coordinator),
+    handler(ApiKey::OffsetCommit, offset_commit::handle, ApiRoute::Coordinator),
+    handler(ApiKey::TxnOffsetCommit, txn_offset_commit::handle, ApiRoute::Coordinator),
+    handler(ApiKey::OffsetFetch, offset_fetch::handle, ApiRoute::Coordinator),
+    handler(ApiKey::JoinGroup, join_group::handle, ApiRoute::Coordinator),
+    handler(ApiKey::SyncGroup, sync_group::handle, ApiRoute::Coordinator),
+    handler(ApiKey::LeaveGroup, leave_group::handle, ApiRoute::Coordinator),
+    handler(ApiKey::DescribeGroups, describe_groups::handle, ApiRoute::Coordinator),
+    handler(ApiKey::ConsumerGroupDescribe, consumer_group_describe::handle, ApiRoute::Coordinator),
+    handler(ApiKey::ListGroups, list_groups::handle, ApiRoute::Coordinator),
+    handler(ApiKey::DeleteGroups, delete_groups::handle, ApiRoute::Coordinator),
+    handler(ApiKey::OffsetDelete, offset_delete::handle, ApiRoute::Coordinator),
+    handler(ApiKey::DescribeTransactions, describe_transactions::handle, ApiRoute::Coordinator),
+    handler(ApiKey::ListTransactions, list_transactions::handle, ApiRoute::Coordinator),
+    handler(ApiKey::CreateTopics, create_topics::handle, ApiRoute::Controller),
+    handler(ApiKey::DeleteTopics, delete_topics::handle, ApiRoute::Controller),
+    handler(ApiKey::CreatePartitions, create_partitions::handle, ApiRoute::Controller),
+    handler(ApiKey::DeleteRecords, delete_records::handle, ApiRoute::AnyBroker),
+    handler(ApiKey::DescribeConfigs, describe_configs::handle, ApiRoute::AnyBroker),
+    handler(ApiKey::AlterConfigs, configs::handle_alter_configs, ApiRoute::Controller),
+    handler(ApiKey::IncrementalAlterConfigs, configs::handle_incremental_alter_configs, ApiRoute::Controller),
+    handler(ApiKey::ListConfigResources, list_config_resources::handle, ApiRoute::AnyBroker),
+    handler(ApiKey::AlterReplicaLogDirs, alter_replica_log_dirs::handle, ApiRoute::AnyBroker),
+    handler(ApiKey::DescribeAcls, acls::handle_describe_acls, ApiRoute::AnyBroker),
+    handler(ApiKey::CreateAcls, acls::handle_create_acls, ApiRoute::AnyBroker),
+    handler(ApiKey::DeleteAcls, acls::handle_delete_acls, ApiRoute::AnyBroker),
+    handler(ApiKey::DescribeClientQuotas, client_quotas::handle_describe_client_quotas, ApiRoute::AnyBroker),
+    handler(ApiKey::AlterClientQuotas, client_quotas::handle_alter_client_quotas, ApiRoute::Controller),
+    handler(ApiKey::DescribeUserScramCredentials, scram_credentials::handle_describe_scram_credentials, ApiRoute::AnyBroker),
+    handler(ApiKey::AlterUserScramCredentials, scram_credentials::handle_alter_scram_credentials, ApiRoute::Controller),
+    handler(ApiKey::DescribeCluster, describe_cluster::handle, ApiRoute::AnyBroker),
+    handler(ApiKey::DescribeTopicPartitions, describe_topic_partitions::handle, ApiRoute::CaughtUpBroker),
+    handler(ApiKey::DescribeQuorum, describe_quorum::handle, ApiRoute::QuorumLeader),
+    handler(ApiKey::DescribeLogDirs, describe_log_dirs::handle, ApiRoute::AnyBroker),
+    handler(ApiKey::DescribeProducers, describe_producers::handle, ApiRoute::AnyBroker),
+    // Sent by transaction coordinators, and by operators who abort a hanging transaction.
+    handler(ApiKey::WriteTxnMarkers, write_txn_markers::handle, ApiRoute::AnyBroker),
+    handler(ApiKey::ElectLeaders, elect_leaders::handle, ApiRoute::Controller),
+    handler(ApiKey::AlterPartitionReassignments, reassignments::handle_alter_reassignments, ApiRoute::Controller),
+    handler(ApiKey::ListPartitionReassignments, reassignments::handle_list_reassignments, ApiRoute::Controller),
+    handler(ApiKey::UnregisterBroker, unregister_broker::handle, ApiRoute::Controller),
+    handler(ApiKey::UpdateFeatures, update_features::handle, ApiRoute::AnyBroker),
+    handler(ApiKey::Vote, quorum::handle_vote, ApiRoute::PeersOnly),
+    handler(ApiKey::BeginQuorumEpoch, quorum::handle_begin_quorum_epoch, ApiRoute::PeersOnly),
+    handler(ApiKey::EndQuorumEpoch, quorum::handle_end_quorum_epoch, ApiRoute::PeersOnly),
+    handler(ApiKey::FetchSnapshot, quorum::handle_fetch_snapshot, ApiRoute::PeersOnly),
+    handler(ApiKey::AlterPartition, alter_partition::handle, ApiRoute::PeersOnly),
+    handler(ApiKey::AssignReplicasToDirs, assign_replicas_to_dirs::handle, ApiRoute::PeersOnly),
+    handler(ApiKey::BrokerRegistration, brokers::handle_broker_registration, ApiRoute::PeersOnly),
+    handler(ApiKey::BrokerHeartbeat, brokers::handle_broker_heartbeat, ApiRoute::PeersOnly),
+    handler(ApiKey::AllocateProducerIds, brokers::handle_allocate_producer_ids, ApiRoute::PeersOnly),
+    handler(ApiKey::Envelope, envelope::handle, ApiRoute::PeersOnly),
 ];
 
 /// The row of the API with this key, if this broker answers it.
-pub(super) fn row_of(key: i16) -> Option<&'static Row> {
-    ANSWERED.iter().find(|row| row.api as i16 == key)
-}
-
-/// The APIs a broker answers clients, for the compatibility page.
-pub fn answered_apis() -> impl Iterator<Item = ApiKey> {
-    let advertised = ANSWERED
+pub(super) fn row_of(key: i16) -> Option<&'static ApiHandler> {
+    API_HANDLERS
         .iter()
-        .filter(|row| row.route != ApiRoute::PeersOnly);
-    advertised.map(|row| row.api)
+        .find(|handler| handler.api as i16 == key)
 }
 
-/// Said of a change that was made but that not every live broker knows in time.
-const TOLD_LATE: &str = "The change is made, but not every live broker knew of it in time.";
+/// The APIs that a broker offers to clients, for the compatibility page.
+pub fn supported_apis() -> impl Iterator<Item = ApiKey> {
+    let advertised = API_HANDLERS
+        .iter()
+        .filter(|handler| handler.route != ApiRoute::PeersOnly);
+    advertised.map(|handler| handler.api)
+}
+
+/// Error message for a change that was made but did not reach every live broker in time.
+const PROPAGATION_TIMEOUT_MESSAGE: &str =
+    "The change was made, but did not reach every live broker in time.";
 
 /// Operations on a topic that a broker without an authorizer allows, as AclOperation bits: Read, Write,
 /// Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs.
@@ -177,10 +181,10 @@ const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
 /// Operations on the cluster: Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs,
 /// IdempotentWrite.
 const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
-/// What is written when nobody asked for the operations.
-const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
+/// The value of an authorized-operations field that the client did not request.
+const AUTHORIZED_OPERATIONS_OMITTED: i32 = i32::MIN;
 
-fn read_code(error: &ReadError) -> ErrorCode {
+fn read_error_code(error: &ReadError) -> ErrorCode {
     match error {
         ReadError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         ReadError::Corrupt { .. } => ErrorCode::CorruptMessage,
@@ -188,10 +192,12 @@ fn read_code(error: &ReadError) -> ErrorCode {
     }
 }
 
-fn append_code(error: &AppendError) -> ErrorCode {
+fn append_error_code(error: &AppendError) -> ErrorCode {
     match error {
         AppendError::Malformed(_) => ErrorCode::CorruptMessage,
-        AppendError::Miscounted | AppendError::NotNext { .. } => ErrorCode::InvalidRecord,
+        AppendError::InvalidRecordCount | AppendError::UnexpectedOffset { .. } => {
+            ErrorCode::InvalidRecord
+        }
         AppendError::TooLarge { .. } => ErrorCode::MessageTooLarge,
         AppendError::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
         AppendError::FencedProducer { .. } => ErrorCode::InvalidProducerEpoch,
@@ -201,58 +207,68 @@ fn append_code(error: &AppendError) -> ErrorCode {
     }
 }
 
-/// Refuses what only a partition's leader may answer.
-fn check_leads(partition: &Partition) -> Result<(), ErrorCode> {
-    if partition.role.leads() {
+/// Returns NOT_LEADER_OR_FOLLOWER unless this broker leads the partition.
+fn check_is_leader(partition: &HostedPartition) -> Result<(), ErrorCode> {
+    if partition.role.is_leader() {
         Ok(())
     } else {
         Err(ErrorCode::NotLeaderOrFollower)
     }
 }
 
-/// Refuses a change that has no time left: Apache Kafka's controller drops what it gets to after its deadline.
-fn check_in_time(timeout_ms: i32) -> Result<(), NotDone> {
+/// Rejects a change whose timeout is not positive, because Apache Kafka's controller drops events whose deadline has
+/// passed.
+fn check_timeout_positive(timeout_ms: i32) -> Result<(), MetadataChangeError> {
     match timeout_ms {
-        ..=0 => Err(NotDone::TooLate),
+        ..=0 => Err(MetadataChangeError::TimedOut),
         _ => Ok(()),
     }
 }
 
-/// How long an answer waits for every live broker to know the change: not at all if the request only validates.
-fn spread_timeout_ms(timeout_ms: i32, validate_only: bool) -> i32 {
+/// How long a response waits for the change to reach every live broker. A request that only validates does not wait.
+fn propagation_timeout_ms(timeout_ms: i32, validate_only: bool) -> i32 {
     if validate_only { 0 } else { timeout_ms }
 }
 
-/// Says of what was changed that not every live broker knew of it in time; what was refused stays refused.
-fn say_late(error_code: &mut i16, message: &mut Option<String>) {
+/// Turns a success into REQUEST_TIMED_OUT, because the change did not reach every live broker in time. An error is
+/// kept.
+fn mark_propagation_timeout(error_code: &mut i16, message: &mut Option<String>) {
     if *error_code == ErrorCode::None.code() {
         *error_code = ErrorCode::RequestTimedOut.code();
-        *message = Some(TOLD_LATE.to_owned());
+        *message = Some(PROPAGATION_TIMEOUT_MESSAGE.to_owned());
     }
 }
 
-/// Whether a broker refused some of a group's topics or partitions before it asked the group's coordinator, which
-/// answered for `judged` ones. Apache Kafka then has one entry per topic in the answer, else one as often as the request.
-fn some_unknown(mut partitions: impl Iterator<Item = usize> + Clone, judged: usize) -> bool {
-    partitions.clone().sum::<usize>() > judged || partitions.any(|count| count == 0)
+/// Whether the broker rejected some topics or partitions of a group request before it passed the remaining `forwarded`
+/// ones to the coordinator. In that case Apache Kafka's response has one entry per topic; otherwise it repeats a topic
+/// as often as the request does.
+fn has_rejected_partitions(
+    mut partitions: impl Iterator<Item = usize> + Clone,
+    forwarded: usize,
+) -> bool {
+    partitions.clone().sum::<usize>() > forwarded || partitions.any(|count| count == 0)
 }
 
-/// Joins the entries of an answer that mean the same topic.
-fn joined<T, K: Ord>(topics: Vec<T>, key: impl Fn(&T) -> K, join: impl Fn(&mut T, T)) -> Vec<T> {
-    let mut places = BTreeMap::new();
-    let mut joined: Vec<T> = Vec::with_capacity(topics.len());
+/// Merges the entries of a response that refer to the same topic.
+fn merge_topic_entries<T, K: Ord>(
+    topics: Vec<T>,
+    key: impl Fn(&T) -> K,
+    join: impl Fn(&mut T, T),
+) -> Vec<T> {
+    let mut positions = BTreeMap::new();
+    let mut merged: Vec<T> = Vec::with_capacity(topics.len());
     for topic in topics {
-        let place = *places.entry(key(&topic)).or_insert(joined.len());
-        match joined.get_mut(place) {
+        let position = *positions.entry(key(&topic)).or_insert(merged.len());
+        match merged.get_mut(position) {
             Some(known) => join(known, topic),
-            None => joined.push(topic),
+            None => merged.push(topic),
         }
     }
-    joined
+    merged
 }
 
-/// Every partition a request names, for looking them up.
-fn named_partitions<T>(
+/// The set of all partitions in a request.
+fn requested_partition_set<T>(
     topics: &[T],
     parts: impl Fn(&T) -> (&String, &Vec<i32>),
 ) -> BTreeSet<(&str, i32)> {
@@ -262,9 +278,9 @@ fn named_partitions<T>(
         .collect()
 }
 
-/// Compares the leader epoch a client believes in with the partition's (KIP-320); −1 is no belief.
-fn check_epoch(partition: &Partition, believed: i32) -> Result<(), ErrorCode> {
-    match LeaderEpoch(believed) {
+/// Compares the client's leader epoch with the partition's (KIP-320). An epoch of −1 skips the check.
+fn check_leader_epoch(partition: &HostedPartition, client_epoch: i32) -> Result<(), ErrorCode> {
+    match LeaderEpoch(client_epoch) {
         LeaderEpoch(..0) => Ok(()),
         epoch if epoch < partition.leader_epoch => Err(ErrorCode::FencedLeaderEpoch),
         epoch if epoch > partition.leader_epoch => Err(ErrorCode::UnknownLeaderEpoch),
@@ -280,16 +296,16 @@ mod tests {
 
     #[test]
     fn routes_agree_with_the_listeners_of_apache_kafka() {
-        for row in ANSWERED {
-            let api = api(row.api);
+        for handler in API_HANDLERS {
+            let api = api(handler.api);
             assert_eq!(
-                row.route == ApiRoute::PeersOnly,
+                handler.route == ApiRoute::PeersOnly,
                 !api.on_broker,
                 "{}",
                 api.name
             );
             assert!(
-                api.on_controller || !row.route.is_forwarded(),
+                api.on_controller || !handler.route.is_forwarded(),
                 "{}",
                 api.name
             );

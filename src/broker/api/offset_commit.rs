@@ -1,141 +1,156 @@
-//! OffsetCommit (8): a group says how far it has read.
+//! OffsetCommit (8): stores a group's consumed offsets.
 //!
-//! Answered once it is replicated, whatever acks the group's members use elsewhere. Topics are named by id from
-//! version 10 on.
+//! The response is sent once the offsets are replicated, whatever acks the group's members use elsewhere. Topics are
+//! named by id from version 10 on.
 //!
 //! Differs from Apache Kafka: in nothing.
 
-use super::{joined, some_unknown};
-use crate::coordinator_steps::groups::{coordinated, on_shard};
-use crate::coordinator_steps::waits::answer_once_committed;
-use crate::coordinators::answers::{GroupAnswer, code_of};
-use crate::coordinators::groups::NotHere;
-use crate::coordinators::waits::Gate;
-use crate::node::Node;
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::state::Broker;
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex};
-use klar_state::group::{CommitAs, CommitOne, Refusal, Reply};
+use klar_state::group::{CommitIdentity, GroupError, GroupReply, PartitionCommit};
 use klar_state::metadata::TopicImage;
 use klar_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitResponse,
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
+
+use super::{has_rejected_partitions, merge_topic_entries};
+use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
+use crate::coordinator_steps::waits::respond_once_committed;
+use crate::coordinators::group_responses::{GroupResponse, group_result_code};
+use crate::coordinators::groups::ShardLookupError;
+use crate::coordinators::waits::CommitBarrier;
+use crate::node::BrokerNode;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::state::Broker;
 
 /// First version in which members of the new protocol commit with their member epoch.
-const MEMBER_EPOCHS: i16 = 9;
-/// First version that names topics by id.
-const BY_ID: i16 = 10;
+const FIRST_VERSION_WITH_MEMBER_EPOCHS: i16 = 9;
+const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 10;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = OffsetCommitRequest::decode(reader, asked.version)?;
-    check_lists(request.topics.iter().map(|topic| topic.partitions.len()))?;
-    let here = match coordinated(broker, asked, &request.group_id) {
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = OffsetCommitRequest::decode(reader, context.version)?;
+    check_nested_entry_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
+    let shard_index = match group_shard_index(broker, context, &request.group_id) {
         Ok(index) => Ok(index),
-        Err(NotHere::Refused(refusal)) => Err(refusal),
-        Err(NotHere::Later) => return Ok(Answer::Later),
+        Err(ShardLookupError::Rejected(error)) => Err(error),
+        Err(ShardLookupError::RetryLater) => return Ok(Disposition::RetryLater),
     };
-    let (response, commits, places) =
-        sorted_commits(&broker.node, asked.version >= BY_ID, &request);
-    let by = CommitAs {
+    let (response, commits, positions) = prepare_offset_commits(
+        &broker.node,
+        context.version >= FIRST_VERSION_WITH_TOPIC_IDS,
+        &request,
+    );
+    let committer = CommitIdentity {
         member_id: &request.member_id,
-        instance: request.group_instance_id.as_deref(),
+        instance_id: request.group_instance_id.as_deref(),
         epoch: request.generation_id_or_member_epoch,
-        knows_epochs: asked.version >= MEMBER_EPOCHS,
+        supports_member_epochs: context.version >= FIRST_VERSION_WITH_MEMBER_EPOCHS,
     };
-    let committed = here.and_then(|index| {
-        on_shard(broker, asked, index, true, |shard, caller| {
-            shard.commit(caller, &request.group_id, by, commits)
+    let committed = shard_index.and_then(|index| {
+        update_group_shard(broker, context, index, true, |shard, caller| {
+            shard.commit(caller, &request.group_id, committer, commits)
         })
     });
-    let (codes, gates) = outcome(committed, places.len());
-    let response = GroupAnswer::OffsetCommit(told(response, &places, &codes));
-    answer_once_committed(broker, asked, response, gates);
-    Ok(Answer::Parked)
+    let (codes, barriers) = commit_error_codes(committed, positions.len());
+    let response = GroupResponse::OffsetCommit(fill_commit_response(response, &positions, &codes));
+    respond_once_committed(broker, context, response, barriers);
+    Ok(Disposition::Parked)
 }
 
-/// What the group said of each offset, as error codes, and what must be committed before it is told.
-pub(super) fn outcome(
-    committed: Result<(Option<Reply>, Gate), Refusal>,
+/// The group's error code for each offset, and the barriers that must be committed before the response is sent.
+pub(super) fn commit_error_codes(
+    committed: Result<(Option<GroupReply>, CommitBarrier), GroupError>,
     offsets: usize,
-) -> (Vec<i16>, Vec<Gate>) {
-    let (results, gates) = match committed {
-        Ok((Some(Reply::OffsetsCommitted(results)), gate)) => (results, vec![gate]),
-        Ok(_) => (vec![Err(Refusal::NotAvailable); offsets], Vec::new()),
-        Err(refusal) => (vec![Err(refusal); offsets], Vec::new()),
+) -> (Vec<i16>, Vec<CommitBarrier>) {
+    let (results, barriers) = match committed {
+        Ok((Some(GroupReply::OffsetsCommitted(results)), barrier)) => (results, vec![barrier]),
+        Ok(_) => (vec![Err(GroupError::NotAvailable); offsets], Vec::new()),
+        Err(error) => (vec![Err(error); offsets], Vec::new()),
     };
-    (results.iter().map(code_of).collect(), gates)
+    (results.iter().map(group_result_code).collect(), barriers)
 }
 
-/// The answer with what the group said of the offsets that were committed.
-pub(super) fn told(
+/// Fills the group's error codes into the response.
+pub(super) fn fill_commit_response(
     mut response: OffsetCommitResponse,
-    places: &[(usize, usize)],
+    positions: &[(usize, usize)],
     codes: &[i16],
 ) -> OffsetCommitResponse {
-    for ((topic, partition), code) in places.iter().zip(codes) {
+    for ((topic, partition), code) in positions.iter().zip(codes) {
         response.topics[*topic].partitions[*partition].error_code = *code;
     }
     let counts = response.topics.iter().map(|topic| topic.partitions.len());
-    if some_unknown(counts, places.len()) {
+    if has_rejected_partitions(counts, positions.len()) {
         let key = |topic: &OffsetCommitResponseTopic| (topic.name.clone(), topic.topic_id);
-        response.topics = joined(response.topics, key, |topic, more| {
+        response.topics = merge_topic_entries(response.topics, key, |topic, more| {
             topic.partitions.extend(more.partitions);
         });
     }
     response
 }
 
-/// An answer that refuses unknown partitions; the commits for the others, which the group judges; their places in it.
-pub(super) type Sorted = (OffsetCommitResponse, Vec<CommitOne>, Vec<(usize, usize)>);
+/// A response with errors for unknown partitions, the commits for the known ones, and their positions in the response.
+pub(super) type PreparedOffsetCommits = (
+    OffsetCommitResponse,
+    Vec<PartitionCommit>,
+    Vec<(usize, usize)>,
+);
 
-pub(super) fn sorted_commits(node: &Node, by_id: bool, request: &OffsetCommitRequest) -> Sorted {
+pub(super) fn prepare_offset_commits(
+    node: &BrokerNode,
+    by_id: bool,
+    request: &OffsetCommitRequest,
+) -> PreparedOffsetCommits {
     let mut response = OffsetCommitResponse::default();
-    let (mut commits, mut places) = (Vec::new(), Vec::new());
-    // Versions 2 to 4 have it.
+    let (mut commits, mut positions) = (Vec::new(), Vec::new());
+    // Only versions 2 to 4 have a retention time.
     let retention_ms = Some(request.retention_time_ms).filter(|ms| *ms != -1);
     for topic in &request.topics {
         let image = if by_id {
             node.image.topic(topic.topic_id)
         } else {
-            node.image.topic_named(&topic.name)
+            node.image.topic_by_name(&topic.name)
         };
-        let mut answers = Vec::with_capacity(topic.partitions.len());
-        for one in &topic.partitions {
-            let partition_index = one.partition_index;
-            let error_code = match judge(by_id, image, one) {
+        let mut results = Vec::with_capacity(topic.partitions.len());
+        for requested in &topic.partitions {
+            let partition_index = requested.partition_index;
+            let error_code = match check_partition_exists(by_id, image, requested) {
                 Err(error) => error.code(),
                 Ok(image) => {
-                    places.push((response.topics.len(), answers.len()));
-                    commits.push(CommitOne {
+                    positions.push((response.topics.len(), results.len()));
+                    commits.push(PartitionCommit {
                         retention_ms,
-                        ..commit_of(by_id, image, one)
+                        ..to_offset_commit(by_id, image, requested)
                     });
                     0
                 }
             };
-            answers.push(OffsetCommitResponsePartition {
+            results.push(OffsetCommitResponsePartition {
                 partition_index,
                 error_code,
             });
         }
-        if answers.is_empty() && image.is_some() {
+        if results.is_empty() && image.is_some() {
             continue;
         }
         response.topics.push(OffsetCommitResponseTopic {
             name: topic.name.clone(),
             topic_id: topic.topic_id,
-            partitions: answers,
+            partitions: results,
         });
     }
-    (response, commits, places)
+    (response, commits, positions)
 }
 
-fn judge<'a>(
+fn check_partition_exists<'a>(
     by_id: bool,
     image: Option<&'a TopicImage>,
-    one: &OffsetCommitRequestPartition,
+    requested: &OffsetCommitRequestPartition,
 ) -> Result<&'a TopicImage, ErrorCode> {
     let unknown = if by_id {
         ErrorCode::UnknownTopicId
@@ -143,23 +158,27 @@ fn judge<'a>(
         ErrorCode::UnknownTopicOrPartition
     };
     let image = image.ok_or(unknown)?;
-    let known = image.partition(PartitionIndex(one.partition_index));
+    let known = image.partition(PartitionIndex(requested.partition_index));
     known.ok_or(ErrorCode::UnknownTopicOrPartition)?;
     Ok(image)
 }
 
-fn commit_of(by_id: bool, image: &TopicImage, one: &OffsetCommitRequestPartition) -> CommitOne {
-    CommitOne {
+fn to_offset_commit(
+    by_id: bool,
+    image: &TopicImage,
+    requested: &OffsetCommitRequestPartition,
+) -> PartitionCommit {
+    PartitionCommit {
         topic: image.name.clone(),
         topic_id: if by_id {
             image.id
         } else {
             klar_base::ids::TopicId::ZERO
         },
-        partition: one.partition_index,
-        offset: Offset(one.committed_offset),
-        leader_epoch: LeaderEpoch(one.committed_leader_epoch),
-        metadata: one.committed_metadata.clone().unwrap_or_default(),
+        partition: requested.partition_index,
+        offset: Offset(requested.committed_offset),
+        leader_epoch: LeaderEpoch(requested.committed_leader_epoch),
+        metadata: requested.committed_metadata.clone().unwrap_or_default(),
         retention_ms: None,
     }
 }

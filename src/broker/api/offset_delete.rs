@@ -1,49 +1,54 @@
-//! OffsetDelete (47): forgets single offsets of a group.
+//! OffsetDelete (47): deletes individual committed offsets of a group.
 //!
 //! Differs from Apache Kafka: in nothing.
 
-use super::{joined, some_unknown};
-use crate::coordinator_steps::groups::{coordinated, on_shard};
-use crate::coordinator_steps::waits::answer_once_committed;
-use crate::coordinators::answers::{GroupAnswer, code_of, refusal_code};
-use crate::coordinators::groups::NotHere;
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::state::Broker;
 use klar_base::ids::PartitionIndex;
-use klar_state::group::{Refusal, Reply};
+use klar_state::group::{GroupError, GroupReply};
 use klar_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,
     OffsetDeleteResponseTopic,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = OffsetDeleteRequest::decode(reader, asked.version)?;
-    check_lists(request.topics.iter().map(|topic| topic.partitions.len()))?;
-    let refuse = |refusal: Refusal| {
+use super::{has_rejected_partitions, merge_topic_entries};
+use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
+use crate::coordinator_steps::waits::respond_once_committed;
+use crate::coordinators::group_responses::{GroupResponse, group_error_code, group_result_code};
+use crate::coordinators::groups::ShardLookupError;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::state::Broker;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = OffsetDeleteRequest::decode(reader, context.version)?;
+    check_nested_entry_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
+    let refuse = |error: GroupError| {
         let response = OffsetDeleteResponse {
-            error_code: refusal_code(refusal).code(),
+            error_code: group_error_code(error).code(),
             ..OffsetDeleteResponse::default()
         };
-        GroupAnswer::OffsetDelete(response).send(asked)
+        GroupResponse::OffsetDelete(response).to_reply(context)
     };
-    let index = match coordinated(broker, asked, &request.group_id) {
+    let index = match group_shard_index(broker, context, &request.group_id) {
         Ok(index) => index,
-        Err(NotHere::Later) => return Ok(Answer::Later),
-        Err(NotHere::Refused(refusal)) => return refuse(refusal),
+        Err(ShardLookupError::RetryLater) => return Ok(Disposition::RetryLater),
+        Err(ShardLookupError::Rejected(error)) => return refuse(error),
     };
     let mut response = OffsetDeleteResponse::default();
-    let (mut named, mut places) = (Vec::new(), Vec::new());
+    let (mut to_delete, mut positions) = (Vec::new(), Vec::new());
     for topic in &request.topics {
-        let image = broker.node.image.topic_named(&topic.name);
+        let image = broker.node.image.topic_by_name(&topic.name);
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for one in &topic.partitions {
-            let partition_index = one.partition_index;
+        for requested in &topic.partitions {
+            let partition_index = requested.partition_index;
             let known = image.and_then(|t| t.partition(PartitionIndex(partition_index)));
             let mut error_code = ErrorCode::UnknownTopicOrPartition.code();
             if known.is_some() {
-                places.push((response.topics.len(), partitions.len()));
-                named.push((topic.name.clone(), partition_index));
+                positions.push((response.topics.len(), partitions.len()));
+                to_delete.push((topic.name.clone(), partition_index));
                 error_code = 0;
             }
             partitions.push(OffsetDeleteResponsePartition {
@@ -59,31 +64,31 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             partitions,
         });
     }
-    let deleted = on_shard(broker, asked, index, true, |shard, caller| {
-        shard.delete_offsets(caller, &request.group_id, &named)
+    let deleted = update_group_shard(broker, context, index, true, |shard, caller| {
+        shard.delete_offsets(caller, &request.group_id, &to_delete)
     });
-    let (results, gate) = match deleted {
-        Ok((Some(Reply::OffsetsDeleted(Ok(results))), gate)) => (results, gate),
-        Ok((Some(Reply::OffsetsDeleted(Err(refusal))), _)) | Err(refusal) => {
-            return refuse(refusal);
+    let (results, barrier) = match deleted {
+        Ok((Some(GroupReply::OffsetsDeleted(Ok(results))), barrier)) => (results, barrier),
+        Ok((Some(GroupReply::OffsetsDeleted(Err(error))), _)) | Err(error) => {
+            return refuse(error);
         }
-        Ok(_) => return refuse(Refusal::NotAvailable),
+        Ok(_) => return refuse(GroupError::NotAvailable),
     };
-    for ((topic, partition), result) in places.iter().zip(&results) {
-        response.topics[*topic].partitions[*partition].error_code = code_of(result);
+    for ((topic, partition), result) in positions.iter().zip(&results) {
+        response.topics[*topic].partitions[*partition].error_code = group_result_code(result);
     }
     let counts = response.topics.iter().map(|topic| topic.partitions.len());
-    if some_unknown(counts, places.len()) {
+    if has_rejected_partitions(counts, positions.len()) {
         let key = |topic: &OffsetDeleteResponseTopic| topic.name.clone();
-        response.topics = joined(response.topics, key, |topic, more| {
+        response.topics = merge_topic_entries(response.topics, key, |topic, more| {
             topic.partitions.extend(more.partitions);
         });
     }
-    answer_once_committed(
+    respond_once_committed(
         broker,
-        asked,
-        GroupAnswer::OffsetDelete(response),
-        vec![gate],
+        context,
+        GroupResponse::OffsetDelete(response),
+        vec![barrier],
     );
-    Ok(Answer::Parked)
+    Ok(Disposition::Parked)
 }

@@ -1,80 +1,86 @@
-//! OffsetFetch (9): how far groups have read, as they last said.
+//! OffsetFetch (9): returns the committed offsets of groups.
 //!
-//! A group nobody knows has committed nothing, which is no error. What is told is committed: it survives the
-//! coordinator. Several groups from version 8 on (KIP-709), topics by id from version 10 on. With `require_stable` an
-//! offset that an open transaction may change is UNSTABLE_OFFSET_COMMIT (KIP-447).
+//! An unknown group has no offsets, which is not an error. Every returned offset is replicated, so it survives a change
+//! of coordinator. A request may have several groups from version 8 on (KIP-709), and topic ids from version 10 on.
+//! With `require_stable`, an offset that an open transaction may change gets UNSTABLE_OFFSET_COMMIT (KIP-447).
 //!
-//! Differs from Apache Kafka: a request may name 10 groups twice, and in each group 10 partitions with metadata; further
-//! duplicates get INVALID_REQUEST.
+//! Differs from Apache Kafka: a request may name 10 groups twice, and in each group 10 partitions with metadata;
+//! further duplicates get INVALID_REQUEST.
 
-use crate::coordinator_steps::groups::coordinated;
-use crate::coordinator_steps::waits::answer_once_committed;
-use crate::coordinators::answers::{GroupAnswer, refusal_code};
-use crate::coordinators::groups::{Groups, Named, NotHere};
-use crate::coordinators::waits::Gate;
-use crate::node::Node;
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::state::Broker;
 use klar_base::ids::{Offset, TopicId};
-use klar_state::group::{Committed, Refusal};
+use klar_state::group::{CommittedOffset, GroupError};
 use klar_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
+
+use crate::coordinator_steps::groups::group_shard_index;
+use crate::coordinator_steps::waits::respond_once_committed;
+use crate::coordinators::group_responses::{GroupResponse, group_error_code};
+use crate::coordinators::groups::{DuplicateLimiter, GroupCoordinator, ShardLookupError};
+use crate::coordinators::waits::CommitBarrier;
+use crate::node::BrokerNode;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::state::Broker;
 
 /// First version that asks for several groups.
-const BATCHED: i16 = 8;
-/// First version that names topics by id.
-const BY_ID: i16 = 10;
-/// First version with an error for the whole request.
-const WHOLE_ERROR: i16 = 2;
+const FIRST_BATCHED_VERSION: i16 = 8;
+const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 10;
+const FIRST_VERSION_WITH_TOP_LEVEL_ERROR: i16 = 2;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = OffsetFetchRequest::decode(reader, asked.version)?;
-    let stable = request.require_stable;
-    let groups = if asked.version >= BATCHED {
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = OffsetFetchRequest::decode(reader, context.version)?;
+    let require_stable = request.require_stable;
+    let groups = if context.version >= FIRST_BATCHED_VERSION {
         request.groups
     } else {
-        vec![single(request)]
+        vec![to_batched_group(request)]
     };
     let named = groups
         .iter()
         .flat_map(|group| group.topics.iter().flatten());
-    check_lists(named.map(|topic| topic.partition_indexes.len()))?;
-    crate::request::check_entries(groups.len())?;
-    let named_before = if asked.version < WHOLE_ERROR {
+    check_nested_entry_count(named.map(|topic| topic.partition_indexes.len()))?;
+    crate::request::check_entry_count(groups.len())?;
+    let requested_topics = if context.version < FIRST_VERSION_WITH_TOP_LEVEL_ERROR {
         groups[0].topics.clone().unwrap_or_default()
     } else {
         Vec::new()
     };
     let mut response = OffsetFetchResponse::default();
-    let mut gates = Vec::new();
-    let mut named = Named::nothing();
+    let mut barriers = Vec::new();
+    let mut named = DuplicateLimiter::new();
     for group in groups {
-        let place = response.groups.len();
-        let here = named.take(group.group_id.clone()).map_err(NotHere::from);
-        let here = here.and_then(|()| coordinated(broker, asked, &group.group_id));
-        let told = match here {
-            Err(NotHere::Later) => return Ok(Answer::Later),
-            Err(NotHere::Refused(refusal)) => Err(refusal),
-            Ok(index) => committed_by(
+        let position = response.groups.len();
+        let shard_index = named
+            .admit(group.group_id.clone())
+            .map_err(ShardLookupError::from);
+        let shard_index =
+            shard_index.and_then(|()| group_shard_index(broker, context, &group.group_id));
+        let result = match shard_index {
+            Err(ShardLookupError::RetryLater) => return Ok(Disposition::RetryLater),
+            Err(ShardLookupError::Rejected(error)) => Err(error),
+            Ok(index) => fetch_group_offsets(
                 &broker.node,
                 &broker.groups,
-                asked,
+                context,
                 index,
-                place,
+                position,
                 &group,
-                stable,
+                require_stable,
             ),
         };
-        let (topics, error_code) = match told {
-            Ok((topics, gate)) => {
-                gates.push(gate);
+        let (topics, error_code) = match result {
+            Ok((topics, barrier)) => {
+                barriers.push(barrier);
                 (topics, 0)
             }
-            Err(refusal) => (Vec::new(), refusal_code(refusal).code()),
+            Err(error) => (Vec::new(), group_error_code(error).code()),
         };
         response.groups.push(OffsetFetchResponseGroup {
             group_id: group.group_id,
@@ -82,17 +88,22 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             error_code,
         });
     }
-    let response = if asked.version >= BATCHED {
+    let response = if context.version >= FIRST_BATCHED_VERSION {
         response
     } else {
-        unbatched(response, asked.version, &named_before)
+        to_unbatched_response(response, context.version, &requested_topics)
     };
-    answer_once_committed(broker, asked, GroupAnswer::OffsetFetch(response), gates);
-    Ok(Answer::Parked)
+    respond_once_committed(
+        broker,
+        context,
+        GroupResponse::OffsetFetch(response),
+        barriers,
+    );
+    Ok(Disposition::Parked)
 }
 
-/// A request of old as one that asks for one group.
-fn single(request: OffsetFetchRequest) -> OffsetFetchRequestGroup {
+/// Converts an unbatched request to the batched form, with one group.
+fn to_batched_group(request: OffsetFetchRequest) -> OffsetFetchRequestGroup {
     let topic = |topic: klar_wire::messages::offset_fetch::OffsetFetchRequestTopic| {
         OffsetFetchRequestTopics {
             name: topic.name,
@@ -108,8 +119,9 @@ fn single(request: OffsetFetchRequest) -> OffsetFetchRequestGroup {
     }
 }
 
-/// An answer of old. Versions without an error for the whole request say it of each partition named in it.
-fn unbatched(
+/// Converts the response to the unbatched form. Versions without a top-level error repeat it for each requested
+/// partition.
+fn to_unbatched_response(
     mut response: OffsetFetchResponse,
     version: i16,
     named: &[OffsetFetchRequestTopics],
@@ -117,24 +129,24 @@ fn unbatched(
     let Some(mut group) = response.groups.pop() else {
         return response;
     };
-    if version < WHOLE_ERROR && group.error_code != 0 {
-        let nothing = |topic: &OffsetFetchRequestTopics| OffsetFetchResponseTopics {
+    if version < FIRST_VERSION_WITH_TOP_LEVEL_ERROR && group.error_code != 0 {
+        let without_offsets = |topic: &OffsetFetchRequestTopics| OffsetFetchResponseTopics {
             name: topic.name.clone(),
             partitions: topic
                 .partition_indexes
                 .iter()
-                .map(|p| told(*p, None))
+                .map(|p| partition_result(*p, None))
                 .collect(),
             ..OffsetFetchResponseTopics::default()
         };
-        group.topics = named.iter().map(nothing).collect();
+        group.topics = named.iter().map(without_offsets).collect();
     }
     let partition = |one: OffsetFetchResponsePartitions| OffsetFetchResponsePartition {
         partition_index: one.partition_index,
         committed_offset: one.committed_offset,
         committed_leader_epoch: one.committed_leader_epoch,
         metadata: one.metadata,
-        error_code: if version >= WHOLE_ERROR {
+        error_code: if version >= FIRST_VERSION_WITH_TOP_LEVEL_ERROR {
             one.error_code
         } else {
             group.error_code
@@ -151,62 +163,65 @@ fn unbatched(
     response
 }
 
-fn committed_by(
-    node: &Node,
-    groups: &Groups,
-    asked: &Asked,
+fn fetch_group_offsets(
+    node: &BrokerNode,
+    groups: &GroupCoordinator,
+    context: &RequestContext,
     index: i32,
-    place: usize,
+    position: usize,
     group: &OffsetFetchRequestGroup,
-    stable: bool,
-) -> Result<(Vec<OffsetFetchResponseTopics>, Gate), Refusal> {
+    require_stable: bool,
+) -> Result<(Vec<OffsetFetchResponseTopics>, CommitBarrier), GroupError> {
     let name = &group.group_id;
     let (member, epoch) = (group.member_id.as_deref(), group.member_epoch);
-    let (allowed, _) =
-        groups.read_shard(index, place, |shard| shard.may_fetch(name, member, epoch))?;
+    let (allowed, _) = groups.read_group_shard(index, position, |shard| {
+        shard.validate_offset_fetch(name, member, epoch)
+    })?;
     allowed?;
     let Some(topics) = &group.topics else {
-        let all = groups.read_shard(index, place, |shard| {
+        let all = groups.read_group_shard(index, position, |shard| {
             let all = shard.all_committed(name).into_iter();
             let all = all.map(|(topic, index, committed)| {
-                let told = if stable && shard.is_unstable(name, &topic, index) {
-                    unstable(index)
+                let result = if require_stable && shard.is_unstable(name, &topic, index) {
+                    unstable_result(index)
                 } else {
-                    told(index, Some(&committed))
+                    partition_result(index, Some(&committed))
                 };
-                (topic, told)
+                (topic, result)
             });
             all.collect()
         })?;
-        let (all, gate) = all;
-        return Ok((everything(node, asked, all), gate));
+        let (all, barrier) = all;
+        return Ok((group_offsets_by_topic(node, context, all), barrier));
     };
-    let (told, gate) = groups.read_shard(index, place, |shard| {
-        let mut said = Named::nothing();
+    let (result, barrier) = groups.read_group_shard(index, position, |shard| {
+        let mut duplicates = DuplicateLimiter::new();
         let mut one = |topic: &OffsetFetchRequestTopics| {
-            let known = if asked.version >= BY_ID {
+            let known = if context.version >= FIRST_VERSION_WITH_TOPIC_IDS {
                 node.image.topic(topic.topic_id).map(|t| t.name.clone())
             } else {
                 Some(topic.name.clone())
             };
             let partitions = topic.partition_indexes.iter();
             let partition = |index: &i32| match &known {
-                Some(known) if stable && shard.is_unstable(name, known, *index) => unstable(*index),
+                Some(known) if require_stable && shard.is_unstable(name, known, *index) => {
+                    unstable_result(*index)
+                }
                 Some(known) => {
                     let committed = shard.committed(name, known, *index);
-                    let long = committed.is_some_and(|c| !c.metadata.is_empty());
-                    if long && said.take((known.clone(), *index)).is_err() {
+                    let has_metadata = committed.is_some_and(|c| !c.metadata.is_empty());
+                    if has_metadata && duplicates.admit((known.clone(), *index)).is_err() {
                         OffsetFetchResponsePartitions {
                             error_code: ErrorCode::InvalidRequest.code(),
-                            ..told(*index, None)
+                            ..partition_result(*index, None)
                         }
                     } else {
-                        told(*index, committed)
+                        partition_result(*index, committed)
                     }
                 }
                 None => OffsetFetchResponsePartitions {
                     error_code: ErrorCode::UnknownTopicId.code(),
-                    ..told(*index, None)
+                    ..partition_result(*index, None)
                 },
             };
             OffsetFetchResponseTopics {
@@ -217,20 +232,20 @@ fn committed_by(
         };
         topics.iter().map(&mut one).collect()
     })?;
-    Ok((told, gate))
+    Ok((result, barrier))
 }
 
-/// All of a group's offsets, by topic.
-fn everything(
-    node: &Node,
-    asked: &Asked,
+/// Groups all offsets of a group by topic.
+fn group_offsets_by_topic(
+    node: &BrokerNode,
+    context: &RequestContext,
     all: Vec<(String, OffsetFetchResponsePartitions)>,
 ) -> Vec<OffsetFetchResponseTopics> {
     let mut topics: Vec<OffsetFetchResponseTopics> = Vec::new();
     for (name, partition) in all {
-        let id = node.image.topic_named(&name).map(|topic| topic.id);
-        if asked.version >= BY_ID && id.is_none() {
-            // It is gone, and without an id it cannot be named.
+        let id = node.image.topic_by_name(&name).map(|topic| topic.id);
+        if context.version >= FIRST_VERSION_WITH_TOPIC_IDS && id.is_none() {
+            // The topic was deleted, so there is no id to name it by.
             continue;
         }
         if topics.last().is_none_or(|topic| topic.name != name) {
@@ -247,15 +262,18 @@ fn everything(
     topics
 }
 
-/// The answer while a transaction may change what is committed.
-fn unstable(partition_index: i32) -> OffsetFetchResponsePartitions {
+/// The result for an offset that an open transaction may change.
+fn unstable_result(partition_index: i32) -> OffsetFetchResponsePartitions {
     OffsetFetchResponsePartitions {
         error_code: ErrorCode::UnstableOffsetCommit.code(),
-        ..told(partition_index, None)
+        ..partition_result(partition_index, None)
     }
 }
 
-fn told(partition_index: i32, committed: Option<&Committed>) -> OffsetFetchResponsePartitions {
+fn partition_result(
+    partition_index: i32,
+    committed: Option<&CommittedOffset>,
+) -> OffsetFetchResponsePartitions {
     match committed {
         Some(committed) => OffsetFetchResponsePartitions {
             partition_index,

@@ -1,107 +1,116 @@
 //! Produce (0): appends record batches to partitions.
 //!
-//! Records are validated and appended as the bytes that arrived; only base offset and leader epoch are
-//! written into them, and the latest timestamp where the producer's header is wrong about it. acks=0 gets no answer
-//! and on an error loses its connection; acks=all is answered once all in-sync replicas have the records, or
-//! `timeout_ms` is over. With durability `batch` the answer waits for the sync.
-//! A partition named twice in one request counts once, as the last one said. Topics are named by id from
-//! version 13 on (KIP-516) and never made here. A topic with a `compression.type` has batches of another codec packed
-//! anew. Batches of a transaction first go through `produce_transactional`.
+//! A batch is validated and appended as the bytes that arrived. Only its base offset and leader epoch are overwritten,
+//! and its maximum timestamp if the producer's is wrong. acks=0 gets no response, and an error closes its connection.
+//! acks=all gets its response once all in-sync replicas have the records, or after `timeout_ms`. With durability
+//! `batch` the response waits for the sync. If a partition appears twice in a request, the last entry counts. Topics
+//! are named by id from version 13 on (KIP-516) and are never created here. A topic with a `compression.type`
+//! recompresses batches of another codec. Transactional batches first go through `produce_transactional`.
 //!
-//! Differs from Apache Kafka: a partition's records have to be exactly one batch, as all of Kafka's clients send them. A
-//! request's batches are decompressed up to 32 MiB in total: beyond that klar trusts their headers. Compacted topics need
-//! every key, so they decompress up to 128 MiB and answer MESSAGE_TOO_LARGE beyond that. For topics with a codec, 32 MiB
-//! are compressed again, and the rest is stored as it came. Records that cannot be decompressed get INVALID_RECORD
-//! instead of an internal error, and so does a batch with a delete horizon, which Kafka accepts. `record_errors` names at
-//! most 100 records of a request.
+//! Differs from Apache Kafka: a partition's records have to be exactly one batch, as all of Kafka's clients send them.
+//! A request's batches are decompressed up to 32 MiB in total: beyond that klar trusts their headers. Compacted topics
+//! need every key, so they decompress up to 128 MiB and answer MESSAGE_TOO_LARGE beyond that. For topics with a codec,
+//! 32 MiB are compressed again, and the rest is stored as it came. Records that cannot be decompressed get
+//! INVALID_RECORD instead of an internal error, and so does a batch with a delete horizon, which Kafka accepts.
+//! `record_errors` names at most 100 records of a request.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-
-use super::append_code;
-use super::metadata::brokers_for;
-use super::produce_acks::wait_for_replicas;
-use super::produce_refused::Refused;
-use super::produce_transactional::{check_joined, produce_in_transaction, transaction_of};
-use crate::connections::Connections;
-use crate::joining::Joined;
-use crate::node::Node;
-use crate::parked::Waiting;
-use crate::parked::produce::{Pending, ProduceWait, Sent};
-use crate::partition_key::PartitionKey;
-use crate::replicas::Replicas;
-use crate::replicas::partition::Role;
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::responses::conclude;
-use crate::state::Broker;
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, PartitionIndex, TopicId};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_state::metadata::TopicSettings;
 use klar_state::metadata::decide::is_internal;
-use klar_storage::{COPIED_BYTES, Log};
+use klar_storage::{Log, MAX_COPIED_BATCH_BYTES};
 use klar_wire::messages::produce::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
     ProduceResponse, TopicProduceData, TopicProduceResponse,
 };
 use klar_wire::records::{
-    CheckBudget, Codec, ProducedRules, only_batch, repacked, validate_within, with_latest_timestamp,
+    CompressionCodec, ValidationBudget, ValidationRules, recompress_batch, single_batch,
+    validate_with_budget, with_latest_timestamp,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// First version that names topics by id.
-const BY_ID: i16 = 13;
+use super::append_error_code;
+use super::metadata::advertised_endpoints;
+use super::produce_acks::complete_or_delay_produce;
+use super::produce_error::ProduceError;
+use super::produce_transactional::{
+    check_partition_verified, produce_in_transaction, transactional_producer,
+};
+use crate::connections::ConnectionTable;
+use crate::node::BrokerNode;
+use crate::parked::ParkedRequest;
+use crate::parked::produce::{DelayedProduce, PendingAck, ReceivedProduce};
+use crate::partition_key::PartitionKey;
+use crate::replicas::ReplicaManager;
+use crate::replicas::partition::PartitionRole;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::responses::finish_request;
+use crate::state::Broker;
+use crate::txn_verification::VerifiedPartitions;
+
+const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 13;
 /// First version whose clients know zstd (KIP-110).
-const KNOWS_ZSTD: i16 = 7;
-/// acks=all: all in-sync replicas.
-const ALL_IN_SYNC: i16 = -1;
-/// First version that can say who leads instead (KIP-951).
-const SAYS_LEADER: i16 = 10;
+const FIRST_VERSION_WITH_ZSTD: i16 = 7;
+const ACKS_ALL: i16 = -1;
+/// The first version whose errors include the current leader (KIP-951).
+const FIRST_VERSION_WITH_CURRENT_LEADER: i16 = 10;
 
-/// One partition's batch as it is in the log.
-struct Stored {
+/// The result of appending one partition's batch.
+struct AppendedBatch {
     base_offset: i64,
     log_append_time_ms: i64,
     log_start_offset: i64,
     leader_epoch: LeaderEpoch,
-    /// Where it ends.
-    next: Offset,
-    /// Its bytes are not synced yet.
+    end_offset: Offset,
+    /// Whether its bytes are not synced yet.
     unsynced: bool,
 }
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
     let frame_bytes = reader.remaining();
-    let mut request = ProduceRequest::decode(reader, asked.version)?;
-    check_lists(
+    let mut request = ProduceRequest::decode(reader, context.version)?;
+    check_nested_entry_count(
         request
             .topic_data
             .iter()
             .map(|topic| topic.partition_data.len()),
     )?;
-    // Lets go of the frame, so that records nobody else holds are changed in place instead of copied.
-    *reader = Reader::new(Bytes::new());
-    drop_repeats(&mut request.topic_data);
-    let transaction = transaction_of(&broker.node, &broker.replicas, &request, asked.version);
-    let sent = Sent {
+    // Release the frame, so that records with no other owner are changed in place instead of copied.
+    *reader = WireReader::new(Bytes::new());
+    remove_duplicates(&mut request.topic_data);
+    let transaction =
+        transactional_producer(&broker.node, &broker.replicas, &request, context.version);
+    let received = ReceivedProduce {
         request,
         frame_bytes,
     };
     match transaction {
-        Ok(None) => produce(broker, asked, sent, &Joined::default()),
-        Ok(Some(who)) => produce_in_transaction(broker, asked, sent, who),
-        Err(refused) => {
-            let acks = sent.request.acks;
-            let response = sent.refused(asked, &refused);
-            finish_produce(broker, asked, acks, &response)
+        Ok(None) => execute_produce(broker, context, received, &VerifiedPartitions::default()),
+        Ok(Some(txn_producer)) => produce_in_transaction(broker, context, received, txn_producer),
+        Err(rejection) => {
+            let acks = received.request.acks;
+            let response = received.into_error_response(context, &rejection);
+            finish_produce(broker, context, acks, &response)
         }
     }
 }
 
-impl Sent {
-    /// The answer to a request that is refused as a whole.
-    fn refused(self, asked: &Asked, refused: &Refused) -> ProduceResponse {
-        let refuse = |one: PartitionProduceData| refused.clone().response(asked, one.index);
+impl ReceivedProduce {
+    /// The response that gives every partition the same error.
+    fn into_error_response(
+        self,
+        context: &RequestContext,
+        rejection: &ProduceError,
+    ) -> ProduceResponse {
+        let refuse =
+            |entry: PartitionProduceData| rejection.clone().into_response(context, entry.index);
         let topics = self.request.topic_data.into_iter();
         let topics = topics.map(|topic| TopicProduceResponse {
             name: topic.name,
@@ -115,8 +124,8 @@ impl Sent {
     }
 }
 
-impl Stored {
-    fn response(self, index: i32) -> PartitionProduceResponse {
+impl AppendedBatch {
+    fn into_response(self, index: i32) -> PartitionProduceResponse {
         PartitionProduceResponse {
             index,
             base_offset: self.base_offset,
@@ -127,9 +136,8 @@ impl Stored {
     }
 }
 
-/// A partition named more than once counts once, as the last one said, also if its topic is named more than
-/// once. A topic without partitions is dropped.
-fn drop_repeats(topics: &mut Vec<TopicProduceData>) {
+/// Keeps only the last entry of a duplicate partition, even across duplicate topics. Drops topics without partitions.
+fn remove_duplicates(topics: &mut Vec<TopicProduceData>) {
     topics.retain(|topic| !topic.partition_data.is_empty());
     let mut seen = BTreeSet::new();
     let known = |topic: &TopicProduceData| (topic.name.clone(), topic.topic_id);
@@ -138,10 +146,10 @@ fn drop_repeats(topics: &mut Vec<TopicProduceData>) {
             .iter()
             .all(|topic| seen.insert((topic.name.as_str(), topic.topic_id)))
     {
-        let mut places = BTreeMap::new();
+        let mut positions = BTreeMap::new();
         let mut merged: Vec<TopicProduceData> = Vec::with_capacity(topics.len());
         for topic in std::mem::take(topics) {
-            match *places.entry(known(&topic)).or_insert(merged.len()) {
+            match *positions.entry(known(&topic)).or_insert(merged.len()) {
                 new if new == merged.len() => merged.push(topic),
                 old => merged[old].partition_data.extend(topic.partition_data),
             }
@@ -149,11 +157,11 @@ fn drop_repeats(topics: &mut Vec<TopicProduceData>) {
         *topics = merged;
     }
     for topic in topics {
-        drop_repeated_partitions(&mut topic.partition_data);
+        remove_duplicate_partitions(&mut topic.partition_data);
     }
 }
 
-fn drop_repeated_partitions(partitions: &mut Vec<PartitionProduceData>) {
+fn remove_duplicate_partitions(partitions: &mut Vec<PartitionProduceData>) {
     if partitions.len() < 2 {
         return;
     }
@@ -170,46 +178,52 @@ fn drop_repeated_partitions(partitions: &mut Vec<PartitionProduceData>) {
     partitions.reverse();
 }
 
-/// The records on their own, unless they are most of the frame they came in: the log may keep them in memory,
-/// and with them the whole frame, of which it knows nothing. What is short it copies itself.
-fn apart(records: Bytes, frame_bytes: usize) -> Bytes {
-    if records.len() > COPIED_BYTES && records.len() < frame_bytes / 2 {
+/// Copies the records out of their frame unless they are most of it. The log may keep them in memory, which would keep
+/// the whole frame alive without accounting for it. The log copies short batches itself.
+fn detach_from_frame(records: Bytes, frame_bytes: usize) -> Bytes {
+    if records.len() > MAX_COPIED_BATCH_BYTES && records.len() < frame_bytes / 2 {
         Bytes::copy_from_slice(&records)
     } else {
         records
     }
 }
 
-/// Appends what may be appended, and answers once that is safe. `joined`: where a transaction may write.
-pub(super) fn produce(broker: &mut Broker, asked: &Asked, sent: Sent, joined: &Joined) -> Answered {
-    let (request, frame_bytes) = (sent.request, sent.frame_bytes);
+/// Appends the valid batches and responds once the acks allow it. `verified` says which partitions a transaction may
+/// write to.
+pub(super) fn execute_produce(
+    broker: &mut Broker,
+    context: &RequestContext,
+    received: ReceivedProduce,
+    verified: &VerifiedPartitions,
+) -> HandlerResult {
+    let (request, frame_bytes) = (received.request, received.frame_bytes);
     let acks = request.acks;
     let mut response = ProduceResponse::default();
     let mut unsynced = false;
     let mut pending = Vec::new();
-    let mut budget = CheckBudget::default();
+    let mut budget = ValidationBudget::default();
     for topic in request.topic_data {
-        let id = produced_topic(&broker.node, &broker.replicas, asked.version, &topic);
+        let id = resolve_produce_topic(&broker.node, &broker.replicas, context.version, &topic);
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for partition in topic.partition_data {
             let index = partition.index;
-            let done = id.map_err(Refused::from).and_then(|id| {
-                let records = apart(partition.records.unwrap_or_default(), frame_bytes);
-                let way = (acks, joined);
-                append_produced(broker, asked, (id, index), records, way, &mut budget)
+            let result = id.map_err(ProduceError::from).and_then(|id| {
+                let records = detach_from_frame(partition.records.unwrap_or_default(), frame_bytes);
+                let options = (acks, verified);
+                append_produced_batch(broker, context, (id, index), records, options, &mut budget)
             });
-            if let (Ok(stored), Ok(id), ALL_IN_SYNC) = (&done, id, acks) {
-                pending.push(Pending {
+            if let (Ok(stored), Ok(id), ACKS_ALL) = (&result, id, acks) {
+                pending.push(PendingAck {
                     key: (id, index),
                     leader_epoch: stored.leader_epoch,
-                    next: stored.next,
-                    place: (response.responses.len(), partition_responses.len()),
+                    end_offset: stored.end_offset,
+                    position: (response.responses.len(), partition_responses.len()),
                 });
             }
-            unsynced |= done.as_ref().is_ok_and(|stored| stored.unsynced);
-            partition_responses.push(match done {
-                Ok(stored) => stored.response(index),
-                Err(refused) => refused.response(asked, index),
+            unsynced |= result.as_ref().is_ok_and(|stored| stored.unsynced);
+            partition_responses.push(match result {
+                Ok(stored) => stored.into_response(index),
+                Err(rejection) => rejection.into_response(context, index),
             });
         }
         response.responses.push(TopicProduceResponse {
@@ -218,43 +232,49 @@ pub(super) fn produce(broker: &mut Broker, asked: &Asked, sent: Sent, joined: &J
             partition_responses,
         });
     }
-    name_the_leader(&broker.node, &broker.connections, asked, &mut response);
+    add_current_leaders_to_produce(&broker.node, &broker.connections, context, &mut response);
     if !pending.is_empty() {
-        let mut wait = ProduceWait::new(asked, acks, response);
-        wait.waits_at = pending.iter().map(|one| one.key).collect();
+        let mut wait = DelayedProduce::new(context, acks, response);
+        wait.watched = pending.iter().map(|entry| entry.key).collect();
         wait.pending = pending;
         let timeout_ms = i64::from(request.timeout_ms.max(0));
-        wait.deadline = Some(asked.now.plus_ms(timeout_ms));
-        return wait_for_replicas(broker, wait);
+        wait.deadline = Some(context.now.plus_ms(timeout_ms));
+        return complete_or_delay_produce(broker, wait);
     }
-    let waits = broker.replicas.flushes.holds_acks() && !planted(Plant::AcksUnsynced);
+    let waits =
+        broker.replicas.flushes.acks_wait_for_sync() && !is_planted(PlantedBug::AcksUnsynced);
     if unsynced && acks != 0 && waits {
-        let wait = ProduceWait::new(asked, acks, response);
-        let waiting = Waiting::Produce(Box::new(wait));
-        broker.parked.put(asked.connection, None, waiting);
-        broker.replicas.flushes.wait_for_next(asked.connection);
-        return Ok(Answer::Parked);
+        let wait = DelayedProduce::new(context, acks, response);
+        let waiting = ParkedRequest::Produce(Box::new(wait));
+        broker.parked.park(context.connection, None, waiting);
+        broker
+            .replicas
+            .flushes
+            .wait_for_next_sync(context.connection);
+        return Ok(Disposition::Parked);
     }
-    finish_produce(broker, asked, acks, &response)
+    finish_produce(broker, context, acks, &response)
 }
 
-/// The answer to a produce that is done.
+/// Builds the result of a completed produce request.
 pub(super) fn finish_produce(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     acks: i16,
     response: &ProduceResponse,
-) -> Answered {
+) -> HandlerResult {
     let topics = response.responses.iter();
     let partitions = topics.flat_map(|topic| &topic.partition_responses);
     let failed = partitions.filter(|partition| partition.error_code != 0);
     broker.totals.failed_produces += failed.count() as u64;
     if acks != 0 {
-        broker
-            .replicas
-            .tell_first_acks(&mut broker.node, asked.version >= BY_ID, response);
-        let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-        return Ok(Answer::Reply(parts));
+        broker.replicas.report_first_acks(
+            &mut broker.node,
+            context.version >= FIRST_VERSION_WITH_TOPIC_IDS,
+            response,
+        );
+        let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+        return Ok(Disposition::Reply(parts));
     }
     let partitions = response
         .responses
@@ -262,101 +282,108 @@ pub(super) fn finish_produce(
         .flat_map(|t| &t.partition_responses);
     let mut failed = partitions.filter(|partition| partition.error_code != 0);
     Ok(match failed.next() {
-        Some(partition) => Answer::Close(format!(
+        Some(partition) => Disposition::Close(format!(
             "a produce with acks=0 failed with {}, and closing is the only way to say so",
             ErrorCode::from_code(partition.error_code).map_or("an error", ErrorCode::name)
         )),
-        None => Answer::Silent,
+        None => Disposition::NoReply,
     })
 }
 
-pub(super) fn produced_topic(
-    node: &Node,
-    replicas: &Replicas,
+pub(super) fn resolve_produce_topic(
+    node: &BrokerNode,
+    replicas: &ReplicaManager,
     version: i16,
     topic: &TopicProduceData,
 ) -> Result<TopicId, ErrorCode> {
-    if version >= BY_ID {
+    if version >= FIRST_VERSION_WITH_TOPIC_IDS {
         let known = replicas.topics.contains_key(&topic.topic_id);
         return known
             .then_some(topic.topic_id)
             .ok_or(ErrorCode::UnknownTopicId);
     }
-    let image = node.image.topic_named(&topic.name);
+    let image = node.image.topic_by_name(&topic.name);
     image
         .map(|topic| topic.id)
         .ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
-/// Appends one partition's batch if it may be.
-fn append_produced(
+/// Checks one partition's batch and appends it.
+fn append_produced_batch(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     key: PartitionKey,
     records: Bytes,
-    (acks, joined): (i16, &Joined),
-    budget: &mut CheckBudget,
-) -> Result<Stored, Refused> {
+    (acks, verified): (i16, &VerifiedPartitions),
+    budget: &mut ValidationBudget,
+) -> Result<AppendedBatch, ProduceError> {
     let unknown = ErrorCode::UnknownTopicOrPartition;
     let topic = broker.replicas.topics.get(&key.0).ok_or(unknown)?;
     let partition = topic.partition(key.1).ok_or(unknown)?;
-    let batch = only_batch(&records)?;
+    let batch = single_batch(&records)?;
     let codec = batch.header().codec();
     let transactional = batch.header().is_transactional() && batch.header().has_producer();
-    if codec == Ok(Codec::Zstd) && asked.version < KNOWS_ZSTD {
+    if codec == Ok(CompressionCodec::Zstd) && context.version < FIRST_VERSION_WITH_ZSTD {
         return Err(ErrorCode::UnsupportedCompressionType.into());
     }
-    if !(ALL_IN_SYNC..=1).contains(&acks) {
+    if !(ACKS_ALL..=1).contains(&acks) {
         return Err(ErrorCode::InvalidRequiredAcks.into());
     }
     if is_internal(&topic.name) {
         let why = format!("Cannot append to internal topic {}", topic.name);
-        return Err(Refused::because(ErrorCode::InvalidTopicException, why));
+        return Err(ProduceError::with_message(
+            ErrorCode::InvalidTopicException,
+            why,
+        ));
     }
-    if !partition.role.leads() {
+    if !partition.role.is_leader() {
         return Err(ErrorCode::NotLeaderOrFollower.into());
     }
     if transactional && partition.log.is_some() {
-        check_joined(asked, key, joined)?;
+        check_partition_verified(context, key, verified)?;
     }
     let log_start = partition.log.as_ref().map_or(Offset::NONE, Log::log_start);
-    append_as_leader(broker, asked, key, records, acks, budget)
-        .map_err(|refused| refused.by_leader(log_start))
+    append_as_leader(broker, context, key, records, acks, budget)
+        .map_err(|rejection| rejection.with_log_start(log_start))
 }
 
 /// Validates and appends the batch for a partition that this broker leads.
 fn append_as_leader(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     key: PartitionKey,
     records: Bytes,
     acks: i16,
-    budget: &mut CheckBudget,
-) -> Result<Stored, Refused> {
+    budget: &mut ValidationBudget,
+) -> Result<AppendedBatch, ProduceError> {
     let unknown = ErrorCode::UnknownTopicOrPartition;
     let topic = broker.replicas.topics.get_mut(&key.0).ok_or(unknown)?;
     let settings = &topic.settings;
-    if let Some(Role::Leader(leader)) = topic.partition(key.1).map(|one| &one.role)
-        && acks == ALL_IN_SYNC
+    if let Some(PartitionRole::Leader(leader)) = topic.partition(key.1).map(|entry| &entry.role)
+        && acks == ACKS_ALL
     {
-        let enough = leader.judge_append();
+        let enough = leader.check_min_isr();
         let code = ErrorCode::NotEnoughReplicas;
-        enough.map_err(|too_few| Refused::because(code, too_few.to_string()))?;
+        enough.map_err(|too_few| ProduceError::with_message(code, too_few.to_string()))?;
     }
-    let header = validate_within(&records, &rules(settings, asked.now.as_ms()), budget)?;
-    let records = stored(records, settings, budget)?;
+    let header = validate_with_budget(
+        &records,
+        &validation_rules(settings, context.now.as_ms()),
+        budget,
+    )?;
+    let records = to_stored_batch(records, settings, budget)?;
     let partition = topic.partition_mut(key.1).ok_or(unknown)?;
     let Some(log) = partition.log.as_mut() else {
-        let mut refused = Refused::from(ErrorCode::KafkaStorageError);
-        refused.why = partition.trouble.clone();
-        return Err(refused);
+        let mut rejection = ProduceError::from(ErrorCode::KafkaStorageError);
+        rejection.message = partition.open_error.clone();
+        return Err(rejection);
     };
     let bytes = records.len();
     let records = with_latest_timestamp(records, header.max_timestamp_ms);
     let leader_epoch = partition.leader_epoch;
     let appended = log.append(
         &mut *broker.node.disk,
-        asked.now,
+        context.now,
         records,
         partition.leader_epoch,
     );
@@ -366,49 +393,52 @@ fn append_as_leader(
         Err(error) => {
             broker
                 .replicas
-                .take_log_notes(&mut broker.node, asked.now, key);
-            return Err(Refused::because(append_code(&error), error.to_string()));
+                .report_log_events(&mut broker.node, context.now, key);
+            return Err(ProduceError::with_message(
+                append_error_code(&error),
+                error.to_string(),
+            ));
         }
     };
     let unsynced = appended.last >= synced;
     if appended.duplicate && unsynced {
-        // Its first answer may have been lost with a sync that is still under way.
-        broker.replicas.flushes.note_dirty(asked.now, key);
+        // This retry's original may have lost its response while its sync is still in progress.
+        broker.replicas.flushes.mark_dirty(context.now, key);
     } else if !appended.duplicate {
         let count = u64::try_from(header.record_count).unwrap_or(0);
         broker.totals.records_in += count;
         broker.totals.bytes_in += bytes as u64;
         broker
             .replicas
-            .on_appended(&mut broker.node, asked.now, key, count, bytes);
+            .on_leader_append(&mut broker.node, context.now, key, count, bytes);
     }
-    Ok(Stored {
+    Ok(AppendedBatch {
         base_offset: appended.base.0,
         log_append_time_ms: appended.log_append_time_ms,
         log_start_offset: log_start,
         leader_epoch,
-        next: appended.last + 1,
+        end_offset: appended.last + 1,
         unsynced,
     })
 }
 
-/// Says who leads where a client asked the wrong broker (KIP-951).
-fn name_the_leader(
-    node: &Node,
-    connections: &Connections,
-    asked: &Asked,
+/// Adds the current leader to each NOT_LEADER_OR_FOLLOWER result (KIP-951).
+fn add_current_leaders_to_produce(
+    node: &BrokerNode,
+    connections: &ConnectionTable,
+    context: &RequestContext,
     response: &mut ProduceResponse,
 ) {
-    if asked.version < SAYS_LEADER {
+    if context.version < FIRST_VERSION_WITH_CURRENT_LEADER {
         return;
     }
     let not_leader = ErrorCode::NotLeaderOrFollower.code();
     let mut leaders = BTreeSet::new();
     for topic in &mut response.responses {
-        let image = if asked.version >= BY_ID {
+        let image = if context.version >= FIRST_VERSION_WITH_TOPIC_IDS {
             node.image.topic(topic.topic_id)
         } else {
-            node.image.topic_named(&topic.name)
+            node.image.topic_by_name(&topic.name)
         };
         for partition in &mut topic.partition_responses {
             let index = PartitionIndex(partition.index);
@@ -425,8 +455,8 @@ fn name_the_leader(
         }
     }
     if !leaders.is_empty() {
-        let brokers = brokers_for(node, connections, asked).into_iter();
-        let brokers = brokers.filter(|one| !one.fenced && leaders.contains(&one.id));
+        let brokers = advertised_endpoints(node, connections, context).into_iter();
+        let brokers = brokers.filter(|entry| !entry.fenced && leaders.contains(&entry.id));
         response.node_endpoints = brokers
             .map(|broker| NodeEndpoint {
                 node_id: broker.id.0,
@@ -438,22 +468,23 @@ fn name_the_leader(
     }
 }
 
-/// Answers a produce whose sync is over. If it failed, nothing says whether the records survive.
-pub(crate) fn answer_produce(
+/// Responds to a produce request whose sync has finished. If the sync failed, it is unknown whether the records
+/// survive.
+pub(crate) fn complete_produce_after_sync(
     broker: &mut Broker,
     connection: ConnectionId,
-    mut wait: ProduceWait,
+    mut wait: DelayedProduce,
     synced: bool,
 ) {
-    debug_assert_eq!(connection, wait.asked.connection);
+    debug_assert_eq!(connection, wait.context.connection);
     for topic in &mut wait.response.responses {
-        let id = if wait.asked.version >= BY_ID {
+        let id = if wait.context.version >= FIRST_VERSION_WITH_TOPIC_IDS {
             Some(topic.topic_id)
         } else {
             broker
                 .node
                 .image
-                .topic_named(&topic.name)
+                .topic_by_name(&topic.name)
                 .map(|image| image.id)
         };
         for partition in &mut topic.partition_responses {
@@ -467,40 +498,43 @@ pub(crate) fn answer_produce(
             });
             let lost = !synced || log.is_some_and(|log| log.sync_failed());
             if lost && partition.error_code == 0 {
-                partition.error_code = wait.asked.code(ErrorCode::KafkaStorageError);
+                partition.error_code = wait.context.error_code(ErrorCode::KafkaStorageError);
                 partition.base_offset = -1;
             }
         }
     }
-    let answered = finish_produce(broker, &wait.asked, wait.acks, &wait.response);
-    conclude(broker, &wait.asked, answered);
+    let result = finish_produce(broker, &wait.context, wait.acks, &wait.response);
+    finish_request(broker, &wait.context, result);
 }
 
-/// What a topic demands of batches that come now.
-fn rules(topic: &TopicSettings, now_ms: i64) -> ProducedRules {
+/// The validation rules of a topic for batches that arrive now.
+fn validation_rules(topic: &TopicSettings, now_ms: i64) -> ValidationRules {
     let earliest_ms = now_ms.saturating_sub(topic.timestamp_before_max_ms);
     let latest_ms = now_ms.saturating_add(topic.timestamp_after_max_ms);
-    ProducedRules {
+    ValidationRules {
         max_batch_bytes: topic.max_message_bytes as usize,
         keys_required: topic.compact,
         timestamps_ms: (!topic.log_append_time).then_some((earliest_ms, latest_ms)),
     }
 }
 
-/// A checked batch as the topic stores it: in its codec, and within one segment.
-fn stored(
+/// Converts a validated batch to the topic's codec, and checks that it fits into one segment.
+fn to_stored_batch(
     records: Bytes,
     topic: &TopicSettings,
-    budget: &mut CheckBudget,
-) -> Result<Bytes, Refused> {
-    let records = match topic.packing {
+    budget: &mut ValidationBudget,
+) -> Result<Bytes, ProduceError> {
+    let records = match topic.compression {
         None => records,
-        Some(packing) => repacked(records, packing, budget)?,
+        Some(packing) => recompress_batch(records, packing, budget)?,
     };
     let (bytes, limit) = (records.len(), topic.segment_bytes);
     if bytes > limit as usize && bytes <= topic.max_message_bytes as usize {
         let why = format!("the batch has {bytes} bytes, more than segment.bytes = {limit}");
-        Err(Refused::because(ErrorCode::RecordListTooLarge, why))
+        Err(ProduceError::with_message(
+            ErrorCode::RecordListTooLarge,
+            why,
+        ))
     } else {
         Ok(records)
     }
@@ -523,20 +557,20 @@ mod tests {
     }
 
     #[test]
-    fn of_a_partition_named_twice_the_last_counts() {
+    fn last_entry_of_a_duplicate_partition_wins() {
         let mut topics = vec![topic("t", &[(0, b"a"), (1, b"b"), (0, b"c")])];
-        drop_repeats(&mut topics);
+        remove_duplicates(&mut topics);
         assert_eq!(topics, [topic("t", &[(1, b"b"), (0, b"c")])]);
     }
 
     #[test]
-    fn of_a_partition_named_in_two_topic_entries_the_last_counts() {
+    fn last_entry_wins_across_duplicate_topics() {
         let mut topics = vec![
             topic("t", &[(0, b"a"), (1, b"b")]),
             topic("u", &[(0, b"u")]),
             topic("t", &[(0, b"c")]),
         ];
-        drop_repeats(&mut topics);
+        remove_duplicates(&mut topics);
         let left = [
             topic("t", &[(1, b"b"), (0, b"c")]),
             topic("u", &[(0, b"u")]),
@@ -545,11 +579,20 @@ mod tests {
     }
 
     #[test]
-    fn small_records_of_a_large_frame_do_not_keep_it() {
+    fn small_records_do_not_keep_a_large_frame_alive() {
         let frame = Bytes::from(vec![0; 100_000]);
         let inside = |records: &Bytes| frame.as_ptr_range().contains(&records.as_ptr());
-        assert!(!inside(&apart(frame.slice(50_000..80_000), frame.len())));
-        assert!(inside(&apart(frame.slice(100..99_000), frame.len())));
-        assert!(inside(&apart(frame.slice(..COPIED_BYTES), frame.len())));
+        assert!(!inside(&detach_from_frame(
+            frame.slice(50_000..80_000),
+            frame.len()
+        )));
+        assert!(inside(&detach_from_frame(
+            frame.slice(100..99_000),
+            frame.len()
+        )));
+        assert!(inside(&detach_from_frame(
+            frame.slice(..MAX_COPIED_BATCH_BYTES),
+            frame.len()
+        )));
     }
 }

@@ -1,138 +1,160 @@
-//! Produce within a transaction: before anything is appended, the transaction's coordinator has to know the partitions.
+//! Produce within a transaction. Before anything is appended, the transaction's coordinator has to know the partitions.
 //!
-//! From version 12 on the partition's leader has them added to the transaction (KIP-890); clients of older versions have
-//! done that themselves, and the coordinator is asked whether they have. The request waits for the answer up to a second.
+//! From version 12 on, the partition's leader adds them to the transaction (KIP-890). Older clients add them
+//! themselves, and the leader verifies that with the coordinator. The request waits up to a second for the coordinator.
 //!
-//! Differs from Apache Kafka: a request also waits while the transaction's coordinator changes, instead of being answered
-//! NOT_ENOUGH_REPLICAS at once.
+//! Differs from Apache Kafka: a request also waits while the transaction's coordinator changes, instead of being
+//! answered NOT_ENOUGH_REPLICAS at once.
 
-use super::produce::{produce, produced_topic};
-use super::produce_refused::Refused;
-use crate::joining::{ClientKnows, Joined, Transactional};
-use crate::node::Node;
-use crate::parked::Waiting;
-use crate::parked::produce::{JoinWait, Sent};
-use crate::partition_key::PartitionKey;
-use crate::replicas::Replicas;
-use crate::request::{Answer, Answered, Asked};
-use crate::responses::conclude;
-use crate::state::Broker;
 use klar_base::ids::{ConnectionId, ProducerEpoch, ProducerId, Time};
 use klar_wire::messages::produce::ProduceRequest;
 use klar_wire::records::BatchHeader;
 use klar_wire::{ApiKey, ErrorCode};
 
-/// The transaction a request writes in; `None` if it writes in none.
+use super::produce::{execute_produce, resolve_produce_topic};
+use super::produce_error::ProduceError;
+use crate::node::BrokerNode;
+use crate::parked::ParkedRequest;
+use crate::parked::produce::{ReceivedProduce, UnverifiedProduce};
+use crate::partition_key::PartitionKey;
+use crate::replicas::ReplicaManager;
+use crate::request::{Disposition, HandlerResult, RequestContext};
+use crate::responses::finish_request;
+use crate::state::Broker;
+use crate::txn_verification::{TxnClientSupport, TxnProducerInfo, VerifiedPartitions};
+
+/// The transactional producer of a request, or `None` if the request is not transactional.
 ///
 /// # Errors
-/// The whole request is refused.
-pub(super) fn transaction_of(
-    node: &Node,
-    replicas: &Replicas,
+/// The whole request is rejected.
+pub(super) fn transactional_producer(
+    node: &BrokerNode,
+    replicas: &ReplicaManager,
     request: &ProduceRequest,
     version: i16,
-) -> Result<Option<Transactional>, Refused> {
+) -> Result<Option<TxnProducerInfo>, ProduceError> {
     let mut found: Option<(ProducerId, ProducerEpoch)> = None;
     let topics = request.topic_data.iter();
     for (topic, partition) in topics.flat_map(|t| t.partition_data.iter().map(move |p| (t, p))) {
-        let Some(header) = transactional(partition.records.as_deref()) else {
+        let Some(header) = transactional_header(partition.records.as_deref()) else {
             continue;
         };
-        // Only a transactional id could allow it.
+        // A transactional batch needs a transactional id.
         if request.transactional_id.is_none() {
             return Err(ErrorCode::TransactionalIdAuthorizationFailed.into());
         }
         // A partition that does not exist gets its own error, whoever writes to it.
-        let id = produced_topic(node, replicas, version, topic);
+        let id = resolve_produce_topic(node, replicas, version, topic);
         if !id.is_ok_and(|id| replicas.partition((id, partition.index)).is_some()) {
             continue;
         }
         let producer = (header.producer_id, header.producer_epoch);
         if header.has_producer() && *found.get_or_insert(producer) != producer {
             let why = "Transactional batches of one request have different producer ids or epochs.";
-            return Err(Refused::because(ErrorCode::InvalidProducerIdMapping, why));
+            return Err(ProduceError::with_message(
+                ErrorCode::InvalidProducerIdMapping,
+                why,
+            ));
         }
     }
     let id = request.transactional_id.as_ref();
-    Ok(id.zip(found).map(|(id, (producer, epoch))| Transactional {
-        id: id.clone(),
-        producer,
-        epoch,
-        client: ClientKnows::of(ApiKey::Produce, version),
-    }))
+    Ok(id
+        .zip(found)
+        .map(|(id, (producer, epoch))| TxnProducerInfo {
+            id: id.clone(),
+            producer,
+            epoch,
+            support: TxnClientSupport::from_version(ApiKey::Produce, version),
+        }))
 }
 
-/// The header of a partition's batch, if that belongs to a transaction. One without a producer is refused later.
-fn transactional(records: Option<&[u8]>) -> Option<BatchHeader> {
+/// The header of a partition's batch if it is transactional. A batch without a producer is rejected later.
+fn transactional_header(records: Option<&[u8]>) -> Option<BatchHeader> {
     let header = BatchHeader::parse(records.unwrap_or_default()).ok()?;
     header.is_transactional().then_some(header)
 }
 
-/// What the client hears of a partition that its transaction may not write to.
-fn not_joined(error: ErrorCode, version: i16) -> Refused {
-    let adds = ClientKnows::of(ApiKey::Produce, version) == ClientKnows::LeaderAdds;
+/// Maps a verification error to the error that the producer gets.
+fn verification_error(error: ErrorCode, version: i16) -> ProduceError {
+    let leader_adds =
+        TxnClientSupport::from_version(ApiKey::Produce, version) == TxnClientSupport::LeaderAdds;
     match error {
         ErrorCode::InvalidTxnState => {
-            Refused::because(error, "The partition does not belong to the transaction.")
+            ProduceError::with_message(error, "The partition does not belong to the transaction.")
         }
-        ErrorCode::ConcurrentTransactions if adds => error.into(),
+        ErrorCode::ConcurrentTransactions if leader_adds => error.into(),
         ErrorCode::ConcurrentTransactions
         | ErrorCode::NetworkException
         | ErrorCode::CoordinatorLoadInProgress
         | ErrorCode::CoordinatorNotAvailable
         | ErrorCode::NotCoordinator => {
-            // Older clients retry this one, and look for no other leader.
+            // Older clients retry on this error without looking for another leader.
             let why = format!(
                 "The transaction's coordinator could not be asked about the partition: {}.",
                 error.name()
             );
-            Refused::because(ErrorCode::NotEnoughReplicas, why)
+            ProduceError::with_message(ErrorCode::NotEnoughReplicas, why)
         }
         error => error.into(),
     }
 }
 
-/// Appends what a transaction's producer sent once the transaction may write there.
+/// Appends a transactional request once its partitions are verified.
 pub(super) fn produce_in_transaction(
     broker: &mut Broker,
-    asked: &Asked,
-    sent: Sent,
-    who: Transactional,
-) -> Answered {
-    let partitions =
-        written_in_transaction(&broker.node, &broker.replicas, asked.version, &sent.request);
-    let joined =
+    context: &RequestContext,
+    received: ReceivedProduce,
+    txn_producer: TxnProducerInfo,
+) -> HandlerResult {
+    let partitions = transactional_partitions(
+        &broker.node,
+        &broker.replicas,
+        context.version,
+        &received.request,
+    );
+    let verified = broker.txn_verifications.verify_txn_writes(
+        &broker.node,
+        &mut broker.replicas,
+        context,
+        &txn_producer,
+        &partitions,
+    );
+    let verified = verified.or_else(|| {
         broker
-            .joining
-            .may_join(&broker.node, &mut broker.replicas, asked, &who, &partitions);
-    let joined = joined.or_else(|| broker.joining.hold(asked.connection, sent.frame_bytes));
-    match joined {
-        Some(joined) => produce(broker, asked, sent, &joined),
+            .txn_verifications
+            .reserve_verification_memory(context.connection, received.frame_bytes)
+    });
+    match verified {
+        Some(verified) => execute_produce(broker, context, received, &verified),
         None => {
-            let asked = asked.clone();
-            let connection = asked.connection;
-            let wait = JoinWait { asked, sent, who };
-            let waiting = Waiting::Joining(Box::new(wait));
-            broker.parked.put(connection, None, waiting);
-            Ok(Answer::Parked)
+            let context = context.clone();
+            let connection = context.connection;
+            let wait = UnverifiedProduce {
+                context,
+                received,
+                txn_producer,
+            };
+            let waiting = ParkedRequest::TxnVerification(Box::new(wait));
+            broker.parked.park(connection, None, waiting);
+            Ok(Disposition::Parked)
         }
     }
 }
 
 /// The partitions that get transactional batches, with their first sequences.
-fn written_in_transaction(
-    node: &Node,
-    replicas: &Replicas,
+fn transactional_partitions(
+    node: &BrokerNode,
+    replicas: &ReplicaManager,
     version: i16,
     request: &ProduceRequest,
 ) -> Vec<(PartitionKey, i32)> {
     let mut written = Vec::new();
     for topic in &request.topic_data {
-        let Ok(id) = produced_topic(node, replicas, version, topic) else {
+        let Ok(id) = resolve_produce_topic(node, replicas, version, topic) else {
             continue;
         };
         for partition in &topic.partition_data {
-            if let Some(header) = transactional(partition.records.as_deref()) {
+            if let Some(header) = transactional_header(partition.records.as_deref()) {
                 written.push(((id, partition.index), header.base_sequence));
             }
         }
@@ -140,27 +162,27 @@ fn written_in_transaction(
     written
 }
 
-/// The transaction's coordinator has answered, or took too long.
-pub(crate) fn retry_joined(broker: &mut Broker, now: Time, connection: ConnectionId) {
-    let Some(Waiting::Joining(wait)) = broker.parked.take(connection) else {
+/// Resumes a produce request after the transaction coordinator has responded or timed out.
+pub(crate) fn resume_verified_produce(broker: &mut Broker, now: Time, connection: ConnectionId) {
+    let Some(ParkedRequest::TxnVerification(wait)) = broker.parked.unpark(connection) else {
         return;
     };
-    let JoinWait {
-        mut asked,
-        sent,
-        who,
+    let UnverifiedProduce {
+        mut context,
+        received,
+        txn_producer,
     } = *wait;
-    asked.now = now;
-    let answered = produce_in_transaction(broker, &asked, sent, who);
-    conclude(broker, &asked, answered);
+    context.now = now;
+    let result = produce_in_transaction(broker, &context, received, txn_producer);
+    finish_request(broker, &context, result);
 }
 
-/// Whether a batch may be appended that belongs to a transaction.
-pub(super) fn check_joined(
-    asked: &Asked,
+/// Checks that a transactional batch may be appended to this partition.
+pub(super) fn check_partition_verified(
+    context: &RequestContext,
     key: PartitionKey,
-    joined: &Joined,
-) -> Result<(), Refused> {
-    let checked = joined.check(key);
-    checked.map_err(|error| not_joined(error, asked.version))
+    verified: &VerifiedPartitions,
+) -> Result<(), ProduceError> {
+    let checked = verified.check(key);
+    checked.map_err(|error| verification_error(error, context.version))
 }

@@ -1,81 +1,94 @@
-//! Vote (52), BeginQuorumEpoch (53), EndQuorumEpoch (54), FetchSnapshot (59): between the members of the metadata
-//! quorum.
+//! Vote (52), BeginQuorumEpoch (53), EndQuorumEpoch (54), FetchSnapshot (59): requests between the members of the
+//! metadata quorum.
 //!
-//! The quorum answers; a vote is written down and synced before its answer leaves.
+//! The quorum decides the response. A vote is written and synced before its response is sent.
 //!
-//! Differs from Apache Kafka: endpoints are never told, voters know each other's addresses; a piece of a snapshot has
-//! at most 1 MiB.
+//! Differs from Apache Kafka: endpoints are never sent, because voters know each other's addresses; a chunk of a
+//! snapshot has at most 1 MiB.
 
-use crate::control_steps::quorum_log::with_quorum;
-use crate::request::{Answer, Answered, Asked};
-use crate::state::Broker;
-use klar_state::quorum::{MAX_SNAPSHOT_PIECE_BYTES, SnapshotAsked, SnapshotVerdict};
+use klar_state::quorum::{MAX_SNAPSHOT_CHUNK_BYTES, SnapshotChunkRequest, SnapshotFetchDecision};
 use klar_wire::messages::begin_quorum_epoch::BeginQuorumEpochRequest;
 use klar_wire::messages::end_quorum_epoch::EndQuorumEpochRequest;
 use klar_wire::messages::fetch_snapshot::{FetchSnapshotRequest, FetchSnapshotResponse};
 use klar_wire::messages::vote::VoteRequest;
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-pub(super) fn answer_vote(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = VoteRequest::decode(reader, asked.version)?;
-    let now = asked.now;
+use crate::control_steps::quorum_log::with_quorum;
+use crate::request::{Disposition, HandlerResult, RequestContext};
+use crate::state::Broker;
+
+pub(super) fn handle_vote(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = VoteRequest::decode(reader, context.version)?;
+    let now = context.now;
     let response = with_quorum(broker, now, |quorum, log| {
         quorum.on_vote(now, log, &request)
     });
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-pub(super) fn answer_begin(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = BeginQuorumEpochRequest::decode(reader, asked.version)?;
-    let now = asked.now;
+pub(super) fn handle_begin_quorum_epoch(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = BeginQuorumEpochRequest::decode(reader, context.version)?;
+    let now = context.now;
     let response = with_quorum(broker, now, |quorum, log| {
         quorum.on_begin_quorum_epoch(now, log, &request)
     });
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-pub(super) fn answer_end(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = EndQuorumEpochRequest::decode(reader, asked.version)?;
-    let now = asked.now;
+pub(super) fn handle_end_quorum_epoch(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = EndQuorumEpochRequest::decode(reader, context.version)?;
+    let now = context.now;
     let response = with_quorum(broker, now, |quorum, log| {
         quorum.on_end_quorum_epoch(now, log, &request)
     });
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-pub(super) fn answer_fetch_snapshot(
+pub(super) fn handle_fetch_snapshot(
     broker: &mut Broker,
-    asked: &Asked,
-    reader: &mut Reader,
-) -> Answered {
-    let request = FetchSnapshotRequest::decode(reader, asked.version)?;
-    let response = match SnapshotAsked::from_request(&request) {
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = FetchSnapshotRequest::decode(reader, context.version)?;
+    let response = match SnapshotChunkRequest::from_request(&request) {
         Err(error) => FetchSnapshotResponse {
-            error_code: asked.code(error),
+            error_code: context.error_code(error),
             ..FetchSnapshotResponse::default()
         },
         Ok(wanted) => {
-            let (now, cluster_id) = (asked.now, request.cluster_id.as_deref());
+            let (now, cluster_id) = (context.now, request.cluster_id.as_deref());
             let verdict = with_quorum(broker, now, |quorum, log| {
                 quorum.on_fetch_snapshot(now, log, cluster_id, &wanted)
             });
-            let most = request.max_bytes.clamp(1, MAX_SNAPSHOT_PIECE_BYTES);
-            let most = usize::try_from(most).unwrap_or(1);
-            let piece = match verdict {
-                SnapshotVerdict::Read { .. } => {
+            let max_bytes = request.max_bytes.clamp(1, MAX_SNAPSHOT_CHUNK_BYTES);
+            let max_bytes = usize::try_from(max_bytes).unwrap_or(1);
+            let chunk = match verdict {
+                SnapshotFetchDecision::Read { .. } => {
                     broker
                         .control
-                        .snapshot_piece(&mut broker.node, &wanted, most)
+                        .serve_snapshot_chunk(&mut broker.node, &wanted, max_bytes)
                 }
-                SnapshotVerdict::Refused { error, .. } => Err(error),
+                SnapshotFetchDecision::Refused { error, .. } => Err(error),
             };
-            asked.code(piece.as_ref().err().copied().unwrap_or(ErrorCode::None));
-            wanted.response(broker.node.config.id, verdict, piece)
+            context.error_code(chunk.as_ref().err().copied().unwrap_or(ErrorCode::None));
+            wanted.to_response(broker.node.config.id, verdict, chunk)
         }
     };
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }

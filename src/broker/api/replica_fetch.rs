@@ -1,95 +1,105 @@
-//! A follower's Fetch: who asks, and what its leader makes of it before anything is read.
+//! A follower's Fetch: identifies the follower, and lets the leader process its position before anything is read.
 //!
-//! The rules are `replica`'s; here they meet the partition's log and the answer's fields. What is read and how it is
-//! answered is in `fetch`.
+//! The rules are in `replica`; this file connects them to the partition's log and the response's fields. Reading and
+//! responding are in `fetch`.
 //!
 //! Differs from Apache Kafka: nothing known.
 
-use super::fetch::Part;
-use crate::fetch_sessions::Wanted;
-use crate::parked::fetch::Replica;
-use crate::partition_key::PartitionKey;
-use crate::replicas::Replicas;
-use crate::replicas::partition::Role;
-use crate::replicas::roles::partition_of;
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
-use klar_replica::{FetchRefusal, FollowerFetch, LogFacts};
+use klar_replica::{FollowerFetch, FollowerFetchError, ReplicaLogView};
 use klar_wire::ErrorCode;
 use klar_wire::messages::fetch::FetchRequest;
 
-/// First version whose followers say their broker epoch (KIP-903).
-const REPLICA_STATE: i16 = 15;
+use super::fetch::PartitionFetchResult;
+use crate::fetch_sessions::RequestedPartition;
+use crate::parked::fetch::FetchingFollower;
+use crate::partition_key::PartitionKey;
+use crate::replicas::ReplicaManager;
+use crate::replicas::partition::PartitionRole;
+use crate::replicas::roles::find_partition_mut;
+
+/// The first version in which followers send their broker epoch (KIP-903).
+const FIRST_VERSION_WITH_REPLICA_STATE: i16 = 15;
 
 /// The follower a request comes from, if it comes from one.
-pub(super) fn asking_replica(version: i16, request: &FetchRequest) -> Option<Replica> {
-    let id = if version >= REPLICA_STATE {
+pub(super) fn fetching_follower(version: i16, request: &FetchRequest) -> Option<FetchingFollower> {
+    let id = if version >= FIRST_VERSION_WITH_REPLICA_STATE {
         request.replica_state.replica_id
     } else {
         request.replica_id
     };
-    (id >= 0).then_some(Replica {
+    (id >= 0).then_some(FetchingFollower {
         id: BrokerId(id),
         epoch: BrokerEpoch(request.replica_state.replica_epoch),
-        counts: true,
+        updates_position: true,
     })
 }
 
-/// Counts a follower's fetch of one partition; up to where it may read, or what it is told instead.
-pub(super) fn judge_replica(
-    replicas: &mut Replicas,
+/// Records a follower's fetch of one partition. Returns the offset up to which it may read, or the result that it gets
+/// instead.
+pub(super) fn validate_follower_fetch(
+    replicas: &mut ReplicaManager,
     now: Time,
     key: PartitionKey,
-    one: &Wanted,
-    replica: Replica,
-) -> Result<Option<Offset>, Box<Part>> {
-    let Some(partition) = partition_of(&mut replicas.topics, key) else {
+    requested: &RequestedPartition,
+    replica: FetchingFollower,
+) -> Result<Option<Offset>, Box<PartitionFetchResult>> {
+    let Some(partition) = find_partition_mut(&mut replicas.topics, key) else {
         return Ok(None);
     };
     let (high_watermark, last_stable) = (partition.high_watermark, partition.last_stable());
-    let (Role::Leader(leader), Some(log)) = (&mut partition.role, &partition.log) else {
+    let (PartitionRole::Leader(leader), Some(log)) = (&mut partition.role, &partition.log) else {
         return Ok(None);
     };
     let below = log.log_end();
-    if !replica.counts {
+    if !replica.updates_position {
         return Ok(Some(below));
     }
-    let asked = FollowerFetch {
+    let follower_fetch = FollowerFetch {
         replica: replica.id,
         broker_epoch: replica.epoch,
-        leader_epoch: LeaderEpoch(one.leader_epoch),
-        fetch_offset: Offset(one.fetch_offset),
-        last_fetched_epoch: LeaderEpoch(one.last_fetched_epoch),
-        log_start: Offset(one.log_start),
+        leader_epoch: LeaderEpoch(requested.leader_epoch),
+        fetch_offset: Offset(requested.fetch_offset),
+        last_fetched_epoch: LeaderEpoch(requested.last_fetched_epoch),
+        log_start: Offset(requested.log_start),
     };
     let log_start = log.log_start();
     let low = leader.low_watermark(log_start);
-    let judged = leader.on_fetch(now, &asked, LogFacts::from(log));
+    let validated = leader.on_fetch(now, &follower_fetch, ReplicaLogView::from(log));
     if leader.low_watermark(log_start) > low {
-        replicas.news.acks_due.extend(&partition.ack_waiters);
+        replicas
+            .pending_wakeups
+            .ack_waiters
+            .extend(&partition.ack_waiters);
     }
-    if judged == Ok(true) {
-        replicas.take_leaders_high_watermark(key);
+    if validated == Ok(true) {
+        replicas.on_high_watermark_advanced(key);
     }
-    replicas.touch(key);
-    let part = Part {
+    replicas.touch_partition(key);
+    let result = PartitionFetchResult {
         high_watermark: high_watermark.0,
         last_stable: last_stable.0,
         log_start: log_start.0,
-        ..Part::default()
+        ..PartitionFetchResult::default()
     };
-    let error = match judged {
+    let error = match validated {
         Ok(_) => return Ok(Some(below)),
-        Err(FetchRefusal::Diverging { epoch, end }) => {
+        Err(FollowerFetchError::Diverging { epoch, end }) => {
             let diverging = Some((epoch, end));
-            return Err(Box::new(Part { diverging, ..part }));
+            return Err(Box::new(PartitionFetchResult {
+                diverging,
+                ..result
+            }));
         }
-        Err(FetchRefusal::OldEpoch) => ErrorCode::FencedLeaderEpoch,
-        Err(FetchRefusal::NewerEpoch) => ErrorCode::UnknownLeaderEpoch,
+        Err(FollowerFetchError::OldEpoch) => ErrorCode::FencedLeaderEpoch,
+        Err(FollowerFetchError::NewerEpoch) => ErrorCode::UnknownLeaderEpoch,
         Err(
-            FetchRefusal::NotReplica | FetchRefusal::StaleIncarnation | FetchRefusal::NotYetLeader,
+            FollowerFetchError::NotReplica
+            | FollowerFetchError::StaleIncarnation
+            | FollowerFetchError::NotYetLeader,
         ) => ErrorCode::NotLeaderOrFollower,
-        Err(FetchRefusal::OutOfRange) => ErrorCode::OffsetOutOfRange,
+        Err(FollowerFetchError::OutOfRange) => ErrorCode::OffsetOutOfRange,
     };
     let error = Some(error);
-    Err(Box::new(Part { error, ..part }))
+    Err(Box::new(PartitionFetchResult { error, ..result }))
 }

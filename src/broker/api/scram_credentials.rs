@@ -4,12 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::control::controller::NotDone;
-use crate::control::error_codes::{code_of, refusal_code};
-use crate::control_steps::controller::commit;
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
-use klar_state::metadata::decide::{Refusal, alter_scram};
+use klar_state::metadata::decide::{ControllerError, alter_scram};
 use klar_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
     AlterUserScramCredentialsResult,
@@ -18,12 +13,22 @@ use klar_wire::messages::describe_user_scram_credentials::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
     DescribeUserScramCredentialsResult,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-pub(super) fn answer_describe(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = DescribeUserScramCredentialsRequest::decode(reader, asked.version)?;
-    let named = request.users.filter(|users| !users.is_empty());
-    check_entries(named.as_ref().map_or(0, Vec::len))?;
+use crate::control::controller::MetadataChangeError;
+use crate::control::error_codes::{change_error_code_and_message, metadata_error_code};
+use crate::control_steps::controller::write_metadata_records;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
+
+pub(super) fn handle_describe_scram_credentials(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = DescribeUserScramCredentialsRequest::decode(reader, context.version)?;
+    let requested = request.users.filter(|users| !users.is_empty());
+    check_entry_count(requested.as_ref().map_or(0, Vec::len))?;
     let mut users: BTreeMap<String, Vec<CredentialInfo>> = BTreeMap::new();
     for (user, mechanism, iterations) in broker.node.image.clients().scram() {
         let credential = CredentialInfo {
@@ -32,8 +37,8 @@ pub(super) fn answer_describe(broker: &mut Broker, asked: &Asked, reader: &mut R
         };
         users.entry(user.to_owned()).or_default().push(credential);
     }
-    let result = |user: String, credentials: Option<Vec<CredentialInfo>>, twice: bool| {
-        let (error, why) = match (&credentials, twice) {
+    let result = |user: String, credentials: Option<Vec<CredentialInfo>>, is_duplicate: bool| {
+        let (error, message) = match (&credentials, is_duplicate) {
             (_, true) => (
                 ErrorCode::DuplicateResource,
                 Some(format!(
@@ -42,33 +47,36 @@ pub(super) fn answer_describe(broker: &mut Broker, asked: &Asked, reader: &mut R
             ),
             (Some(_), _) => (ErrorCode::None, Some(String::new())),
             (None, _) => {
-                let refusal = Refusal::NoCredential("describe a user credential");
-                (refusal_code(&refusal), Some(format!("{refusal}: {user}")))
+                let refusal = ControllerError::NoCredential("describe a user credential");
+                (
+                    metadata_error_code(&refusal),
+                    Some(format!("{refusal}: {user}")),
+                )
             }
         };
         DescribeUserScramCredentialsResult {
             user,
-            error_code: asked.code(error),
-            error_message: why,
-            credential_infos: credentials.filter(|_| !twice).unwrap_or_default(),
+            error_code: context.error_code(error),
+            error_message: message,
+            credential_infos: credentials.filter(|_| !is_duplicate).unwrap_or_default(),
         }
     };
-    let results = match named {
+    let results = match requested {
         None => {
             let all = users.into_iter();
             all.map(|(user, credentials)| result(user, Some(credentials), false))
                 .collect()
         }
-        Some(named) => {
-            let mut times: BTreeMap<String, u32> = BTreeMap::new();
-            for user in named {
-                *times.entry(user.name).or_default() += 1;
+        Some(requested) => {
+            let mut counts: BTreeMap<String, u32> = BTreeMap::new();
+            for user in requested {
+                *counts.entry(user.name).or_default() += 1;
             }
-            let named = times.into_iter();
-            named
-                .map(|(user, times)| {
+            let requested = counts.into_iter();
+            requested
+                .map(|(user, counts)| {
                     let credentials = users.remove(&user);
-                    result(user, credentials, times > 1)
+                    result(user, credentials, counts > 1)
                 })
                 .collect()
         }
@@ -77,58 +85,62 @@ pub(super) fn answer_describe(broker: &mut Broker, asked: &Asked, reader: &mut R
         results,
         ..DescribeUserScramCredentialsResponse::default()
     };
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-pub(super) fn answer_alter(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = AlterUserScramCredentialsRequest::decode(reader, asked.version)?;
-    check_entries(request.deletions.len() + request.upsertions.len())?;
+pub(super) fn handle_alter_scram_credentials(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = AlterUserScramCredentialsRequest::decode(reader, context.version)?;
+    check_entry_count(request.deletions.len() + request.upsertions.len())?;
     let deletions = request.deletions.into_iter();
     let deletions = deletions.map(|one| (one.name, one.mechanism, None));
     let upsertions = request.upsertions.into_iter();
     let upsertions = upsertions.map(|one| (one.name, one.mechanism, Some(one.iterations)));
-    // Each user is answered once, with the first thing that went wrong.
-    let mut users: BTreeMap<String, Result<(), NotDone>> = BTreeMap::new();
+    // Each user gets one result, with the first error if there is any.
+    let mut users: BTreeMap<String, Result<(), MetadataChangeError>> = BTreeMap::new();
     for (user, mechanism, iterations) in deletions.chain(upsertions) {
         if users.get(&user).is_some_and(Result::is_err) {
             continue;
         }
-        let done = alter_scram_asked(broker, asked, &user, mechanism, iterations);
-        users.insert(user, done);
+        let outcome = alter_scram_credential(broker, context, &user, mechanism, iterations);
+        users.insert(user, outcome);
     }
-    let results = users.into_iter().map(|(user, done)| {
-        let (error, why) = match done.as_ref().map_err(code_of) {
+    let results = users.into_iter().map(|(user, outcome)| {
+        let (error, message) = match outcome.as_ref().map_err(change_error_code_and_message) {
             Ok(()) => (ErrorCode::None, None),
-            Err((error, why)) => (error, Some(why)),
+            Err((error, message)) => (error, Some(message)),
         };
         AlterUserScramCredentialsResult {
             user,
-            error_code: asked.code(error),
-            error_message: why,
+            error_code: context.error_code(error),
+            error_message: message,
         }
     });
     let response = AlterUserScramCredentialsResponse {
         results: results.collect(),
         ..AlterUserScramCredentialsResponse::default()
     };
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-fn alter_scram_asked(
+fn alter_scram_credential(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     user: &str,
     mechanism: i8,
     iterations: Option<i32>,
-) -> Result<(), NotDone> {
+) -> Result<(), MetadataChangeError> {
     let record = alter_scram(
-        broker.control.facts(&broker.node),
+        broker.control.decision_inputs(&broker.node),
         user,
         mechanism,
         iterations,
     )?;
-    let cause = broker.connections.who(asked);
-    commit(broker, asked.now, &[record], &cause)
+    let cause = broker.connections.describe_requester(context);
+    write_metadata_records(broker, context.now, &[record], &cause)
 }

@@ -1,49 +1,60 @@
-//! SyncGroup (14): fetches what a member of the classic protocol is to read; the leader of a classic group brings
-//! that for everybody.
+//! SyncGroup (14): a member of the classic protocol gets its assignment. The leader of a classic group sends the
+//! assignments of all members.
 //!
-//! Answered once the assignment is committed, so that another coordinator knows it, too. From version 5 on the member
-//! has to name the protocol it believes in (KIP-559).
+//! The response is sent once the assignment is committed, so that a new coordinator would know it, too. From version 5
+//! on the member has to name its protocol (KIP-559).
 //!
 //! Differs from Apache Kafka: the assignments of a group take at most 8 MiB (INVALID_REQUEST).
 
-use crate::coordinator_steps::groups::{coordinated, on_shard};
-use crate::coordinator_steps::waits::{answer_once_committed, await_group};
-use crate::coordinators::answers::answer_to;
-use crate::coordinators::groups::NotHere;
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
-use klar_state::group::{Refusal, Reply};
-use klar_wire::Reader;
+use klar_state::group::{GroupError, GroupReply};
+use klar_wire::WireReader;
 use klar_wire::messages::sync_group::SyncGroupRequest;
 
-/// First version in which a member says which protocol it believes in.
-const NAMES_PROTOCOL: i16 = 5;
+use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
+use crate::coordinator_steps::waits::{park_for_rebalance, respond_once_committed};
+use crate::coordinators::group_responses::rebalance_response;
+use crate::coordinators::groups::ShardLookupError;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = SyncGroupRequest::decode(reader, asked.version)?;
-    check_entries(request.assignments.len())?;
-    let refuse = |refusal: Refusal| answer_to(asked, Reply::Synced(Err(refusal))).send(asked);
-    let names_protocol = request.protocol_type.is_some() && request.protocol_name.is_some();
-    if asked.version >= NAMES_PROTOCOL && !names_protocol {
-        return refuse(Refusal::InconsistentProtocol);
-    }
-    let index = match coordinated(broker, asked, &request.group_id) {
-        Ok(index) => index,
-        Err(NotHere::Later) => return Ok(Answer::Later),
-        Err(NotHere::Refused(refusal)) => return refuse(refusal),
+const FIRST_VERSION_WITH_PROTOCOL_NAME: i16 = 5;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = SyncGroupRequest::decode(reader, context.version)?;
+    check_entry_count(request.assignments.len())?;
+    let refuse = |error: GroupError| {
+        rebalance_response(context, GroupReply::Synced(Err(error))).to_reply(context)
     };
-    let synced = on_shard(broker, asked, index, true, |shard, caller| {
+    let names_protocol = request.protocol_type.is_some() && request.protocol_name.is_some();
+    if context.version >= FIRST_VERSION_WITH_PROTOCOL_NAME && !names_protocol {
+        return refuse(GroupError::InconsistentProtocol);
+    }
+    let index = match group_shard_index(broker, context, &request.group_id) {
+        Ok(index) => index,
+        Err(ShardLookupError::RetryLater) => return Ok(Disposition::RetryLater),
+        Err(ShardLookupError::Rejected(error)) => return refuse(error),
+    };
+    let synced = update_group_shard(broker, context, index, true, |shard, caller| {
         shard.sync(caller, &request)
     });
     match synced {
-        Err(refusal) => refuse(refusal),
-        Ok((Some(reply), gate)) => {
-            answer_once_committed(broker, asked, answer_to(asked, reply), vec![gate]);
-            Ok(Answer::Parked)
+        Err(error) => refuse(error),
+        Ok((Some(reply), barrier)) => {
+            respond_once_committed(
+                broker,
+                context,
+                rebalance_response(context, reply),
+                vec![barrier],
+            );
+            Ok(Disposition::Parked)
         }
         Ok((None, _)) => {
-            await_group(&mut broker.parked, asked);
-            Ok(Answer::Parked)
+            park_for_rebalance(&mut broker.parked, context);
+            Ok(Disposition::Parked)
         }
     }
 }

@@ -1,39 +1,49 @@
-//! UnregisterBroker (64): forgets a broker that will not come back. One that lives leaves the cluster and stays out of
-//! it until it is started again.
+//! UnregisterBroker (64): removes a broker that will not come back. A broker that is still running leaves the cluster
+//! and stays out until it is restarted.
 //!
 //! Differs from Apache Kafka: a lone broker answers that it is unregistered and continues, because no other broker
 //! could serve.
 
-use crate::control::controller::NotDone;
-use crate::control::error_codes::code_of;
-use crate::control_steps::controller::commit;
-use crate::request::{Answer, Answered, Asked};
-use crate::state::Broker;
 use klar_base::ids::BrokerId;
 use klar_state::metadata::decide::unregister;
-use klar_wire::Reader;
+use klar_wire::WireReader;
 use klar_wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = UnregisterBrokerRequest::decode(reader, asked.version)?;
+use crate::control::controller::MetadataChangeError;
+use crate::control::error_codes::change_error_code_and_message;
+use crate::control_steps::controller::write_metadata_records;
+use crate::request::{Disposition, HandlerResult, RequestContext};
+use crate::state::Broker;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = UnregisterBrokerRequest::decode(reader, context.version)?;
     let mut response = UnregisterBrokerResponse::default();
-    if let Err(not_done) = unregister_asked(broker, asked, BrokerId(request.broker_id)) {
-        let (error, why) = code_of(&not_done);
-        response.error_code = asked.code(error);
-        response.error_message = Some(why);
+    if let Err(change_error) = unregister_broker_by_id(broker, context, BrokerId(request.broker_id))
+    {
+        let (error, message) = change_error_code_and_message(&change_error);
+        response.error_code = context.error_code(error);
+        response.error_message = Some(message);
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-fn unregister_asked(broker: &mut Broker, asked: &Asked, id: BrokerId) -> Result<(), NotDone> {
-    let records = unregister(broker.control.facts(&broker.node), id)?;
-    if broker.control.is_lone && id == broker.node.config.id {
-        // Without it there is no cluster left to ask.
+fn unregister_broker_by_id(
+    broker: &mut Broker,
+    context: &RequestContext,
+    id: BrokerId,
+) -> Result<(), MetadataChangeError> {
+    let records = unregister(broker.control.decision_inputs(&broker.node), id)?;
+    if broker.control.is_standalone && id == broker.node.config.id {
+        // Removing the only broker would leave no cluster.
         return Ok(());
     }
-    let cause = broker.connections.who(asked);
-    commit(broker, asked.now, &records, &cause)?;
+    let cause = broker.connections.describe_requester(context);
+    write_metadata_records(broker, context.now, &records, &cause)?;
     if let Some(controller) = broker.control.controller_mut() {
         controller.sessions.on_unregistered(id);
     }

@@ -1,48 +1,54 @@
-//! UpdateFeatures (57): which levels the cluster's features run at.
+//! UpdateFeatures (57): changes the cluster's feature levels.
 //!
-//! Every feature runs at the highest level this program speaks. Asking for that level is granted, because it is so
-//! already; asking for another is refused with INVALID_UPDATE_VERSION, and then nothing of the request is done.
+//! Every feature runs at the highest level that klar supports. A request for that level succeeds without a change; a
+//! request for any other level fails as a whole with INVALID_UPDATE_VERSION.
 //!
 //! Differs from Apache Kafka: no feature can be downgraded.
 
-use crate::request::{Answer, Answered, Asked, check_entries};
-use crate::state::Broker;
 use klar_wire::apis::FEATURES;
 use klar_wire::messages::update_features::{
     UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// First version that does not list the features of a request that was granted.
-const WITHOUT_RESULTS: i16 = 2;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
+use crate::state::Broker;
 
-pub(super) fn answer(_: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = UpdateFeaturesRequest::decode(reader, asked.version)?;
-    check_entries(request.feature_updates.len())?;
+/// The first version whose successful response has no per-feature results.
+const FIRST_VERSION_WITHOUT_RESULTS: i16 = 2;
+
+pub(super) fn handle(
+    _: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = UpdateFeaturesRequest::decode(reader, context.version)?;
+    check_entry_count(request.feature_updates.len())?;
     let mut response = UpdateFeaturesResponse::default();
     let mut updates = request.feature_updates.iter();
-    response.error_message = updates.find_map(|one| refuse(&one.feature, one.max_version_level));
+    response.error_message =
+        updates.find_map(|update| feature_level_error(&update.feature, update.max_version_level));
     if response.error_message.is_some() {
-        response.error_code = asked.code(ErrorCode::InvalidUpdateVersion);
-    } else if asked.version < WITHOUT_RESULTS {
+        response.error_code = context.error_code(ErrorCode::InvalidUpdateVersion);
+    } else if context.version < FIRST_VERSION_WITHOUT_RESULTS {
         let updates = request.feature_updates.into_iter();
-        let granted = updates.map(|one| UpdatableFeatureResult {
-            feature: one.feature,
+        let granted = updates.map(|update| UpdatableFeatureResult {
+            feature: update.feature,
             ..UpdatableFeatureResult::default()
         });
         response.results = granted.collect();
     }
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-/// Why a feature cannot run at a level.
-fn refuse(name: &str, level: i16) -> Option<String> {
+/// The error message if a feature cannot run at this level.
+fn feature_level_error(name: &str, level: i16) -> Option<String> {
     let why = match FEATURES.iter().find(|feature| feature.name == name) {
         None => "The controller does not support the given feature.".to_owned(),
         Some(feature) if level == feature.finalized => return None,
-        Some(feature) => format!("It runs at level {} and stays there.", feature.finalized),
+        Some(feature) => format!("The feature is fixed at level {}.", feature.finalized),
     };
-    let asked = format!("Invalid update version {level} for feature {name}.");
-    Some(format!("{asked} {why}"))
+    let context = format!("Invalid update version {level} for feature {name}.");
+    Some(format!("{context} {why}"))
 }

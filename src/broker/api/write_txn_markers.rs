@@ -1,147 +1,171 @@
-//! WriteTxnMarkers (27): ends transactions in partitions that this broker leads.
+//! WriteTxnMarkers (27): writes commit or abort markers to partitions that this broker leads.
 //!
-//! A transaction's coordinator asks for it once it has decided; an operator may, too, to end a hanging transaction
-//! (`kafka-transactions.sh abort`). The answer leaves once all in-sync replicas have the markers. One that comes again is
-//! written again and changes nothing. In `__consumer_offsets` a marker also decides about a group's offsets.
+//! A transaction coordinator sends it once it has decided. An operator may send it, too, to abort a hanging transaction
+//! (`kafka-transactions.sh abort`). The response is sent once all in-sync replicas have the markers. A repeated marker
+//! is written again and changes nothing. In `__consumer_offsets` a marker also commits or discards a group's pending
+//! offsets.
 //!
 //! Differs from Apache Kafka: a marker without a producer id or epoch gets INVALID_REQUEST.
 
 use std::collections::BTreeMap;
 
-use super::append_code;
-use crate::connections::Connections;
-use crate::node::Node;
-use crate::parked::markers::{MarkersWait, Place, Written};
-use crate::parked::{Parked, Waiting};
-use crate::replicas::Replicas;
-use crate::replicas::partition::Role;
-use crate::replicas::roles::partition_of;
-use crate::request::{Answer, Answered, Asked, check_lists};
-use crate::responses::conclude;
-use crate::state::Broker;
 use klar_base::ids::{ConnectionId, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use klar_inspect::{EventKind, is_broker_name};
 use klar_state::group::OFFSETS_TOPIC;
-use klar_storage::Marker;
+use klar_storage::MarkerAppend;
 use klar_wire::messages::write_txn_markers::WriteTxnMarkersRequest;
 use klar_wire::records::EndMarker;
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// Milliseconds a coordinator waits for replicas, before it is told which partitions are missing: it does not wait for all.
-const COORDINATOR_MS: i64 = 1_000;
+use super::append_error_code;
+use crate::connections::ConnectionTable;
+use crate::node::BrokerNode;
+use crate::parked::markers::{AppendedMarker, DelayedTxnMarkers, MarkerKey};
+use crate::parked::{ParkedRequest, ParkedRequests};
+use crate::replicas::ReplicaManager;
+use crate::replicas::partition::PartitionRole;
+use crate::replicas::roles::find_partition_mut;
+use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
+use crate::responses::finish_request;
+use crate::state::Broker;
+
+/// How long a coordinator's request waits for replicas. After that the response says which partitions are not done, so
+/// that the others are not held up.
+const COORDINATOR_TIMEOUT_MS: i64 = 1_000;
 /// Bytes of a marker in the log.
 const MARKER_BYTES: usize = 78;
 
-pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
-    let request = WriteTxnMarkersRequest::decode(reader, asked.version)?;
+pub(super) fn handle(
+    broker: &mut Broker,
+    context: &RequestContext,
+    reader: &mut WireReader,
+) -> HandlerResult {
+    let request = WriteTxnMarkersRequest::decode(reader, context.version)?;
     let topics = request.markers.iter().flat_map(|marker| &marker.topics);
-    check_lists(topics.map(|topic| topic.partition_indexes.len()))?;
-    let connection = broker.connections.get(asked.connection);
-    let by_operator = connection.is_some_and(|asker| !is_broker_name(asker.client_id()));
-    let mut wait = MarkersWait {
-        asked: asked.clone(),
-        done: BTreeMap::new(),
+    check_nested_entry_count(topics.map(|topic| topic.partition_indexes.len()))?;
+    let connection = broker.connections.get(context.connection);
+    let by_operator = connection.is_some_and(|client| !is_broker_name(client.client_id()));
+    let mut wait = DelayedTxnMarkers {
+        context: context.clone(),
+        results: BTreeMap::new(),
         pending: Vec::new(),
-        waits_at: Vec::new(),
+        watched: Vec::new(),
     };
-    for one in &request.markers {
-        let marker = Marker {
-            producer: ProducerId(one.producer_id),
-            epoch: ProducerEpoch(one.producer_epoch),
+    for entry in &request.markers {
+        let marker = MarkerAppend {
+            producer: ProducerId(entry.producer_id),
+            epoch: ProducerEpoch(entry.producer_epoch),
             end: EndMarker {
-                committed: one.transaction_result,
-                coordinator_epoch: LeaderEpoch(one.coordinator_epoch),
+                committed: entry.transaction_result,
+                coordinator_epoch: LeaderEpoch(entry.coordinator_epoch),
             },
-            transaction_version: one.transaction_version,
+            transaction_version: entry.transaction_version,
         };
-        for topic in &one.topics {
+        for topic in &entry.topics {
             for index in &topic.partition_indexes {
-                let place = (one.producer_id, topic.name.clone(), *index);
-                match mark(broker, asked.now, &marker, &place) {
+                let marker_key = (entry.producer_id, topic.name.clone(), *index);
+                match append_txn_marker(broker, context.now, &marker, &marker_key) {
                     Ok(written) => {
-                        if by_operator && !one.transaction_result {
-                            note_hanging(&mut broker.node, &broker.connections, asked, &written);
+                        if by_operator && !entry.transaction_result {
+                            report_hanging_txn_aborted(
+                                &mut broker.node,
+                                &broker.connections,
+                                context,
+                                &written,
+                            );
                         }
                         wait.pending.push(written);
                     }
                     Err(error) => {
-                        wait.done.insert(place, error);
+                        wait.results.insert(marker_key, error);
                     }
                 }
             }
         }
     }
     let timeout_ms = if by_operator {
-        broker.node.number("request.timeout.ms")
+        broker.node.config_number("request.timeout.ms")
     } else {
-        COORDINATOR_MS
+        COORDINATOR_TIMEOUT_MS
     };
-    answer_marked(
+    complete_or_delay_txn_markers(
         &mut broker.replicas,
         &mut broker.parked,
         wait,
-        asked.now.plus_ms(timeout_ms),
+        context.now.plus_ms(timeout_ms),
     )
 }
 
 /// Appends a marker to one partition.
-fn mark(
+fn append_txn_marker(
     broker: &mut Broker,
     now: Time,
-    marker: &Marker,
-    place: &Place,
-) -> Result<Written, ErrorCode> {
+    marker: &MarkerAppend,
+    marker_key: &MarkerKey,
+) -> Result<AppendedMarker, ErrorCode> {
     if marker.producer.0 < 0 || marker.epoch.0 < 0 {
         return Err(ErrorCode::InvalidRequest);
     }
-    let (_, name, index) = place;
-    let id = broker.node.image.topic_named(name).map(|topic| topic.id);
+    let (_, name, index) = marker_key;
+    let id = broker.node.image.topic_by_name(name).map(|topic| topic.id);
     let key = (id.ok_or(ErrorCode::UnknownTopicOrPartition)?, *index);
-    let partition = partition_of(&mut broker.replicas.topics, key);
+    let partition = find_partition_mut(&mut broker.replicas.topics, key);
     let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    super::check_leads(partition)?;
-    if let Role::Leader(leader) = &partition.role
-        && leader.judge_append().is_err()
+    super::check_is_leader(partition)?;
+    if let PartitionRole::Leader(leader) = &partition.role
+        && leader.check_min_isr().is_err()
     {
         return Err(ErrorCode::NotEnoughReplicas);
     }
     let leader_epoch = partition.leader_epoch;
     let log = partition.log.as_mut().ok_or(ErrorCode::KafkaStorageError)?;
     let known = log.producers().get(marker.producer);
-    let ended = known.and_then(|producer| producer.transaction);
+    let txn_first_offset = known.and_then(|producer| producer.transaction);
     let appended = log.append_marker(&mut *broker.node.disk, now, marker, leader_epoch);
     let appended = match appended {
         Ok(appended) => appended,
         Err(error) => {
-            broker.replicas.take_log_notes(&mut broker.node, now, key);
-            return Err(append_code(&error));
+            broker
+                .replicas
+                .report_log_events(&mut broker.node, now, key);
+            return Err(append_error_code(&error));
         }
     };
-    // No client's record.
+    // A marker does not count as a client's record.
     broker
         .replicas
-        .on_appended(&mut broker.node, now, key, 0, MARKER_BYTES);
-    broker.joining.on_marker(key, marker);
+        .on_leader_append(&mut broker.node, now, key, 0, MARKER_BYTES);
+    broker
+        .txn_verifications
+        .deny_writes_after_marker(key, marker);
     if name == OFFSETS_TOPIC {
-        broker
-            .groups
-            .on_marker(&broker.replicas, key, marker.producer, marker.end.committed);
+        broker.groups.on_offsets_txn_marker(
+            &broker.replicas,
+            key,
+            marker.producer,
+            marker.end.committed,
+        );
     }
-    Ok(Written {
-        place: place.clone(),
+    Ok(AppendedMarker {
+        marker_key: marker_key.clone(),
         key,
         leader_epoch,
-        next: appended.last + 1,
-        ended,
+        end_offset: appended.last + 1,
+        txn_first_offset,
     })
 }
 
-/// Reports a transaction that an operator had aborted in one partition.
-fn note_hanging(node: &mut Node, connections: &Connections, asked: &Asked, marker: &Written) {
-    let (producer, topic, index) = &marker.place;
-    if let Some(first) = marker.ended {
-        let who = connections.who(asked);
-        node.note(EventKind::HangingAborted {
+/// Reports that an operator aborted a transaction in one partition.
+fn report_hanging_txn_aborted(
+    node: &mut BrokerNode,
+    connections: &ConnectionTable,
+    context: &RequestContext,
+    marker: &AppendedMarker,
+) {
+    let (producer, topic, index) = &marker.marker_key;
+    if let Some(first) = marker.txn_first_offset {
+        let who = connections.describe_requester(context);
+        node.emit_event(EventKind::HangingAborted {
             topic: topic.clone(),
             partition: PartitionIndex(*index),
             producer_id: ProducerId(*producer),
@@ -151,73 +175,75 @@ fn note_hanging(node: &mut Node, connections: &Connections, asked: &Asked, marke
     }
 }
 
-/// Answers once the in-sync replicas have the markers, or has that waited for.
-fn answer_marked(
-    replicas: &mut Replicas,
-    parked: &mut Parked,
-    mut wait: MarkersWait,
+/// Responds if the in-sync replicas have the markers, and parks the request otherwise.
+fn complete_or_delay_txn_markers(
+    replicas: &mut ReplicaManager,
+    parked: &mut ParkedRequests,
+    mut wait: DelayedTxnMarkers,
     deadline: Time,
-) -> Answered {
-    settle_markers(replicas, &mut wait);
+) -> HandlerResult {
+    resolve_pending_txn_markers(replicas, &mut wait);
     if wait.pending.is_empty() {
-        return wait.answer();
+        return wait.into_response();
     }
-    let connection = wait.asked.connection;
-    wait.waits_at = wait.pending.iter().map(|one| one.key).collect();
-    for key in &wait.waits_at {
-        if let Some(partition) = partition_of(&mut replicas.topics, *key) {
+    let connection = wait.context.connection;
+    wait.watched = wait.pending.iter().map(|entry| entry.key).collect();
+    for key in &wait.watched {
+        if let Some(partition) = find_partition_mut(&mut replicas.topics, *key) {
             partition.ack_waiters.insert(connection);
         }
     }
-    let waiting = Waiting::Markers(Box::new(wait));
-    parked.put(connection, Some(deadline), waiting);
-    Ok(Answer::Parked)
+    let waiting = ParkedRequest::TxnMarkers(Box::new(wait));
+    parked.park(connection, Some(deadline), waiting);
+    Ok(Disposition::Parked)
 }
 
-fn settle_markers(replicas: &Replicas, wait: &mut MarkersWait) {
-    for one in std::mem::take(&mut wait.pending) {
-        match replicas.replicated(one.key, one.leader_epoch, one.next) {
+fn resolve_pending_txn_markers(replicas: &ReplicaManager, wait: &mut DelayedTxnMarkers) {
+    for entry in std::mem::take(&mut wait.pending) {
+        match replicas.replication_status(entry.key, entry.leader_epoch, entry.end_offset) {
             Some(outcome) => {
                 let error = outcome.err().unwrap_or(ErrorCode::None);
-                wait.done.insert(one.place, error);
+                wait.results.insert(entry.marker_key, error);
             }
-            None => wait.pending.push(one),
+            None => wait.pending.push(entry),
         }
     }
 }
 
-/// Looks again at markers that wait for replicas.
-pub(crate) fn retry_markers(broker: &mut Broker, connection: ConnectionId) {
-    look_at_markers(broker, connection, false);
+/// Completes a delayed request if all its markers are resolved.
+pub(crate) fn try_complete_txn_markers(broker: &mut Broker, connection: ConnectionId) {
+    check_delayed_txn_markers(broker, connection, false);
 }
 
-/// Answers markers that waited for replicas as long as they may.
-pub(crate) fn time_markers_out(broker: &mut Broker, connection: ConnectionId) {
-    look_at_markers(broker, connection, true);
+/// Responds to a delayed request whose timeout has expired.
+pub(crate) fn expire_txn_markers(broker: &mut Broker, connection: ConnectionId) {
+    check_delayed_txn_markers(broker, connection, true);
 }
 
-fn look_at_markers(broker: &mut Broker, connection: ConnectionId, ends: bool) {
-    if !matches!(broker.parked.get(connection), Some(Waiting::Markers(_))) {
+fn check_delayed_txn_markers(broker: &mut Broker, connection: ConnectionId, expired: bool) {
+    if !matches!(
+        broker.parked.get(connection),
+        Some(ParkedRequest::TxnMarkers(_))
+    ) {
         return;
     }
     let deadline = broker.parked.deadline_of(connection);
-    let Some(Waiting::Markers(mut wait)) = broker.parked.take(connection) else {
+    let Some(ParkedRequest::TxnMarkers(mut wait)) = broker.parked.unpark(connection) else {
         return;
     };
-    settle_markers(&broker.replicas, &mut wait);
-    if ends {
-        for one in std::mem::take(&mut wait.pending) {
-            wait.done.insert(one.place, ErrorCode::RequestTimedOut);
+    resolve_pending_txn_markers(&broker.replicas, &mut wait);
+    if expired {
+        for entry in std::mem::take(&mut wait.pending) {
+            wait.results
+                .insert(entry.marker_key, ErrorCode::RequestTimedOut);
         }
     }
     if !wait.pending.is_empty() {
-        let waiting = Waiting::Markers(wait);
-        return broker.parked.put(connection, deadline, waiting);
+        let waiting = ParkedRequest::TxnMarkers(wait);
+        return broker.parked.park(connection, deadline, waiting);
     }
-    broker
-        .replicas
-        .stop_waiting_for_acks(connection, &wait.waits_at);
-    let asked = wait.asked.clone();
-    let answered = wait.answer();
-    conclude(broker, &asked, answered);
+    broker.replicas.unwatch_produce(connection, &wait.watched);
+    let context = wait.context.clone();
+    let result = wait.into_response();
+    finish_request(broker, &context, result);
 }

@@ -6,34 +6,35 @@
 
 use std::collections::BTreeSet;
 
-use super::{Control, Controller};
-use crate::node::Node;
 use klar_base::ids::{BrokerId, ConnectionId, Offset, Time};
-use klar_state::metadata::decide::{Refusal, Sessions};
+use klar_state::metadata::decide::{BrokerSessions, ControllerError};
 
-/// Why a request for a change was not carried out.
+use super::{ActiveController, ControlPlane};
+use crate::node::BrokerNode;
+
+/// Why a requested metadata change was not made.
 #[derive(Debug)]
-pub(crate) enum NotDone {
-    Refused(Refusal),
-    /// KAFKA_STORAGE_ERROR: the metadata log took nothing.
-    NotWritten(String),
+pub(crate) enum MetadataChangeError {
+    Rejected(ControllerError),
+    /// KAFKA_STORAGE_ERROR: the append to the metadata log failed.
+    WriteFailed(String),
     /// REQUEST_TIMED_OUT: the request came with a timeout that left no time for it.
-    TooLate,
+    TimedOut,
 }
 
-impl From<Refusal> for NotDone {
-    fn from(refusal: Refusal) -> NotDone {
-        NotDone::Refused(refusal)
+impl From<ControllerError> for MetadataChangeError {
+    fn from(error: ControllerError) -> MetadataChangeError {
+        MetadataChangeError::Rejected(error)
     }
 }
 
-impl Control {
-    /// Whether this broker decides.
+impl ControlPlane {
+    /// Whether this broker is the active controller.
     pub(crate) fn is_controller(&self) -> bool {
         self.controller.is_some()
     }
 
-    /// Who decides, as far as this broker knows.
+    /// The active controller, as far as this broker knows.
     pub(crate) fn controller_id(&self) -> Option<BrokerId> {
         self.quorum.leader()
     }
@@ -41,7 +42,7 @@ impl Control {
     /// The broker to which clients send requests for the controller. Every broker forwards them, so without a controller,
     /// or with one that is no live broker, another one is named: clients look for it among the brokers, and some give up
     /// if it is not there.
-    pub(crate) fn controller_for_clients(&self, node: &Node) -> Option<BrokerId> {
+    pub(crate) fn controller_for_clients(&self, node: &BrokerNode) -> Option<BrokerId> {
         let controller = self.controller_id();
         let is_live = |id: &BrokerId| node.image.is_live(*id);
         let live = node.image.brokers().find(|broker| broker.is_live());
@@ -49,10 +50,10 @@ impl Control {
         controller.filter(is_live).or(live).or(controller)
     }
 
-    /// Leads the quorum from now on.
-    pub(crate) fn take_up_control(&mut self, node: &mut Node, now: Time) {
-        // What the log begins with may not be known to be committed yet, and is decided all the same.
-        let (mut decided, from) = match &self.snapshot {
+    /// Makes this broker, which now leads the quorum, the active controller.
+    pub(crate) fn activate_controller(&mut self, node: &mut BrokerNode, now: Time) {
+        // The controller starts from the pending snapshot even if that is not known to be committed yet.
+        let (mut latest_image, from) = match &self.pending_snapshot {
             Some((id, image)) => (image.clone(), id.end),
             None => (node.image.clone(), self.applied),
         };
@@ -60,61 +61,61 @@ impl Control {
         let replayed = self
             .metadata_log
             .replay(&mut *node.disk, from, end, |_, record| {
-                decided.apply(record);
+                latest_image.apply(record);
             });
         if let Err((offset, error)) = replayed {
             let why = format!("the metadata log cannot be read at offset {offset}: {error}");
-            node.note_metadata_trouble(why);
-            return self.give_up_control(node, now);
+            node.report_metadata_failure(why);
+            return self.resign_controller(node, now);
         }
-        let every_s = node.number("leader.imbalance.check.interval.seconds");
-        let timeout_ms = node.number("broker.session.timeout.ms");
-        self.controller = Some(Controller {
-            sessions: Sessions::new(now, &decided, timeout_ms),
-            decided,
-            settled: false,
-            balance_at: now.plus_ms(every_s.saturating_mul(1_000)),
+        let every_s = node.config_number("leader.imbalance.check.interval.seconds");
+        let timeout_ms = node.config_number("broker.session.timeout.ms");
+        self.controller = Some(ActiveController {
+            sessions: BrokerSessions::new(now, &latest_image, timeout_ms),
+            latest_image,
+            finished_takeover: false,
+            next_imbalance_check: now.plus_ms(every_s.saturating_mul(1_000)),
             retry_at: now,
         });
         self.registration.due = now;
     }
 
-    pub(crate) fn controller_mut(&mut self) -> Option<&mut Controller> {
+    pub(crate) fn controller_mut(&mut self) -> Option<&mut ActiveController> {
         self.controller.as_mut()
     }
 
     /// When `drive_controller` has something to do.
     pub(crate) fn controller_wakeup(&self) -> Option<Time> {
         let controller = self.controller.as_ref()?;
-        self.silence_due()
+        self.next_session_expiry()
             .into_iter()
-            .chain([controller.balance_at])
+            .chain([controller.next_imbalance_check])
             .min()
     }
 
-    pub(crate) fn all_know(&self, node: &Node, end: Offset) -> bool {
+    pub(crate) fn is_applied_on_all_live_brokers(&self, node: &BrokerNode, end: Offset) -> bool {
         let mut live = node.image.brokers().filter(|broker| broker.is_live());
-        self.applied >= end && live.all(|broker| self.quorum.knows(broker.id, end))
+        self.applied >= end && live.all(|broker| self.quorum.has_committed(broker.id, end))
     }
 
-    pub(crate) fn forget_spreading(&mut self, connection: ConnectionId, end: Offset) {
-        self.spreading.remove(&(end, connection));
+    pub(crate) fn remove_propagation_waiter(&mut self, connection: ConnectionId, end: Offset) {
+        self.awaiting_propagation.remove(&(end, connection));
     }
 
-    /// Who wanted the record at this offset, if this controller decided it.
-    pub(crate) fn cause_of(&mut self, offset: Offset) -> Option<String> {
+    /// The cause of the record at this offset, if this controller wrote it.
+    pub(crate) fn cause_at_offset(&mut self, offset: Offset) -> Option<String> {
         let causes = &mut self.causes;
-        while causes.front().is_some_and(|one| one.end <= offset) {
+        while causes.front().is_some_and(|change| change.end <= offset) {
             causes.pop_front();
         }
-        let decision = causes.front().filter(|one| one.from <= offset)?;
+        let decision = causes.front().filter(|change| change.from <= offset)?;
         Some(decision.cause.clone())
     }
 
-    /// Takes out the connections that wait for metadata to be committed.
-    pub(crate) fn take_committing(&mut self) -> BTreeSet<(Offset, ConnectionId)> {
-        let mut left = std::mem::take(&mut self.committing);
-        left.append(&mut self.syncing);
+    /// Removes and returns the connections that wait for a metadata commit.
+    pub(crate) fn take_commit_waiters(&mut self) -> BTreeSet<(Offset, ConnectionId)> {
+        let mut left = std::mem::take(&mut self.awaiting_commit);
+        left.append(&mut self.awaiting_sync);
         left
     }
 }

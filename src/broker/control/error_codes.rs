@@ -1,48 +1,53 @@
 //! The Kafka error codes for the controller's refusals.
 
-use super::controller::NotDone;
-use klar_state::metadata::decide::Refusal;
+use klar_state::metadata::decide::ControllerError;
 use klar_wire::ErrorCode;
 
-/// Why a change with a timeout of 0 is refused.
-const NO_TIME: &str = "A timeout of 0 ms leaves no time for the change.";
+use super::controller::MetadataChangeError;
 
-/// The error code and sentence for a change that was not carried out.
-pub(crate) fn code_of(not_done: &NotDone) -> (ErrorCode, String) {
+/// Error message for a change that is rejected because its timeout is 0.
+const ZERO_TIMEOUT_MESSAGE: &str = "A timeout of 0 ms leaves no time for the change.";
+
+/// The error code and message for a metadata change that failed.
+pub(crate) fn change_error_code_and_message(not_done: &MetadataChangeError) -> (ErrorCode, String) {
     match not_done {
-        NotDone::Refused(refusal) => (refusal_code(refusal), refusal.to_string()),
-        NotDone::NotWritten(why) => (ErrorCode::KafkaStorageError, why.clone()),
-        NotDone::TooLate => (ErrorCode::RequestTimedOut, NO_TIME.to_owned()),
+        MetadataChangeError::Rejected(refusal) => {
+            (metadata_error_code(refusal), refusal.to_string())
+        }
+        MetadataChangeError::WriteFailed(why) => (ErrorCode::KafkaStorageError, why.clone()),
+        MetadataChangeError::TimedOut => {
+            (ErrorCode::RequestTimedOut, ZERO_TIMEOUT_MESSAGE.to_owned())
+        }
     }
 }
 
-pub(crate) fn refusal_code(refusal: &Refusal) -> ErrorCode {
+pub(crate) fn metadata_error_code(refusal: &ControllerError) -> ErrorCode {
     match refusal {
-        Refusal::InvalidTopicName(_) => ErrorCode::InvalidTopicException,
-        Refusal::TopicExists(_) => ErrorCode::TopicAlreadyExists,
-        Refusal::UnknownTopic => ErrorCode::UnknownTopicOrPartition,
-        Refusal::UnknownTopicId => ErrorCode::UnknownTopicId,
-        Refusal::InvalidPartitions(_) => ErrorCode::InvalidPartitions,
-        Refusal::InvalidReplicationFactor(_) => ErrorCode::InvalidReplicationFactor,
-        Refusal::InvalidAssignment(_) => ErrorCode::InvalidReplicaAssignment,
-        Refusal::InvalidConfig(_) => ErrorCode::InvalidConfig,
-        Refusal::InvalidRequest(_) => ErrorCode::InvalidRequest,
-        Refusal::Policy(_) => ErrorCode::PolicyViolation,
-        Refusal::DeletionDisabled => ErrorCode::TopicDeletionDisabled,
-        Refusal::BrokerIdNotRegistered(_) => ErrorCode::BrokerIdNotRegistered,
-        Refusal::StaleBrokerEpoch(_) => ErrorCode::StaleBrokerEpoch,
-        Refusal::DuplicateBrokerRegistration(_) => ErrorCode::DuplicateBrokerRegistration,
-        Refusal::InvalidRegistration(_) => ErrorCode::InvalidRegistration,
-        Refusal::NotController => ErrorCode::NotController,
-        Refusal::FencedLeaderEpoch => ErrorCode::FencedLeaderEpoch,
-        Refusal::InvalidUpdateVersion => ErrorCode::InvalidUpdateVersion,
-        Refusal::IneligibleReplica(_) => ErrorCode::IneligibleReplica,
-        Refusal::ElectionNotNeeded => ErrorCode::ElectionNotNeeded,
-        Refusal::PreferredLeaderNotAvailable => ErrorCode::PreferredLeaderNotAvailable,
-        Refusal::EligibleLeadersNotAvailable => ErrorCode::EligibleLeadersNotAvailable,
-        Refusal::NoReassignmentInProgress => ErrorCode::NoReassignmentInProgress,
-        Refusal::UnacceptableCredential(_) => ErrorCode::UnacceptableCredential,
-        Refusal::UnsupportedMechanism => ErrorCode::UnsupportedSaslMechanism,
-        Refusal::NoCredential(_) => ErrorCode::ResourceNotFound,
+        ControllerError::InvalidTopicName(_) => ErrorCode::InvalidTopicException,
+        ControllerError::TopicExists(_) => ErrorCode::TopicAlreadyExists,
+        ControllerError::UnknownTopic => ErrorCode::UnknownTopicOrPartition,
+        ControllerError::UnknownTopicId => ErrorCode::UnknownTopicId,
+        ControllerError::InvalidPartitions(_) => ErrorCode::InvalidPartitions,
+        ControllerError::InvalidReplicationFactor(_) => ErrorCode::InvalidReplicationFactor,
+        ControllerError::InvalidAssignment(_) => ErrorCode::InvalidReplicaAssignment,
+        ControllerError::InvalidConfig(_) => ErrorCode::InvalidConfig,
+        ControllerError::InvalidRequest(_) => ErrorCode::InvalidRequest,
+        ControllerError::PolicyViolation(_) => ErrorCode::PolicyViolation,
+        ControllerError::DeletionDisabled => ErrorCode::TopicDeletionDisabled,
+        ControllerError::BrokerIdNotRegistered(_) => ErrorCode::BrokerIdNotRegistered,
+        ControllerError::StaleBrokerEpoch(_) => ErrorCode::StaleBrokerEpoch,
+        ControllerError::DuplicateBrokerRegistration(_) => ErrorCode::DuplicateBrokerRegistration,
+        ControllerError::InvalidRegistration(_) => ErrorCode::InvalidRegistration,
+        ControllerError::NotController => ErrorCode::NotController,
+        ControllerError::FencedLeaderEpoch => ErrorCode::FencedLeaderEpoch,
+        ControllerError::InvalidUpdateVersion => ErrorCode::InvalidUpdateVersion,
+        ControllerError::IneligibleReplica(_) => ErrorCode::IneligibleReplica,
+        ControllerError::ElectionNotNeeded => ErrorCode::ElectionNotNeeded,
+        ControllerError::PreferredLeaderNotAvailable => ErrorCode::PreferredLeaderNotAvailable,
+        ControllerError::EligibleLeadersNotAvailable => ErrorCode::EligibleLeadersNotAvailable,
+        ControllerError::NoReassignmentInProgress => ErrorCode::NoReassignmentInProgress,
+        ControllerError::UnacceptableCredential(_) => ErrorCode::UnacceptableCredential,
+        ControllerError::UnsupportedMechanism => ErrorCode::UnsupportedSaslMechanism,
+        ControllerError::NoCredential(_) => ErrorCode::ResourceNotFound,
     }
 }

@@ -1,27 +1,33 @@
 //! The controller fences the brokers whose sessions have expired.
 
-use super::Control;
-use crate::node::Node;
 use klar_base::ids::{BrokerId, Time};
 use klar_inspect::EventKind;
 
-impl Control {
-    /// When a broker may have been silent for too long.
-    pub(crate) fn silence_due(&self) -> Option<Time> {
+use super::ControlPlane;
+use crate::node::BrokerNode;
+
+impl ControlPlane {
+    /// When the next broker session may expire.
+    pub(crate) fn next_session_expiry(&self) -> Option<Time> {
         let controller = self.controller.as_ref()?;
-        let due = controller.sessions.next_wakeup(&controller.decided)?;
-        (!self.is_lone).then_some(due.max(controller.retry_at))
+        let due = controller.sessions.next_wakeup(&controller.latest_image)?;
+        (!self.is_standalone).then_some(due.max(controller.retry_at))
     }
 
-    /// Reports why a broker is declared dead: when it was last heard, or when its connection was lost.
-    pub(crate) fn tell_unheard(&mut self, node: &mut Node, now: Time, subject: BrokerId) {
+    /// Reports why a broker is declared dead: the time since its last heartbeat, or since its connection was lost.
+    pub(crate) fn report_session_expired(
+        &mut self,
+        node: &mut BrokerNode,
+        now: Time,
+        subject: BrokerId,
+    ) {
         let controller = self.controller_mut();
         let Some(silence) = controller.and_then(|c| c.sessions.silence(subject)) else {
             return;
         };
-        node.note(EventKind::BrokerUnheard {
+        node.emit_event(EventKind::BrokerUnheard {
             subject,
-            lost: silence.lost,
+            lost: silence.disconnected_at,
             waited_ms: now.since_us(silence.since) / 1_000,
             timeout_ms: silence.timeout_ms,
         });

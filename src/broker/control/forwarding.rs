@@ -8,12 +8,6 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
-
-use super::Control;
-use crate::node::Node;
-use crate::peers::Forward;
-use crate::principal::KafkaPrincipal;
-use crate::request::{ApiRoute, Asked};
 use klar_base::ids::{ProducerId, Time};
 use klar_state::metadata::decide::NewTopic;
 use klar_wire::messages::create_topics::{
@@ -21,24 +15,29 @@ use klar_wire::messages::create_topics::{
 };
 use klar_wire::messages::envelope::EnvelopeRequest;
 use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, Writer};
+use klar_wire::{ApiKey, WireWriter};
 
-/// Milliseconds from a request's arrival in which it can be passed on.
-const WAIT_MS: i64 = 10_000;
-/// Requests that wait to be passed on; beyond, connections are closed.
+use super::ControlPlane;
+use crate::node::BrokerNode;
+use crate::peers::ForwardedRequest;
+use crate::principal::KafkaPrincipal;
+use crate::request::{ApiRoute, RequestContext};
+
+/// How long after its arrival a request can still be forwarded.
+const FORWARD_TIMEOUT_MS: i64 = 10_000;
+/// How many requests may wait to be forwarded. The connections of further ones are closed.
 const MAX_FORWARDS: usize = 1_000;
-/// Milliseconds before producer ids are asked for again.
 pub(crate) const PRODUCER_IDS_RETRY_MS: i64 = 50;
-/// Version in which this broker asks for a topic that a client only mentioned.
-const CREATE_VERSION: i16 = 7;
+/// The CreateTopics version that this broker uses for automatic topic creation.
+const CREATE_TOPICS_VERSION: i16 = 7;
 
-impl Control {
-    /// Whether a request may be forwarded or answered later, so that its frame must be kept. The controller keeps those
-    /// that only it can answer, too: it may not be the controller any more when the answer should leave.
-    pub(crate) fn may_wait(&self, route: ApiRoute) -> bool {
+impl ControlPlane {
+    /// Whether a request may be forwarded or handled again later, so that its frame must be kept. The controller keeps
+    /// controller requests, too, because it may lose the leadership before it responds.
+    pub(crate) fn must_keep_request_frame(&self, route: ApiRoute) -> bool {
         match route {
             ApiRoute::AnyBroker | ApiRoute::PeersOnly => false,
-            ApiRoute::CaughtUpBroker => self.joins_first(route),
+            ApiRoute::CaughtUpBroker => self.needs_metadata_catch_up(route),
             ApiRoute::CoordinatorLookup
             | ApiRoute::Coordinator
             | ApiRoute::Controller
@@ -46,24 +45,24 @@ impl Control {
         }
     }
 
-    fn joins_first(&self, route: ApiRoute) -> bool {
-        !self.has_joined()
+    fn needs_metadata_catch_up(&self, route: ApiRoute) -> bool {
+        !self.has_joined_cluster()
             && matches!(
                 route,
                 ApiRoute::CaughtUpBroker | ApiRoute::CoordinatorLookup
             )
     }
 
-    /// Whether a question about the cluster should wait: a broker that has not caught up with the metadata since its
-    /// start does not know all topics. Apache Kafka opens its listener only then. Here the wait has a limit, so that a
-    /// cluster without a majority can be looked at.
-    pub(crate) fn should_wait_to_join(&self, asked: &Asked) -> bool {
-        self.joins_first(asked.route) && asked.patience.get().is_some()
+    /// Whether a request about the cluster should wait, because a broker that has not caught up with the metadata since
+    /// its start does not know all topics. Apache Kafka opens its listener only after catching up. Here the wait is
+    /// limited, so that a cluster without a majority can be inspected.
+    pub(crate) fn should_wait_for_catch_up(&self, context: &RequestContext) -> bool {
+        self.needs_metadata_catch_up(context.route) && context.wait_deadline.get().is_some()
     }
 
-    /// Whether this controller judged a request by what is written and perhaps not committed or not synced yet:
-    /// also a refusal (the topic is there already) then waits, or it could speak of what never came to be.
-    pub(crate) fn judged_ahead(&self, route: ApiRoute) -> bool {
+    /// Whether this controller handles the API on metadata that may not be committed or synced yet. Even an error
+    /// response (such as "the topic exists") must then wait, because it could refer to a change that is later lost.
+    pub(crate) fn reads_uncommitted_metadata(&self, route: ApiRoute) -> bool {
         route == ApiRoute::Controller && self.is_controller()
     }
 
@@ -73,18 +72,18 @@ impl Control {
         now: Time,
         header: &RequestHeader,
         envelope: EnvelopeRequest,
-        origin: Option<Box<Asked>>,
+        origin: Option<Box<RequestContext>>,
     ) -> bool {
         if self.forwards.len() >= MAX_FORWARDS {
             return false;
         }
-        self.forwards.push_back(Forward {
+        self.forwards.push_back(ForwardedRequest {
             api: header.api_key,
             version: header.api_version,
             envelope,
             origin,
-            again: None,
-            until: now.plus_ms(WAIT_MS),
+            retry_at: None,
+            deadline: now.plus_ms(FORWARD_TIMEOUT_MS),
         });
         true
     }
@@ -93,17 +92,22 @@ impl Control {
     pub(crate) fn queue_client_request(
         &mut self,
         now: Time,
-        asked: &Asked,
+        context: &RequestContext,
         header: &RequestHeader,
     ) -> bool {
-        asked.body.as_ref().is_some_and(|body| {
-            let envelope = envelope_of(header, body, &asked.principal, asked.client_address);
-            self.queue_forward(now, header, envelope, Some(Box::new(asked.clone())))
+        context.body.as_ref().is_some_and(|body| {
+            let envelope = envelope_of(header, body, &context.principal, context.client_address);
+            self.queue_forward(now, header, envelope, Some(Box::new(context.clone())))
         })
     }
 
-    /// Asks the controller for a topic that a client mentioned and that may be made.
-    pub(crate) fn ask_for_topic(&mut self, node: &Node, now: Time, topic: &NewTopic) {
+    /// Asks the controller to create a topic automatically.
+    pub(crate) fn request_topic_creation(
+        &mut self,
+        node: &BrokerNode,
+        now: Time,
+        topic: &NewTopic,
+    ) {
         if self.forwards.iter().any(|f| f.origin.is_none()) {
             return;
         }
@@ -121,16 +125,16 @@ impl Control {
             }],
             ..CreateTopicsRequest::default()
         };
-        let mut writer = Writer::new();
-        let written = request.encode(&mut writer, CREATE_VERSION);
-        written.expect("a topic's name was checked before");
+        let mut writer = WireWriter::new();
+        let written = request.encode(&mut writer, CREATE_TOPICS_VERSION);
+        written.expect("the topic name was validated");
         let header = RequestHeader {
             api_key: ApiKey::CreateTopics,
-            api_version: CREATE_VERSION,
+            api_version: CREATE_TOPICS_VERSION,
             correlation_id: 0,
             client_id: Some(format!("broker-{}", node.config.id)),
         };
-        let address = node.config.between_brokers().address.ip();
+        let address = node.config.inter_broker_listener().address.ip();
         let envelope = envelope_of(
             &header,
             &writer.finish_value(),
@@ -140,23 +144,23 @@ impl Control {
         self.queue_forward(now, &header, envelope, None);
     }
 
-    /// When the next request is to be passed on again, or has waited too long for its turn.
+    /// When the next request is due to be forwarded again, or times out in the queue.
     pub(crate) fn forwards_wakeup(&self) -> Option<Time> {
         let next = self.forwards.front()?;
-        Some(next.again.unwrap_or(next.until))
+        Some(next.retry_at.unwrap_or(next.deadline))
     }
 
-    pub(crate) fn on_producer_ids_lost(&mut self, now: Time) {
-        self.producer_ids_at = now.plus_ms(PRODUCER_IDS_RETRY_MS);
+    pub(crate) fn on_producer_ids_request_failed(&mut self, now: Time) {
+        self.producer_ids_retry_at = now.plus_ms(PRODUCER_IDS_RETRY_MS);
     }
 
-    /// Whether there are no ids left here and another broker gives them out.
-    pub(crate) fn must_ask_for_ids(&self) -> bool {
+    /// Whether this broker has run out of producer ids and must request more from the controller.
+    pub(crate) fn must_request_producer_ids(&self) -> bool {
         self.producer_ids.is_empty() && !self.is_controller()
     }
 
-    /// A producer id nobody has, without taking it.
-    pub(crate) fn spare_producer_id(&self) -> Option<ProducerId> {
+    /// The next unused producer id, without taking it.
+    pub(crate) fn peek_producer_id(&self) -> Option<ProducerId> {
         let ids = &self.producer_ids;
         (!ids.is_empty()).then_some(ProducerId(ids.start))
     }
@@ -169,10 +173,10 @@ fn envelope_of(
     principal: &KafkaPrincipal,
     address: IpAddr,
 ) -> EnvelopeRequest {
-    let mut request = Writer::new();
+    let mut request = WireWriter::new();
     let written = header.encode(&mut request);
-    written.expect("it was read from such a header");
-    request.piece(body);
+    written.expect("a decoded header can be encoded again");
+    request.raw_bytes(body);
     let octets = match address {
         IpAddr::V4(address) => address.octets().to_vec(),
         IpAddr::V6(address) => address.octets().to_vec(),

@@ -1,42 +1,42 @@
-//! The metadata log, `__cluster_metadata-0`: one record batch per decision.
+//! The metadata log, `__cluster_metadata-0`: one record batch per metadata change.
 //!
-//! A decision's records are one batch, so after a crash it happened as a whole or not at all. Nothing else writes this log.
-//! It reaches back only as far as its snapshots need (`metadata_snapshots`); no retention touches it.
+//! A change's records are one batch, so after a crash it has happened completely or not at all. Nothing else writes
+//! this log. It reaches back only as far as its snapshots need (`metadata_snapshots`); retention does not apply to it.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use super::Known;
-use super::metadata_snapshots::Snapshots;
-use crate::config::OpenError;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
-use klar_state::metadata::{Image, Record, RecordError};
+use klar_state::metadata::{MetadataImage, MetadataRecord, MetadataRecordError};
 use klar_state::quorum::{LogView, SnapshotId};
-use klar_storage::{AppendError, Disk, Log, LogConfig, Opening, ReadError, StorageError};
+use klar_storage::{AppendError, Disk, Log, LogConfig, LogOpenMode, ReadError, StorageError};
 use klar_wire::messages::leader_change_message::{LeaderChangeMessage, Voter};
 use klar_wire::records::{BatchBuilder, BatchError, ControlType, batches};
-use klar_wire::{EncodeError, Writer};
+use klar_wire::{EncodeError, WireWriter};
+
+use super::KnownBrokers;
+use super::metadata_snapshots::MetadataSnapshots;
+use crate::config::BrokerOpenError;
 
 /// The topic's name in Kafka.
-pub(crate) const NAME: &str = "__cluster_metadata";
-/// Its directory beside the partitions'.
-pub(crate) const DIR: &str = "__cluster_metadata-0";
+pub(crate) const METADATA_TOPIC_NAME: &str = "__cluster_metadata";
+/// The log's directory, next to those of the partitions.
+pub(crate) const METADATA_LOG_DIR: &str = "__cluster_metadata-0";
 
-/// Bytes one decision may take: 100,000 partitions fit.
-pub(super) const MAX_DECISION_BYTES: u32 = 64 * 1024 * 1024;
-/// Bytes read from it at once when it is replayed.
-const REPLAY_BYTES: usize = 4 * 1024 * 1024;
-/// Bytes of it kept in memory: it is read at start only.
+/// The size limit of one change, enough for 100,000 partitions.
+pub(super) const MAX_CHANGE_BYTES: u32 = 64 * 1024 * 1024;
+/// The size of one read during replay.
+const REPLAY_READ_BYTES: usize = 4 * 1024 * 1024;
+/// None of the log is cached in memory, because it is read only at startup.
 const TAIL_BYTES: usize = 0;
 
 /// Why metadata was not written or not read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum MetadataLogError {
     #[error(transparent)]
-    Record(#[from] RecordError),
+    Record(#[from] MetadataRecordError),
     #[error(transparent)]
     Batch(#[from] BatchError),
     #[error(transparent)]
@@ -51,15 +51,15 @@ pub(crate) enum MetadataLogError {
     NoValue(Offset),
 }
 
-/// What the quorum may know of the log.
-pub(crate) struct MetadataView<'a> {
+/// The quorum's read-only view of the log.
+pub(crate) struct MetadataLogView<'a> {
     log: &'a Log,
-    snapshots: &'a Snapshots,
-    /// Records count unsynced, too (durability `memory`).
-    all_counts: bool,
+    snapshots: &'a MetadataSnapshots,
+    /// Whether unsynced records count as durable (durability `memory`).
+    unsynced_is_durable: bool,
 }
 
-impl LogView for MetadataView<'_> {
+impl LogView for MetadataLogView<'_> {
     fn start(&self) -> Offset {
         self.log.log_start()
     }
@@ -86,7 +86,7 @@ impl LogView for MetadataView<'_> {
     }
 
     fn durable_end(&self) -> Offset {
-        if self.all_counts {
+        if self.unsynced_is_durable {
             self.log.log_end()
         } else {
             self.log.recovery_point()
@@ -102,23 +102,23 @@ impl LogView for MetadataView<'_> {
     }
 }
 
-/// The log decisions are written to.
+/// The log of metadata changes.
 #[derive(Debug)]
 pub(crate) struct MetadataLog {
     log: Log,
     epoch: LeaderEpoch,
-    pub(crate) snapshots: Snapshots,
-    /// What the start read, until it is applied.
-    recalled: Option<Recalled>,
+    pub(crate) snapshots: MetadataSnapshots,
+    /// The records read at startup, cached until they are applied.
+    startup_cache: Option<ReplayCache>,
 }
 
-/// Records that were read and are wanted again.
+/// Records that were read once and will be replayed again.
 #[derive(Debug)]
-struct Recalled {
+struct ReplayCache {
     from: Offset,
     end: Offset,
     bytes: u64,
-    records: Vec<(Offset, Record)>,
+    records: Vec<(Offset, MetadataRecord)>,
 }
 
 impl MetadataLog {
@@ -128,7 +128,7 @@ impl MetadataLog {
         let segment_bytes = u32::try_from(snapshot_every_bytes).unwrap_or(u32::MAX);
         Arc::new(LogConfig {
             segment_bytes: segment_bytes.min(defaults.segment_bytes),
-            max_message_bytes: MAX_DECISION_BYTES,
+            max_message_bytes: MAX_CHANGE_BYTES,
             retention_ms: -1,
             retention_bytes: -1,
             segment_ms: i64::MAX,
@@ -137,83 +137,83 @@ impl MetadataLog {
         })
     }
 
-    /// Opens or makes the log in `dir`.
+    /// Opens or creates the log in `dir`.
     pub fn open(
         disk: &mut dyn Disk,
         dir: &Path,
         config: Arc<LogConfig>,
         now: Time,
-        opening: Opening,
-    ) -> Result<(MetadataLog, klar_storage::Recovered), StorageError> {
+        opening: LogOpenMode,
+    ) -> Result<(MetadataLog, klar_storage::RecoveryReport), StorageError> {
         let (log, recovered) = Log::open(disk, dir, config, now, opening)?;
         let metadata_log = MetadataLog {
             log,
             epoch: LeaderEpoch(0),
-            snapshots: Snapshots::default(),
-            recalled: None,
+            snapshots: MetadataSnapshots::default(),
+            startup_cache: None,
         };
         Ok((metadata_log, recovered))
     }
 
-    /// Gives every record from `from` on and below `end` to `apply`, in order, and returns the bytes they took; where
-    /// and why it stopped if it could not read on.
+    /// Passes every record in `from..end` to `apply`, in order, and returns their size in bytes. On failure it returns
+    /// the offset and the error.
     pub fn replay(
         &mut self,
         disk: &mut dyn Disk,
         from: Offset,
         end: Offset,
-        mut apply: impl FnMut(Offset, &Record),
+        mut apply: impl FnMut(Offset, &MetadataRecord),
     ) -> Result<u64, (Offset, MetadataLogError)> {
         let (mut at, mut bytes) = (from, 0);
-        let recalled = self.recalled.as_ref();
-        if let Some(read) = recalled.filter(|read| read.from == from && read.end <= end) {
+        let cache = self.startup_cache.as_ref();
+        if let Some(read) = cache.filter(|read| read.from == from && read.end <= end) {
             for (offset, record) in &read.records {
                 apply(*offset, record);
             }
             (at, bytes) = (read.end, read.bytes);
         }
         while at < end {
-            let pieces = self
+            let chunks = self
                 .log
-                .read(disk, at, end, REPLAY_BYTES, true)
+                .read(disk, at, end, REPLAY_READ_BYTES, true)
                 .map_err(|error| (at, error.into()))?;
             let before = at;
-            for piece in &pieces {
-                replay_piece(piece, &mut at, &mut apply).map_err(|error| (at, error))?;
-                bytes += piece.len() as u64;
+            for chunk in &chunks {
+                replay_chunk(chunk, &mut at, &mut apply).map_err(|error| (at, error))?;
+                bytes += chunk.len() as u64;
             }
             if at == before {
-                let whole = BatchError::Cut { have: 0, need: 1 };
-                return Err((at, whole.into()));
+                let truncated = BatchError::Cut { have: 0, need: 1 };
+                return Err((at, truncated.into()));
             }
         }
         Ok(bytes)
     }
 
-    /// The brokers that are registered, as far as this log and what it begins with say. `decides_alone`: `me` is the
-    /// only voter, so it decides on all of this and applies it next, and nobody changes it before.
+    /// The registered brokers according to this log and its snapshot. If `is_only_voter` is set, `me` applies the same
+    /// records next and nobody can change them before, so they are cached.
     pub fn known_brokers(
         &mut self,
         disk: &mut dyn Disk,
-        (me, decides_alone): (BrokerId, bool),
-        snapshot: Option<&(SnapshotId, Image)>,
-    ) -> Result<Known, OpenError> {
-        let mut known = Known::default();
+        (me, is_only_voter): (BrokerId, bool),
+        snapshot: Option<&(SnapshotId, MetadataImage)>,
+    ) -> Result<KnownBrokers, BrokerOpenError> {
+        let mut known = KnownBrokers::default();
         for broker in snapshot.iter().flat_map(|(_, image)| image.brokers()) {
-            known.learn(me, &Record::RegisterBroker(broker.clone()));
+            known.apply(me, &MetadataRecord::RegisterBroker(broker.clone()));
         }
         let from = snapshot.map_or(Offset::ZERO, |(id, _)| id.end);
         let end = self.log.log_end();
         let mut records = Vec::new();
         let read = self.replay(disk, from, end, |offset, record| {
-            known.learn(me, record);
-            if decides_alone {
+            known.apply(me, record);
+            if is_only_voter {
                 records.push((offset, record.clone()));
             }
         });
         match read {
             Ok(bytes) => {
-                self.recalled = decides_alone.then_some(Recalled {
+                self.startup_cache = is_only_voter.then_some(ReplayCache {
                     from,
                     end,
                     bytes,
@@ -221,7 +221,7 @@ impl MetadataLog {
                 });
                 Ok(known)
             }
-            Err((offset, error)) => Err(OpenError::Metadata {
+            Err((offset, error)) => Err(BrokerOpenError::Metadata {
                 path: self.log.dir().to_owned(),
                 offset: offset.0,
                 why: error.to_string(),
@@ -229,17 +229,17 @@ impl MetadataLog {
         }
     }
 
-    /// Everything that the start read is applied.
-    pub fn forget_recalled(&mut self) {
-        self.recalled = None;
+    /// Drops the records cached at startup, once they are applied.
+    pub fn clear_startup_cache(&mut self) {
+        self.startup_cache = None;
     }
 
-    /// Writes the records of one decision; the bytes they took.
+    /// Appends the records of one change and returns their size in bytes.
     pub fn append(
         &mut self,
         disk: &mut dyn Disk,
         now: Time,
-        records: &[Record],
+        records: &[MetadataRecord],
     ) -> Result<u64, MetadataLogError> {
         let mut batch = BatchBuilder::new();
         for record in records {
@@ -252,7 +252,7 @@ impl MetadataLog {
         Ok(bytes)
     }
 
-    /// Opens an epoch of this controller: what is written from now on carries it.
+    /// Starts this controller's epoch. Everything written from now on carries it.
     pub fn append_leader_change(
         &mut self,
         disk: &mut dyn Disk,
@@ -272,7 +272,7 @@ impl MetadataLog {
             voters: voters.iter().map(voter).collect(),
             granting_voters: granting.iter().map(voter).collect(),
         };
-        let mut value = Writer::new();
+        let mut value = WireWriter::new();
         change.encode(&mut value, 0)?;
         let key = ControlType::LeaderChange.key();
         let mut batch = BatchBuilder::new().control();
@@ -283,12 +283,13 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// What the quorum may know. With `all_counts` records count unsynced, too (durability `memory`).
-    pub fn view(&self, all_counts: bool) -> MetadataView<'_> {
-        MetadataView {
+    /// The quorum's view of the log. With `unsynced_is_durable`, unsynced records count as durable (durability
+    /// `memory`).
+    pub fn view(&self, unsynced_is_durable: bool) -> MetadataLogView<'_> {
+        MetadataLogView {
             log: &self.log,
             snapshots: &self.snapshots,
-            all_counts,
+            unsynced_is_durable,
         }
     }
 
@@ -301,24 +302,24 @@ impl MetadataLog {
     }
 }
 
-fn replay_piece(
-    piece: &[u8],
+fn replay_chunk(
+    chunk: &[u8],
     at: &mut Offset,
-    apply: &mut impl FnMut(Offset, &Record),
+    apply: &mut impl FnMut(Offset, &MetadataRecord),
 ) -> Result<(), MetadataLogError> {
-    for batch in batches(piece) {
+    for batch in batches(chunk) {
         let batch = batch?;
         if batch.header().is_control() {
             *at = batch.header().next_offset();
             continue;
         }
-        let mut records = batch.records(MAX_DECISION_BYTES as usize)?;
+        let mut records = batch.records(MAX_CHANGE_BYTES as usize)?;
         while let Some(record) = records.next_record()? {
             *at = record.offset;
             let value = record
                 .value
                 .ok_or(MetadataLogError::NoValue(record.offset))?;
-            apply(record.offset, &Record::decode(value)?);
+            apply(record.offset, &MetadataRecord::decode(value)?);
         }
         *at = batch.header().next_offset();
     }

@@ -1,16 +1,17 @@
 //! The control plane: the metadata quorum, its log and snapshots, the controller, and how this broker registers with it.
 //!
-//! [`Control`] owns it. Reading order: `quorum_log` (the quorum and the metadata log), `controller` (decide, write,
+//! [`ControlPlane`] owns it. Reading order: `quorum_log` (the quorum and the metadata log), `controller` (decide, write,
 //! apply), `telling` (the events that applied metadata makes), `registration` and `fencing` (heartbeats), `startup`
 //! (preferred leaders when a cluster starts), `forwarding` (requests that only the controller answers),
 //! `metadata_log`, `metadata_snapshots`, `snapshot_file` and `snapshots` (what is on disk). Steps that also change other parts of
 //! the broker are in `control_steps`.
 
-pub(crate) mod consequences;
 pub(crate) mod controller;
 pub(crate) mod error_codes;
 mod fencing;
 pub(crate) mod forwarding;
+pub(crate) mod metadata_delta;
+pub(crate) mod metadata_events;
 pub(crate) mod metadata_log;
 pub(crate) mod metadata_snapshots;
 pub(crate) mod quorum_log;
@@ -18,140 +19,141 @@ pub(crate) mod registration;
 pub(crate) mod snapshot_file;
 pub(crate) mod snapshots;
 mod startup;
-pub(crate) mod telling;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
-use rand::Rng as _;
-use rand::rngs::SmallRng;
-
-use crate::config::BrokerConfig;
-use crate::node::Node;
-use crate::peers::Forward;
 use klar_base::ids::{BrokerEpoch, BrokerId, ConnectionId, IncarnationId, Offset, Time};
 use klar_inspect::Durability;
-use klar_state::metadata::decide::{Facts, Sessions};
-use klar_state::metadata::{BrokerSettings, Image, Record};
-use klar_state::quorum::{ElectionState, Quorum, QuorumConfig, SnapshotId};
+use klar_state::metadata::decide::{BrokerSessions, DecisionContext};
+use klar_state::metadata::{BrokerSettings, MetadataImage, MetadataRecord};
+use klar_state::quorum::{ElectionState, QuorumConfig, QuorumNode, SnapshotId};
 use metadata_log::MetadataLog;
-use snapshots::{Pace, Pieces};
+use rand::Rng as _;
+use rand::rngs::SmallRng;
+use snapshots::{SnapshotDownload, SnapshotPolicy};
 
-/// What this broker keeps as a member of its cluster, be it the only one.
-pub(super) struct Control {
+use crate::config::BrokerConfig;
+use crate::node::BrokerNode;
+use crate::peers::ForwardedRequest;
+
+/// This broker's control plane state, also when it is the only broker.
+pub(super) struct ControlPlane {
     pub metadata_log: MetadataLog,
-    /// A snapshot is made when so many bytes were committed since the last.
-    pub snapshot_pace: Pace,
+    /// Decides when the next metadata snapshot is due.
+    pub snapshot_policy: SnapshotPolicy,
     /// Producer ids this broker may hand out without asking.
     pub producer_ids: Range<i64>,
-    pub quorum: Quorum,
-    /// It alone votes, and no other broker is registered or has asked for its metadata. What it writes is committed
-    /// then, and nobody could fence it.
-    pub is_lone: bool,
-    /// The vote of a lone broker whose disk did not take it.
+    pub quorum: QuorumNode,
+    /// Whether this broker is the only voter, and no other broker is registered or has fetched its metadata. Its writes
+    /// are then committed at once, and nobody could fence it.
+    pub is_standalone: bool,
+    /// The vote of a standalone broker that could not be written to disk.
     pub unwritten_vote: Option<ElectionState>,
-    /// There while this broker leads the quorum.
-    pub controller: Option<Controller>,
+    /// Present while this broker leads the quorum.
+    pub controller: Option<ActiveController>,
     /// The first metadata offset that is not in the image.
     pub applied: Offset,
-    /// What the log begins with, until it is known to be committed and in the image.
-    pub snapshot: Option<(SnapshotId, Image)>,
-    /// A snapshot that is being fetched.
-    pub pieces: Option<Pieces>,
-    /// Answers that leave once everything below an offset is applied.
-    pub committing: BTreeSet<(Offset, ConnectionId)>,
-    /// Those that also wait for the sync of everything below it.
-    pub syncing: BTreeSet<(Offset, ConnectionId)>,
-    /// Answers that leave once every live broker has applied everything below an offset.
-    pub spreading: BTreeSet<(Offset, ConnectionId)>,
-    /// Who asked for the decisions made here, in the order of the log.
-    pub causes: VecDeque<Decision>,
-    /// Who decided last as far as this broker knows, and who did before.
-    pub controllers: (Option<BrokerId>, Option<BrokerId>),
-    /// Replicas' fetches of the metadata log that wait for news.
-    pub polls: BTreeSet<ConnectionId>,
-    /// Those fetches are to be judged again.
-    pub polls_due: bool,
-    pub registration: Registration,
+    /// The metadata snapshot that the log starts from, until it is known to be committed and is applied to the image.
+    pub pending_snapshot: Option<(SnapshotId, MetadataImage)>,
+    /// A metadata snapshot that is being fetched.
+    pub snapshot_download: Option<SnapshotDownload>,
+    /// Responses that are sent once everything below an offset is applied.
+    pub awaiting_commit: BTreeSet<(Offset, ConnectionId)>,
+    /// Responses that also wait for the sync of everything below the offset.
+    pub awaiting_sync: BTreeSet<(Offset, ConnectionId)>,
+    /// Responses that are sent once every live broker has applied everything below an offset.
+    pub awaiting_propagation: BTreeSet<(Offset, ConnectionId)>,
+    /// The causes of this controller's changes, in log order.
+    pub causes: VecDeque<ChangeCause>,
+    /// The latest controller that this broker knows of, and the one before.
+    pub recent_controllers: (Option<BrokerId>, Option<BrokerId>),
+    /// Replicas' fetches of the metadata log that wait for new records.
+    pub delayed_metadata_fetches: BTreeSet<ConnectionId>,
+    /// Whether those fetches must be checked again.
+    pub recheck_metadata_fetches: bool,
+    pub registration: RegistrationState,
     startup: Option<startup::ClusterStartup>,
-    /// Requests to be passed on to the controller.
-    pub forwards: VecDeque<Forward>,
-    /// Producers wait for ids.
+    /// Requests waiting to be forwarded to the controller.
+    pub forwards: VecDeque<ForwardedRequest>,
+    /// Whether producers are waiting for ids.
     pub wants_producer_ids: bool,
-    /// No producer ids are asked for before this moment.
-    pub producer_ids_at: Time,
+    /// The earliest time for the next request for producer ids.
+    pub producer_ids_retry_at: Time,
 }
 
-/// What the last run of a broker left.
-pub(super) struct Past {
+/// The control plane state recovered from the broker's previous run.
+pub(super) struct RecoveredControlState {
     pub metadata_log: MetadataLog,
-    /// What it promised in elections; `None` if it was in none.
+    /// Its stored election state; `None` if it took part in no election.
     pub vote: Option<ElectionState>,
-    /// What the metadata log begins with.
-    pub snapshot: Option<(SnapshotId, Image)>,
-    pub known: Known,
-    /// Every log was closed.
-    pub clean: bool,
+    /// The metadata snapshot that the log starts from.
+    pub snapshot: Option<(SnapshotId, MetadataImage)>,
+    pub known_brokers: KnownBrokers,
+    /// Whether every log was closed cleanly.
+    pub clean_shutdown: bool,
 }
 
 /// Which brokers the metadata log names, committed or not.
 #[derive(Debug, Default)]
-pub(super) struct Known {
-    /// The broker epoch this broker had last.
-    pub own: Option<BrokerEpoch>,
+pub(super) struct KnownBrokers {
+    /// This broker's last broker epoch.
+    pub own_epoch: Option<BrokerEpoch>,
     pub others: BTreeSet<BrokerId>,
 }
 
-/// What one decision wrote, and why.
+/// The offsets of one metadata change, and its cause.
 #[derive(Debug)]
-pub(super) struct Decision {
+pub(super) struct ChangeCause {
     pub from: Offset,
     pub end: Offset,
     pub cause: String,
 }
 
-/// What the active controller keeps.
-pub(super) struct Controller {
+/// The state of the active controller.
+pub(super) struct ActiveController {
     /// The image with everything that is written, committed or not.
-    pub decided: Image,
-    pub sessions: Sessions,
-    /// What earlier controllers left open is decided.
-    pub settled: bool,
-    /// When leaderships are looked at for balance.
-    pub balance_at: Time,
-    /// After a failed write, silent brokers are not given up before this moment.
+    pub latest_image: MetadataImage,
+    pub sessions: BrokerSessions,
+    /// Whether the work that earlier controllers left unfinished has been done.
+    pub finished_takeover: bool,
+    /// The time of the next leader imbalance check.
+    pub next_imbalance_check: Time,
+    /// After a failed write, no broker is fenced before this time.
     pub retry_at: Time,
 }
 
-/// How this broker stands with the controller.
+/// The state of this broker's registration with the controller.
 #[derive(Debug)]
-pub(super) struct Registration {
+pub(super) struct RegistrationState {
     pub incarnation: IncarnationId,
     /// The epoch of the last registration, if the logs still have everything since then; sent with the new one.
-    pub previous: BrokerEpoch,
+    pub previous_epoch: BrokerEpoch,
     /// When the next registration or heartbeat is due.
     pub due: Time,
-    /// A stop has begun.
+    /// Whether a controlled shutdown has begun.
     pub stopping: bool,
-    /// The controller allows it to stop.
+    /// Whether the controller has allowed the shutdown.
     pub may_stop: bool,
-    /// The cluster has counted on this run of this broker once, so it had caught up with the metadata.
+    /// Whether this incarnation has been unfenced at least once, which means that it had caught up with the metadata.
     pub has_joined: bool,
-    /// The committed metadata has had this registration.
-    pub is_known: bool,
-    /// Somebody unregistered this run of the broker: it stays out of the cluster until it is started again.
-    pub is_out: bool,
+    /// Whether this registration has appeared in the committed metadata.
+    pub is_committed: bool,
+    /// Whether this incarnation was unregistered. It then stays out of the cluster until it is restarted.
+    pub is_unregistered: bool,
 }
 
-impl Known {
-    /// Takes in what the next record of the log says.
-    pub fn learn(&mut self, me: BrokerId, record: &Record) {
+impl KnownBrokers {
+    /// Applies the next record of the log.
+    pub fn apply(&mut self, me: BrokerId, record: &MetadataRecord) {
         match record {
-            Record::RegisterBroker(broker) if broker.id == me => self.own = Some(broker.epoch),
-            Record::RegisterBroker(broker) => {
+            MetadataRecord::RegisterBroker(broker) if broker.id == me => {
+                self.own_epoch = Some(broker.epoch)
+            }
+            MetadataRecord::RegisterBroker(broker) => {
                 self.others.insert(broker.id);
             }
-            Record::UnregisterBroker { id, .. } => {
+            MetadataRecord::UnregisterBroker { id, .. } => {
                 self.others.remove(id);
             }
             _ => {}
@@ -159,61 +161,62 @@ impl Known {
     }
 }
 
-impl Control {
-    /// A broker that has just started. Nothing is applied and no partition is opened before the quorum says what is
-    /// committed.
+impl ControlPlane {
+    /// The state of a broker that has just started. Nothing is applied and no partition is opened until the quorum
+    /// knows what is committed.
     pub fn new(
         now: Time,
         config: &BrokerConfig,
         settings: &BrokerSettings,
         random: &mut SmallRng,
-        past: Past,
-    ) -> Control {
-        let number = |name| settings.number(&Image::default(), name);
-        // Its logs hold all it ever acknowledged after a clean stop, or when each ack waited for a sync.
-        let whole = past.clean || config.durability == Durability::Batch;
+        recovered: RecoveredControlState,
+    ) -> ControlPlane {
+        let number = |name| settings.number(&MetadataImage::default(), name);
+        // The logs hold everything that was acknowledged after a clean shutdown, or if each ack waited for a sync.
+        let logs_complete = recovered.clean_shutdown || config.durability == Durability::Batch;
         let quorum = quorum_config(config, number);
-        Control {
-            metadata_log: past.metadata_log,
-            snapshot_pace: Pace::new(settings),
+        ControlPlane {
+            metadata_log: recovered.metadata_log,
+            snapshot_policy: SnapshotPolicy::new(settings),
             producer_ids: 0..0,
-            quorum: Quorum::new(quorum, past.vote, random.random(), now),
-            is_lone: config.voters == [config.id] && past.known.others.is_empty(),
+            quorum: QuorumNode::new(quorum, recovered.vote, random.random(), now),
+            is_standalone: config.voters == [config.id]
+                && recovered.known_brokers.others.is_empty(),
             unwritten_vote: None,
             controller: None,
             applied: Offset::ZERO,
-            snapshot: past.snapshot,
-            pieces: None,
-            committing: Default::default(),
-            syncing: Default::default(),
-            spreading: Default::default(),
+            pending_snapshot: recovered.snapshot,
+            snapshot_download: None,
+            awaiting_commit: Default::default(),
+            awaiting_sync: Default::default(),
+            awaiting_propagation: Default::default(),
             causes: Default::default(),
-            controllers: (None, None),
-            polls: Default::default(),
-            polls_due: false,
-            registration: Registration {
+            recent_controllers: (None, None),
+            delayed_metadata_fetches: Default::default(),
+            recheck_metadata_fetches: false,
+            registration: RegistrationState {
                 incarnation: IncarnationId(random.random()),
-                previous: past
-                    .known
-                    .own
-                    .filter(|_| whole)
+                previous_epoch: recovered
+                    .known_brokers
+                    .own_epoch
+                    .filter(|_| logs_complete)
                     .unwrap_or(BrokerEpoch::NONE),
                 due: now,
                 stopping: false,
                 may_stop: false,
                 has_joined: false,
-                is_known: false,
-                is_out: false,
+                is_committed: false,
+                is_unregistered: false,
             },
             startup: None,
             forwards: Default::default(),
             wants_producer_ids: false,
-            producer_ids_at: now,
+            producer_ids_retry_at: now,
         }
     }
 
-    /// Gives brokers, voters and preferred leaders so much more time.
-    pub fn postpone_deadlines(&mut self, now: Time, by_us: u64) {
+    /// Postpones the deadlines of broker sessions, voters and the preferred leader election.
+    pub fn postpone_control_deadlines(&mut self, now: Time, by_us: u64) {
         self.quorum.postpone_deadlines(now, by_us);
         if let Some(controller) = &mut self.controller {
             controller.sessions.postpone_deadlines(by_us);
@@ -223,25 +226,25 @@ impl Control {
         }
     }
 
-    /// What decisions about metadata may read.
-    pub fn facts<'a>(&'a self, node: &'a Node) -> Facts<'a> {
+    /// The inputs of the controller's decisions.
+    pub fn decision_inputs<'a>(&'a self, node: &'a BrokerNode) -> DecisionContext<'a> {
         let controller = self.controller.as_ref();
-        Facts {
+        DecisionContext {
             // A controller decides on what is written, committed or not.
-            image: controller.map_or(&node.image, |c| &c.decided),
+            image: controller.map_or(&node.image, |c| &c.latest_image),
             settings: &node.settings,
-            folds_case: node.folds_case,
+            case_insensitive_fs: node.folds_case,
         }
     }
 
-    /// Whether a power loss could take back metadata that is in force here. While it could, no records may be deleted
-    /// because of it; after a failed sync that lasts until the next start.
-    pub fn metadata_may_be_lost(&self, node: &Node) -> bool {
-        self.synced_metadata(node) < self.applied
+    /// Whether a power loss could undo metadata that is already applied here. While it could, no records may be deleted
+    /// because of that metadata. After a failed sync this lasts until the next start.
+    pub fn metadata_may_be_lost(&self, node: &BrokerNode) -> bool {
+        self.synced_metadata_end(node) < self.applied
     }
 
-    /// The first metadata offset that waits for a sync; with durability `memory` none does.
-    pub fn synced_metadata(&self, node: &Node) -> Offset {
+    /// The first metadata offset that waits for a sync. With durability `memory` none does.
+    pub fn synced_metadata_end(&self, node: &BrokerNode) -> Offset {
         match node.config.durability {
             Durability::Memory => self.metadata_log.log().log_end(),
             Durability::Os | Durability::Batch => self.metadata_log.log().recovery_point(),
@@ -265,7 +268,7 @@ fn quorum_config(config: &BrokerConfig, number: impl Fn(&'static str) -> i64) ->
     }
 }
 
-impl std::fmt::Debug for Control {
+impl std::fmt::Debug for ControlPlane {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Control")
             .field("quorum", &self.quorum)

@@ -5,97 +5,99 @@
 //! written, or a leader that contradicts what was committed, ends this broker: it panics, which its driver treats as a
 //! crash, because continuing could break a promise.
 //!
-//! A lone broker ([`Control::is_lone`]) promises nothing to others: a record is committed once it is written. A disk that
+//! A lone broker ([`ControlPlane::is_standalone`]) promises nothing to others: a record is committed once it is written. A disk that
 //! refuses writes stops its decisions, but it keeps serving.
 
 use std::collections::BTreeSet;
 
-use super::Control;
-use crate::node::{Node, STOPS_ITSELF};
-use crate::peers::Purpose;
-use crate::request::{Answer, Answered, Asked};
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
 use klar_inspect::{Durability, EventKind};
-use klar_replica::check_records;
+use klar_replica::check_fetched_records;
 use klar_state::quorum::{
-    ElectionState, FetchVerdict, LogView, MAX_FETCH_BYTES, Quorum, QuorumRequest, QuorumView,
+    ElectionState, LogView, MAX_FETCH_BYTES, QuorumFetchDecision, QuorumNode, QuorumRequest,
+    QuorumView,
 };
 use klar_wire::RecordRanges;
 use klar_wire::messages::fetch::FetchResponse;
 
-/// The file that remembers epoch and vote.
+use super::ControlPlane;
+use crate::node::{BrokerNode, FATAL_STOP_PREFIX};
+use crate::peers::PeerRequestPurpose;
+use crate::request::{Disposition, HandlerResult, RequestContext};
+
+/// The file that stores the quorum epoch and the vote.
 pub(crate) const QUORUM_STATE_FILE: &str = "quorum-state";
 
-impl Control {
+impl ControlPlane {
     /// Whether metadata is committed before it is synced.
-    pub(crate) fn unsynced_counts(&self, node: &Node) -> bool {
-        self.is_lone || node.config.durability == Durability::Memory
+    pub(crate) fn commits_without_sync(&self, node: &BrokerNode) -> bool {
+        self.is_standalone || node.config.durability == Durability::Memory
     }
 
-    /// What the quorum says without being changed.
-    pub(crate) fn see_quorum<T>(
+    /// Calls a read-only function on the quorum.
+    pub(crate) fn read_quorum<T>(
         &self,
-        node: &Node,
-        look: impl FnOnce(&Quorum, &dyn LogView) -> T,
+        node: &BrokerNode,
+        read: impl FnOnce(&QuorumNode, &dyn LogView) -> T,
     ) -> T {
-        let view = self.metadata_log.view(self.unsynced_counts(node));
-        look(&self.quorum, &view)
+        let view = self.metadata_log.view(self.commits_without_sync(node));
+        read(&self.quorum, &view)
     }
 
-    /// Reports the log's state to the quorum. The caller carries out the quorum's actions.
-    pub(crate) fn log_changed(&mut self, node: &Node, now: Time) {
-        let view = self.metadata_log.view(self.unsynced_counts(node));
+    /// Reports the log's state to the quorum. The caller executes the quorum's actions.
+    pub(crate) fn notify_quorum_of_log_change(&mut self, node: &BrokerNode, now: Time) {
+        let view = self.metadata_log.view(self.commits_without_sync(node));
         self.quorum.on_log_changed(now, &view);
-        self.polls_due = true;
+        self.recheck_metadata_fetches = true;
     }
 
-    pub(crate) fn persist_quorum(&mut self, node: &mut Node, state: ElectionState) {
+    pub(crate) fn persist_quorum_state(&mut self, node: &mut BrokerNode, state: ElectionState) {
         let bytes = state.encode();
         let written = node
             .dir
             .write_file(&mut *node.disk, QUORUM_STATE_FILE, &bytes);
-        if written.is_err() && self.is_lone {
-            // Nobody else counts on it. Whoever comes later does.
+        if written.is_err() && self.is_standalone {
+            // No other broker relies on the vote yet. It is written before one joins.
             self.unwritten_vote = Some(state);
         } else if let Err(error) = written {
-            panic!("{STOPS_ITSELF}its vote cannot be written, so it could not be kept: {error}");
+            panic!("{FATAL_STOP_PREFIX}its vote cannot be written to disk: {error}");
         }
     }
 
-    pub(crate) fn tell_control(
+    pub(crate) fn report_controller_elected(
         &mut self,
-        node: &mut Node,
+        node: &mut BrokerNode,
         epoch: LeaderEpoch,
         granting: &BTreeSet<BrokerId>,
     ) {
         if !self.is_controller() {
             return;
         }
-        let (_, before) = self.controllers;
+        let (_, before) = self.recent_controllers;
         let votes: Vec<String> = granting.iter().map(BrokerId::to_string).collect();
         let whose = match votes.len() {
             1 => "the vote of broker",
             _ => "the votes of brokers",
         };
-        node.note(EventKind::ControllerChanged {
+        node.emit_event(EventKind::ControllerChanged {
             from: before,
             epoch,
             cause: format!("it has {whose} {}", votes.join(", ")),
         });
     }
 
-    /// Gives control up, because nothing can be written here.
-    pub(crate) fn give_up_control(&mut self, node: &Node, now: Time) {
-        if node.decides_alone() {
+    /// Gives up the quorum leadership, because this broker cannot write metadata.
+    pub(crate) fn resign_controller(&mut self, node: &BrokerNode, now: Time) {
+        if node.is_only_voter() {
             return;
         }
-        let view = self.metadata_log.view(self.unsynced_counts(node));
+        let view = self.metadata_log.view(self.commits_without_sync(node));
         self.quorum.step_aside(now, &view);
     }
 
     pub(crate) fn append_fetched_metadata(
         &mut self,
-        node: &mut Node,
+        node: &mut BrokerNode,
         now: Time,
         response: &FetchResponse,
     ) {
@@ -107,85 +109,85 @@ impl Control {
         };
         let epoch = self.quorum.epoch();
         let log = self.metadata_log.log_mut();
-        let sound = check_records(&records, (&*log).into(), epoch);
-        let appended = sound.map_err(|error| error.to_string()).and_then(|()| {
+        let checked = check_fetched_records(&records, (&*log).into(), epoch);
+        let appended = checked.map_err(|error| error.to_string()).and_then(|()| {
             log.append_as_follower(&mut *node.disk, now, &records, epoch)
                 .map_err(|error| error.to_string())
         });
         if let Err(cause) = appended {
-            node.note_metadata_trouble(cause);
+            node.report_metadata_failure(cause);
         }
     }
 
-    pub(crate) fn metadata_answer(
+    pub(crate) fn build_metadata_fetch_response(
         &mut self,
-        node: &mut Node,
-        asked: &Asked,
-        verdict: &FetchVerdict,
-    ) -> Answered {
+        node: &mut BrokerNode,
+        context: &RequestContext,
+        verdict: &QuorumFetchDecision,
+    ) -> HandlerResult {
         let mut records = RecordRanges::default();
         let log = self.metadata_log.log_mut();
         let log_start = log.log_start();
-        if let FetchVerdict::Read { from, below, .. } = *verdict
+        if let QuorumFetchDecision::Read { from, below, .. } = *verdict
             && from < below
         {
-            let most = usize::try_from(MAX_FETCH_BYTES).unwrap_or(0);
-            match log.read(&mut *node.disk, from, below, most, true) {
+            let max_bytes = usize::try_from(MAX_FETCH_BYTES).unwrap_or(0);
+            match log.read(&mut *node.disk, from, below, max_bytes, true) {
                 Ok(pieces) => records = RecordRanges::from(pieces),
                 Err(error) => {
                     let why = format!("the metadata log cannot be read: {error}");
-                    return Ok(Answer::Close(why));
+                    return Ok(Disposition::Close(why));
                 }
             }
         }
-        let response = verdict.response(log_start, records);
-        let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-        Ok(Answer::Reply(parts))
+        let response = verdict.to_response(log_start, records);
+        let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+        Ok(Disposition::Reply(parts))
     }
 
     /// The end of what is committed and durable here.
-    pub(crate) fn committed_end(&self, node: &Node) -> Option<Offset> {
-        if self.is_lone {
+    pub(crate) fn committed_metadata_end(&self, node: &BrokerNode) -> Option<Offset> {
+        if self.is_standalone {
             return Some(self.metadata_log.log().log_end());
         }
-        self.see_quorum(node, |quorum, log| {
+        self.read_quorum(node, |quorum, log| {
             let committed = quorum.high_watermark()?;
             Some(committed.min(log.durable_end()))
         })
     }
 
     /// The metadata quorum as this broker sees it.
-    pub(crate) fn quorum_view(&self, node: &Node, now: Time) -> QuorumView {
-        self.see_quorum(node, |quorum, log| quorum.describe(now, log))
+    pub(crate) fn quorum_view(&self, node: &BrokerNode, now: Time) -> QuorumView {
+        self.read_quorum(node, |quorum, log| quorum.describe(now, log))
     }
 }
 
-impl Node {
-    pub(crate) fn send_quorum(&mut self, now: Time, to: BrokerId, request: &QuorumRequest) {
+impl BrokerNode {
+    pub(crate) fn send_quorum_request(&mut self, now: Time, to: BrokerId, request: &QuorumRequest) {
         let version = request.version();
         let purpose = match request {
-            QuorumRequest::Vote(_) => Purpose::Vote,
-            QuorumRequest::Begin(_) => Purpose::Begin,
-            QuorumRequest::End(_) => Purpose::End,
-            QuorumRequest::Fetch(_) => Purpose::Metadata,
-            QuorumRequest::Snapshot(_) => Purpose::Snapshot,
+            QuorumRequest::Vote(_) => PeerRequestPurpose::Vote,
+            QuorumRequest::BeginEpoch(_) => PeerRequestPurpose::BeginQuorumEpoch,
+            QuorumRequest::EndEpoch(_) => PeerRequestPurpose::EndQuorumEpoch,
+            QuorumRequest::Fetch(_) => PeerRequestPurpose::MetadataFetch,
+            QuorumRequest::Snapshot(_) => PeerRequestPurpose::FetchSnapshot,
         };
-        self.ask(now, to, version, purpose, |writer| match request {
+        self.send_peer_request(now, to, version, purpose, |writer| match request {
             QuorumRequest::Vote(body) => body.encode(writer, version),
-            QuorumRequest::Begin(body) => body.encode(writer, version),
-            QuorumRequest::End(body) => body.encode(writer, version),
+            QuorumRequest::BeginEpoch(body) => body.encode(writer, version),
+            QuorumRequest::EndEpoch(body) => body.encode(writer, version),
             QuorumRequest::Fetch(body) => body.encode(writer, version),
             QuorumRequest::Snapshot(body) => body.encode(writer, version),
         });
     }
 
     /// Whether no other broker could be the controller.
-    pub(crate) fn decides_alone(&self) -> bool {
+    pub(crate) fn is_only_voter(&self) -> bool {
         self.config.voters == [self.config.id]
     }
 
-    pub(crate) fn note_metadata_trouble(&mut self, cause: String) {
-        let path = super::metadata_log::DIR.to_owned();
-        self.note(EventKind::StorageFailed { path, cause });
+    pub(crate) fn report_metadata_failure(&mut self, cause: String) {
+        let path = super::metadata_log::METADATA_LOG_DIR.to_owned();
+        self.emit_event(EventKind::StorageFailed { path, cause });
     }
 }

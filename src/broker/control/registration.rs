@@ -4,46 +4,47 @@
 //! which says how far it has applied the metadata. The controller unfences it once it has applied its own registration.
 //! The controller sends itself heartbeats without a connection.
 
-use super::Control;
-use crate::config::Listener as OpenListener;
-use crate::effect::PeerLane;
-use crate::node::Node;
-use crate::peers::{Purpose, Told};
 use klar_base::ids::{BrokerId, IncarnationId, Time, TopicId};
-use klar_state::metadata::Endpoint;
-use klar_state::metadata::decide::{Heartbeat, NewBroker};
+use klar_state::metadata::RegisteredEndpoint;
+use klar_state::metadata::decide::{BrokerHeartbeatInput, RegistrationInput};
 use klar_wire::ErrorCode;
 use klar_wire::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use klar_wire::messages::broker_registration::{BrokerRegistrationRequest, Listener};
 
+use super::ControlPlane;
+use crate::config::BrokerListener as OpenListener;
+use crate::effect::PeerChannel;
+use crate::node::BrokerNode;
+use crate::peers::{PeerRequestPurpose, PeerResponse};
+
 const REGISTRATION_VERSION: i16 = 4;
 const HEARTBEAT_VERSION: i16 = 1;
-/// Milliseconds before a registration that was refused is tried again.
-pub(crate) const RETRY_MS: i64 = 50;
+/// The delay before a rejected registration is retried.
+pub(crate) const RETRY_BACKOFF_MS: i64 = 50;
 
-impl Control {
-    pub(crate) fn is_beat_due(&self, now: Time) -> bool {
-        self.beats() && self.registration.due <= now
+impl ControlPlane {
+    pub(crate) fn is_heartbeat_due(&self, now: Time) -> bool {
+        self.sends_heartbeats() && self.registration.due <= now
     }
 
-    /// Whether the controller waits for heartbeats. A lone broker is the controller, and cannot outlive itself.
-    pub(crate) fn beats(&self) -> bool {
-        !self.registration.is_out && !self.is_lone
+    /// Whether this broker sends heartbeats. A standalone broker is its own controller and needs none.
+    pub(crate) fn sends_heartbeats(&self) -> bool {
+        !self.registration.is_unregistered && !self.is_standalone
     }
 
-    pub(crate) fn new_broker(&self, node: &Node) -> NewBroker {
+    pub(crate) fn own_registration(&self, node: &BrokerNode) -> RegistrationInput {
         let registration = &self.registration;
-        NewBroker {
+        RegistrationInput {
             id: node.config.id,
             incarnation: registration.incarnation,
-            endpoints: node.endpoints(),
-            rack: node.text("broker.rack"),
-            previous_epoch: registration.previous,
+            endpoints: node.own_endpoints(),
+            rack: node.config_text("broker.rack"),
+            previous_epoch: registration.previous_epoch,
         }
     }
 
-    pub(crate) fn heartbeat(&self, node: &Node) -> Option<Heartbeat> {
-        Some(Heartbeat {
+    pub(crate) fn own_heartbeat(&self, node: &BrokerNode) -> Option<BrokerHeartbeatInput> {
+        Some(BrokerHeartbeatInput {
             broker: node.config.id,
             epoch: node.epoch?,
             metadata_offset: self.applied + -1,
@@ -52,23 +53,32 @@ impl Control {
         })
     }
 
-    pub(crate) fn beat_to(&mut self, node: &mut Node, now: Time, controller: BrokerId) {
-        if let Some(beat) = self.heartbeat(node) {
+    pub(crate) fn send_heartbeat_or_registration(
+        &mut self,
+        node: &mut BrokerNode,
+        now: Time,
+        controller: BrokerId,
+    ) {
+        if let Some(own_beat) = self.own_heartbeat(node) {
             let request = BrokerHeartbeatRequest {
-                broker_id: beat.broker.0,
-                broker_epoch: beat.epoch.0,
-                current_metadata_offset: beat.metadata_offset.0,
-                want_fence: beat.want_fence,
-                want_shut_down: beat.want_shut_down,
+                broker_id: own_beat.broker.0,
+                broker_epoch: own_beat.epoch.0,
+                current_metadata_offset: own_beat.metadata_offset.0,
+                want_fence: own_beat.want_fence,
+                want_shut_down: own_beat.want_shut_down,
                 ..BrokerHeartbeatRequest::default()
             };
             let version = HEARTBEAT_VERSION;
-            node.ask(now, controller, version, Purpose::Heartbeat, |writer| {
-                request.encode(writer, version)
-            });
+            node.send_peer_request(
+                now,
+                controller,
+                version,
+                PeerRequestPurpose::Heartbeat,
+                |writer| request.encode(writer, version),
+            );
         } else {
-            let new = self.new_broker(node);
-            let listener = |endpoint: Endpoint| Listener {
+            let new = self.own_registration(node);
+            let listener = |endpoint: RegisteredEndpoint| Listener {
                 name: endpoint.name,
                 host: endpoint.host,
                 port: endpoint.port,
@@ -84,84 +94,102 @@ impl Control {
                 ..BrokerRegistrationRequest::default()
             };
             let version = REGISTRATION_VERSION;
-            node.ask(now, controller, version, Purpose::Register, |writer| {
-                request.encode(writer, version)
-            });
+            node.send_peer_request(
+                now,
+                controller,
+                version,
+                PeerRequestPurpose::Register,
+                |writer| request.encode(writer, version),
+            );
         }
     }
 
-    pub(crate) fn note_beat(&mut self, may_stop: bool) {
+    pub(crate) fn record_shutdown_permission(&mut self, may_stop: bool) {
         self.registration.may_stop |= may_stop;
     }
 
-    pub(crate) fn on_heartbeat_answer(&mut self, node: &mut Node, now: Time, mut told: Told) {
-        match BrokerHeartbeatResponse::decode(&mut told.body, told.version) {
-            Ok(answer) if answer.error_code == 0 => {
-                let interval_ms = node.heartbeat_ms();
-                self.registration.may_stop |= answer.should_shut_down;
-                self.registration.due = if answer.is_fenced {
-                    // It wants to be unfenced as soon as it has its registration.
-                    now.plus_ms(interval_ms.min(RETRY_MS))
+    pub(crate) fn on_broker_heartbeat_response(
+        &mut self,
+        node: &mut BrokerNode,
+        now: Time,
+        mut reply: PeerResponse,
+    ) {
+        match BrokerHeartbeatResponse::decode(&mut reply.body, reply.version) {
+            Ok(response) if response.error_code == 0 => {
+                let interval_ms = node.broker_heartbeat_interval_ms();
+                self.registration.may_stop |= response.should_shut_down;
+                self.registration.due = if response.is_fenced {
+                    // Retry soon, to be unfenced as soon as the registration is applied here.
+                    now.plus_ms(interval_ms.min(RETRY_BACKOFF_MS))
                 } else {
                     now.plus_ms(interval_ms)
                 };
             }
-            Ok(answer) => self.on_beat_refused(node, now, ErrorCode::answered(answer.error_code)),
-            Err(_) => self.on_control_lost(now),
+            Ok(response) => self.on_broker_heartbeat_error(
+                node,
+                now,
+                ErrorCode::from_code_or_unknown(response.error_code),
+            ),
+            Err(_) => self.on_broker_heartbeat_failed(now),
         }
     }
 
-    /// Whether the cluster has counted on this run of this broker.
-    pub(crate) fn has_joined(&self) -> bool {
+    /// Whether this incarnation has been unfenced at least once.
+    pub(crate) fn has_joined_cluster(&self) -> bool {
         self.registration.has_joined
     }
 
-    pub(crate) fn on_beat_refused(&mut self, node: &mut Node, now: Time, error: ErrorCode) {
+    pub(crate) fn on_broker_heartbeat_error(
+        &mut self,
+        node: &mut BrokerNode,
+        now: Time,
+        error: ErrorCode,
+    ) {
         use rand::Rng as _;
-        self.registration.due = now.plus_ms(RETRY_MS);
-        let over = matches!(
+        self.registration.due = now.plus_ms(RETRY_BACKOFF_MS);
+        let is_stale = matches!(
             error,
             ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered
         );
-        if error == ErrorCode::BrokerIdNotRegistered && self.registration.is_known {
-            self.registration.is_out = true;
+        if error == ErrorCode::BrokerIdNotRegistered && self.registration.is_committed {
+            self.registration.is_unregistered = true;
             node.epoch = None;
             self.registration.may_stop = self.registration.stopping;
-        } else if over {
-            // This incarnation is over, or its registration was lost with a controller: a new one begins.
+        } else if is_stale {
+            // This incarnation is over, or its registration was lost in a controller change, so a new one begins.
             node.epoch = None;
-            self.registration.incarnation = IncarnationId(node.random.random());
+            self.registration.incarnation = IncarnationId(node.rng.random());
         }
     }
 
-    /// No answer came: tried again soon.
-    pub(crate) fn on_control_lost(&mut self, now: Time) {
-        self.registration.due = now.plus_ms(RETRY_MS);
+    /// Schedules a quick retry after a heartbeat or registration got no response.
+    pub(crate) fn on_broker_heartbeat_failed(&mut self, now: Time) {
+        self.registration.due = now.plus_ms(RETRY_BACKOFF_MS);
     }
 }
 
-impl Node {
+impl BrokerNode {
     /// Whether the metadata shows this run of the broker as live, among at least `all` live brokers.
-    pub(crate) fn is_joined(&self, all: usize) -> bool {
+    pub(crate) fn is_joined(&self, min_live_brokers: usize) -> bool {
         let own = self.image.broker(self.config.id);
         let own = own.filter(|own| own.is_live() && self.epoch == Some(own.epoch));
         let live = self.image.brokers().filter(|broker| broker.is_live());
-        own.is_some() && live.count() >= all
+        own.is_some() && live.count() >= min_live_brokers
     }
 
-    pub(crate) fn is_control_free(&self, controller: BrokerId) -> bool {
+    pub(crate) fn is_control_channel_free(&self, controller: BrokerId) -> bool {
         let peers = &self.peers;
-        controller == self.config.id || peers.is_free(controller, PeerLane::Control)
+        controller == self.config.id || peers.is_channel_free(controller, PeerChannel::Control)
     }
 
-    pub(crate) fn heartbeat_ms(&self) -> i64 {
-        self.number("broker.heartbeat.interval.ms")
+    pub(crate) fn broker_heartbeat_interval_ms(&self) -> i64 {
+        self.config_number("broker.heartbeat.interval.ms")
     }
 
-    /// Where this broker listens. What clients are told may differ; each broker knows that by itself, because all have
-    /// the same settings.
-    pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
-        let endpoint = |listener: &OpenListener| Endpoint {
+    /// The addresses that this broker is bound to. The advertised ones may differ; each broker derives those itself,
+    /// because all have the same settings.
+    pub(crate) fn own_endpoints(&self) -> Vec<RegisteredEndpoint> {
+        let endpoint = |listener: &OpenListener| RegisteredEndpoint {
             name: listener.name.clone(),
             host: listener.address.ip().to_string(),
             port: listener.address.port(),

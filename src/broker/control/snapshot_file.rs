@@ -4,41 +4,42 @@
 //! the control records at both ends show that no batch is missing, duplicated or from another snapshot. No part of an
 //! incomplete file is used.
 
-use super::metadata_log::{MAX_DECISION_BYTES, MetadataLogError};
 use klar_base::ids::{LeaderEpoch, Offset};
-use klar_state::metadata::{Image, Record, RecordError};
+use klar_state::metadata::{MetadataImage, MetadataRecord, MetadataRecordError};
 use klar_state::quorum::SnapshotId;
 use klar_storage::{metadata_snapshot_id, metadata_snapshot_name};
 use klar_wire::messages::snapshot_footer_record::SnapshotFooterRecord;
 use klar_wire::messages::snapshot_header_record::SnapshotHeaderRecord;
 use klar_wire::records::{BatchBuilder, BatchError, BatchView, ControlType, batches};
-use klar_wire::{DecodeError, Reader, Writer};
+use klar_wire::{DecodeError, WireReader, WireWriter};
 
-/// Bytes after which the records of a snapshot go on in another batch.
+use super::metadata_log::{MAX_CHANGE_BYTES, MetadataLogError};
+
+/// The size at which a snapshot starts a new batch.
 const BATCH_BYTES: usize = 1024 * 1024;
 /// The version of header and footer.
 const VERSION: i16 = 0;
 
-/// Why a file is not the snapshot its name says.
+/// Why a file is not a valid snapshot with the id in its name.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum SnapshotError {
+pub(crate) enum SnapshotFileError {
     #[error(transparent)]
     Batch(#[from] BatchError),
     #[error(transparent)]
-    Record(#[from] RecordError),
+    Record(#[from] MetadataRecordError),
     #[error(transparent)]
     Decode(#[from] DecodeError),
     #[error("the batch at offset {0} does not match its checksum")]
     Checksum(Offset),
-    #[error("a batch at offset {found} stands where {due} is due")]
-    Order { found: Offset, due: Offset },
+    #[error("expected a batch at offset {expected}, found one at {found}")]
+    Order { found: Offset, expected: Offset },
     #[error("a batch of leader epoch {found} in a snapshot of {0}", found = .1)]
     Epoch(LeaderEpoch, LeaderEpoch),
     #[error("version {0} is newer than {VERSION}")]
     Version(i16),
     #[error("it has no {0}")]
     Missing(&'static str),
-    #[error("there is something behind its footer")]
+    #[error("it has data after its footer")]
     Trailing,
 }
 
@@ -47,8 +48,8 @@ pub(crate) fn file_name(id: SnapshotId) -> String {
     metadata_snapshot_name(id.end, id.epoch)
 }
 
-/// The snapshot a file is named after.
-pub(super) fn id_of(name: &str) -> Option<SnapshotId> {
+/// Parses a snapshot id from a file name.
+pub(super) fn parse_file_name(name: &str) -> Option<SnapshotId> {
     let (end, epoch) = metadata_snapshot_id(name)?;
     Some(SnapshotId { end, epoch })
 }
@@ -56,126 +57,135 @@ pub(super) fn id_of(name: &str) -> Option<SnapshotId> {
 /// The file's bytes. `written_ms` is the timestamp of the newest record it contains.
 pub(super) fn encode(
     id: SnapshotId,
-    image: &Image,
+    image: &MetadataImage,
     written_ms: i64,
 ) -> Result<Vec<u8>, MetadataLogError> {
-    let mut writer = SnapshotWriter {
+    let mut writer = SnapshotFileWriter {
         id,
         written_ms,
-        next: 0,
+        next_offset: 0,
         file: Vec::new(),
     };
-    let mut header = Writer::new();
+    let mut header = WireWriter::new();
     SnapshotHeaderRecord {
         version: VERSION,
         last_contained_log_timestamp: written_ms,
     }
     .encode(&mut header, VERSION)?;
-    writer.put_control(ControlType::SnapshotHeader, &header.finish_value())?;
-    writer.put_records(image)?;
-    let mut footer = Writer::new();
+    writer.write_control_batch(ControlType::SnapshotHeader, &header.finish_value())?;
+    writer.write_image_records(image)?;
+    let mut footer = WireWriter::new();
     SnapshotFooterRecord { version: VERSION }.encode(&mut footer, VERSION)?;
-    writer.put_control(ControlType::SnapshotFooter, &footer.finish_value())?;
+    writer.write_control_batch(ControlType::SnapshotFooter, &footer.finish_value())?;
     Ok(writer.file)
 }
 
-struct SnapshotWriter {
+struct SnapshotFileWriter {
     id: SnapshotId,
     written_ms: i64,
-    /// Offset of the next record.
-    next: i64,
+    next_offset: i64,
     file: Vec<u8>,
 }
 
-impl SnapshotWriter {
-    fn put_control(&mut self, kind: ControlType, value: &[u8]) -> Result<(), MetadataLogError> {
+impl SnapshotFileWriter {
+    fn write_control_batch(
+        &mut self,
+        kind: ControlType,
+        value: &[u8],
+    ) -> Result<(), MetadataLogError> {
         let mut batch = BatchBuilder::new().control();
         batch.push(self.written_ms, Some(&kind.key()), Some(value), &[]);
-        self.put(batch)
+        self.write_batch(batch)
     }
 
-    fn put_records(&mut self, image: &Image) -> Result<(), MetadataLogError> {
+    fn write_image_records(&mut self, image: &MetadataImage) -> Result<(), MetadataLogError> {
         let mut batch = BatchBuilder::new();
         for record in image.records() {
             batch.push(self.written_ms, None, Some(&record.encode()?), &[]);
             if batch.bytes() >= BATCH_BYTES {
-                self.put(std::mem::take(&mut batch))?;
+                self.write_batch(std::mem::take(&mut batch))?;
             }
         }
         match batch.record_count() {
             0 => Ok(()),
-            _ => self.put(batch),
+            _ => self.write_batch(batch),
         }
     }
 
-    fn put(&mut self, batch: BatchBuilder) -> Result<(), MetadataLogError> {
+    fn write_batch(&mut self, batch: BatchBuilder) -> Result<(), MetadataLogError> {
         let records = i64::from(batch.record_count());
-        let batch = batch.base(Offset(self.next), self.id.epoch);
+        let batch = batch.base(Offset(self.next_offset), self.id.epoch);
         self.file.extend_from_slice(&batch.build()?);
-        self.next += records;
+        self.next_offset += records;
         Ok(())
     }
 }
 
 /// The image a file holds.
-pub(crate) fn decode(id: SnapshotId, file: &[u8]) -> Result<Image, SnapshotError> {
-    let mut image = Image::default();
-    walk(id, file, |batch| {
-        let mut records = batch.records(MAX_DECISION_BYTES as usize)?;
+pub(crate) fn decode(id: SnapshotId, file: &[u8]) -> Result<MetadataImage, SnapshotFileError> {
+    let mut image = MetadataImage::default();
+    for_each_batch(id, file, |batch| {
+        let mut records = batch.records(MAX_CHANGE_BYTES as usize)?;
         while let Some(record) = records.next_record()? {
-            let value = record.value.ok_or(SnapshotError::Missing("value"))?;
-            image.apply(&Record::decode(value)?);
+            let value = record.value.ok_or(SnapshotFileError::Missing("value"))?;
+            image.apply(&MetadataRecord::decode(value)?);
         }
         Ok(())
     })?;
     Ok(image)
 }
 
-/// Whether a file is as it was written. What its records say is not looked at: checksums speak for them.
-pub(super) fn verify(id: SnapshotId, file: &[u8]) -> Result<(), SnapshotError> {
-    walk(id, file, |_| Ok(()))
+/// Verifies a file's structure and checksums without decoding its records.
+pub(super) fn verify(id: SnapshotId, file: &[u8]) -> Result<(), SnapshotFileError> {
+    for_each_batch(id, file, |_| Ok(()))
 }
 
-/// Gives every batch of records of a whole file to `take`.
-fn walk(
+/// Validates a whole file and passes each data batch to `visit`.
+fn for_each_batch(
     id: SnapshotId,
     file: &[u8],
-    mut take: impl FnMut(&BatchView<'_>) -> Result<(), SnapshotError>,
-) -> Result<(), SnapshotError> {
+    mut visit: impl FnMut(&BatchView<'_>) -> Result<(), SnapshotFileError>,
+) -> Result<(), SnapshotFileError> {
     let mut due = Offset::ZERO;
     let mut batches = batches(file);
-    let first = batches.next().ok_or(SnapshotError::Missing("header"))??;
-    check(&first, id, &mut due)?;
+    let first = batches
+        .next()
+        .ok_or(SnapshotFileError::Missing("header"))??;
+    check_batch(&first, id, &mut due)?;
     check_control(&first, ControlType::SnapshotHeader, "header")?;
     for batch in &mut batches {
         let batch = batch?;
-        check(&batch, id, &mut due)?;
+        check_batch(&batch, id, &mut due)?;
         if batch.header().is_control() {
             check_control(&batch, ControlType::SnapshotFooter, "footer")?;
             return match batches.next() {
                 None => Ok(()),
-                Some(_) => Err(SnapshotError::Trailing),
+                Some(_) => Err(SnapshotFileError::Trailing),
             };
         }
-        take(&batch)?;
+        visit(&batch)?;
     }
-    Err(SnapshotError::Missing("footer"))
+    Err(SnapshotFileError::Missing("footer"))
 }
 
-/// Whether a batch is whole and the next of its snapshot.
-fn check(batch: &BatchView<'_>, id: SnapshotId, due: &mut Offset) -> Result<(), SnapshotError> {
+/// Checks that a batch is intact and is the next one of its snapshot.
+fn check_batch(
+    batch: &BatchView<'_>,
+    id: SnapshotId,
+    expected: &mut Offset,
+) -> Result<(), SnapshotFileError> {
     let header = batch.header();
-    if header.base_offset != *due {
-        let (found, due) = (header.base_offset, *due);
-        return Err(SnapshotError::Order { found, due });
+    if header.base_offset != *expected {
+        let (found, expected) = (header.base_offset, *expected);
+        return Err(SnapshotFileError::Order { found, expected });
     }
     if !batch.crc_ok() {
-        return Err(SnapshotError::Checksum(*due));
+        return Err(SnapshotFileError::Checksum(*expected));
     }
     if header.leader_epoch != id.epoch {
-        return Err(SnapshotError::Epoch(id.epoch, header.leader_epoch));
+        return Err(SnapshotFileError::Epoch(id.epoch, header.leader_epoch));
     }
-    *due = header.next_offset();
+    *expected = header.next_offset();
     Ok(())
 }
 
@@ -183,21 +193,21 @@ fn check_control(
     batch: &BatchView<'_>,
     kind: ControlType,
     name: &'static str,
-) -> Result<(), SnapshotError> {
-    let mut records = batch.records(MAX_DECISION_BYTES as usize)?;
+) -> Result<(), SnapshotFileError> {
+    let mut records = batch.records(MAX_CHANGE_BYTES as usize)?;
     let record = records.next_record()?;
     let key = kind.key();
     let record = record.filter(|record| record.key == Some(&key[..]));
     let value = record.and_then(|record| record.value);
-    let value = value.ok_or(SnapshotError::Missing(name))?;
-    let mut reader = Reader::new(bytes::Bytes::copy_from_slice(value));
+    let value = value.ok_or(SnapshotFileError::Missing(name))?;
+    let mut reader = WireReader::new(bytes::Bytes::copy_from_slice(value));
     let version = match kind {
         ControlType::SnapshotHeader => SnapshotHeaderRecord::decode(&mut reader, VERSION)?.version,
         _ => SnapshotFooterRecord::decode(&mut reader, VERSION)?.version,
     };
     match version {
         VERSION => Ok(()),
-        newer => Err(SnapshotError::Version(newer)),
+        newer => Err(SnapshotFileError::Version(newer)),
     }
 }
 
@@ -213,16 +223,16 @@ mod tests {
         epoch: LeaderEpoch(4),
     };
 
-    fn image(topics: u16) -> Image {
-        let mut image = Image::default();
+    fn image(topics: u16) -> MetadataImage {
+        let mut image = MetadataImage::default();
         for n in 0..topics {
             let mut id = [9; 16];
             id[..2].copy_from_slice(&n.to_be_bytes());
             let id = TopicId(id);
             let name = format!("topic-{n}");
-            image.apply(&Record::Topic { name, id });
+            image.apply(&MetadataRecord::Topic { name, id });
             for index in 0..8 {
-                image.apply(&Record::Partition {
+                image.apply(&MetadataRecord::Partition {
                     topic: id,
                     index: PartitionIndex(index),
                     partition: PartitionImage::new(vec![BrokerId(1)], vec![BrokerId(1)]),
@@ -244,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_and_every_flipped_bit_is_noticed() {
+    fn every_truncation_and_every_flipped_bit_is_detected() {
         let file = encode(ID, &image(1), 7).expect("it fits");
         for len in 0..file.len() {
             assert!(decode(ID, &file[..len]).is_err(), "cut to {len}");
@@ -262,7 +272,7 @@ mod tests {
     fn a_file_is_named_after_end_and_epoch() {
         let name = "00000000000000000123-0000000004.checkpoint";
         assert_eq!(file_name(ID), name);
-        assert_eq!(id_of(name), Some(ID));
+        assert_eq!(parse_file_name(name), Some(ID));
         for other in [
             "123-4.checkpoint",
             "leader-epoch-checkpoint",
@@ -270,7 +280,7 @@ mod tests {
             "00000000000000000123-0000000004.checkpoint.tmp",
             "-0000000000000000001-0000000004.checkpoint",
         ] {
-            assert_eq!(id_of(other), None, "{other}");
+            assert_eq!(parse_file_name(other), None, "{other}");
         }
     }
 }

@@ -4,10 +4,11 @@
 //! everything. Apache Kafka leaves it so until its next check for imbalance. Here the controller elects each preferred leader
 //! as soon as it is in sync again, and the cluster waits a few seconds for that before it is ready.
 
-use super::Control;
-use crate::node::Node;
 use klar_base::ids::{Offset, Time};
-use klar_state::metadata::Image;
+use klar_state::metadata::MetadataImage;
+
+use super::ControlPlane;
+use crate::node::BrokerNode;
 
 /// How long preferred leaders are waited for once all brokers are back. One that has much to catch up with takes over at the
 /// next regular check.
@@ -20,28 +21,28 @@ pub(crate) struct ClusterStartup {
     brokers: usize,
     /// Registrations before this offset are from earlier runs.
     log_end_at_start: Offset,
-    /// The metadata that was last looked at.
+    /// The applied metadata offset at the last check.
     checked: Option<Offset>,
     /// Set once all brokers are back.
     pub(super) deadline: Option<Time>,
 }
 
 impl ClusterStartup {
-    fn all_are_back(&self, image: &Image) -> bool {
+    fn all_brokers_registered(&self, image: &MetadataImage) -> bool {
         let live = image.brokers().filter(|broker| broker.is_live());
         let registered_anew = live.filter(|broker| broker.epoch.0 >= self.log_end_at_start.0);
         registered_anew.count() >= self.brokers
     }
 }
 
-fn preferred_leaders_lead(image: &Image) -> bool {
+fn preferred_leaders_lead(image: &MetadataImage) -> bool {
     image.partitions().all(|(_, _, partition)| {
         let preferred = partition.preferred_leader().filter(|id| image.is_live(*id));
         preferred.is_none() || partition.leader == preferred
     })
 }
 
-impl Control {
+impl ControlPlane {
     /// Begins to watch the start of a cluster with this many brokers.
     pub(crate) fn start_with_cluster(&mut self, brokers: usize) {
         self.startup = (brokers > 1).then(|| ClusterStartup {
@@ -57,7 +58,7 @@ impl Control {
     }
 
     /// Ends the startup once it is complete or late. Returns whether this broker should elect preferred leaders now.
-    pub(crate) fn advance_startup(&mut self, node: &Node, now: Time) -> bool {
+    pub(crate) fn advance_startup(&mut self, node: &BrokerNode, now: Time) -> bool {
         let Some(startup) = &mut self.startup else {
             return false;
         };
@@ -68,11 +69,11 @@ impl Control {
         let applied = Some(self.applied);
         let is_unchanged = std::mem::replace(&mut startup.checked, applied) == applied;
         let image = &node.image;
-        if !is_late && (is_unchanged || !startup.all_are_back(image)) {
+        if !is_late && (is_unchanged || !startup.all_brokers_registered(image)) {
             return false;
         }
         startup.deadline.get_or_insert(now.plus_ms(CATCH_UP_MS));
-        let is_enabled = node.flag("auto.leader.rebalance.enable");
+        let is_enabled = node.config_flag("auto.leader.rebalance.enable");
         if is_late || !is_enabled || preferred_leaders_lead(image) {
             self.startup = None;
             return false;

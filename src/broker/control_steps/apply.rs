@@ -3,34 +3,35 @@
 //! The whole step reaches the image before any log changes, so that a topic that was deleted and created again is never mistaken
 //! for the old one.
 
-use super::quorum_log::on_metadata_log_changed;
-use super::registration::after_registrations;
-use super::snapshots::apply_snapshot;
-use super::telling::tell_record;
-use crate::control::consequences::Consequences;
-use crate::control::telling::Telling;
-use crate::node::STOPS_ITSELF;
-use crate::partition_key::PartitionKey;
-use crate::responses::{answer_committed, leave_unsynced};
-use crate::state::Broker;
 use klar_base::ids::{Offset, Time};
-use klar_state::metadata::Record;
+use klar_state::metadata::MetadataRecord;
+
+use super::quorum_log::on_metadata_log_changed;
+use super::registration::on_registrations_changed;
+use super::snapshots::apply_pending_snapshot;
+use super::telling::report_metadata_record;
+use crate::control::metadata_delta::MetadataDelta;
+use crate::control::metadata_events::MetadataEvents;
+use crate::node::FATAL_STOP_PREFIX;
+use crate::partition_key::PartitionKey;
+use crate::responses::{close_commit_waiters, send_responses_awaiting_commit};
+use crate::state::Broker;
 
 /// Applies what is committed and synced here.
-pub(crate) fn apply_committed(broker: &mut Broker, now: Time) {
-    let Some(end) = broker.control.committed_end(&broker.node) else {
+pub(crate) fn apply_committed_metadata(broker: &mut Broker, now: Time) {
+    let Some(end) = broker.control.committed_metadata_end(&broker.node) else {
         return;
     };
     let from = broker.control.applied;
-    broker.control.polls_due = true;
+    broker.control.recheck_metadata_fetches = true;
     if end >= broker.control.metadata_log.log().log_end() {
-        broker.replicas.forget_local_alters();
+        broker.replicas.clear_local_isr_proposals();
     }
-    match &broker.control.snapshot {
+    match &broker.control.pending_snapshot {
         Some((id, _)) if id.end > end => return,
         Some(_) => {
-            apply_snapshot(broker, now, end);
-            return answer_committed(broker);
+            apply_pending_snapshot(broker, now, end);
+            return send_responses_awaiting_commit(broker);
         }
         None if from >= end => return,
         None => {}
@@ -48,130 +49,147 @@ pub(crate) fn apply_committed(broker: &mut Broker, now: Time) {
             .control
             .metadata_log
             .snapshots
-            .note_applied(now, bytes),
+            .record_applied_bytes(now, bytes),
         Err((offset, error)) => {
-            panic!("{STOPS_ITSELF}committed metadata cannot be read at {offset}: {error}")
+            panic!("{FATAL_STOP_PREFIX}committed metadata cannot be read at {offset}: {error}")
         }
     }
-    broker.control.metadata_log.forget_recalled();
+    broker.control.metadata_log.clear_startup_cache();
     broker.control.applied = end;
-    apply_records(broker, now, records);
-    answer_committed(broker);
+    apply_metadata_records(broker, now, records);
+    send_responses_awaiting_commit(broker);
 }
 
-/// A sync of the metadata log is over.
+/// Handles a finished sync of the metadata log.
 pub(crate) fn on_metadata_synced(broker: &mut Broker, now: Time, result: &Result<(), String>) {
     let synced = result.is_ok();
     match result {
         Ok(()) => {
             let upto = broker.control.metadata_log.log().recovery_point();
-            broker.replicas.flushes.unsynced_metadata.on_synced(upto);
+            broker
+                .replicas
+                .flushes
+                .unsynced_metadata
+                .on_metadata_log_synced(upto);
         }
         Err(cause) => {
             let node = &mut broker.node;
-            broker.replicas.refuse_unsynced_partitions(node, now, cause);
-            broker.control.give_up_control(&broker.node, now);
+            broker
+                .replicas
+                .fail_partitions_with_unsynced_metadata(node, now, cause);
+            broker.control.resign_controller(&broker.node, now);
         }
     }
     on_metadata_log_changed(broker, now);
-    apply_committed(broker, now);
-    answer_committed(broker);
+    apply_committed_metadata(broker, now);
+    send_responses_awaiting_commit(broker);
     let recovery_point = broker.control.metadata_log.log().recovery_point();
     broker
         .replicas
         .deletions
-        .delete_what_is_synced(&mut broker.node, recovery_point);
+        .delete_dirs_of_synced_deletions(&mut broker.node, recovery_point);
     if !synced {
-        leave_unsynced(broker, now);
+        close_commit_waiters(broker, now);
     }
 }
 
-fn apply_records(broker: &mut Broker, now: Time, records: Vec<(Offset, Record)>) {
-    let mut telling = Telling::default();
-    let mut todo = Consequences::default();
-    let synced = broker.control.synced_metadata(&broker.node);
+fn apply_metadata_records(broker: &mut Broker, now: Time, records: Vec<(Offset, MetadataRecord)>) {
+    let mut telling = MetadataEvents::default();
+    let mut todo = MetadataDelta::default();
+    let synced = broker.control.synced_metadata_end(&broker.node);
     for (offset, record) in records {
-        let cause = broker.control.cause_of(offset);
+        let cause = broker.control.cause_at_offset(offset);
         if offset >= synced {
             let flushes = &mut broker.replicas.flushes;
-            flushes.unsynced_metadata.note(offset, &record);
+            flushes
+                .unsynced_metadata
+                .track_unsynced_record(offset, &record);
         }
         if let Some(cause) = &cause {
-            broker.node.note_config_change(&record, cause);
+            broker.node.report_config_change(&record, cause);
         }
-        tell_record(broker, now, offset, &record, cause.as_deref(), &mut telling);
-        if let Record::RemoveTopic { id } = &record
+        report_metadata_record(broker, now, offset, &record, cause.as_deref(), &mut telling);
+        if let MetadataRecord::RemoveTopic { id } = &record
             && let Some(topic) = broker.node.image.topic(*id)
         {
             let name = topic.name.clone();
-            todo.removed.push((*id, name, cause.clone()));
+            todo.removed_topics.push((*id, name, cause.clone()));
         }
         broker.node.image.apply(&record);
-        todo.note(record, cause);
+        todo.add_record(record, cause);
     }
-    carry_out(broker, now, todo);
-    broker.node.end_telling(telling);
+    apply_metadata_delta(broker, now, todo);
+    broker.node.report_suppressed_events(telling);
 }
 
-/// Does on this broker what follows from metadata that was just applied to the image.
-pub(crate) fn carry_out(broker: &mut Broker, now: Time, todo: Consequences) {
-    if broker.control.is_lone {
-        // Nobody else could have registered under its number.
+/// Updates this broker's topics, partitions and settings after metadata was applied to the image.
+pub(crate) fn apply_metadata_delta(broker: &mut Broker, now: Time, todo: MetadataDelta) {
+    if broker.control.is_standalone {
+        // No other broker could have registered with this id.
         let own = broker.node.image.broker(broker.node.config.id);
         broker.node.epoch = own.map(|own| own.epoch);
     }
-    for (id, name, cause) in todo.removed {
+    for (id, name, cause) in todo.removed_topics {
         let log_end = broker.control.metadata_log.log().log_end();
         let unsynced = broker
             .control
             .metadata_may_be_lost(&broker.node)
             .then_some(log_end);
         let node = &mut broker.node;
-        broker.replicas.forget_replicas(id);
+        broker.replicas.stop_topic_replication(id);
         broker
             .replicas
             .remove_topic(node, (id, &name), cause.as_deref(), unsynced);
-        broker.groups.forget_topic(&name);
+        broker.groups.on_topic_deleted(&name);
     }
-    for id in todo.topics {
+    for id in todo.created_topics {
         if !broker.replicas.topics.contains_key(&id) {
             broker.replicas.add_topic(&broker.node, id);
         }
     }
     for key in todo.partitions {
-        free_dir(broker, key);
-        broker.replicas.align_partition(&mut broker.node, now, key);
+        free_partition_dir(broker, key);
+        broker
+            .replicas
+            .apply_partition_metadata(&mut broker.node, now, key);
     }
     for resource in &todo.settings {
-        broker.replicas.apply_settings(&broker.node, now, resource);
+        broker
+            .replicas
+            .apply_config_change(&broker.node, now, resource);
     }
     broker
         .replicas
         .cleaner
         .apply_cleaner_backoff(&broker.node, now);
-    if todo.brokers {
-        broker.replicas.tell_leaders_of_brokers(&broker.node, now);
-        after_registrations(broker, now);
-    }
-    for (id, (added, cause)) in todo.grown {
+    if todo.brokers_changed {
         broker
             .replicas
-            .note_growth(&mut broker.node, id, added, &cause);
+            .notify_leaders_of_registrations(&broker.node, now);
+        on_registrations_changed(broker, now);
     }
-    broker.shown.broker = None;
-    broker.changed += 1;
+    for (id, (added, cause)) in todo.added_partitions {
+        broker
+            .replicas
+            .report_partitions_added(&mut broker.node, id, added, &cause);
+    }
+    broker.snapshot_cache.broker = None;
+    broker.change_count += 1;
 }
 
-/// Makes room for a new partition where a deleted one of the same name waits for its sync.
-fn free_dir(broker: &mut Broker, key: PartitionKey) {
+/// Frees the directory for a new partition if a deleted one of the same name still waits for its sync.
+fn free_partition_dir(broker: &mut Broker, key: PartitionKey) {
     let log = broker.control.metadata_log.log_mut();
-    if broker.replicas.deletions.awaits_dir(&broker.node, key)
+    if broker
+        .replicas
+        .deletions
+        .is_dir_pending_deletion(&broker.node, key)
         && log.sync_now(&mut *broker.node.disk).is_ok()
     {
         let recovery_point = broker.control.metadata_log.log().recovery_point();
         broker
             .replicas
             .deletions
-            .delete_what_is_synced(&mut broker.node, recovery_point);
+            .delete_dirs_of_synced_deletions(&mut broker.node, recovery_point);
     }
 }

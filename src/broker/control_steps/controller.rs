@@ -2,39 +2,40 @@
 //!
 //! It also decides without a request: it fences silent brokers and returns partitions to their preferred leaders.
 
-use super::forwarding::ask_next_controller;
-use super::quorum_log::{on_metadata_log_changed, take_metadata_notes};
-use super::registration::take_control_loss;
-use crate::control::Decision;
-use crate::control::controller::NotDone;
-use crate::effect::{Effect, PeerLane};
-use crate::parked::Waiting;
-use crate::responses::take_spreading;
-use crate::state::Broker;
 use klar_base::ids::{BrokerId, PartitionIndex, Time, TopicId};
-use klar_state::metadata::Record;
-use klar_state::metadata::decide::{self, Refusal};
+use klar_state::metadata::MetadataRecord;
+use klar_state::metadata::decide::{self, ControllerError};
 
-/// Why connections are closed whose request was written and perhaps not committed.
+use super::forwarding::retry_with_next_controller;
+use super::quorum_log::{on_metadata_log_changed, report_metadata_log_events};
+use super::registration::take_control_loss;
+use crate::control::ChangeCause;
+use crate::control::controller::MetadataChangeError;
+use crate::effect::{BrokerEffect, PeerChannel};
+use crate::parked::ParkedRequest;
+use crate::responses::take_propagation_waiter;
+use crate::state::Broker;
+
+/// The close reason for a connection whose change was written but perhaps not committed.
 const OUTCOME_UNKNOWN: &str =
     "the controller changed before this was committed: its outcome is unknown";
 
-/// How long a controller that nobody can replace waits after a failed write.
-const RETRY_MS: i64 = 1_000;
+/// How long a controller that no other broker can replace waits after a failed write.
+const WRITE_RETRY_BACKOFF_MS: i64 = 1_000;
 
-/// Writes a decision of this controller; it is applied once it is committed. `cause` says who wanted it, for the
-/// events.
-pub(crate) fn commit(
+/// Appends a change of this controller to the metadata log; it is applied once it is committed. `cause` says who
+/// requested it, for the events.
+pub(crate) fn write_metadata_records(
     broker: &mut Broker,
     now: Time,
-    records: &[Record],
+    records: &[MetadataRecord],
     cause: &str,
-) -> Result<(), NotDone> {
+) -> Result<(), MetadataChangeError> {
     if records.is_empty() {
         return Ok(());
     }
     let Some(controller) = &mut broker.control.controller else {
-        return Err(Refusal::NotController.into());
+        return Err(ControllerError::NotController.into());
     };
     let from = broker.control.metadata_log.log().log_end();
     let written = broker
@@ -43,161 +44,182 @@ pub(crate) fn commit(
         .append(&mut *broker.node.disk, now, records);
     if written.is_ok() {
         for record in records {
-            controller.decided.apply(record);
+            controller.latest_image.apply(record);
         }
         let end = broker.control.metadata_log.log().log_end();
         let cause = cause.to_owned();
         broker
             .control
             .causes
-            .push_back(Decision { from, end, cause });
+            .push_back(ChangeCause { from, end, cause });
     }
-    take_metadata_notes(broker, now);
+    report_metadata_log_events(broker, now);
     if let Err(error) = written {
-        broker.control.give_up_control(&broker.node, now);
+        broker.control.resign_controller(&broker.node, now);
         on_metadata_log_changed(broker, now);
-        return Err(NotDone::NotWritten(error.to_string()));
+        return Err(MetadataChangeError::WriteFailed(error.to_string()));
     }
-    broker.committed = true;
+    broker.wrote_metadata = true;
     on_metadata_log_changed(broker, now);
     Ok(())
 }
 
-/// Decides as the controller what follows from a replica that its broker has lost.
-pub(crate) fn decide_lost(
+/// Handles, as the controller, a broker's report that it lost a replica.
+pub(crate) fn handle_lost_replica(
     broker: &mut Broker,
     now: Time,
     owner: BrokerId,
     (topic, index): (TopicId, PartitionIndex),
-) -> Result<(), NotDone> {
-    let records = decide::lose_replica(broker.control.facts(&broker.node), owner, topic, index)?;
+) -> Result<(), MetadataChangeError> {
+    let records = decide::lose_replica(
+        broker.control.decision_inputs(&broker.node),
+        owner,
+        topic,
+        index,
+    )?;
     if records.is_empty() {
         return Ok(());
     }
     let cause = format!("the copy on broker {owner} is damaged");
-    commit(broker, now, &records, &cause)
+    write_metadata_records(broker, now, &records, &cause)
 }
 
-/// Who leads the quorum changed, or in which epoch.
+/// Handles a change of the quorum's leader or epoch.
 pub(super) fn on_controller_changed(broker: &mut Broker, now: Time, leader: Option<BrokerId>) {
     let me = broker.node.config.id;
-    broker.control.polls_due = true;
+    broker.control.recheck_metadata_fetches = true;
     broker.control.registration.due = now;
-    broker.control.producer_ids_at = now;
-    if leader.is_some() && leader != broker.control.controllers.0 {
-        broker.control.controllers = (leader, broker.control.controllers.0);
+    broker.control.producer_ids_retry_at = now;
+    if leader.is_some() && leader != broker.control.recent_controllers.0 {
+        broker.control.recent_controllers = (leader, broker.control.recent_controllers.0);
     }
     if leader == Some(me) {
         return;
     }
     if broker.control.controller.take().is_some() {
-        // Another controller may give the ids of a block away that was not committed.
+        // Another controller may hand out the ids of a block that was not committed.
         broker.control.producer_ids = 0..0;
     }
     broker.control.causes.clear();
-    leave_committing(broker, now);
-    leave_spreading(broker, now);
-    broker.replicas.leave_local_alters(now);
-    leave_old_controllers(broker, now, leader);
+    hand_over_commit_waiters(broker, now);
+    hand_over_propagation_waiters(broker, now);
+    broker.replicas.abandon_local_isr_proposals(now);
+    abandon_old_controller_requests(broker, now, leader);
 }
 
-/// Gives up what was asked of earlier controllers.
-fn leave_old_controllers(broker: &mut Broker, now: Time, leader: Option<BrokerId>) {
-    let lane = PeerLane::Control;
-    for to in broker.node.peers.asked_on(lane) {
+/// Abandons the requests in flight to earlier controllers.
+fn abandon_old_controller_requests(broker: &mut Broker, now: Time, leader: Option<BrokerId>) {
+    let channel = PeerChannel::Control;
+    for to in broker.node.peers.peers_in_flight_on(channel) {
         if Some(to) != leader {
-            broker.node.effects.push(Effect::Hangup { to, lane });
-            if let Some(purpose) = broker.node.peers.forget(to, lane) {
+            broker
+                .node
+                .effects
+                .push(BrokerEffect::Disconnect { to, channel });
+            if let Some(purpose) = broker.node.peers.cancel_peer_request(to, channel) {
                 take_control_loss(&mut broker.control, &mut broker.replicas, now, purpose);
             }
         }
     }
 }
 
-/// This broker is not the controller any more: the next one answers those that wait for metadata to be committed.
-fn leave_committing(broker: &mut Broker, now: Time) {
-    for (_, connection) in broker.control.take_committing() {
-        if let Some(Waiting::Committed(waited)) = broker.parked.take(connection) {
-            ask_next_controller(broker, now, waited.asked, OUTCOME_UNKNOWN);
+/// Forwards the requests that wait for a commit to the next controller, after this broker has lost the leadership.
+fn hand_over_commit_waiters(broker: &mut Broker, now: Time) {
+    for (_, connection) in broker.control.take_commit_waiters() {
+        if let Some(ParkedRequest::MetadataCommit(waited)) = broker.parked.unpark(connection) {
+            retry_with_next_controller(broker, now, waited.context, OUTCOME_UNKNOWN);
         }
     }
 }
 
-/// This broker is not the controller any more: it answers what is committed, and the next controller the rest.
-fn leave_spreading(broker: &mut Broker, now: Time) {
+/// After this broker has lost the leadership, responds for the committed changes and forwards the rest to the next
+/// controller.
+fn hand_over_propagation_waiters(broker: &mut Broker, now: Time) {
     let applied = broker.control.applied;
-    for (end, connection) in std::mem::take(&mut broker.control.spreading) {
-        match take_spreading(&mut broker.control, &mut broker.parked, connection) {
-            Some(waited) if end <= applied => broker.node.reply(connection, waited.parts),
-            Some(waited) => ask_next_controller(broker, now, waited.asked, OUTCOME_UNKNOWN),
+    for (end, connection) in std::mem::take(&mut broker.control.awaiting_propagation) {
+        match take_propagation_waiter(&mut broker.control, &mut broker.parked, connection) {
+            Some(waited) if end <= applied => broker.node.send_response(connection, waited.parts),
+            Some(waited) => {
+                retry_with_next_controller(broker, now, waited.context, OUTCOME_UNKNOWN)
+            }
             None => {}
         }
     }
 }
 
-/// What the controller does when nobody asks. Call at the end of every verb.
+/// Runs the controller's background work. Call it after every input.
 pub(crate) fn drive_controller(broker: &mut Broker, now: Time) {
-    settle_metadata(broker, now);
-    fence_silent(broker, now);
-    balance_leaders(broker, now);
+    finish_controller_takeover(broker, now);
+    fence_expired_brokers(broker, now);
+    rebalance_leaders_if_due(broker, now);
     elect_preferred_at_startup(broker, now);
 }
 
-/// Decides once what earlier controllers left.
-fn settle_metadata(broker: &mut Broker, now: Time) {
-    let Some(controller) = broker.control.controller_mut().filter(|c| !c.settled) else {
+/// Finishes, once, the work that earlier controllers left.
+fn finish_controller_takeover(broker: &mut Broker, now: Time) {
+    let Some(controller) = broker
+        .control
+        .controller_mut()
+        .filter(|c| !c.finished_takeover)
+    else {
         return;
     };
-    controller.settled = true;
-    let records = decide::settle(broker.control.facts(&broker.node));
-    decide_by_itself(broker, now, &records, "a new controller took over");
+    controller.finished_takeover = true;
+    let records = decide::reconcile_partitions(broker.control.decision_inputs(&broker.node));
+    write_background_change(broker, now, &records, "a new controller took over");
 }
 
-fn balance_leaders(broker: &mut Broker, now: Time) {
+fn rebalance_leaders_if_due(broker: &mut Broker, now: Time) {
     if broker
         .control
         .controller_mut()
-        .is_none_or(|c| c.balance_at > now)
+        .is_none_or(|c| c.next_imbalance_check > now)
     {
         return;
     }
     let every_s = broker
         .node
-        .number("leader.imbalance.check.interval.seconds");
-    let enabled = broker.node.flag("auto.leader.rebalance.enable");
+        .config_number("leader.imbalance.check.interval.seconds");
+    let enabled = broker.node.config_flag("auto.leader.rebalance.enable");
     let Some(controller) = broker.control.controller_mut() else {
         return;
     };
-    controller.balance_at = now.plus_ms(every_s.saturating_mul(1_000));
+    controller.next_imbalance_check = now.plus_ms(every_s.saturating_mul(1_000));
     if enabled {
-        let records = decide::rebalance_leaders(broker.control.facts(&broker.node));
+        let records = decide::rebalance_leaders(broker.control.decision_inputs(&broker.node));
         if records.len() >= decide::MAX_REBALANCED_AT_ONCE
             && let Some(controller) = broker.control.controller_mut()
         {
-            controller.balance_at = now.plus_ms(1_000);
+            controller.next_imbalance_check = now.plus_ms(1_000);
         }
-        decide_by_itself(broker, now, &records, "auto.leader.rebalance.enable");
+        write_background_change(broker, now, &records, "auto.leader.rebalance.enable");
     }
 }
 
-fn fence_silent(broker: &mut Broker, now: Time) {
+fn fence_expired_brokers(broker: &mut Broker, now: Time) {
     let control = &mut broker.control;
-    let is_committing = !control.committing.is_empty() || !control.syncing.is_empty();
+    let is_committing = !control.awaiting_commit.is_empty() || !control.awaiting_sync.is_empty();
     if is_committing && let Some(controller) = &mut control.controller {
-        let waits = |connection| broker.parked.holds(connection);
+        let waits = |connection| broker.parked.is_parked(connection);
         controller.sessions.renew_waiting(now, waits);
     }
-    if broker.control.silence_due().is_none_or(|due| due > now) {
+    if broker
+        .control
+        .next_session_expiry()
+        .is_none_or(|due| due > now)
+    {
         return;
     }
     let Some(controller) = broker.control.controller_mut() else {
         return;
     };
-    for id in controller.sessions.due(now, &controller.decided) {
-        let records = decide::fence(broker.control.facts(&broker.node), id);
-        broker.control.tell_unheard(&mut broker.node, now, id);
+    for id in controller.sessions.expired(now, &controller.latest_image) {
+        let records = decide::fence(broker.control.decision_inputs(&broker.node), id);
+        broker
+            .control
+            .report_session_expired(&mut broker.node, now, id);
         let cause = format!("no heartbeat came from broker {id} in time");
-        if !decide_by_itself(broker, now, &records, &cause) {
+        if !write_background_change(broker, now, &records, &cause) {
             return;
         }
     }
@@ -205,8 +227,9 @@ fn fence_silent(broker: &mut Broker, now: Time) {
 
 fn elect_preferred_at_startup(broker: &mut Broker, now: Time) {
     if broker.control.advance_startup(&broker.node, now) {
-        let records = decide::elect_preferred(broker.control.facts(&broker.node), |_| true);
-        decide_by_itself(
+        let records =
+            decide::elect_preferred(broker.control.decision_inputs(&broker.node), |_| true);
+        write_background_change(
             broker,
             now,
             &records,
@@ -215,23 +238,28 @@ fn elect_preferred_at_startup(broker: &mut Broker, now: Time) {
     }
 }
 
-/// Writes what the controller decided without being asked. False if that failed: it is decided anew when it is due
-/// again, and a while later if nobody else could be the controller.
-fn decide_by_itself(broker: &mut Broker, now: Time, records: &[Record], cause: &str) -> bool {
+/// Writes a change that the controller made on its own initiative. Returns false if the write failed. The change is
+/// then decided again when it is next due, or after a backoff if no other broker could be the controller.
+fn write_background_change(
+    broker: &mut Broker,
+    now: Time,
+    records: &[MetadataRecord],
+    cause: &str,
+) -> bool {
     if records.is_empty() {
         return true;
     }
-    let asked = broker.committed;
-    let done = commit(broker, now, records, cause);
-    broker.committed = asked;
+    let asked = broker.wrote_metadata;
+    let done = write_metadata_records(broker, now, records, cause);
+    broker.wrote_metadata = asked;
     let Err(not_done) = done else {
         return true;
     };
-    if let NotDone::NotWritten(why) = not_done {
-        broker.node.note_metadata_trouble(why);
+    if let MetadataChangeError::WriteFailed(why) = not_done {
+        broker.node.report_metadata_failure(why);
     }
     if let Some(controller) = broker.control.controller_mut() {
-        controller.retry_at = now.plus_ms(RETRY_MS);
+        controller.retry_at = now.plus_ms(WRITE_RETRY_BACKOFF_MS);
     }
     false
 }

@@ -2,122 +2,135 @@
 //!
 //! `control/forwarding` holds the queue and describes the guarantees; `dispatch` sends what is queued.
 
-use crate::control::Control;
-use crate::parked::{Parked, Waiting};
-use crate::peers::Forward;
-use crate::request::{Answer, Answered, Asked};
-use crate::responses::close;
-use crate::state::Broker;
 use klar_base::ids::Time;
 use klar_wire::messages::envelope::EnvelopeResponse;
 use klar_wire::request::RequestHeader;
-use klar_wire::{ErrorCode, Reader, Writer};
+use klar_wire::{ErrorCode, WireReader, WireWriter};
 
-/// Milliseconds before a request is passed on again.
-const AGAIN_MS: i64 = 20;
+use crate::control::ControlPlane;
+use crate::parked::{ParkedRequest, ParkedRequests};
+use crate::peers::ForwardedRequest;
+use crate::request::{Disposition, HandlerResult, RequestContext};
+use crate::responses::close_connection;
+use crate::state::Broker;
 
-/// Passes a request on if another broker must answer it.
-pub(crate) fn forward(
-    control: &mut Control,
-    parked: &mut Parked,
-    asked: &Asked,
+const FORWARD_RETRY_BACKOFF_MS: i64 = 20;
+
+/// Forwards a request if the controller must handle it and is another broker.
+pub(crate) fn forward_to_controller(
+    control: &mut ControlPlane,
+    parked: &mut ParkedRequests,
+    context: &RequestContext,
     header: &RequestHeader,
-) -> Option<Answered> {
-    if control.is_controller() || !asked.route.is_forwarded() {
+) -> Option<HandlerResult> {
+    if control.is_controller() || !context.route.is_forwarded() {
         return None;
     }
-    if !control.queue_client_request(asked.now, asked, header) {
+    if !control.queue_client_request(context.now, context, header) {
         let why = "too many requests wait for the controller";
-        return Some(Ok(Answer::Close(why.to_owned())));
+        return Some(Ok(Disposition::Close(why.to_owned())));
     }
-    parked.put(asked.connection, None, Waiting::Forwarded);
-    Some(Ok(Answer::Parked))
+    parked.park(context.connection, None, ParkedRequest::Forwarded);
+    Some(Ok(Disposition::Parked))
 }
 
 /// Takes in an Envelope response, and sends the response inside to the client.
-pub(crate) fn on_forward_answer(
+pub(crate) fn on_forward_response(
     broker: &mut Broker,
     now: Time,
-    forward: Forward,
+    forward: ForwardedRequest,
     version: i16,
-    mut body: Reader,
+    mut body: WireReader,
 ) {
     let response = EnvelopeResponse::decode(&mut body, version).ok();
     let from_controller =
         |one: &EnvelopeResponse| one.error_code != ErrorCode::NotController.code();
     let Some(response) = response.filter(from_controller) else {
-        return on_forward_lost(broker, now, forward);
+        return on_forward_failed(broker, now, forward);
     };
     let Some(origin) = forward.origin else {
         return;
     };
     let connection = origin.connection;
-    if !matches!(broker.parked.get(connection), Some(Waiting::Forwarded)) {
+    if !matches!(
+        broker.parked.get(connection),
+        Some(ParkedRequest::Forwarded)
+    ) {
         return;
     }
-    broker.parked.take(connection);
+    broker.parked.unpark(connection);
     match (
-        ErrorCode::answered(response.error_code),
+        ErrorCode::from_code_or_unknown(response.error_code),
         response.response_data,
     ) {
         (ErrorCode::None, Some(inner)) => {
-            let mut frame = Writer::new();
-            frame.piece(&inner);
-            broker.node.reply(connection, frame.finish_frame());
+            let mut frame = WireWriter::new();
+            frame.raw_bytes(&inner);
+            broker.node.send_response(connection, frame.finish_frame());
         }
         (error, _) => {
             let why = format!(
                 "the controller refused the forwarded request: {}",
                 error.name()
             );
-            close(broker, now, connection, why);
+            close_connection(broker, now, connection, why);
         }
     }
 }
 
-/// The controller did not answer, and nobody knows whether it did what was asked: the next one is asked.
-pub(crate) fn on_forward_lost(broker: &mut Broker, now: Time, lost: Forward) {
+/// Handles a forwarded request that got no response. Its outcome is unknown, and it is sent to the next controller.
+pub(crate) fn on_forward_failed(broker: &mut Broker, now: Time, lost: ForwardedRequest) {
     let Some(origin) = &lost.origin else {
         return;
     };
     let connection = origin.connection;
-    if !matches!(broker.parked.get(connection), Some(Waiting::Forwarded)) {
+    if !matches!(
+        broker.parked.get(connection),
+        Some(ParkedRequest::Forwarded)
+    ) {
         return;
     }
-    if now < lost.until {
-        let again = Some(now.plus_ms(AGAIN_MS).min(lost.until));
+    if now < lost.deadline {
+        let retry_at = Some(now.plus_ms(FORWARD_RETRY_BACKOFF_MS).min(lost.deadline));
         broker
             .control
             .forwards
-            .push_front(Forward { again, ..lost });
+            .push_front(ForwardedRequest { retry_at, ..lost });
         return;
     }
-    broker.parked.take(connection);
+    broker.parked.unpark(connection);
     let why = "the controller did not answer what was passed on to it";
-    close(broker, now, connection, why.to_owned());
+    close_connection(broker, now, connection, why.to_owned());
 }
 
-/// This broker is not the controller any more, and what it decided may never be committed: the next controller is
-/// asked. What another broker passed on is that broker's to ask again.
-pub(super) fn ask_next_controller(broker: &mut Broker, now: Time, asked: Asked, why: &str) {
-    let connection = asked.connection;
+/// Forwards a request to the next controller, because this broker has lost the leadership and its change may never be
+/// committed. A request that another broker forwarded is left to that broker to retry.
+pub(super) fn retry_with_next_controller(
+    broker: &mut Broker,
+    now: Time,
+    context: RequestContext,
+    why: &str,
+) {
+    let connection = context.connection;
     let client_id = broker
         .connections
         .get(connection)
         .map(|one| one.client_id());
     if let Some(client_id) = client_id
-        && asked.route.is_forwarded()
-        && asked.envelope.is_none()
+        && context.route.is_forwarded()
+        && context.envelope.is_none()
     {
         let header = RequestHeader {
-            api_key: asked.api,
-            api_version: asked.version,
-            correlation_id: asked.correlation_id,
+            api_key: context.api,
+            api_version: context.version,
+            correlation_id: context.correlation_id,
             client_id: Some(client_id.to_owned()),
         };
-        if broker.control.queue_client_request(now, &asked, &header) {
-            return broker.parked.put(connection, None, Waiting::Forwarded);
+        if broker.control.queue_client_request(now, &context, &header) {
+            return broker
+                .parked
+                .park(connection, None, ParkedRequest::Forwarded);
         }
     }
-    close(broker, now, connection, why.to_owned());
+    close_connection(broker, now, connection, why.to_owned());
 }

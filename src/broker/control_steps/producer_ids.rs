@@ -1,16 +1,5 @@
 //! Hands out producer ids from a block, and gets the next block from the controller (AllocateProducerIds).
 
-use super::controller::commit;
-use crate::control::Control;
-use crate::control::error_codes::code_of;
-use crate::control::forwarding::PRODUCER_IDS_RETRY_MS;
-use crate::coordinators::transactions::Transactions;
-use crate::parked::{Parked, Waiting};
-use crate::peers::{Purpose, Told};
-use crate::replicas::Replicas;
-use crate::request::{Answer, Answered, Asked};
-use crate::responses::conclude;
-use crate::state::Broker;
 use klar_base::ids::{BrokerId, ConnectionId, ProducerId, Time};
 use klar_state::metadata::decide::next_producer_ids;
 use klar_wire::ErrorCode;
@@ -19,22 +8,37 @@ use klar_wire::messages::allocate_producer_ids::{
 };
 use klar_wire::messages::init_producer_id::InitProducerIdResponse;
 
+use super::controller::write_metadata_records;
+use crate::control::ControlPlane;
+use crate::control::error_codes::change_error_code_and_message;
+use crate::control::forwarding::PRODUCER_IDS_RETRY_MS;
+use crate::coordinators::transactions::TxnCoordinator;
+use crate::parked::{ParkedRequest, ParkedRequests};
+use crate::peers::{PeerRequestPurpose, PeerResponse};
+use crate::replicas::ReplicaManager;
+use crate::request::{Disposition, HandlerResult, RequestContext};
+use crate::responses::finish_request;
+use crate::state::Broker;
+
 /// Milliseconds a producer waits for an id.
 const PRODUCER_ID_WAIT_MS: i64 = 5_000;
 pub(crate) const NONE: i64 = -1;
 
-/// Answers with a fresh id.
-pub(crate) fn give(broker: &mut Broker, asked: &Asked) -> Answered {
-    let result = fresh_producer_id(broker, asked);
+/// Responds with a new producer id.
+pub(crate) fn respond_with_new_producer_id(
+    broker: &mut Broker,
+    context: &RequestContext,
+) -> HandlerResult {
+    let result = next_producer_id(broker, context);
     let given = result.is_ok();
-    match respond(asked, result)? {
-        // A power loss, or another controller, could give the block out again.
-        Answer::Reply(parts) if given => Ok(Answer::Synced(parts)),
+    match respond(context, result)? {
+        // Wait for the sync: otherwise the block could be handed out again after a power loss or by another controller.
+        Disposition::Reply(parts) if given => Ok(Disposition::AfterMetadataSync(parts)),
         answer => Ok(answer),
     }
 }
 
-pub(crate) fn respond(asked: &Asked, result: Result<i64, ErrorCode>) -> Answered {
+pub(crate) fn respond(context: &RequestContext, result: Result<i64, ErrorCode>) -> HandlerResult {
     let response = match result {
         Ok(producer_id) => InitProducerIdResponse {
             producer_id,
@@ -42,30 +46,30 @@ pub(crate) fn respond(asked: &Asked, result: Result<i64, ErrorCode>) -> Answered
             ..InitProducerIdResponse::default()
         },
         Err(error) => InitProducerIdResponse {
-            error_code: asked.code(error),
+            error_code: context.error_code(error),
             producer_id: NONE,
             producer_epoch: -1,
             ..InitProducerIdResponse::default()
         },
     };
-    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-    Ok(Answer::Reply(parts))
+    let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(parts))
 }
 
-/// The producers this broker's logs know, and those of transactional ids that have written nothing yet.
-pub(crate) fn producers_in_logs(
-    replicas: &Replicas,
-    transactions: &Transactions,
+/// The producer ids in this broker's logs, and those of transactional ids that have written nothing yet.
+pub(crate) fn known_producer_ids(
+    replicas: &ReplicaManager,
+    transactions: &TxnCoordinator,
 ) -> impl Iterator<Item = ProducerId> {
     let partitions = replicas.topics.values().flat_map(|topic| &topic.partitions);
     let logs = partitions.filter_map(|partition| partition.log.as_ref());
     let in_logs = logs.flat_map(|log| log.producers().entries().map(|(id, _)| id));
-    in_logs.chain(transactions.producers())
+    in_logs.chain(transactions.txn_producer_ids())
 }
 
-fn fresh_producer_id(broker: &mut Broker, asked: &Asked) -> Result<i64, ErrorCode> {
+fn next_producer_id(broker: &mut Broker, context: &RequestContext) -> Result<i64, ErrorCode> {
     if broker.control.producer_ids.is_empty() {
-        take_producer_ids(broker, asked.now)?;
+        allocate_own_producer_id_block(broker, context.now)?;
     }
     broker
         .control
@@ -74,73 +78,75 @@ fn fresh_producer_id(broker: &mut Broker, asked: &Asked) -> Result<i64, ErrorCod
         .ok_or(ErrorCode::UnknownServerError)
 }
 
-/// Makes the next block of ids this broker's own. It is the controller.
-fn take_producer_ids(broker: &mut Broker, now: Time) -> Result<(), ErrorCode> {
-    let known = producers_in_logs(&broker.replicas, &broker.transactions);
+/// Allocates the next block of producer ids to this broker, which must be the controller.
+fn allocate_own_producer_id_block(broker: &mut Broker, now: Time) -> Result<(), ErrorCode> {
+    let known = known_producer_ids(&broker.replicas, &broker.transactions);
     let (block, record) = next_producer_ids(
-        broker.control.facts(&broker.node),
+        broker.control.decision_inputs(&broker.node),
         broker.node.config.id,
         known,
     )
     .ok_or(ErrorCode::UnknownServerError)?;
-    commit(broker, now, &[record], "a producer needs an id")
-        .map_err(|not_done| code_of(&not_done).0)?;
+    write_metadata_records(broker, now, &[record], "a producer needs an id")
+        .map_err(|not_done| change_error_code_and_message(&not_done).0)?;
     broker.control.producer_ids = block;
     Ok(())
 }
 
-/// Sees to it that there are producer ids here. Returns whether there are any yet: if not, they are asked for.
+/// Makes sure that this broker has producer ids. Returns whether it has any now; if not, they are being requested.
 pub(crate) fn refill_producer_ids(broker: &mut Broker, now: Time) -> bool {
-    if broker.control.must_ask_for_ids() {
+    if broker.control.must_request_producer_ids() {
         broker.control.wants_producer_ids = true;
     } else if broker.control.producer_ids.is_empty() {
-        // If that fails, whoever needs one comes again.
-        let _taken = take_producer_ids(broker, now);
-        // An answer with a new id waits for the block to be synced by itself.
-        broker.committed = false;
+        // If this fails, the client that needs an id retries.
+        let _taken = allocate_own_producer_id_block(broker, now);
+        // A response with a new id already waits for the block's sync, so it need not wait for the commit.
+        broker.wrote_metadata = false;
     }
     !broker.control.producer_ids.is_empty()
 }
 
-/// Has a producer wait for an id from the controller.
+/// Parks a producer's request until the controller has allocated ids.
 pub(crate) fn wait_for_producer_id(
-    control: &mut Control,
-    parked: &mut Parked,
-    asked: &Asked,
-) -> Answered {
-    let deadline = asked.now.plus_ms(PRODUCER_ID_WAIT_MS);
-    let waiting = Waiting::ProducerId(Box::new(asked.clone()));
-    parked.put(asked.connection, Some(deadline), waiting);
+    control: &mut ControlPlane,
+    parked: &mut ParkedRequests,
+    context: &RequestContext,
+) -> HandlerResult {
+    let deadline = context.now.plus_ms(PRODUCER_ID_WAIT_MS);
+    let waiting = ParkedRequest::ProducerId(Box::new(context.clone()));
+    parked.park(context.connection, Some(deadline), waiting);
     control.wants_producer_ids = true;
-    Ok(Answer::Parked)
+    Ok(Disposition::Parked)
 }
 
-/// Asks for a block of producer ids. The lane is free.
-pub(super) fn send_for_producer_ids(broker: &mut Broker, now: Time, controller: BrokerId) {
+/// Requests a block of producer ids. The channel to the controller must be free.
+pub(super) fn request_producer_ids(broker: &mut Broker, now: Time, controller: BrokerId) {
     let me = broker.node.config.id;
-    let wanted = broker.control.wants_producer_ids && broker.control.producer_ids_at <= now;
+    let wanted = broker.control.wants_producer_ids && broker.control.producer_ids_retry_at <= now;
     let Some(epoch) = broker.node.epoch.filter(|_| wanted) else {
         return;
     };
     if controller == me {
-        // It became the controller meanwhile: producers get their ids as from any controller.
+        // This broker has become the controller meanwhile, so it allocates the ids itself.
         broker.control.wants_producer_ids = false;
-        return answer_producers(broker, now);
+        return respond_to_waiting_producers(broker, now);
     }
-    broker.control.producer_ids_at = now.plus_ms(PRODUCER_IDS_RETRY_MS);
+    broker.control.producer_ids_retry_at = now.plus_ms(PRODUCER_IDS_RETRY_MS);
     let request = AllocateProducerIdsRequest {
         broker_id: me.0,
         broker_epoch: epoch.0,
     };
-    broker
-        .node
-        .ask(now, controller, 0, Purpose::ProducerIds, |writer| {
-            request.encode(writer, 0)
-        });
+    broker.node.send_peer_request(
+        now,
+        controller,
+        0,
+        PeerRequestPurpose::ProducerIds,
+        |writer| request.encode(writer, 0),
+    );
 }
 
-/// The controller gave a block of producer ids, or did not.
-pub(crate) fn on_producer_ids_answer(broker: &mut Broker, now: Time, mut told: Told) {
+/// Handles the controller's AllocateProducerIds response.
+pub(crate) fn on_producer_ids_response(broker: &mut Broker, now: Time, mut told: PeerResponse) {
     let answer = AllocateProducerIdsResponse::decode(&mut told.body, told.version);
     match answer {
         Ok(answer) if answer.error_code == 0 && answer.producer_id_len > 0 => {
@@ -148,23 +154,23 @@ pub(crate) fn on_producer_ids_answer(broker: &mut Broker, now: Time, mut told: T
             broker.control.producer_ids =
                 first..first.saturating_add(answer.producer_id_len.into());
             broker.control.wants_producer_ids = false;
-            answer_producers(broker, now);
+            respond_to_waiting_producers(broker, now);
         }
-        _ => broker.control.on_producer_ids_lost(now),
+        _ => broker.control.on_producer_ids_request_failed(now),
     }
 }
 
-/// Gives those who wait their producer ids.
-fn answer_producers(broker: &mut Broker, now: Time) {
-    // Transactional producers wait like others for their coordinator.
-    broker.waits.retry = true;
-    let waiting: Vec<ConnectionId> = broker.parked.producer_ids();
+/// Responds to the producers that wait for an id.
+fn respond_to_waiting_producers(broker: &mut Broker, now: Time) {
+    // Transactional producers wait with the other coordinator requests, so retry those.
+    broker.coordinator_waits.should_retry = true;
+    let waiting: Vec<ConnectionId> = broker.parked.producer_id_waiters();
     for connection in waiting {
-        if let Some(Waiting::ProducerId(asked)) = broker.parked.take(connection) {
-            let mut asked = *asked;
-            asked.now = now;
-            let answered = give(broker, &asked);
-            conclude(broker, &asked, answered);
+        if let Some(ParkedRequest::ProducerId(context)) = broker.parked.unpark(connection) {
+            let mut context = *context;
+            context.now = now;
+            let answered = respond_with_new_producer_id(broker, &context);
+            finish_request(broker, &context, answered);
         }
     }
 }

@@ -4,23 +4,13 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::apply::apply_committed;
-use super::controller::on_controller_changed;
-use super::registration::{register_alone, take_company};
-use super::snapshots::take_snapshot_piece;
-use crate::effect::{Effect, PeerLane};
-use crate::parked::{MetadataWait, Waiting};
-use crate::peers::{Purpose, Told};
-use crate::replicas::event_of;
-use crate::request::{Answer, Answered, Asked};
-use crate::responses::conclude;
-use crate::state::Broker;
 use klar_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Time};
 use klar_inspect::EventKind;
 use klar_state::quorum::{
-    Action, FetchAsked, FetchTold, FetchVerdict, FollowerStep, LogView, Quorum, QuorumLane,
+    FollowerStep, LogView, QuorumAction, QuorumChannel, QuorumFetchDecision, QuorumFetchRequest,
+    QuorumFetchResponse, QuorumNode,
 };
-use klar_storage::Note;
+use klar_storage::LogNotice;
 use klar_wire::ErrorCode;
 use klar_wire::messages::begin_quorum_epoch::BeginQuorumEpochResponse;
 use klar_wire::messages::end_quorum_epoch::EndQuorumEpochResponse;
@@ -28,47 +18,73 @@ use klar_wire::messages::fetch::FetchResponse;
 use klar_wire::messages::fetch_snapshot::FetchSnapshotResponse;
 use klar_wire::messages::vote::VoteResponse;
 
-/// Calls into the quorum, then does what it wants done.
+use super::apply::apply_committed_metadata;
+use super::controller::on_controller_changed;
+use super::registration::{leave_standalone_mode, register_standalone};
+use super::snapshots::on_fetch_snapshot_response;
+use crate::effect::{BrokerEffect, PeerChannel};
+use crate::parked::{DelayedMetadataFetch, ParkedRequest};
+use crate::peers::{PeerRequestPurpose, PeerResponse};
+use crate::replicas::log_note_event;
+use crate::request::{Disposition, HandlerResult, RequestContext};
+use crate::responses::finish_request;
+use crate::state::Broker;
+
+/// Calls into the quorum, then executes its actions.
 pub(crate) fn with_quorum<T>(
     broker: &mut Broker,
     now: Time,
-    verb: impl FnOnce(&mut Quorum, &dyn LogView) -> T,
+    verb: impl FnOnce(&mut QuorumNode, &dyn LogView) -> T,
 ) -> T {
     let view = broker
         .control
         .metadata_log
-        .view(broker.control.unsynced_counts(&broker.node));
+        .view(broker.control.commits_without_sync(&broker.node));
     let told = verb(&mut broker.control.quorum, &view);
-    carry_out_quorum(broker, now);
+    execute_quorum_actions(broker, now);
     told
 }
 
-fn carry_out_quorum(broker: &mut Broker, now: Time) {
-    let mut actions = VecDeque::from(broker.control.quorum.actions());
+fn execute_quorum_actions(broker: &mut Broker, now: Time) {
+    let mut actions = VecDeque::from(broker.control.quorum.take_actions());
     while let Some(action) = actions.pop_front() {
         match action {
-            Action::Persist(state) => broker.control.persist_quorum(&mut broker.node, state),
-            Action::Send { to, request } => broker.node.send_quorum(now, to, &request),
-            Action::Hangup { to, lane } => {
-                let lane = peer_lane(lane);
-                broker.node.peers.forget(to, lane);
-                broker.node.effects.push(Effect::Hangup { to, lane });
+            QuorumAction::Persist(state) => {
+                broker.control.persist_quorum_state(&mut broker.node, state)
             }
-            Action::LeaderChanged { leader } => on_controller_changed(broker, now, leader),
-            Action::BecameLeader { epoch, granting } => {
-                begin_controller_epoch(broker, now, epoch, &granting);
-                broker.control.log_changed(&broker.node, now);
-                actions.extend(broker.control.quorum.actions());
+            QuorumAction::Send { to, request } => {
+                broker.node.send_quorum_request(now, to, &request)
             }
-            Action::HighWatermark(_) => apply_committed(broker, now),
+            QuorumAction::Disconnect { to, channel } => {
+                let channel = peer_channel(channel);
+                broker.node.peers.cancel_peer_request(to, channel);
+                broker
+                    .node
+                    .effects
+                    .push(BrokerEffect::Disconnect { to, channel });
+            }
+            QuorumAction::LeaderChanged { leader } => on_controller_changed(broker, now, leader),
+            QuorumAction::BecameLeader {
+                epoch,
+                granting_voters,
+            } => {
+                begin_controller_epoch(broker, now, epoch, &granting_voters);
+                broker
+                    .control
+                    .notify_quorum_of_log_change(&broker.node, now);
+                actions.extend(broker.control.quorum.take_actions());
+            }
+            QuorumAction::HighWatermark(_) => apply_committed_metadata(broker, now),
         }
     }
 }
 
-/// The metadata log grew, was cut or was synced.
+/// Call it after the metadata log was appended to, truncated or synced.
 pub(super) fn on_metadata_log_changed(broker: &mut Broker, now: Time) {
-    broker.control.log_changed(&broker.node, now);
-    carry_out_quorum(broker, now);
+    broker
+        .control
+        .notify_quorum_of_log_change(&broker.node, now);
+    execute_quorum_actions(broker, now);
 }
 
 /// Appends the record that opens this broker's epoch as controller.
@@ -87,78 +103,98 @@ fn begin_controller_epoch(
         &voters,
         granting,
     );
-    take_metadata_notes(broker, now);
-    if appended.is_err() && !broker.node.decides_alone() {
-        // Nothing can be decided on this disk: somebody else must.
-        return broker.control.give_up_control(&broker.node, now);
+    report_metadata_log_events(broker, now);
+    if appended.is_err() && !broker.node.is_only_voter() {
+        // This disk cannot take metadata, so another broker must lead.
+        return broker.control.resign_controller(&broker.node, now);
     }
-    broker.control.take_up_control(&mut broker.node, now);
-    if broker.control.is_lone {
-        register_alone(broker, now)
+    broker.control.activate_controller(&mut broker.node, now);
+    if broker.control.is_standalone {
+        register_standalone(broker, now)
     } else {
         broker
             .control
-            .tell_control(&mut broker.node, epoch, granting)
+            .report_controller_elected(&mut broker.node, epoch, granting)
     }
 }
 
-/// The connection of a quorum lane was lost, or its answer made no sense.
-pub(crate) fn on_quorum_lost(broker: &mut Broker, now: Time, peer: BrokerId, lane: QuorumLane) {
+/// Handles a lost quorum connection, or a response on it that could not be decoded.
+pub(crate) fn on_quorum_request_failed(
+    broker: &mut Broker,
+    now: Time,
+    peer: BrokerId,
+    lane: QuorumChannel,
+) {
     with_quorum(broker, now, |quorum, log| {
         quorum.on_peer_lost(now, log, peer, lane)
     });
 }
 
-/// The answer to a request of the quorum.
-pub(crate) fn on_quorum_answer(broker: &mut Broker, now: Time, from: BrokerId, told: Told) {
-    let Told {
+/// Passes a peer's response to the quorum.
+pub(crate) fn on_quorum_response(
+    broker: &mut Broker,
+    now: Time,
+    from: BrokerId,
+    told: PeerResponse,
+) {
+    let PeerResponse {
         purpose,
         version,
         mut body,
     } = told;
     let read = match purpose {
-        Purpose::Vote => VoteResponse::decode(&mut body, version).map(|told| {
+        PeerRequestPurpose::Vote => VoteResponse::decode(&mut body, version).map(|told| {
             with_quorum(broker, now, |quorum, log| {
                 quorum.on_vote_response(now, log, from, &told);
             });
         }),
-        Purpose::Begin => BeginQuorumEpochResponse::decode(&mut body, version).map(|told| {
-            with_quorum(broker, now, |quorum, log| {
-                quorum.on_begin_response(now, log, from, &told);
-            });
-        }),
-        Purpose::End => EndQuorumEpochResponse::decode(&mut body, version).map(|told| {
-            with_quorum(broker, now, |quorum, log| {
-                quorum.on_end_response(now, log, from, &told);
-            });
-        }),
-        Purpose::Snapshot => FetchSnapshotResponse::decode(&mut body, version)
-            .map(|told| take_snapshot_piece(broker, now, from, &told)),
+        PeerRequestPurpose::BeginQuorumEpoch => {
+            BeginQuorumEpochResponse::decode(&mut body, version).map(|told| {
+                with_quorum(broker, now, |quorum, log| {
+                    quorum.on_begin_response(now, log, from, &told);
+                });
+            })
+        }
+        PeerRequestPurpose::EndQuorumEpoch => EndQuorumEpochResponse::decode(&mut body, version)
+            .map(|told| {
+                with_quorum(broker, now, |quorum, log| {
+                    quorum.on_end_response(now, log, from, &told);
+                });
+            }),
+        PeerRequestPurpose::FetchSnapshot => FetchSnapshotResponse::decode(&mut body, version)
+            .map(|told| on_fetch_snapshot_response(broker, now, from, &told)),
         _ => FetchResponse::decode(&mut body, version)
-            .map(|told| take_fetched_metadata(broker, now, from, &told)),
+            .map(|told| on_metadata_fetch_response(broker, now, from, &told)),
     };
     if read.is_err() {
         let lane = match purpose {
-            Purpose::Metadata | Purpose::Snapshot => QuorumLane::Fetch,
-            _ => QuorumLane::Election,
+            PeerRequestPurpose::MetadataFetch | PeerRequestPurpose::FetchSnapshot => {
+                QuorumChannel::Fetch
+            }
+            _ => QuorumChannel::Election,
         };
         let to = from;
-        broker.node.effects.push(Effect::Hangup {
+        broker.node.effects.push(BrokerEffect::Disconnect {
             to,
-            lane: peer_lane(lane),
+            channel: peer_channel(lane),
         });
-        on_quorum_lost(broker, now, from, lane);
+        on_quorum_request_failed(broker, now, from, lane);
     }
 }
 
-/// Does what the controller's answer calls for.
-fn take_fetched_metadata(broker: &mut Broker, now: Time, from: BrokerId, response: &FetchResponse) {
-    let told = FetchTold::from_response(response);
+/// Applies the controller's response to a metadata fetch.
+fn on_metadata_fetch_response(
+    broker: &mut Broker,
+    now: Time,
+    from: BrokerId,
+    response: &FetchResponse,
+) {
+    let told = QuorumFetchResponse::from_response(response);
     let step = with_quorum(broker, now, |quorum, log| {
         quorum.on_fetch_response(now, log, from, &told)
     });
     match step {
-        FollowerStep::Nothing | FollowerStep::Keep { .. } => return,
+        FollowerStep::Nothing | FollowerStep::StoreSnapshotChunk { .. } => return,
         FollowerStep::Append => {
             broker
                 .control
@@ -166,7 +202,7 @@ fn take_fetched_metadata(broker: &mut Broker, now: Time, from: BrokerId, respons
         }
         FollowerStep::Truncate(at) => {
             let log_end = broker.control.metadata_log.log().log_end();
-            let name = crate::control::metadata_log::DIR;
+            let name = crate::control::metadata_log::METADATA_LOG_DIR;
             let log = broker.control.metadata_log.log_mut();
             let end = log.whole_segments_end(at);
             let lowered = broker
@@ -174,124 +210,143 @@ fn take_fetched_metadata(broker: &mut Broker, now: Time, from: BrokerId, respons
                 .dir
                 .lower_recovery_point(&mut *broker.node.disk, name, end);
             let cut = lowered.and_then(|()| log.truncate_to(&mut *broker.node.disk, now, at));
-            // The log's end tells the quorum that it was not done.
+            // If the truncation failed, the quorum notices that from the log end.
             match cut {
-                Ok(_) => broker.node.note(EventKind::LogTruncated {
-                    topic: crate::control::metadata_log::NAME.to_owned(),
+                Ok(_) => broker.node.emit_event(EventKind::LogTruncated {
+                    topic: crate::control::metadata_log::METADATA_TOPIC_NAME.to_owned(),
                     partition: klar_base::ids::PartitionIndex(0),
                     from: log_end,
                     to: at,
                     below_high_watermark: None,
                     cause: format!("controller {from} has other records from there on"),
                 }),
-                Err(error) => broker.node.note_metadata_trouble(error.to_string()),
+                Err(error) => broker.node.report_metadata_failure(error.to_string()),
             }
         }
-        FollowerStep::Contradicted {
-            cut_at,
+        FollowerStep::TruncatesCommitted {
+            truncate_at,
             high_watermark,
         } => panic!(
-            "controller {from} has no metadata beyond offset {cut_at}, but everything below {high_watermark} is committed: somebody lost what was durable"
+            "controller {from} has no metadata beyond offset {truncate_at}, but everything below {high_watermark} is committed: a voter has lost durable records"
         ),
     }
-    take_metadata_notes(broker, now);
+    report_metadata_log_events(broker, now);
     on_metadata_log_changed(broker, now);
-    // A cut may leave the log as durable as it was, and then no sync ends.
-    apply_committed(broker, now);
+    // A truncation may leave nothing to sync, and then no finished sync triggers this.
+    apply_committed_metadata(broker, now);
 }
 
-/// Turns what the metadata log noticed into events.
-pub(crate) fn take_metadata_notes(broker: &mut Broker, now: Time) {
-    for note in broker.control.metadata_log.log_mut().take_notes() {
-        if matches!(note, Note::Rolled { .. }) {
-            broker.replicas.flushes.hurry(now);
+/// Emits the metadata log's notes as events.
+pub(crate) fn report_metadata_log_events(broker: &mut Broker, now: Time) {
+    for note in broker.control.metadata_log.log_mut().take_notices() {
+        if matches!(note, LogNotice::Rolled { .. }) {
+            broker.replicas.flushes.sync_early(now);
         }
-        broker
-            .node
-            .note(event_of(crate::control::metadata_log::NAME, 0, note));
+        broker.node.emit_event(log_note_event(
+            crate::control::metadata_log::METADATA_TOPIC_NAME,
+            0,
+            note,
+        ));
     }
 }
 
-/// Answers a replica's Fetch of the metadata log, or has it wait for news.
-pub(crate) fn answer_metadata_fetch(
+/// Responds to a replica's Fetch of the metadata log, or parks it until there are new records.
+pub(crate) fn handle_metadata_fetch(
     broker: &mut Broker,
-    asked: &Asked,
+    context: &RequestContext,
     cluster_id: Option<&str>,
     max_wait_ms: i32,
-    fetch: FetchAsked,
-) -> Answered {
+    fetch: QuorumFetchRequest,
+) -> HandlerResult {
     if cluster_id.is_some_and(|id| id != broker.node.config.cluster_id) {
         let response = FetchResponse {
-            error_code: asked.code(ErrorCode::InconsistentClusterId),
+            error_code: context.error_code(ErrorCode::InconsistentClusterId),
             ..FetchResponse::default()
         };
-        let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-        return Ok(Answer::Reply(parts));
+        let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+        return Ok(Disposition::Reply(parts));
     }
-    let now = asked.now;
-    if let Err(why) = take_company(broker, now) {
-        return Ok(Answer::Close(why));
+    let now = context.now;
+    if let Err(why) = leave_standalone_mode(broker, now) {
+        return Ok(Disposition::Close(why));
     }
     let verdict = with_quorum(broker, now, |quorum, log| quorum.on_fetch(now, log, &fetch));
-    if max_wait_ms <= 0 || !may_wait(&verdict) {
+    if max_wait_ms <= 0 || !may_delay_metadata_fetch(&verdict) {
         return broker
             .control
-            .metadata_answer(&mut broker.node, asked, &verdict);
+            .build_metadata_fetch_response(&mut broker.node, context, &verdict);
     }
-    let wait = MetadataWait {
-        asked: asked.clone(),
+    let wait = DelayedMetadataFetch {
+        context: context.clone(),
         fetch,
     };
     let deadline = now.plus_ms(i64::from(max_wait_ms));
-    let waiting = Waiting::Metadata(Box::new(wait));
-    broker.parked.put(asked.connection, Some(deadline), waiting);
-    broker.control.polls.insert(asked.connection);
-    Ok(Answer::Parked)
+    let waiting = ParkedRequest::MetadataFetch(Box::new(wait));
+    broker
+        .parked
+        .park(context.connection, Some(deadline), waiting);
+    broker
+        .control
+        .delayed_metadata_fetches
+        .insert(context.connection);
+    Ok(Disposition::Parked)
 }
 
-/// Looks again at the fetches that wait for news. Call at the end of every verb.
-pub(crate) fn judge_metadata_polls(broker: &mut Broker) {
-    if !std::mem::take(&mut broker.control.polls_due) {
+/// Completes the delayed metadata fetches that have something to return. Call it after every input.
+pub(crate) fn check_delayed_metadata_fetches(broker: &mut Broker) {
+    if !std::mem::take(&mut broker.control.recheck_metadata_fetches) {
         return;
     }
-    let polls: Vec<ConnectionId> = broker.control.polls.iter().copied().collect();
+    let polls: Vec<ConnectionId> = broker
+        .control
+        .delayed_metadata_fetches
+        .iter()
+        .copied()
+        .collect();
     for connection in polls {
-        let wait = broker.parked.metadata(connection);
+        let wait = broker.parked.metadata_fetch(connection);
         let Some(fetch) = wait.map(|wait| wait.fetch) else {
             continue;
         };
-        let verdict = broker
-            .control
-            .see_quorum(&broker.node, |quorum, log| quorum.judge_fetch(log, &fetch));
-        if !may_wait(&verdict) {
-            end_metadata_poll(broker, connection);
+        let verdict = broker.control.read_quorum(&broker.node, |quorum, log| {
+            quorum.evaluate_fetch(log, &fetch)
+        });
+        if !may_delay_metadata_fetch(&verdict) {
+            complete_metadata_fetch(broker, connection);
         }
     }
 }
 
-/// Answers a fetch that waited, as things are now.
-pub(crate) fn end_metadata_poll(broker: &mut Broker, connection: ConnectionId) {
-    let Some(Waiting::Metadata(wait)) = broker.parked.take(connection) else {
+/// Responds to a delayed metadata fetch with the current state.
+pub(crate) fn complete_metadata_fetch(broker: &mut Broker, connection: ConnectionId) {
+    let Some(ParkedRequest::MetadataFetch(wait)) = broker.parked.unpark(connection) else {
         return;
     };
-    broker.control.polls.remove(&connection);
-    let verdict = broker.control.see_quorum(&broker.node, |quorum, log| {
-        quorum.judge_fetch(log, &wait.fetch)
+    broker.control.delayed_metadata_fetches.remove(&connection);
+    let verdict = broker.control.read_quorum(&broker.node, |quorum, log| {
+        quorum.evaluate_fetch(log, &wait.fetch)
     });
-    let answered = broker
-        .control
-        .metadata_answer(&mut broker.node, &wait.asked, &verdict);
-    conclude(broker, &wait.asked, answered);
+    let answered =
+        broker
+            .control
+            .build_metadata_fetch_response(&mut broker.node, &wait.context, &verdict);
+    finish_request(broker, &wait.context, answered);
 }
 
-fn peer_lane(lane: QuorumLane) -> PeerLane {
+fn peer_channel(lane: QuorumChannel) -> PeerChannel {
     match lane {
-        QuorumLane::Election => PeerLane::Quorum,
-        QuorumLane::Fetch => PeerLane::Metadata,
+        QuorumChannel::Election => PeerChannel::Quorum,
+        QuorumChannel::Fetch => PeerChannel::Metadata,
     }
 }
 
-/// Whether a fetch may be held back with this verdict.
-fn may_wait(verdict: &FetchVerdict) -> bool {
-    matches!(verdict, FetchVerdict::Read { news: false, .. })
+/// Whether a fetch with this verdict may be delayed.
+fn may_delay_metadata_fetch(verdict: &QuorumFetchDecision) -> bool {
+    matches!(
+        verdict,
+        QuorumFetchDecision::Read {
+            has_updates: false,
+            ..
+        }
+    )
 }

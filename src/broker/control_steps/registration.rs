@@ -1,27 +1,30 @@
-//! Registrations and heartbeats on both sides, and the order of all requests on `PeerLane::Control`.
+//! Registrations and heartbeats on both sides, and the order of all requests on `PeerChannel::Control`.
 //!
 //! One request is in flight at a time: a due heartbeat first, then ISR proposals, lost replicas and a request for producer ids.
 
-use super::apply::on_metadata_synced;
-use super::controller::commit;
-use super::producer_ids::send_for_producer_ids;
-use super::quorum_log::with_quorum;
-use super::replica_reports::{send_lost_replicas, send_proposals};
-use crate::control::Control;
-use crate::control::controller::NotDone;
-use crate::control::quorum_log::QUORUM_STATE_FILE;
-use crate::control::registration::RETRY_MS;
-use crate::peers::{Purpose, Told};
-use crate::replicas::Replicas;
-use crate::state::Broker;
 use klar_base::ids::{BrokerEpoch, Offset, Time};
 use klar_inspect::Durability;
-use klar_state::metadata::decide::{self, Beat, Heartbeat, NewBroker};
+use klar_state::metadata::decide::{
+    self, BrokerHeartbeatInput, BrokerHeartbeatResult, RegistrationInput,
+};
 use klar_wire::ErrorCode;
 use klar_wire::messages::broker_registration::BrokerRegistrationResponse;
 
-/// Sends the controller what is due. Call at the end of every verb.
-pub(crate) fn drive_control(broker: &mut Broker, now: Time) {
+use super::apply::on_metadata_synced;
+use super::controller::write_metadata_records;
+use super::producer_ids::request_producer_ids;
+use super::quorum_log::with_quorum;
+use super::replica_reports::{send_isr_proposals, send_lost_replicas};
+use crate::control::ControlPlane;
+use crate::control::controller::MetadataChangeError;
+use crate::control::quorum_log::QUORUM_STATE_FILE;
+use crate::control::registration::RETRY_BACKOFF_MS;
+use crate::peers::{PeerRequestPurpose, PeerResponse};
+use crate::replicas::ReplicaManager;
+use crate::state::Broker;
+
+/// Sends the controller the requests that are due. Call it after every input.
+pub(crate) fn send_controller_requests(broker: &mut Broker, now: Time) {
     let Some(controller) = broker.control.controller_id() else {
         return;
     };
@@ -29,100 +32,111 @@ pub(crate) fn drive_control(broker: &mut Broker, now: Time) {
     if itself && !broker.control.is_controller() {
         return;
     }
-    if broker.control.is_beat_due(now) && broker.node.is_control_free(controller) {
+    if broker.control.is_heartbeat_due(now) && broker.node.is_control_channel_free(controller) {
         if itself {
-            beat_to_itself(broker, now)
+            send_local_heartbeat(broker, now)
         } else {
-            broker.control.beat_to(&mut broker.node, now, controller)
+            broker
+                .control
+                .send_heartbeat_or_registration(&mut broker.node, now, controller)
         }
     }
-    if broker.node.is_control_free(controller) {
-        send_proposals(broker, now, controller);
+    if broker.node.is_control_channel_free(controller) {
+        send_isr_proposals(broker, now, controller);
     }
-    if broker.node.is_control_free(controller) {
+    if broker.node.is_control_channel_free(controller) {
         send_lost_replicas(broker, now, controller);
     }
-    if broker.node.is_control_free(controller) {
-        send_for_producer_ids(broker, now, controller);
+    if broker.node.is_control_channel_free(controller) {
+        request_producer_ids(broker, now, controller);
     }
 }
 
-/// When [`drive_control`] has something to send that only waits for its moment.
-pub(crate) fn control_wakeup(broker: &Broker) -> Option<Time> {
+/// When [`send_controller_requests`] has something to send that only waits for its moment.
+pub(crate) fn controller_requests_wakeup(broker: &Broker) -> Option<Time> {
     let controller = broker.control.controller_id()?;
     let able = if controller == broker.node.config.id {
         broker.control.controller.is_some()
     } else {
-        broker.node.is_control_free(controller)
+        broker.node.is_control_channel_free(controller)
     };
     if !able {
         return None;
     }
     let ids = broker.control.wants_producer_ids && broker.node.epoch.is_some();
-    let ids = ids.then_some(broker.control.producer_ids_at);
+    let ids = ids.then_some(broker.control.producer_ids_retry_at);
     let lost = broker.replicas.lost_replicas_due(&broker.node);
     let due = ids.into_iter().chain(lost);
     due.chain(
         broker
             .control
-            .beats()
+            .sends_heartbeats()
             .then_some(broker.control.registration.due),
     )
     .min()
 }
 
-/// Handles the loss of a request on `PeerLane::Control`.
+/// Handles the loss of a request on `PeerChannel::Control`.
 pub(crate) fn take_control_loss(
-    control: &mut Control,
-    replicas: &mut Replicas,
+    control: &mut ControlPlane,
+    replicas: &mut ReplicaManager,
     now: Time,
-    purpose: Purpose,
+    purpose: PeerRequestPurpose,
 ) {
     match purpose {
-        Purpose::Register | Purpose::Heartbeat => control.on_control_lost(now),
-        Purpose::Alter(proposals) => replicas.on_alter_lost(now, &proposals),
-        Purpose::Lost(keys) => replicas.on_lost_told(now, &keys),
-        Purpose::ProducerIds => control.on_producer_ids_lost(now),
+        PeerRequestPurpose::Register | PeerRequestPurpose::Heartbeat => {
+            control.on_broker_heartbeat_failed(now)
+        }
+        PeerRequestPurpose::AlterPartition(proposals) => {
+            replicas.on_alter_partition_failed(now, &proposals)
+        }
+        PeerRequestPurpose::LostReplicas(keys) => replicas.on_lost_replicas_reported(now, &keys),
+        PeerRequestPurpose::ProducerIds => control.on_producer_ids_request_failed(now),
         other => unreachable!("this is not sent on the control lane: {other:?}"),
     }
 }
 
-fn beat_to_itself(broker: &mut Broker, now: Time) {
-    let told = match broker.control.heartbeat(&broker.node) {
-        Some(beat) => decide_heartbeat(broker, now, &beat).map(|decided| {
-            broker.control.note_beat(decided.should_shut_down);
+fn send_local_heartbeat(broker: &mut Broker, now: Time) {
+    let told = match broker.control.own_heartbeat(&broker.node) {
+        Some(beat) => process_broker_heartbeat(broker, now, &beat).map(|decided| {
+            broker
+                .control
+                .record_shutdown_permission(decided.should_shut_down);
             beat.epoch
         }),
-        None => decide_registration(broker, now, &broker.control.new_broker(&broker.node)),
+        None => {
+            process_broker_registration(broker, now, &broker.control.own_registration(&broker.node))
+        }
     };
-    // Nobody waits for an answer.
-    broker.committed = false;
+    // No request waits for this commit.
+    broker.wrote_metadata = false;
     match told {
-        Ok(epoch) => registered(broker, now, epoch),
-        Err(not_done) => broker.control.on_beat_refused(
+        Ok(epoch) => on_broker_epoch_assigned(broker, now, epoch),
+        Err(not_done) => broker.control.on_broker_heartbeat_error(
             &mut broker.node,
             now,
-            crate::control::error_codes::code_of(&not_done).0,
+            crate::control::error_codes::change_error_code_and_message(&not_done).0,
         ),
     }
 }
 
-/// Registers a lone broker with itself: it is never fenced, because nobody could lead in its place.
-pub(super) fn register_alone(broker: &mut Broker, now: Time) {
+/// Registers a standalone broker with itself. It is never fenced, because no other broker could take over.
+pub(super) fn register_standalone(broker: &mut Broker, now: Time) {
     let next = broker.control.metadata_log.log().log_end();
     let records = decide::register_alone(
-        broker.control.facts(&broker.node),
-        &broker.control.new_broker(&broker.node),
+        broker.control.decision_inputs(&broker.node),
+        &broker.control.own_registration(&broker.node),
         next,
     );
-    // If the disk refuses writes, it continues under its last registration.
-    let _unwritten = commit(broker, now, &records, "it has started");
-    broker.committed = false;
+    // If the disk rejects writes, the broker continues under its last registration.
+    let _unwritten = write_metadata_records(broker, now, &records, "it has started");
+    broker.wrote_metadata = false;
 }
 
-/// Another broker joins: from now on metadata counts only once it is synced, and this broker sends heartbeats.
-pub(super) fn take_company(broker: &mut Broker, now: Time) -> Result<(), String> {
-    if !broker.control.is_lone {
+/// Prepares for a second broker: from now on metadata is committed only once it is synced, and this broker sends
+/// heartbeats.
+pub(super) fn leave_standalone_mode(broker: &mut Broker, now: Time) -> Result<(), String> {
+    if !broker.control.is_standalone {
         return Ok(());
     }
     let disk = &mut *broker.node.disk;
@@ -138,12 +152,12 @@ pub(super) fn take_company(broker: &mut Broker, now: Time) -> Result<(), String>
         let synced = broker.control.metadata_log.log_mut().sync_now(disk);
         synced.map_err(|error| error.to_string())?;
     }
-    broker.control.is_lone = false;
+    broker.control.is_standalone = false;
     let registration = &mut broker.control.registration;
     registration.due = now;
     let own = broker.node.image.broker(broker.node.config.id);
     if own.is_none_or(|own| own.incarnation != registration.incarnation) {
-        // Nothing could be written when it started: it registers as every other broker does.
+        // Its registration could not be written at startup, so it registers like any other broker.
         broker.node.epoch = None;
     }
     let (me, epoch) = (broker.node.config.id, broker.node.epoch);
@@ -155,21 +169,21 @@ pub(super) fn take_company(broker: &mut Broker, now: Time) -> Result<(), String>
     Ok(())
 }
 
-/// Decides on a registration as the controller.
-pub(crate) fn decide_registration(
+/// Processes a broker's registration as the controller.
+pub(crate) fn process_broker_registration(
     broker: &mut Broker,
     now: Time,
-    new: &NewBroker,
-) -> Result<BrokerEpoch, NotDone> {
+    new: &RegistrationInput,
+) -> Result<BrokerEpoch, MetadataChangeError> {
     if new.id != broker.node.config.id {
-        take_company(broker, now).map_err(NotDone::NotWritten)?;
+        leave_standalone_mode(broker, now).map_err(MetadataChangeError::WriteFailed)?;
     }
     let next = broker.control.metadata_log.log().log_end();
     let Some(controller) = &broker.control.controller else {
-        return Err(decide::Refusal::NotController.into());
+        return Err(decide::ControllerError::NotController.into());
     };
     let registered = decide::register(
-        broker.control.facts(&broker.node),
+        broker.control.decision_inputs(&broker.node),
         now,
         &controller.sessions,
         new,
@@ -177,10 +191,10 @@ pub(crate) fn decide_registration(
     )?;
     if !registered.records.is_empty() {
         let cause = format!("broker {} has started", new.id);
-        commit(broker, now, &registered.records, &cause)?;
+        write_metadata_records(broker, now, &registered.records, &cause)?;
     } else {
-        // Said before, perhaps not committed yet.
-        broker.committed = true;
+        // This is a repeated registration, which may not be committed yet.
+        broker.wrote_metadata = true;
     }
     if let Some(controller) = broker.control.controller_mut() {
         let sessions = &mut controller.sessions;
@@ -189,19 +203,19 @@ pub(crate) fn decide_registration(
     Ok(registered.epoch)
 }
 
-/// Decides on a heartbeat as the controller.
-pub(crate) fn decide_heartbeat(
+/// Processes a broker's heartbeat as the controller.
+pub(crate) fn process_broker_heartbeat(
     broker: &mut Broker,
     now: Time,
-    beat: &Heartbeat,
-) -> Result<Beat, NotDone> {
+    beat: &BrokerHeartbeatInput,
+) -> Result<BrokerHeartbeatResult, MetadataChangeError> {
     let committed = broker.control.quorum.high_watermark();
     let committed = committed.unwrap_or(Offset::ZERO);
     let Some(controller) = &broker.control.controller else {
-        return Err(decide::Refusal::NotController.into());
+        return Err(decide::ControllerError::NotController.into());
     };
     let decided = decide::heartbeat(
-        broker.control.facts(&broker.node),
+        broker.control.decision_inputs(&broker.node),
         &controller.sessions,
         beat,
         committed,
@@ -212,7 +226,7 @@ pub(crate) fn decide_heartbeat(
         } else {
             format!("broker {} has caught up with the metadata", beat.broker)
         };
-        commit(broker, now, &decided.records, &cause)?;
+        write_metadata_records(broker, now, &decided.records, &cause)?;
     }
     let end = broker.control.metadata_log.log().log_end();
     if let Some(controller) = broker.control.controller_mut() {
@@ -222,9 +236,8 @@ pub(crate) fn decide_heartbeat(
     Ok(decided)
 }
 
-/// A controller that may stop gives control up once the other brokers know that it stops. Call at the end of every
-/// verb.
-pub(crate) fn leave_quorum(broker: &mut Broker, now: Time) {
+/// A controller that may shut down resigns once the other brokers know of the shutdown. Call it after every input.
+pub(crate) fn resign_quorum_if_stopping(broker: &mut Broker, now: Time) {
     let end = broker.control.metadata_log.log().log_end();
     if broker.control.registration.may_stop
         && broker.control.quorum.is_leader()
@@ -234,52 +247,53 @@ pub(crate) fn leave_quorum(broker: &mut Broker, now: Time) {
     }
 }
 
-pub(crate) fn on_register_answer(broker: &mut Broker, now: Time, mut told: Told) {
+pub(crate) fn on_registration_response(broker: &mut Broker, now: Time, mut told: PeerResponse) {
     match BrokerRegistrationResponse::decode(&mut told.body, told.version) {
         Ok(answer) if answer.error_code == 0 => {
-            registered(broker, now, BrokerEpoch(answer.broker_epoch));
+            on_broker_epoch_assigned(broker, now, BrokerEpoch(answer.broker_epoch));
         }
-        Ok(answer) => broker.control.on_beat_refused(
+        Ok(answer) => broker.control.on_broker_heartbeat_error(
             &mut broker.node,
             now,
-            ErrorCode::answered(answer.error_code),
+            ErrorCode::from_code_or_unknown(answer.error_code),
         ),
-        Err(_) => broker.control.on_control_lost(now),
+        Err(_) => broker.control.on_broker_heartbeat_failed(now),
     }
 }
 
-/// Registrations changed. A broker that finds its own, fenced, asks to be unfenced at once.
-pub(super) fn after_registrations(broker: &mut Broker, now: Time) {
-    broker.replicas.touch_lost();
-    broker
-        .replicas
-        .sweep_once(&mut broker.node, crate::control::metadata_log::DIR);
-    if !broker.control.has_joined() && broker.node.is_joined(0) {
+/// Handles changed broker registrations. A broker that finds its own registration fenced sends a heartbeat at once.
+pub(super) fn on_registrations_changed(broker: &mut Broker, now: Time) {
+    broker.replicas.touch_lost_replicas();
+    broker.replicas.handle_stray_dirs_once(
+        &mut broker.node,
+        crate::control::metadata_log::METADATA_LOG_DIR,
+    );
+    if !broker.control.has_joined_cluster() && broker.node.is_joined(0) {
         broker.control.registration.has_joined = true;
-        broker.groups.look_again();
+        broker.groups.recheck_group_leaderships();
     }
     let Some(own) = broker.node.image.broker(broker.node.config.id) else {
         return;
     };
     let registration = &mut broker.control.registration;
     if broker.node.epoch == Some(own.epoch) {
-        registration.is_known = true;
+        registration.is_committed = true;
         if own.fenced {
             registration.due = now;
         }
     }
 }
 
-fn registered(broker: &mut Broker, now: Time, epoch: BrokerEpoch) {
-    let interval_ms = broker.node.heartbeat_ms();
+fn on_broker_epoch_assigned(broker: &mut Broker, now: Time, epoch: BrokerEpoch) {
+    let interval_ms = broker.node.broker_heartbeat_interval_ms();
     let fresh = broker.node.epoch != Some(epoch);
     broker.node.epoch = Some(epoch);
     broker.control.registration.due = now.plus_ms(if fresh {
-        interval_ms.min(RETRY_MS)
+        interval_ms.min(RETRY_BACKOFF_MS)
     } else {
         interval_ms
     });
     if fresh {
-        after_registrations(broker, now);
+        on_registrations_changed(broker, now);
     }
 }

@@ -1,17 +1,18 @@
 //! Reports ISR proposals and lost replicas to the controller, or decides on them if this broker is the controller.
 
-use super::controller::{commit, decide_lost};
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_replica::{IsrProposal, IsrProposalOutcome};
+use klar_state::metadata::LeaderRecovery;
+use klar_state::metadata::decide::{self, ProposedIsr};
+
+use super::controller::{handle_lost_replica, write_metadata_records};
 use crate::partition_key::PartitionKey;
 use crate::replicas::lost::send_assign_replicas;
 use crate::replicas::proposals::send_alter_partition;
 use crate::state::Broker;
-use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_replica::{Outcome, Proposal};
-use klar_state::metadata::LeaderRecovery;
-use klar_state::metadata::decide::{self, NewIsr};
 
-/// Sends the proposals there are. The lane is free.
-pub(super) fn send_proposals(broker: &mut Broker, now: Time, controller: BrokerId) {
+/// Sends the pending ISR proposals. The channel must be free.
+pub(super) fn send_isr_proposals(broker: &mut Broker, now: Time, controller: BrokerId) {
     let Some(epoch) = broker
         .node
         .epoch
@@ -22,16 +23,16 @@ pub(super) fn send_proposals(broker: &mut Broker, now: Time, controller: BrokerI
     let proposals = std::mem::take(&mut broker.replicas.proposals);
     if controller == broker.node.config.id {
         for (key, proposal) in proposals {
-            propose_to_itself(broker, now, key, &proposal);
+            propose_isr_locally(broker, now, key, &proposal);
         }
         return;
     }
     send_alter_partition(&mut broker.node, now, controller, epoch, &proposals);
 }
 
-fn propose_to_itself(broker: &mut Broker, now: Time, key: PartitionKey, proposal: &Proposal) {
+fn propose_isr_locally(broker: &mut Broker, now: Time, key: PartitionKey, proposal: &IsrProposal) {
     let members = proposal.isr.iter();
-    let asked = NewIsr {
+    let asked = ProposedIsr {
         topic: key.0,
         index: PartitionIndex(key.1),
         leader_epoch: proposal.leader_epoch,
@@ -39,36 +40,41 @@ fn propose_to_itself(broker: &mut Broker, now: Time, key: PartitionKey, proposal
         isr: members.map(|m| (m.broker, m.broker_epoch)).collect(),
         recovery: LeaderRecovery::Recovered,
     };
-    let attempt = proposal.attempt;
+    let attempt = proposal.id;
     let decided = decide::alter_partition(
-        broker.control.facts(&broker.node),
+        broker.control.decision_inputs(&broker.node),
         broker.node.config.id,
         &asked,
     );
     let outcome = match decided {
-        Ok(altered) if altered.records.is_empty() => Outcome::Accepted {
+        Ok(altered) if altered.records.is_empty() => IsrProposalOutcome::Accepted {
             isr: altered.partition.isr,
             leader_epoch: altered.partition.leader_epoch,
             partition_epoch: altered.partition.partition_epoch,
         },
         Ok(altered) => {
-            let written = commit(broker, now, &altered.records, "its leader asked for it");
-            broker.committed = false;
+            let written =
+                write_metadata_records(broker, now, &altered.records, "its leader asked for it");
+            broker.wrote_metadata = false;
             match written {
                 Ok(()) => {
-                    // The metadata shows the outcome, unless another controller comes.
-                    broker.replicas.local_alters.push((key, attempt));
+                    // The outcome arrives through the metadata, unless the controller changes.
+                    broker.replicas.local_proposals.push((key, attempt));
                     return;
                 }
-                Err(_) => Outcome::Unknown,
+                Err(_) => IsrProposalOutcome::Unknown,
             }
         }
-        Err(refusal) => Outcome::Refused(crate::control::error_codes::refusal_code(&refusal)),
+        Err(refusal) => {
+            IsrProposalOutcome::Rejected(crate::control::error_codes::metadata_error_code(&refusal))
+        }
     };
-    broker.replicas.settle_proposal(now, key, attempt, outcome);
+    broker
+        .replicas
+        .apply_isr_proposal_outcome(now, key, attempt, outcome);
 }
 
-/// Reports lost replicas to the controller. The lane must be free.
+/// Reports lost replicas to the controller. The channel must be free.
 pub(super) fn send_lost_replicas(broker: &mut Broker, now: Time, controller: BrokerId) {
     let Some(epoch) = broker.node.epoch else {
         return;
@@ -81,10 +87,10 @@ pub(super) fn send_lost_replicas(broker: &mut Broker, now: Time, controller: Bro
     if controller == me {
         for (topic, index) in keys.iter().copied() {
             // The metadata will show the outcome. If it does not, the controller is asked again.
-            let _ = decide_lost(broker, now, me, (topic, PartitionIndex(index)));
-            broker.committed = false;
+            let _ = handle_lost_replica(broker, now, me, (topic, PartitionIndex(index)));
+            broker.wrote_metadata = false;
         }
-        return broker.replicas.on_lost_told(now, &keys);
+        return broker.replicas.on_lost_replicas_reported(now, &keys);
     }
     send_assign_replicas(&mut broker.node, now, controller, epoch, keys);
 }

@@ -4,32 +4,33 @@
 
 use std::collections::BTreeSet;
 
-use crate::control::telling::Telling;
-use crate::node::Node;
-use crate::partition_key::PartitionKey;
-use crate::replicas::Replicas;
-use crate::state::Broker;
 use klar_base::ids::{BrokerId, Offset, Time};
 use klar_inspect::EventKind;
-use klar_replica::Leaving;
-use klar_state::metadata::{LeaderRecovery, PartitionChange, PartitionImage, Record};
+use klar_replica::IsrRemovalReason;
+use klar_state::metadata::{LeaderRecovery, MetadataRecord, PartitionChange, PartitionImage};
 
-/// Reports a record that is about to be applied. `cause` is there if this controller decided it.
-pub(super) fn tell_record(
+use crate::control::metadata_events::MetadataEvents;
+use crate::node::BrokerNode;
+use crate::partition_key::PartitionKey;
+use crate::replicas::ReplicaManager;
+use crate::state::Broker;
+
+/// Reports a record that is about to be applied. `cause` is set if this controller wrote it.
+pub(super) fn report_metadata_record(
     broker: &mut Broker,
     now: Time,
     offset: Offset,
-    record: &Record,
+    record: &MetadataRecord,
     cause: Option<&str>,
-    telling: &mut Telling,
+    telling: &mut MetadataEvents,
 ) {
-    if let Record::PartitionChange {
+    if let MetadataRecord::PartitionChange {
         topic,
         index,
         change,
     } = record
     {
-        tell_partition_change(
+        report_partition_change(
             broker,
             now,
             offset,
@@ -41,18 +42,18 @@ pub(super) fn tell_record(
     } else if let Some(cause) = cause {
         broker
             .control
-            .tell_broker_record(&mut broker.node, record, cause);
+            .report_broker_record(&mut broker.node, record, cause);
     }
 }
 
-fn tell_partition_change(
+fn report_partition_change(
     broker: &mut Broker,
     now: Time,
     offset: Offset,
     key: PartitionKey,
     change: &PartitionChange,
     cause: Option<&str>,
-    telling: &mut Telling,
+    telling: &mut MetadataEvents,
 ) {
     let index = klar_base::ids::PartitionIndex(key.1);
     let Some(topic) = broker.node.image.topic(key.0) else {
@@ -61,17 +62,17 @@ fn tell_partition_change(
     let Some(before) = topic.partition(index).cloned() else {
         return;
     };
-    let after = before.changed_by(change);
+    let after = before.with_change(change);
     if let Some(cause) = cause {
         let place = (topic.name.clone(), index);
-        for kind in decided(place, &before, &after, change, cause) {
-            if telling.admits(cause) {
-                broker.node.note(kind);
+        for kind in partition_change_events(place, &before, &after, change, cause) {
+            if telling.admit(cause) {
+                broker.node.emit_event(kind);
             }
         }
     }
-    if broker.node.tells_isr(offset, &after) {
-        tell_isr(
+    if broker.node.should_report_isr_change(offset, &after) {
+        report_isr_change(
             &mut broker.node,
             &mut broker.replicas,
             now,
@@ -83,14 +84,14 @@ fn tell_partition_change(
     }
 }
 
-fn tell_isr(
-    node: &mut Node,
-    replicas: &mut Replicas,
+fn report_isr_change(
+    node: &mut BrokerNode,
+    replicas: &mut ReplicaManager,
     now: Time,
     key: PartitionKey,
     before: &PartitionImage,
     after: &PartitionImage,
-    telling: &mut Telling,
+    telling: &mut MetadataEvents,
 ) {
     let was: BTreeSet<BrokerId> = before.isr.iter().copied().collect();
     let is: BTreeSet<BrokerId> = after.isr.iter().copied().collect();
@@ -98,7 +99,7 @@ fn tell_isr(
         return;
     }
     let left = was.difference(&is);
-    let left = left.map(|id| why_left(node, replicas, now, key, *id, after));
+    let left = left.map(|id| isr_removal_reason(node, replicas, now, key, *id, after));
     let joined = is.difference(&was);
     let joined = joined.map(|id| {
         if Some(*id) == after.leader {
@@ -108,12 +109,12 @@ fn tell_isr(
         }
     });
     let cause = left.chain(joined).collect::<Vec<_>>().join(", ");
-    replicas.forget_leaving(key);
+    replicas.clear_removal_reasons(key);
     let topic = node.image.topic(key.0).map(|topic| topic.name.clone());
     if let Some(topic) = topic
-        && telling.admits(&cause)
+        && telling.admit(&cause)
     {
-        node.note(EventKind::IsrChanged {
+        node.emit_event(EventKind::IsrChanged {
             topic,
             partition: klar_base::ids::PartitionIndex(key.1),
             from: was.into_iter().collect(),
@@ -124,15 +125,15 @@ fn tell_isr(
 }
 
 /// Why a replica has left the ISR. The image already has what was decided about its broker.
-fn why_left(
-    node: &Node,
-    replicas: &Replicas,
+fn isr_removal_reason(
+    node: &BrokerNode,
+    replicas: &ReplicaManager,
     now: Time,
     key: PartitionKey,
     id: BrokerId,
     after: &PartitionImage,
 ) -> String {
-    let leaving = replicas.why_leaving(key, id);
+    let leaving = replicas.proposed_removal_reason(key, id);
     match (node.image.broker(id), leaving) {
         (None, _) => format!("broker {id} is not registered any more"),
         (Some(broker), _) if broker.fenced => format!("broker {id} is fenced"),
@@ -140,17 +141,17 @@ fn why_left(
         _ if !after.replicas.contains(&id) => {
             format!("broker {id} is no replica any more")
         }
-        (_, Some(Leaving::Behind { caught_up })) => match caught_up {
+        (_, Some(IsrRemovalReason::Lagging { caught_up })) => match caught_up {
             Some(at) => {
                 let behind_ms = now.since_us(*at) / 1_000;
-                let limit = node.number("replica.lag.time.max.ms");
+                let limit = node.config_number("replica.lag.time.max.ms");
                 format!(
                     "broker {id} had not everything for {behind_ms} ms, more than replica.lag.time.max.ms = {limit}"
                 )
             }
             None => format!("broker {id} never had everything"),
         },
-        (_, Some(Leaving::LostRecords { log_end, .. })) => {
+        (_, Some(IsrRemovalReason::LostRecords { log_end, .. })) => {
             format!("broker {id} has lost records and ends at {log_end} now")
         }
         (_, None) => "the controller decided so".to_owned(),
@@ -158,7 +159,7 @@ fn why_left(
 }
 
 /// The events with which the controller reports a change to one partition.
-fn decided(
+fn partition_change_events(
     (topic, partition): (String, klar_base::ids::PartitionIndex),
     before: &PartitionImage,
     after: &PartitionImage,
@@ -178,7 +179,7 @@ fn decided(
             cause: cause.to_owned(),
         });
     }
-    match (before.is_moving(), after.is_moving()) {
+    match (before.is_reassigning(), after.is_reassigning()) {
         (false, true) => told.push(EventKind::ReassignmentBegan {
             topic,
             partition,

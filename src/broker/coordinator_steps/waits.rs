@@ -1,162 +1,188 @@
 //! Parks the responses of coordinators until a rebalance ends or their records are committed, and then sends them.
 
-use crate::coordinators::answers::answer_to;
-use crate::coordinators::waits::{Gate, Held, Waits, behind, is_open};
-use crate::node::Node;
-use crate::parked::{GroupWait, Parked, Waiting};
-use crate::replicas::Replicas;
-use crate::request::Asked;
-use crate::responses::conclude;
-use crate::state::Broker;
 use klar_base::ids::{ConnectionId, Time};
-use klar_base::plants::{Plant, planted};
-use klar_state::group::{Refusal, Reply};
+use klar_base::plants::{PlantedBug, is_planted};
+use klar_state::group::{GroupError, GroupReply};
 use klar_wire::ApiKey;
 
-/// A group answers somebody who waited.
-pub(super) fn deliver(broker: &mut Broker, now: Time, to: ConnectionId, reply: Reply, gate: Gate) {
-    let Some(Waiting::Group(wait)) = broker.parked.get(to) else {
-        return;
-    };
-    if wait.answer.is_some() {
-        return;
-    }
-    let Some(Waiting::Group(mut wait)) = broker.parked.take(to) else {
-        return;
-    };
-    let answer = answer_to(&wait.asked, reply);
-    wait.answer = Some(answer.into());
-    wait.gates = vec![gate];
-    wait.until = Some(committed_by_then(&broker.node, now));
-    send_or_gate(broker, *wait);
-}
+use crate::coordinators::group_responses::rebalance_response;
+use crate::coordinators::waits::{
+    CommitBarrier, CoordinatorResponse, CoordinatorWaits, barrier_partition, is_barrier_resolved,
+};
+use crate::node::BrokerNode;
+use crate::parked::{DelayedCoordinatorResponse, ParkedRequest, ParkedRequests};
+use crate::replicas::ReplicaManager;
+use crate::request::RequestContext;
+use crate::responses::finish_request;
+use crate::state::Broker;
 
-pub(super) fn refuse_waiting(broker: &mut Broker, to: ConnectionId, refusal: Refusal) {
-    let Some(Waiting::Group(wait)) = broker.parked.get(to) else {
-        return;
-    };
-    let answer = match wait.asked.api {
-        ApiKey::SyncGroup => Reply::Synced(Err(refusal)),
-        _ => Reply::NotJoined(refusal, String::new()),
-    };
-    if wait.answer.is_some() {
-        return;
-    }
-    if let Some(Waiting::Group(wait)) = broker.parked.take(to) {
-        let answer = answer_to(&wait.asked, answer);
-        let answered = answer.send(&wait.asked);
-        conclude(broker, &wait.asked, answered);
-    }
-}
-
-/// Has a request wait for its group.
-pub(crate) fn await_group(parked: &mut Parked, asked: &Asked) {
-    let wait = GroupWait {
-        asked: asked.clone(),
-        answer: None,
-        gates: Vec::new(),
-        until: None,
-    };
-    let waiting = Waiting::Group(Box::new(wait));
-    parked.put(asked.connection, None, waiting);
-}
-
-/// Sends an answer once everything it reveals is committed.
-pub(crate) fn answer_once_committed(
+/// Delivers a group's reply to a request that waited for a rebalance.
+pub(super) fn deliver_group_reply(
     broker: &mut Broker,
-    asked: &Asked,
-    answer: impl Into<Held>,
-    gates: Vec<Gate>,
+    now: Time,
+    to: ConnectionId,
+    reply: GroupReply,
+    gate: CommitBarrier,
 ) {
-    send_or_gate(
+    let Some(ParkedRequest::Coordinator(wait)) = broker.parked.get(to) else {
+        return;
+    };
+    if wait.response.is_some() {
+        return;
+    }
+    let Some(ParkedRequest::Coordinator(mut wait)) = broker.parked.unpark(to) else {
+        return;
+    };
+    let answer = rebalance_response(&wait.context, reply);
+    wait.response = Some(answer.into());
+    wait.barriers = vec![gate];
+    wait.deadline = Some(coordinator_commit_deadline(&broker.node, now));
+    send_or_delay_coordinator_response(broker, *wait);
+}
+
+pub(super) fn fail_rebalance_waiter(broker: &mut Broker, to: ConnectionId, refusal: GroupError) {
+    let Some(ParkedRequest::Coordinator(wait)) = broker.parked.get(to) else {
+        return;
+    };
+    let answer = match wait.context.api {
+        ApiKey::SyncGroup => GroupReply::Synced(Err(refusal)),
+        _ => GroupReply::JoinFailed(refusal, String::new()),
+    };
+    if wait.response.is_some() {
+        return;
+    }
+    if let Some(ParkedRequest::Coordinator(wait)) = broker.parked.unpark(to) {
+        let answer = rebalance_response(&wait.context, answer);
+        let answered = answer.to_reply(&wait.context);
+        finish_request(broker, &wait.context, answered);
+    }
+}
+
+/// Parks a request until its group replies.
+pub(crate) fn park_for_rebalance(parked: &mut ParkedRequests, context: &RequestContext) {
+    let wait = DelayedCoordinatorResponse {
+        context: context.clone(),
+        response: None,
+        barriers: Vec::new(),
+        deadline: None,
+    };
+    let waiting = ParkedRequest::Coordinator(Box::new(wait));
+    parked.park(context.connection, None, waiting);
+}
+
+/// Sends a response once everything it reveals is committed.
+pub(crate) fn respond_once_committed(
+    broker: &mut Broker,
+    context: &RequestContext,
+    answer: impl Into<CoordinatorResponse>,
+    barriers: Vec<CommitBarrier>,
+) {
+    send_or_delay_coordinator_response(
         broker,
-        GroupWait {
-            asked: asked.clone(),
-            answer: Some(answer.into()),
-            gates,
-            until: Some(committed_by_then(&broker.node, asked.now)),
+        DelayedCoordinatorResponse {
+            context: context.clone(),
+            response: Some(answer.into()),
+            barriers,
+            deadline: Some(coordinator_commit_deadline(&broker.node, context.now)),
         },
     );
 }
 
-/// Deadline for committing what an answer reveals.
-fn committed_by_then(node: &Node, now: Time) -> Time {
+/// The deadline for committing what a response reveals.
+fn coordinator_commit_deadline(node: &BrokerNode, now: Time) -> Time {
     let settings = &node.settings;
     now.plus_ms(settings.number(&node.image, "offsets.commit.timeout.ms"))
 }
 
-fn send_or_gate(broker: &mut Broker, mut wait: GroupWait) {
-    open_gates(&broker.replicas, &mut wait);
-    let connection = wait.asked.connection;
-    if wait.gates.is_empty() {
-        if let Some(answer) = wait.answer {
-            let answered = answer.send(&wait.asked);
-            conclude(broker, &wait.asked, answered);
+fn send_or_delay_coordinator_response(broker: &mut Broker, mut wait: DelayedCoordinatorResponse) {
+    remove_passed_barriers(&broker.replicas, &mut wait);
+    let connection = wait.context.connection;
+    if wait.barriers.is_empty() {
+        if let Some(answer) = wait.response {
+            let answered = answer.to_reply(&wait.context);
+            finish_request(broker, &wait.context, answered);
         }
         return;
     }
-    broker.waits.gated.insert(connection);
-    let until = wait.until;
-    let waiting = Waiting::Group(Box::new(wait));
-    broker.parked.put(connection, until, waiting);
+    broker.coordinator_waits.awaiting_commit.insert(connection);
+    let until = wait.deadline;
+    let waiting = ParkedRequest::Coordinator(Box::new(wait));
+    broker.parked.park(connection, until, waiting);
 }
 
-/// Sends the answers whose records are committed by now.
-pub(crate) fn answer_gated(broker: &mut Broker) {
-    let gated: Vec<ConnectionId> = broker.waits.gated.iter().copied().collect();
+/// Sends the responses whose records are now committed.
+pub(crate) fn send_committed_coordinator_responses(broker: &mut Broker) {
+    let gated: Vec<ConnectionId> = broker
+        .coordinator_waits
+        .awaiting_commit
+        .iter()
+        .copied()
+        .collect();
     for connection in gated {
         let open = match broker.parked.get(connection) {
-            Some(Waiting::Group(wait)) => wait
-                .gates
+            Some(ParkedRequest::Coordinator(wait)) => wait
+                .barriers
                 .iter()
-                .any(|gate| is_open(&broker.replicas, gate)),
+                .any(|gate| is_barrier_resolved(&broker.replicas, gate)),
             _ => true,
         };
         if !open {
             continue;
         }
-        broker.waits.gated.remove(&connection);
-        if let Some(Waiting::Group(wait)) = broker.parked.take(connection) {
-            send_or_gate(broker, *wait);
+        broker.coordinator_waits.awaiting_commit.remove(&connection);
+        if let Some(ParkedRequest::Coordinator(wait)) = broker.parked.unpark(connection) {
+            send_or_delay_coordinator_response(broker, *wait);
         }
     }
 }
 
-/// Removes the gates that are open. What another broker coordinates by now fails with NOT_COORDINATOR.
-fn open_gates(replicas: &Replicas, wait: &mut GroupWait) {
-    let GroupWait { answer, gates, .. } = wait;
-    gates.retain(|gate| match (behind(replicas, gate), answer.as_mut()) {
-        (Some(_), _) if planted(Plant::TellsUncommitted) => false,
-        (Some(partition), _) => partition.high_watermark < gate.end,
-        (None, Some(answer)) => {
-            answer.fail(gate.place, Refusal::NotCoordinator);
-            false
-        }
-        (None, None) => false,
-    });
+/// Removes the barriers that are passed. Entries that another broker coordinates by now fail with NOT_COORDINATOR.
+fn remove_passed_barriers(replicas: &ReplicaManager, wait: &mut DelayedCoordinatorResponse) {
+    let DelayedCoordinatorResponse {
+        response, barriers, ..
+    } = wait;
+    barriers.retain(
+        |gate| match (barrier_partition(replicas, gate), response.as_mut()) {
+            (Some(_), _) if is_planted(PlantedBug::TellsUncommitted) => false,
+            (Some(partition), _) => partition.high_watermark < gate.end,
+            (None, Some(response)) => {
+                response.fail(gate.position, GroupError::NotCoordinator);
+                false
+            }
+            (None, None) => false,
+        },
+    );
 }
 
-/// An answer has waited for its records as long as it may: nobody knows whether they will be committed.
-pub(crate) fn time_group_out(broker: &mut Broker, now: Time, connection: ConnectionId) {
-    broker.waits.gated.remove(&connection);
-    let Some(Waiting::Group(mut wait)) = broker.parked.take(connection) else {
+/// Fails a response whose records were not committed in time. It is unknown whether they will be.
+pub(crate) fn expire_coordinator_response(
+    broker: &mut Broker,
+    now: Time,
+    connection: ConnectionId,
+) {
+    broker.coordinator_waits.awaiting_commit.remove(&connection);
+    let Some(ParkedRequest::Coordinator(mut wait)) = broker.parked.unpark(connection) else {
         return;
     };
-    open_gates(&broker.replicas, &mut wait);
-    if let Some(mut answer) = wait.answer {
-        for gate in &wait.gates {
-            answer.fail(gate.place, Refusal::NotAvailable);
+    remove_passed_barriers(&broker.replicas, &mut wait);
+    if let Some(mut answer) = wait.response {
+        for gate in &wait.barriers {
+            answer.fail(gate.position, GroupError::NotAvailable);
         }
-        wait.asked.now = now;
-        let answered = answer.send(&wait.asked);
-        conclude(broker, &wait.asked, answered);
+        wait.context.now = now;
+        let answered = answer.to_reply(&wait.context);
+        finish_request(broker, &wait.context, answered);
     }
 }
 
-/// Keeps a request until its coordinator is there.
-pub(crate) fn keep_for_later(waits: &mut Waits, parked: &mut Parked, asked: &Asked) {
-    waits.later.insert(asked.connection);
-    let deadline = asked.patience.get();
-    let waiting = Waiting::Later(Box::new(asked.clone()));
-    parked.put(asked.connection, deadline, waiting);
+/// Parks a request until its coordinator is available.
+pub(crate) fn park_for_coordinator(
+    waits: &mut CoordinatorWaits,
+    parked: &mut ParkedRequests,
+    context: &RequestContext,
+) {
+    waits.awaiting_coordinator.insert(context.connection);
+    let deadline = context.wait_deadline.get();
+    let waiting = ParkedRequest::RetryLater(Box::new(context.clone()));
+    parked.park(context.connection, deadline, waiting);
 }

@@ -10,27 +10,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::transactions::Transactions;
-use super::waits::Waits;
-use super::writing::may_write;
-use crate::effect::PeerLane;
-use crate::node::Node;
-use crate::peers::Purpose;
-use crate::replicas::Replicas;
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use klar_state::metadata::Image;
-use klar_state::txn::{STATE_TOPIC, Target, Turn};
+use klar_state::metadata::MetadataImage;
+use klar_state::txn::{MarkerTarget, TRANSACTION_STATE_TOPIC, TxnOutput};
 use klar_storage::{BrokerDir, Disk};
-use klar_wire::Reader;
+use klar_wire::WireReader;
 use klar_wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, TopicRequest,
 };
 
-/// Has no content.
+use super::transactions::TxnCoordinator;
+use super::waits::CoordinatorWaits;
+use super::writing::can_write_shard;
+use crate::effect::PeerChannel;
+use crate::node::BrokerNode;
+use crate::peers::PeerRequestPurpose;
+use crate::replicas::ReplicaManager;
+
+/// An empty marker file: the check was not complete at the last shutdown.
 const UNCHECKED_FILE: &str = "producer-epochs-unchecked";
 const VERSION: i16 = 0;
 const MAX_PARTITIONS_PER_REQUEST: usize = 1_000;
-/// How often replicas are asked that have not reported yet.
+/// How often replicas that have not responded yet are asked again.
 const RETRY_MS: i64 = 100;
 /// How long InitProducerId waits for partitions that are offline.
 const MAX_WAIT_MS: i64 = 2_000;
@@ -38,12 +39,12 @@ const MAX_WAIT_MS: i64 = 2_000;
 /// What this broker knows of the epochs in all partitions.
 #[derive(Debug, Default)]
 pub(crate) struct EpochRecovery {
-    /// The last run did not stop cleanly, and no replica was asked yet.
+    /// Whether the last run did not stop cleanly, and no replica has been asked yet.
     is_needed: bool,
-    /// The last run left [`UNCHECKED_FILE`].
+    /// Whether the last run left [`UNCHECKED_FILE`].
     has_file: bool,
     /// Partitions that are not fully known, each with the replicas that have reported.
-    pending: BTreeMap<Target, BTreeSet<BrokerId>>,
+    pending: BTreeMap<MarkerTarget, BTreeSet<BrokerId>>,
     retry_at: Time,
     wait_until: Time,
     highest: BTreeMap<ProducerId, ProducerEpoch>,
@@ -75,12 +76,12 @@ impl EpochRecovery {
         }
     }
 
-    /// Lets InitProducerId wait so much longer for the replicas.
-    pub fn postpone_deadlines(&mut self, by_us: u64) {
+    /// Extends the time that InitProducerId waits for the replicas.
+    pub fn postpone_recovery_deadline(&mut self, by_us: u64) {
         self.wait_until = self.wait_until.plus_us(by_us);
     }
 
-    pub fn safety(&self, now: Time) -> EpochSafety {
+    pub fn epoch_safety(&self, now: Time) -> EpochSafety {
         if self.pending.is_empty() {
             EpochSafety::Safe
         } else if now < self.wait_until {
@@ -90,12 +91,12 @@ impl EpochRecovery {
         }
     }
 
-    pub fn next_wakeup(&self) -> Option<Time> {
+    pub fn next_recovery_wakeup(&self) -> Option<Time> {
         (!self.pending.is_empty()).then_some(self.retry_at)
     }
 
-    /// A partition of `__transaction_state` was loaded, and has transactional ids.
-    pub fn on_loaded(&mut self, now: Time, index: i32, image: &Image) {
+    /// Call it when a partition of `__transaction_state` that has transactional ids was loaded.
+    pub fn on_loaded(&mut self, now: Time, index: i32, image: &MetadataImage) {
         self.unchecked.insert(index);
         if std::mem::take(&mut self.is_needed) {
             let topics = image.topics_by_name();
@@ -110,10 +111,13 @@ impl EpochRecovery {
 
     /// Drops the partitions that are known or deleted, and returns what each broker has yet to report. The leader alone is
     /// not enough: after a power loss any in-sync replica may be elected, and have more.
-    fn unreported(&mut self, image: &Image) -> BTreeMap<BrokerId, Vec<Target>> {
-        let mut by_broker: BTreeMap<BrokerId, Vec<Target>> = BTreeMap::new();
+    fn unreported_partitions(
+        &mut self,
+        image: &MetadataImage,
+    ) -> BTreeMap<BrokerId, Vec<MarkerTarget>> {
+        let mut by_broker: BTreeMap<BrokerId, Vec<MarkerTarget>> = BTreeMap::new();
         self.pending.retain(|target, reported| {
-            let topic = image.topic_named(&target.0);
+            let topic = image.topic_by_name(&target.0);
             let partition = topic.and_then(|topic| topic.partition(PartitionIndex(target.1)));
             let Some(partition) = partition else {
                 return false;
@@ -132,7 +136,7 @@ impl EpochRecovery {
     }
 }
 
-fn request_of(targets: &[Target]) -> DescribeProducersRequest {
+fn describe_producers_request(targets: &[MarkerTarget]) -> DescribeProducersRequest {
     let topics = targets.chunk_by(|one, next| one.0 == next.0);
     let topics = topics.map(|targets| TopicRequest {
         name: targets[0].0.clone(),
@@ -143,15 +147,16 @@ fn request_of(targets: &[Target]) -> DescribeProducersRequest {
     }
 }
 
-impl Transactions {
+impl TxnCoordinator {
     /// Call it before a stop is marked as clean.
     pub(crate) fn save_epoch_recovery(
         &self,
-        node: &mut Node,
+        node: &mut BrokerNode,
         has_joined: bool,
     ) -> Result<(), String> {
         let recovery = &self.recovery;
-        let may_have_ids = !has_joined || node.image.topic_named(STATE_TOPIC).is_some();
+        let may_have_ids =
+            !has_joined || node.image.topic_by_name(TRANSACTION_STATE_TOPIC).is_some();
         let is_under_way = !recovery.pending.is_empty() || !recovery.unchecked.is_empty();
         if is_under_way || recovery.is_needed && may_have_ids {
             let written = node.dir.write_file(&mut *node.disk, UNCHECKED_FILE, &[]);
@@ -164,59 +169,70 @@ impl Transactions {
         Ok(())
     }
 
-    /// Asks the replicas that are due, and writes down the epochs that were lost.
-    pub(super) fn recover_epochs(
+    /// Queries the replicas that are due, and writes the recovered epochs.
+    pub(super) fn recover_producer_epochs(
         &mut self,
-        node: &mut Node,
-        replicas: &mut Replicas,
-        waits: &mut Waits,
+        node: &mut BrokerNode,
+        replicas: &mut ReplicaManager,
+        waits: &mut CoordinatorWaits,
         now: Time,
     ) {
         let recovery = &mut self.recovery;
-        if recovery.next_wakeup().is_some_and(|due| due <= now) {
+        if recovery
+            .next_recovery_wakeup()
+            .is_some_and(|due| due <= now)
+        {
             recovery.retry_at = now.plus_ms(RETRY_MS);
-            waits.retry = true;
-            for (broker, targets) in recovery.unreported(&node.image) {
-                if node.peers.is_free(broker, PeerLane::Markers) {
-                    let (request, purpose) = (request_of(&targets), Purpose::DescribeProducers);
-                    node.ask(now, broker, VERSION, purpose, |writer| {
+            waits.should_retry = true;
+            for (broker, targets) in recovery.unreported_partitions(&node.image) {
+                if node.peers.is_channel_free(broker, PeerChannel::Markers) {
+                    let (request, purpose) = (
+                        describe_producers_request(&targets),
+                        PeerRequestPurpose::DescribeProducers,
+                    );
+                    node.send_peer_request(now, broker, VERSION, purpose, |writer| {
                         request.encode(writer, VERSION)
                     });
                 }
             }
         }
         for index in std::mem::take(&mut self.recovery.unchecked) {
-            if !self.raise_epochs(node, replicas, now, index) {
+            if !self.raise_producer_epochs(node, replicas, now, index) {
                 self.recovery.unchecked.insert(index);
             }
         }
     }
 
     /// Returns whether nothing is left to do for this partition of `__transaction_state`.
-    fn raise_epochs(
+    fn raise_producer_epochs(
         &mut self,
-        node: &mut Node,
-        replicas: &mut Replicas,
+        node: &mut BrokerNode,
+        replicas: &mut ReplicaManager,
         now: Time,
         index: i32,
     ) -> bool {
-        let may_write = may_write(replicas, &self.led, index);
+        let may_write = can_write_shard(replicas, &self.shards, index);
         let highest = &self.recovery.highest;
         // One that is still loading is checked when it is loaded.
-        let Some(shard) = self.led.served_mut(index) else {
+        let Some(shard) = self.shards.active_mut(index) else {
             return true;
         };
         if highest.is_empty() || !may_write {
             return highest.is_empty();
         }
-        let mut turn = Turn::default();
+        let mut turn = TxnOutput::default();
         let is_done = shard.raise_epochs(&mut turn, now, highest);
-        self.carry_transactions_out(node, replicas, now, index, turn);
+        self.apply_txn_output(node, replicas, now, index, turn);
         is_done
     }
 
     /// A replica's response to DescribeProducers. A partition with an error is asked again.
-    pub(crate) fn on_producers_described(&mut self, now: Time, from: BrokerId, mut body: Reader) {
+    pub(crate) fn on_producers_described(
+        &mut self,
+        now: Time,
+        from: BrokerId,
+        mut body: WireReader,
+    ) {
         self.markers_due = true;
         let recovery = &mut self.recovery;
         let response = DescribeProducersResponse::decode(&mut body, VERSION).unwrap_or_default();
@@ -237,7 +253,7 @@ impl Transactions {
                 }
             }
         }
-        let served = self.led.served();
+        let served = self.shards.active();
         recovery.unchecked.extend(served.map(|(index, _)| index));
     }
 }

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::node::Node;
-use klar_state::group::{Assignor, GroupConfig, MigrationPolicy, OwnTimes};
-use klar_state::metadata::Resource;
+use klar_state::group::{GroupConfig, GroupTimeoutOverrides, MigrationPolicy, ServerAssignor};
+use klar_state::metadata::ConfigResourceId;
+
+use crate::node::BrokerNode;
 
 /// The settings of all coordinators on this broker.
-pub(crate) fn group_config(node: &Node) -> Arc<GroupConfig> {
-    let number = |name: &str| node.number(name);
+pub(crate) fn group_config(node: &BrokerNode) -> Arc<GroupConfig> {
+    let number = |name: &str| node.config_number(name);
     let int = |name: &str| i32::try_from(number(name)).unwrap_or(i32::MAX);
     let size = |name: &str| usize::try_from(number(name)).unwrap_or(usize::MAX);
     Arc::new(GroupConfig {
@@ -29,22 +30,25 @@ pub(crate) fn group_config(node: &Node) -> Arc<GroupConfig> {
         consumer_max_size: size("group.consumer.max.size"),
         assignors: group_assignors(node),
         migration: migration_policy(node),
-        own: times_of_groups(node),
+        overrides: group_timeout_overrides(node),
     })
 }
 
-/// The times that single groups have set.
-fn times_of_groups(node: &Node) -> BTreeMap<String, OwnTimes> {
-    let groups = node.image.other_configs().filter_map(|(of, _)| match of {
-        Resource::Group(group) => Some(group),
-        _ => None,
-    });
+/// The timeouts that individual groups override.
+fn group_timeout_overrides(node: &BrokerNode) -> BTreeMap<String, GroupTimeoutOverrides> {
+    let groups = node
+        .image
+        .other_configs()
+        .filter_map(|(resource, _)| match resource {
+            ConfigResourceId::Group(group) => Some(group),
+            _ => None,
+        });
     let times = groups.map(|group| {
         let own = |name| {
             let number = node.settings.group_number(&node.image, group, name)?;
             i32::try_from(number).ok()
         };
-        let times = OwnTimes {
+        let times = GroupTimeoutOverrides {
             session_timeout_ms: own("consumer.session.timeout.ms"),
             heartbeat_interval_ms: own("consumer.heartbeat.interval.ms"),
         };
@@ -53,16 +57,16 @@ fn times_of_groups(node: &Node) -> BTreeMap<String, OwnTimes> {
     times.collect()
 }
 
-fn migration_policy(node: &Node) -> MigrationPolicy {
+fn migration_policy(node: &BrokerNode) -> MigrationPolicy {
     let name = "group.consumer.migration.policy";
-    let text = node.text(name);
-    text.and_then(|text| MigrationPolicy::named(&text))
+    let text = node.config_text(name);
+    text.and_then(|text| MigrationPolicy::from_name(&text))
         .unwrap_or(MigrationPolicy::Bidirectional)
 }
 
-fn group_assignors(node: &Node) -> Vec<Assignor> {
-    let names = node.text("group.consumer.assignors");
+fn group_assignors(node: &BrokerNode) -> Vec<ServerAssignor> {
+    let names = node.config_text("group.consumer.assignors");
     let names = names.unwrap_or_default();
-    let named = |name: &str| Assignor::named(name.trim());
+    let named = |name: &str| ServerAssignor::from_name(name.trim());
     names.split(',').filter_map(named).collect()
 }

@@ -10,62 +10,65 @@
 
 use std::collections::BTreeSet;
 
-use super::loading::{Shards, Stage, State};
-use super::waits::{Gate, Waits};
-use super::writing::write_state;
-use crate::node::Node;
-use crate::partition_key::PartitionKey;
-use crate::replicas::Replicas;
 use klar_base::ids::{ProducerId, Time};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_inspect::EventKind;
-use klar_state::group::{News, OFFSETS_TOPIC, Record, Refusal, Shard, Turn};
+use klar_state::group::{
+    GroupError, GroupNotice, GroupOutput, GroupRecord, GroupShard, OFFSETS_TOPIC,
+};
 
-/// How many groups, or partitions, one request may name again.
-const MAX_NAMED_AGAIN: usize = 10;
+use super::loading::{CoordinatorShards, ShardPhase, ShardState};
+use super::waits::{CommitBarrier, CoordinatorWaits};
+use super::writing::write_coordinator_records;
+use crate::node::BrokerNode;
+use crate::partition_key::PartitionKey;
+use crate::replicas::ReplicaManager;
+
+/// How many duplicate groups, or partitions, one request may have.
+const MAX_DUPLICATES: usize = 10;
 
 /// Everything this broker coordinates, by partition of `__consumer_offsets`.
 #[derive(Debug, Default)]
-pub(crate) struct Groups {
-    pub led: Shards<Shard>,
+pub(crate) struct GroupCoordinator {
+    pub shards: CoordinatorShards<GroupShard>,
     /// The groups may have changed since the last snapshot.
     pub unshown: bool,
-    /// Topics that are gone, with what was committed for them.
-    pub topics_gone: BTreeSet<String>,
+    /// Deleted topics whose committed offsets have yet to be removed.
+    pub deleted_topics: BTreeSet<String>,
 }
 
-/// Why a group's request is not answered here and now.
+/// Why this broker cannot handle a coordinator request now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum NotHere {
-    /// It may be soon.
-    Later,
-    Refused(Refusal),
+pub(crate) enum ShardLookupError {
+    /// The coordinator may be available soon, so the request should wait.
+    RetryLater,
+    Rejected(GroupError),
 }
 
-/// What a request has named so far: groups, or partitions. Only a few are answered again, so an answer is not much larger
-/// than what is kept, however short the request.
+/// Tracks the groups or partitions that a request has named. Only a few duplicates are served, so that a short request
+/// cannot produce a response much larger than the stored state.
 #[derive(Debug)]
-pub(crate) struct Named<T> {
-    before: BTreeSet<T>,
-    again: usize,
+pub(crate) struct DuplicateLimiter<T> {
+    seen: BTreeSet<T>,
+    duplicates: usize,
 }
 
-impl<T: Ord> Named<T> {
-    pub fn nothing() -> Named<T> {
-        Named {
-            before: BTreeSet::new(),
-            again: 0,
+impl<T: Ord> DuplicateLimiter<T> {
+    pub fn new() -> DuplicateLimiter<T> {
+        DuplicateLimiter {
+            seen: BTreeSet::new(),
+            duplicates: 0,
         }
     }
 
-    /// Refuses what was named before, once there was too much of that.
-    pub fn take(&mut self, one: T) -> Result<(), Refusal> {
-        if self.before.insert(one) {
+    /// Admits a name, unless it is a duplicate beyond the limit.
+    pub fn admit(&mut self, item: T) -> Result<(), GroupError> {
+        if self.seen.insert(item) {
             return Ok(());
         }
-        self.again += 1;
-        if self.again > MAX_NAMED_AGAIN {
-            Err(Refusal::InvalidRequest(
+        self.duplicates += 1;
+        if self.duplicates > MAX_DUPLICATES {
+            Err(GroupError::InvalidRequest(
                 "Too many names come more than once in the request.",
             ))
         } else {
@@ -74,15 +77,15 @@ impl<T: Ord> Named<T> {
     }
 }
 
-impl State for Shard {
+impl ShardState for GroupShard {
     const TOPIC: &'static str = OFFSETS_TOPIC;
-    const ABOUT: &'static str = "groups";
+    const SUBJECT: &'static str = "groups";
 
     fn replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), String> {
-        match Record::decode(key, value) {
-            Ok(Some(Record::Offset { .. })) if planted(Plant::ForgetsOffsets) => {}
+        match GroupRecord::decode(key, value) {
+            Ok(Some(GroupRecord::Offset { .. })) if is_planted(PlantedBug::ForgetsOffsets) => {}
             Ok(Some(read)) => self.apply(&read),
-            // Of another kind.
+            // The record is of another type.
             Ok(None) => {}
             Err(error) => return Err(error.to_string()),
         }
@@ -95,7 +98,7 @@ impl State for Shard {
         key: &[u8],
         value: Option<&[u8]>,
     ) -> Result<(), String> {
-        let read = Record::decode(key, value).map_err(|error| error.to_string())?;
+        let read = GroupRecord::decode(key, value).map_err(|error| error.to_string())?;
         if let Some(read) = read {
             self.apply_pending(producer, &read);
         }
@@ -103,11 +106,11 @@ impl State for Shard {
     }
 
     fn end_transaction(&mut self, producer: ProducerId, committed: bool) {
-        Shard::end_transaction(self, producer, committed);
+        GroupShard::end_transaction(self, producer, committed);
     }
 
-    fn begin(&mut self, now: Time) {
-        Shard::begin(self, now);
+    fn on_loaded(&mut self, now: Time) {
+        GroupShard::activate(self, now);
     }
 
     fn expires_at(&self) -> Option<Time> {
@@ -115,97 +118,104 @@ impl State for Shard {
     }
 }
 
-impl From<Refusal> for NotHere {
-    fn from(refusal: Refusal) -> NotHere {
-        NotHere::Refused(refusal)
+impl From<GroupError> for ShardLookupError {
+    fn from(error: GroupError) -> ShardLookupError {
+        ShardLookupError::Rejected(error)
     }
 }
 
-impl Groups {
-    /// Gives the members of all groups so much more time.
-    pub fn postpone_deadlines(&mut self, by_us: u64) {
-        for coordinator in self.led.by_partition.values_mut() {
+impl GroupCoordinator {
+    /// Postpones the deadlines of all group members.
+    pub fn postpone_group_deadlines(&mut self, by_us: u64) {
+        for coordinator in self.shards.by_partition.values_mut() {
             coordinator.shard.postpone_deadlines(by_us);
         }
     }
 
-    /// Has leaderships checked before the verb is over.
-    pub fn look_again(&mut self) {
-        self.led.stale = true;
+    /// Requests a check of partition leaderships before the current input is finished.
+    pub fn recheck_group_leaderships(&mut self) {
+        self.shards.leaderships_stale = true;
     }
 
-    /// Has the offsets deleted that were committed for a topic.
-    pub fn forget_topic(&mut self, name: &str) {
-        if !self.led.by_partition.is_empty() {
-            self.topics_gone.insert(name.to_owned());
+    /// Schedules the removal of the offsets committed for a deleted topic.
+    pub fn on_topic_deleted(&mut self, name: &str) {
+        if !self.shards.by_partition.is_empty() {
+            self.deleted_topics.insert(name.to_owned());
         }
     }
 
-    /// Whether some groups this broker coordinates are not known yet.
-    pub fn is_loading(&self) -> bool {
-        self.led.is_loading()
+    /// Whether some of this broker's groups are still loading.
+    pub fn is_loading_groups(&self) -> bool {
+        self.shards.is_loading()
     }
 
-    /// The groups of every partition that is read, for pictures.
-    pub fn shards(&self) -> impl Iterator<Item = (i32, &Shard)> {
-        self.led.served()
+    /// The groups of every loaded partition.
+    pub fn group_shards(&self) -> impl Iterator<Item = (i32, &GroupShard)> {
+        self.shards.active()
     }
 
-    /// Reads a partition's groups: what it says is committed once the gate is open.
-    pub(crate) fn read_shard<T>(
+    /// Reads a partition's groups. The result is committed once the returned barrier is passed.
+    pub(crate) fn read_group_shard<T>(
         &self,
         index: i32,
-        place: usize,
-        read: impl FnOnce(&Shard) -> T,
-    ) -> Result<(T, Gate), Refusal> {
-        let coordinator = self.led.by_partition.get(&index);
-        let coordinator = coordinator.ok_or(Refusal::NotCoordinator)?;
-        Ok((read(&coordinator.shard), Gate::of(coordinator, place)))
+        position: usize,
+        read: impl FnOnce(&GroupShard) -> T,
+    ) -> Result<(T, CommitBarrier), GroupError> {
+        let coordinator = self.shards.by_partition.get(&index);
+        let coordinator = coordinator.ok_or(GroupError::NotCoordinator)?;
+        Ok((
+            read(&coordinator.shard),
+            CommitBarrier::at_current_state(coordinator, position),
+        ))
     }
 
     /// Appends records to a partition of `__consumer_offsets`.
-    pub(crate) fn write_groups(
+    pub(crate) fn write_group_records(
         &mut self,
-        node: &mut Node,
-        replicas: &mut Replicas,
+        node: &mut BrokerNode,
+        replicas: &mut ReplicaManager,
         now: Time,
         index: i32,
-        turn: &Turn,
+        output: &GroupOutput,
     ) -> Result<(), String> {
-        let Turn { records, ends, .. } = turn;
+        let GroupOutput {
+            records,
+            decision_ends,
+            ..
+        } = output;
         // A rebalance must not be split over two batches; offsets may be, because each stands alone.
         let may_end = |next: usize| {
-            let offset = matches!(records.get(next), Some(Record::Offset { .. }));
-            offset || ends.binary_search(&next).is_ok()
+            let offset = matches!(records.get(next), Some(GroupRecord::Offset { .. }));
+            offset || decision_ends.binary_search(&next).is_ok()
         };
-        let coordinator = self.led.by_partition.get(&index);
+        let coordinator = self.shards.by_partition.get(&index);
         let (key, epoch) = coordinator.map(|c| (c.key, c.epoch)).ok_or("it is gone")?;
-        let end = write_state(
+        let end = write_coordinator_records(
             node,
             replicas,
             now,
-            (key, epoch, turn.transaction),
+            (key, epoch, output.transaction),
             records,
-            Record::encode,
+            GroupRecord::encode,
             may_end,
         )?;
-        if let (Some(coordinator), Some(end)) = (self.led.by_partition.get_mut(&index), end) {
+        if let (Some(coordinator), Some(end)) = (self.shards.by_partition.get_mut(&index), end) {
             coordinator.applied = end;
         }
         Ok(())
     }
 
-    /// The marker of a producer's transaction was appended to this partition. Only the coordinator of the groups in it
-    /// has to know; one that still reads the partition will come to it.
-    pub(crate) fn on_marker(
+    /// Handles a transaction marker appended to this partition. Only an active coordinator needs the call; one that is
+    /// still loading will read the marker.
+    pub(crate) fn on_offsets_txn_marker(
         &mut self,
-        replicas: &Replicas,
+        replicas: &ReplicaManager,
         key: PartitionKey,
         producer: ProducerId,
         committed: bool,
     ) {
-        let coordinator = self.led.by_partition.get_mut(&key.1);
-        let coordinator = coordinator.filter(|c| c.key == key && c.stage == Stage::Active);
+        let coordinator = self.shards.by_partition.get_mut(&key.1);
+        let coordinator = coordinator.filter(|c| c.key == key && c.phase == ShardPhase::Active);
         let partition = replicas.partition(key);
         let log = partition.and_then(|partition| partition.log.as_ref());
         if let (Some(coordinator), Some(log)) = (coordinator, log) {
@@ -215,50 +225,50 @@ impl Groups {
         }
     }
 
-    /// Reads on in the partitions that are being read.
+    /// Continues to load the partitions that are loading.
     pub(crate) fn load_groups(
         &mut self,
-        node: &mut Node,
-        replicas: &mut Replicas,
-        waits: &mut Waits,
+        node: &mut BrokerNode,
+        replicas: &mut ReplicaManager,
+        waits: &mut CoordinatorWaits,
         now: Time,
     ) {
-        let served = self.led.load(node, replicas, now);
-        for index in served {
+        let loaded = self.shards.continue_loading(node, replicas, now);
+        for index in loaded {
             self.unshown = true;
-            waits.retry = true;
-            let Some(coordinator) = self.led.by_partition.get(&index) else {
+            waits.should_retry = true;
+            let Some(coordinator) = self.shards.by_partition.get(&index) else {
                 continue;
             };
-            // A topic may have been deleted while nobody coordinated what was committed for it.
+            // A topic may have been deleted while its committed offsets had no coordinator.
             let committed = coordinator.shard.topics_committed();
-            let gone = committed.filter(|topic| node.image.topic_named(topic).is_none());
-            self.topics_gone.extend(gone.map(str::to_owned));
+            let deleted = committed.filter(|topic| node.image.topic_by_name(topic).is_none());
+            self.deleted_topics.extend(deleted.map(str::to_owned));
         }
     }
 
-    /// When a coordinator wants to be looked after.
+    /// When the group coordinator next has timed work.
     pub(crate) fn groups_wakeup(&self) -> Option<Time> {
-        self.led.next_wakeup()
+        self.shards.next_shard_wakeup()
     }
 }
 
-pub(crate) fn tell_group_news(node: &mut Node, news: News) {
-    match news {
-        News::StateChanged {
+pub(crate) fn report_group_event(node: &mut BrokerNode, events: GroupNotice) {
+    match events {
+        GroupNotice::StateChanged {
             group,
             from,
             to,
             generation,
             members,
-            why,
-        } => node.note(EventKind::GroupChanged {
+            reason,
+        } => node.emit_event(EventKind::GroupChanged {
             group,
             from: from.to_owned(),
             to: to.to_owned(),
             generation,
             members: u32::try_from(members).unwrap_or(u32::MAX),
-            cause: why,
+            cause: reason,
         }),
     }
 }

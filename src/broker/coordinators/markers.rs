@@ -1,22 +1,23 @@
-//! Has the leaders of partitions end transactions there (WriteTxnMarkers), this broker's own partitions included.
+//! Sends transaction markers to the leaders of partitions (WriteTxnMarkers), including this broker itself.
 
 use std::collections::BTreeMap;
 
-use super::transactions::Transactions;
-use crate::effect::PeerLane;
-use crate::node::Node;
-use crate::peers::Purpose;
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_state::txn::{Led, Marker, Target};
+use klar_state::txn::{MarkerDestination, MarkerTarget, TxnMarker};
 use klar_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
 
-/// The version brokers speak among themselves: the first that names the producer's transaction version.
+use super::transactions::TxnCoordinator;
+use crate::effect::PeerChannel;
+use crate::node::BrokerNode;
+use crate::peers::PeerRequestPurpose;
+
+/// The version used between brokers: the first that carries the producer's transaction version.
 const VERSION: i16 = 2;
 
-fn request_of(markers: &[Marker]) -> WriteTxnMarkersRequest {
+fn write_txn_markers_request(markers: &[TxnMarker]) -> WriteTxnMarkersRequest {
     let markers = markers.iter().map(|marker| {
         let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
         for (topic, index) in &marker.targets {
@@ -41,84 +42,84 @@ fn request_of(markers: &[Marker]) -> WriteTxnMarkersRequest {
     }
 }
 
-/// What became of the markers, by producer id and partition.
-fn outcomes(response: &WriteTxnMarkersResponse) -> BTreeMap<(i64, &str, i32), ErrorCode> {
-    let mut outcomes = BTreeMap::new();
+/// The markers' error codes, by producer id and partition.
+fn marker_results(response: &WriteTxnMarkersResponse) -> BTreeMap<(i64, &str, i32), ErrorCode> {
+    let mut results = BTreeMap::new();
     for marker in &response.markers {
         for topic in &marker.topics {
             for partition in &topic.partitions {
-                let of = (
+                let key = (
                     marker.producer_id,
                     topic.name.as_str(),
                     partition.partition_index,
                 );
                 let error = ErrorCode::from_code(partition.error_code);
-                outcomes.insert(of, error.unwrap_or(ErrorCode::UnknownServerError));
+                results.insert(key, error.unwrap_or(ErrorCode::UnknownServerError));
             }
         }
     }
-    outcomes
+    results
 }
 
-impl Transactions {
-    /// Sends the markers that are due to every broker that is not asked already.
-    pub(super) fn send_markers(&mut self, node: &mut Node, now: Time) {
+impl TxnCoordinator {
+    /// Sends the markers that are due to every broker that has no such request in flight.
+    pub(super) fn send_txn_markers(&mut self, node: &mut BrokerNode, now: Time) {
         let image = &node.image;
-        let led = |(topic, index): &Target| {
-            let topic = image.topic_named(topic);
+        let leader_of = |(topic, index): &MarkerTarget| {
+            let topic = image.topic_by_name(topic);
             let partition = topic.and_then(|topic| topic.partition(PartitionIndex(*index)));
             match partition.map(|partition| partition.leader) {
-                Some(Some(leader)) => Led::By(leader),
-                Some(None) => Led::ByNobody,
-                None => Led::Gone,
+                Some(Some(leader)) => MarkerDestination::Leader(leader),
+                Some(None) => MarkerDestination::NoLeader,
+                None => MarkerDestination::TopicDeleted,
             }
         };
         let peers = &node.peers;
-        let is_free = |broker: BrokerId| peers.is_free(broker, PeerLane::Markers);
-        let due = self.markers.take_due(now, led, is_free);
+        let is_free = |broker: BrokerId| peers.is_channel_free(broker, PeerChannel::Markers);
+        let due = self.markers.take_due(now, leader_of, is_free);
         for (broker, markers) in due {
-            let request = request_of(&markers);
-            let purpose = Purpose::Markers(markers);
-            node.ask(now, broker, VERSION, purpose, |writer| {
+            let request = write_txn_markers_request(&markers);
+            let purpose = PeerRequestPurpose::TxnMarkers(markers);
+            node.send_peer_request(now, broker, VERSION, purpose, |writer| {
                 request.encode(writer, VERSION)
             });
         }
     }
 
-    /// A leader answered which partitions have their markers.
-    pub(crate) fn on_markers_answer(
+    /// Handles a leader's WriteTxnMarkers response.
+    pub(crate) fn on_txn_markers_response(
         &mut self,
         now: Time,
-        markers: &[Marker],
+        markers: &[TxnMarker],
         version: i16,
-        mut body: Reader,
+        mut body: WireReader,
     ) {
         let Ok(response) = WriteTxnMarkersResponse::decode(&mut body, version) else {
-            return self.on_markers_lost(now, markers);
+            return self.on_txn_markers_request_failed(now, markers);
         };
-        let outcomes = outcomes(&response);
-        let sent = &mut self.markers;
+        let results = marker_results(&response);
+        let tracker = &mut self.markers;
         for marker in markers {
             for target in &marker.targets {
                 let (topic, index) = target;
-                match outcomes.get(&(marker.producer.id.0, topic.as_str(), *index)) {
+                match results.get(&(marker.producer.id.0, topic.as_str(), *index)) {
                     // A newer epoch of the producer has written there, which began only after this transaction had ended.
                     Some(ErrorCode::None | ErrorCode::InvalidProducerEpoch) => {
-                        sent.on_written(marker, target);
+                        tracker.on_written(marker, target);
                     }
-                    Some(ErrorCode::RequestTimedOut) => sent.on_slow(now, marker, target),
-                    _ => sent.on_lost(now, marker, target),
+                    Some(ErrorCode::RequestTimedOut) => tracker.on_timed_out(now, marker, target),
+                    _ => tracker.on_failed(now, marker, target),
                 }
             }
         }
         self.markers_due = true;
     }
 
-    /// Nobody knows which of these markers are written.
-    pub(crate) fn on_markers_lost(&mut self, now: Time, markers: &[Marker]) {
+    /// Handles a request without a response: it is unknown which of these markers are written.
+    pub(crate) fn on_txn_markers_request_failed(&mut self, now: Time, markers: &[TxnMarker]) {
         for marker in markers {
             for target in &marker.targets {
-                self.markers.on_lost(now, marker, target);
+                self.markers.on_failed(now, marker, target);
             }
         }
         self.markers_due = true;

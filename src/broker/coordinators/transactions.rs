@@ -1,77 +1,81 @@
-//! The transactions this broker coordinates: the partitions of `__transaction_state` it leads.
+//! The transaction coordinator: the partitions of `__transaction_state` that this broker leads.
 //!
-//! A decision to commit or to abort is appended to the partition and takes effect once it is below the high watermark: then
-//! its producer is answered, and the leaders of the transaction's partitions are asked to write end markers. They are asked
-//! until every partition has one, over `PeerLane::Markers`, one request at a time for each broker. Only then the
-//! transaction is complete. Whoever leads the partition next finds the decision there and goes on.
+//! A decision to commit or abort is appended to the partition and takes effect once it is below the high watermark.
+//! Then the producer gets its response, and the leaders of the transaction's partitions are asked to write markers. The
+//! requests are repeated until every partition has one, over `PeerChannel::Markers`, one request at a time per broker.
+//! Only then is the transaction complete. The partition's next leader finds the decision in the log and continues.
 //!
-//! What comes while a transaction ends waits a moment, because its producer cannot go on before that.
+//! A request that arrives while a transaction is completing waits briefly, because its producer cannot continue before
+//! that.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use super::answers::refusal_code;
-use super::epoch_recovery::EpochRecovery;
-use super::finding::found_here;
-use super::groups::NotHere;
-use super::loading::{Shards, State};
-use super::transaction_answers::transaction_code;
-use super::waits::{Gate, Waits};
-use super::writing::{may_write, write_state};
-use crate::event_rate::EventRate;
-use crate::node::Node;
-use crate::replicas::Replicas;
-use crate::request::Asked;
 use klar_base::ids::{Offset, ProducerId, Time};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_inspect::EventKind;
 use klar_state::txn::{
-    Markers, News, Record, Refusal, STATE_TOPIC, Shard, TransactionConfig, Turn,
+    MarkerQueue, TRANSACTION_STATE_TOPIC, TransactionConfig, TxnError, TxnNotice, TxnOutput,
+    TxnRecord, TxnShard,
 };
 use klar_wire::{ApiKey, ErrorCode};
 
-/// Milliseconds a client's request waits for the transaction before to end.
-const ENDING_MS: i64 = 100;
-/// The same for a broker's request, which others wait behind.
-const ENDING_BROKER_MS: i64 = 20;
-/// First version that brokers ask, for several transactions.
-pub(crate) const BATCHED: i16 = 4;
+use super::epoch_recovery::EpochRecovery;
+use super::group_responses::group_error_code;
+use super::groups::ShardLookupError;
+use super::loading::{CoordinatorShards, ShardState};
+use super::lookup::local_shard_index;
+use super::txn_responses::txn_error_code;
+use super::waits::{CommitBarrier, CoordinatorWaits};
+use super::writing::{can_write_shard, write_coordinator_records};
+use crate::event_rate::EventRateLimiter;
+use crate::node::BrokerNode;
+use crate::replicas::ReplicaManager;
+use crate::request::RequestContext;
+
+/// How long a client's request waits for the previous transaction to complete.
+const CLIENT_COMPLETION_WAIT_MS: i64 = 100;
+/// The same for a broker's request. It is shorter because other requests queue behind it.
+const BROKER_COMPLETION_WAIT_MS: i64 = 20;
+/// The first version that brokers send. It carries several transactions.
+pub(crate) const FIRST_BATCHED_VERSION: i16 = 4;
 
 /// Everything this broker coordinates, by partition of `__transaction_state`.
 #[derive(Debug, Default)]
-pub(crate) struct Transactions {
-    pub led: Shards<Shard>,
+pub(crate) struct TxnCoordinator {
+    pub shards: CoordinatorShards<TxnShard>,
     /// The transactions may have changed since the last snapshot.
     pub unshown: bool,
-    /// Decided transactions by partition, each with the offset below which everything is to be committed first.
+    /// Decided transactions by partition, each with the offset that the high watermark must reach before its markers
+    /// are sent.
     decided: BTreeMap<i32, VecDeque<(Offset, String)>>,
-    pub markers: Markers,
-    /// There may be markers to be sent.
+    pub markers: MarkerQueue,
+    /// Whether there may be markers to send.
     pub(crate) markers_due: bool,
     pub(crate) recovery: EpochRecovery,
-    fenced: EventRate,
-    timed_out: EventRate,
+    fenced_event_limiter: EventRateLimiter,
+    timeout_event_limiter: EventRateLimiter,
 }
 
-/// A request's outcome, and what must be committed before it is told.
-pub(crate) type Outcome<T> = (Result<T, ErrorCode>, Vec<Gate>);
+/// A request's result, and the barriers that must be committed before the response is sent.
+pub(crate) type TxnOutcome<T> = (Result<T, ErrorCode>, Vec<CommitBarrier>);
 
-impl State for Shard {
-    const TOPIC: &'static str = STATE_TOPIC;
-    const ABOUT: &'static str = "transactions";
+impl ShardState for TxnShard {
+    const TOPIC: &'static str = TRANSACTION_STATE_TOPIC;
+    const SUBJECT: &'static str = "transactions";
 
     fn replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), String> {
-        match Record::decode(key, value) {
+        match TxnRecord::decode(key, value) {
             Ok(Some(read)) => self.apply(&read),
-            // Of another kind.
+            // The record is of another type.
             Ok(None) => {}
             Err(error) => return Err(error.to_string()),
         }
         Ok(())
     }
 
-    fn begin(&mut self, now: Time) {
-        Shard::begin(self, now);
+    fn on_loaded(&mut self, now: Time) {
+        TxnShard::activate(self, now);
     }
 
     fn expires_at(&self) -> Option<Time> {
@@ -79,178 +83,182 @@ impl State for Shard {
     }
 }
 
-impl Transactions {
-    /// Has leaderships checked before the verb is over.
-    pub fn look_again(&mut self) {
-        self.led.stale = true;
+impl TxnCoordinator {
+    /// Requests a check of partition leaderships before the current input is finished.
+    pub fn recheck_txn_leaderships(&mut self) {
+        self.shards.leaderships_stale = true;
         self.markers_due = true;
     }
 
-    /// Whether some transactions this broker coordinates are not known yet.
-    pub fn is_loading(&self) -> bool {
-        self.led.is_loading()
+    /// Whether some of this broker's transactions are still loading.
+    pub fn is_loading_transactions(&self) -> bool {
+        self.shards.is_loading()
     }
 
-    /// The transactional ids of every partition that is read.
-    pub fn shards(&self) -> impl Iterator<Item = (i32, &Shard)> {
-        self.led.served()
+    /// The transactional ids of every loaded partition.
+    pub fn txn_shards(&self) -> impl Iterator<Item = (i32, &TxnShard)> {
+        self.shards.active()
     }
 
-    /// The producer ids that transactional ids have, now or next.
-    pub fn producers(&self) -> impl Iterator<Item = ProducerId> {
-        let known = self.shards().flat_map(|(_, shard)| shard.ids().values());
+    /// The current and next producer ids of all transactional ids.
+    pub fn txn_producer_ids(&self) -> impl Iterator<Item = ProducerId> {
+        let known = self
+            .txn_shards()
+            .flat_map(|(_, shard)| shard.ids().values());
         known.flat_map(|known| [known.transaction.producer.id, known.transaction.next_id])
     }
 
-    /// What must hold at any moment.
-    pub fn check(&self) {
-        self.markers.check();
-        for (_, shard) in self.shards() {
-            shard.check();
+    /// Asserts the coordinator's invariants.
+    pub fn check_txn_invariants(&self) {
+        self.markers.check_invariants();
+        for (_, shard) in self.txn_shards() {
+            shard.check_invariants();
         }
     }
 
-    /// Another broker carries out what was decided in a partition.
-    pub(crate) fn leave(&mut self, index: i32) {
+    /// Drops a partition's pending decisions and markers. Its next coordinator completes them.
+    pub(crate) fn drop_pending_txn_work(&mut self, index: i32) {
         self.decided.remove(&index);
         self.markers.forget(index);
     }
 
-    /// Reads what a transactional id's coordinator has. `None`: it will be there soon.
-    pub(crate) fn read_transaction<T>(
+    /// Reads the shard of a transactional id. `None` means that the request should wait.
+    pub(crate) fn read_txn_shard<T>(
         &self,
-        node: &Node,
-        replicas: &Replicas,
-        asked: &Asked,
-        (id, place): (&str, usize),
-        read: impl Fn(&Shard) -> Result<T, Refusal>,
-    ) -> Option<Outcome<T>> {
-        let index = match found_here(node, replicas, &self.led, asked, id) {
+        node: &BrokerNode,
+        replicas: &ReplicaManager,
+        context: &RequestContext,
+        (id, position): (&str, usize),
+        read: impl Fn(&TxnShard) -> Result<T, TxnError>,
+    ) -> Option<TxnOutcome<T>> {
+        let index = match local_shard_index(node, replicas, &self.shards, context, id) {
             Ok(index) => index,
-            Err(NotHere::Later) => return None,
-            Err(NotHere::Refused(refusal)) => return Some((Err(refusal_code(refusal)), vec![])),
+            Err(ShardLookupError::RetryLater) => return None,
+            Err(ShardLookupError::Rejected(error)) => {
+                return Some((Err(group_error_code(error)), vec![]));
+            }
         };
-        let coordinator = self.led.by_partition.get(&index)?;
+        let coordinator = self.shards.by_partition.get(&index)?;
         match read(&coordinator.shard) {
-            Err(Refusal::StillEnding) if may_wait(asked) => None,
+            Err(TxnError::ConcurrentTransactions) if may_wait_for_txn_completion(context) => None,
             result => {
-                let gate = Gate::of(coordinator, place);
-                Some((result.map_err(transaction_code), vec![gate]))
+                let barrier = CommitBarrier::at_current_state(coordinator, position);
+                Some((result.map_err(txn_error_code), vec![barrier]))
             }
         }
     }
 
-    /// Writes down what a verb came to. Returns what must be committed before its outcome is told; `None` if it could not be
-    /// written.
-    pub(crate) fn carry_transactions_out(
+    /// Writes an operation's output. Returns the barrier that must be committed before the response is sent, or `None`
+    /// if the write failed.
+    pub(crate) fn apply_txn_output(
         &mut self,
-        node: &mut Node,
-        replicas: &mut Replicas,
+        node: &mut BrokerNode,
+        replicas: &mut ReplicaManager,
         now: Time,
         index: i32,
-        turn: Turn,
-    ) -> Option<Gate> {
-        if !turn.records.is_empty() {
-            self.led.restless = true;
+        output: TxnOutput,
+    ) -> Option<CommitBarrier> {
+        if !output.records.is_empty() {
+            self.shards.wakeup_stale = true;
             self.unshown = true;
-            if let Err(why) = self.write_transactions(node, replicas, now, index, &turn) {
-                self.on_transactions_unwritten(node, now, index, &why);
+            if let Err(why) = self.write_txn_records(node, replicas, now, index, &output) {
+                self.on_txn_write_failed(node, now, index, &why);
                 return None;
             }
         }
-        for one in turn.news {
-            self.tell_transaction_news(node, now, one);
+        for item in output.events {
+            self.report_txn_event(node, now, item);
         }
-        let coordinator = self.led.by_partition.get(&index)?;
-        Some(Gate::of(coordinator, 0))
+        let coordinator = self.shards.by_partition.get(&index)?;
+        Some(CommitBarrier::at_current_state(coordinator, 0))
     }
 
-    fn write_transactions(
+    fn write_txn_records(
         &mut self,
-        node: &mut Node,
-        replicas: &mut Replicas,
+        node: &mut BrokerNode,
+        replicas: &mut ReplicaManager,
         now: Time,
         index: i32,
-        turn: &Turn,
+        output: &TxnOutput,
     ) -> Result<(), String> {
-        let coordinator = self.led.by_partition.get(&index);
+        let coordinator = self.shards.by_partition.get(&index);
         let (key, epoch) = coordinator.map(|c| (c.key, c.epoch)).ok_or("it is gone")?;
-        let end = write_state(
+        let end = write_coordinator_records(
             node,
             replicas,
             now,
             (key, epoch, None),
-            &turn.records,
-            Record::encode,
+            &output.records,
+            TxnRecord::encode,
             |_| true,
         )?;
-        if let (Some(coordinator), Some(end)) = (self.led.by_partition.get_mut(&index), end) {
+        if let (Some(coordinator), Some(end)) = (self.shards.by_partition.get_mut(&index), end) {
             coordinator.applied = end;
-            let decided = turn.decided.iter().map(|id| (end, id.clone()));
+            let decided = output.decided.iter().map(|id| (end, id.clone()));
             self.decided.entry(index).or_default().extend(decided);
         }
         Ok(())
     }
 
-    /// The decision is not in the log, so it must not count: the partition is read again.
-    fn on_transactions_unwritten(&mut self, node: &mut Node, now: Time, index: i32, why: &str) {
-        let path = format!("{STATE_TOPIC}-{index}");
+    /// Reloads a partition after a failed write, because a change that is not in the log must not take effect.
+    fn on_txn_write_failed(&mut self, node: &mut BrokerNode, now: Time, index: i32, why: &str) {
+        let path = format!("{TRANSACTION_STATE_TOPIC}-{index}");
         let cause = format!("its transactions could not be written down and are read again: {why}");
-        node.note(EventKind::StorageFailed { path, cause });
-        let fresh = Shard::new(transaction_config(node));
-        self.led.read_again(now, index, fresh);
-        self.leave(index);
+        node.emit_event(EventKind::StorageFailed { path, cause });
+        let fresh = TxnShard::new(transaction_config(node));
+        self.shards.reload(now, index, fresh);
+        self.drop_pending_txn_work(index);
     }
 
     /// Finds out which partitions of `__transaction_state` this broker leads now.
-    fn align_transactions(
+    fn update_txn_leaderships(
         &mut self,
-        node: &mut Node,
-        replicas: &mut Replicas,
-        waits: &mut Waits,
+        node: &mut BrokerNode,
+        replicas: &mut ReplicaManager,
+        waits: &mut CoordinatorWaits,
         now: Time,
     ) {
-        let led = self.led.by_partition.iter();
-        let gone = led.filter(|(_, coordinator)| !coordinator.still_leads(replicas));
-        let gone: Vec<i32> = gone.map(|(index, _)| *index).collect();
-        for index in gone {
-            self.leave(index);
+        let shards = self.shards.by_partition.iter();
+        let resigned = shards.filter(|(_, coordinator)| !coordinator.still_leads(replicas));
+        let resigned: Vec<i32> = resigned.map(|(index, _)| *index).collect();
+        for index in resigned {
+            self.drop_pending_txn_work(index);
         }
-        self.led.resign(replicas);
+        self.shards.resign(replicas);
         self.unshown = true;
-        let image = node.image.topic_named(STATE_TOPIC);
+        let image = node.image.topic_by_name(TRANSACTION_STATE_TOPIC);
         let topic = image.and_then(|image| replicas.topics.get(&image.id));
         let Some(topic) = topic else {
             return;
         };
         let config = transaction_config(node);
-        let led = &mut self.led;
-        led.take_up(topic, || Shard::new(Arc::clone(&config)));
-        for coordinator in led.by_partition.values_mut() {
+        let shards = &mut self.shards;
+        shards.start_loading(topic, || TxnShard::new(Arc::clone(&config)));
+        for coordinator in shards.by_partition.values_mut() {
             coordinator.shard.set_config(Arc::clone(&config));
         }
         self.load_transactions(node, replicas, waits, now);
     }
 
-    /// Reads on in the partitions that are being read. What an earlier coordinator decided there is carried out.
+    /// Continues to load partitions, and resumes the transactions that an earlier coordinator decided there.
     fn load_transactions(
         &mut self,
-        node: &mut Node,
-        replicas: &mut Replicas,
-        waits: &mut Waits,
+        node: &mut BrokerNode,
+        replicas: &mut ReplicaManager,
+        waits: &mut CoordinatorWaits,
         now: Time,
     ) {
-        let served = self.led.load(node, replicas, now);
-        for index in served {
+        let loaded = self.shards.continue_loading(node, replicas, now);
+        for index in loaded {
             self.unshown = true;
-            waits.retry = true;
-            let Some(coordinator) = self.led.by_partition.get(&index) else {
+            waits.should_retry = true;
+            let Some(coordinator) = self.shards.by_partition.get(&index) else {
                 continue;
             };
             if !coordinator.shard.ids().is_empty() {
                 self.recovery.on_loaded(now, index, &node.image);
             }
-            if planted(Plant::ForgetsDecided) {
+            if is_planted(PlantedBug::ForgetsDecided) {
                 continue;
             }
             let ending = coordinator.shard.ending();
@@ -259,33 +267,33 @@ impl Transactions {
         }
     }
 
-    /// What every verb does for transactions at its end.
+    /// Runs the transaction coordinator's pending work. Call it after every input.
     pub(crate) fn drive_transactions(
         &mut self,
-        node: &mut Node,
-        replicas: &mut Replicas,
-        waits: &mut Waits,
+        node: &mut BrokerNode,
+        replicas: &mut ReplicaManager,
+        waits: &mut CoordinatorWaits,
         now: Time,
     ) {
-        if std::mem::take(&mut self.led.stale) {
-            self.align_transactions(node, replicas, waits, now);
-            waits.retry = true;
+        if std::mem::take(&mut self.shards.leaderships_stale) {
+            self.update_txn_leaderships(node, replicas, waits, now);
+            waits.should_retry = true;
         }
         self.load_transactions(node, replicas, waits, now);
-        self.carry_out_decided(replicas);
+        self.queue_markers_for_decided_txns(replicas);
         if std::mem::take(&mut self.markers_due) {
-            self.send_markers(node, now);
+            self.send_txn_markers(node, now);
         }
-        self.complete_ended(node, replicas, waits, now);
-        self.recover_epochs(node, replicas, waits, now);
-        self.led.plan_wakeup();
+        self.complete_marked_txns(node, replicas, waits, now);
+        self.recover_producer_epochs(node, replicas, waits, now);
+        self.shards.update_wakeup();
     }
 
-    /// Has the transactions ended whose decision is committed by now.
-    fn carry_out_decided(&mut self, replicas: &Replicas) {
-        let early = planted(Plant::MarksUndecided);
+    /// Queues the markers of the transactions whose decision is now committed.
+    fn queue_markers_for_decided_txns(&mut self, replicas: &ReplicaManager) {
+        let early = is_planted(PlantedBug::MarksUndecided);
         self.decided.retain(|index, decided| {
-            let Some(coordinator) = self.led.by_partition.get(index) else {
+            let Some(coordinator) = self.shards.by_partition.get(index) else {
                 return false;
             };
             let partition = replicas.partition(coordinator.key);
@@ -302,54 +310,54 @@ impl Transactions {
         });
     }
 
-    /// Writes down which transactions have ended in all their partitions.
-    fn complete_ended(
+    /// Writes the completion of transactions that have markers in all their partitions.
+    fn complete_marked_txns(
         &mut self,
-        node: &mut Node,
-        replicas: &mut Replicas,
-        waits: &mut Waits,
+        node: &mut BrokerNode,
+        replicas: &mut ReplicaManager,
+        waits: &mut CoordinatorWaits,
         now: Time,
     ) {
         if !self.markers.has_ended() {
             return;
         }
         let mut markers = std::mem::take(&mut self.markers);
-        let ended = markers.take_ended(|index| may_write(replicas, &self.led, index));
+        let ended = markers.take_ended(|index| can_write_shard(replicas, &self.shards, index));
         if markers.has_ended() {
-            self.led.retry_later(now);
+            self.shards.retry_later(now);
         }
         self.markers = markers;
         for (index, ids) in ended {
-            let mut turn = Turn::default();
-            if let Some(coordinator) = self.led.by_partition.get_mut(&index) {
+            let mut output = TxnOutput::default();
+            if let Some(coordinator) = self.shards.by_partition.get_mut(&index) {
                 for id in ids {
-                    coordinator.shard.complete(&mut turn, now, &id);
+                    coordinator.shard.complete(&mut output, now, &id);
                 }
             }
-            self.carry_transactions_out(node, replicas, now, index, turn);
-            waits.retry = true;
+            self.apply_txn_output(node, replicas, now, index, output);
+            waits.should_retry = true;
         }
     }
 
-    /// When a coordinator of transactions wants to be looked after.
+    /// When the transaction coordinator next has timed work.
     pub(crate) fn transactions_wakeup(&self) -> Option<Time> {
-        let wakeup = self.led.next_wakeup();
+        let wakeup = self.shards.next_shard_wakeup();
         let markers = self.markers.next_wakeup();
-        let recovery = self.recovery.next_wakeup();
+        let recovery = self.recovery.next_recovery_wakeup();
         [wakeup, markers, recovery].into_iter().flatten().min()
     }
 
-    fn tell_transaction_news(&mut self, node: &mut Node, now: Time, news: News) {
+    fn report_txn_event(&mut self, node: &mut BrokerNode, now: Time, event: TxnNotice) {
         let count = |partitions: usize| u32::try_from(partitions).unwrap_or(u32::MAX);
-        match news {
-            News::Fenced {
+        match event {
+            TxnNotice::Fenced {
                 transactional_id,
                 producer_id,
                 epoch,
                 partitions,
             } => {
-                if self.fenced.admit(now, "").is_some() {
-                    node.note(EventKind::ProducerFenced {
+                if self.fenced_event_limiter.admit(now, "").is_some() {
+                    node.emit_event(EventKind::ProducerFenced {
                         transactional_id,
                         producer_id,
                         producer_epoch: epoch,
@@ -357,15 +365,15 @@ impl Transactions {
                     });
                 }
             }
-            News::TimedOut {
+            TxnNotice::TimedOut {
                 transactional_id,
                 producer_id,
                 partitions,
                 timeout_ms,
             } => {
                 let cause = format!("its producer did not end it within {timeout_ms} ms");
-                if let Some(cause) = self.timed_out.admit(now, &cause) {
-                    node.note(EventKind::TransactionAborted {
+                if let Some(cause) = self.timeout_event_limiter.admit(now, &cause) {
+                    node.emit_event(EventKind::TransactionAborted {
                         transactional_id,
                         producer_id,
                         partitions: count(partitions),
@@ -378,25 +386,29 @@ impl Transactions {
 }
 
 /// The settings of all coordinators on this broker.
-pub(crate) fn transaction_config(node: &Node) -> Arc<TransactionConfig> {
-    let max_timeout_ms = node.number("transaction.max.timeout.ms");
+pub(crate) fn transaction_config(node: &BrokerNode) -> Arc<TransactionConfig> {
+    let max_timeout_ms = node.config_number("transaction.max.timeout.ms");
     Arc::new(TransactionConfig {
         max_timeout_ms: i32::try_from(max_timeout_ms).unwrap_or(i32::MAX),
-        id_expiration_ms: node.number("transactional.id.expiration.ms"),
-        expiry_check_ms: node.number("transaction.remove.expired.transaction.cleanup.interval.ms"),
-        two_phase_commit: node.flag("transaction.two.phase.commit.enable"),
+        id_expiration_ms: node.config_number("transactional.id.expiration.ms"),
+        expiry_check_ms: node
+            .config_number("transaction.remove.expired.transaction.cleanup.interval.ms"),
+        two_phase_commit: node.config_flag("transaction.two.phase.commit.enable"),
     })
 }
 
-/// Whether a request may wait on for a transaction to end.
-pub(crate) fn may_wait(asked: &Asked) -> bool {
-    let from_broker = asked.api == ApiKey::AddPartitionsToTxn && asked.version >= BATCHED;
-    let until = asked.now.plus_ms(if from_broker {
-        ENDING_BROKER_MS
+/// Whether a request may wait for a transaction to complete. Shortens the request's deadline accordingly.
+pub(crate) fn may_wait_for_txn_completion(context: &RequestContext) -> bool {
+    let from_broker =
+        context.api == ApiKey::AddPartitionsToTxn && context.version >= FIRST_BATCHED_VERSION;
+    let until = context.now.plus_ms(if from_broker {
+        BROKER_COMPLETION_WAIT_MS
     } else {
-        ENDING_MS
+        CLIENT_COMPLETION_WAIT_MS
     });
-    let patience = asked.patience.get();
-    asked.patience.set(patience.map(|before| before.min(until)));
-    patience.is_some()
+    let timeout = context.wait_deadline.get();
+    context
+        .wait_deadline
+        .set(timeout.map(|before| before.min(until)));
+    timeout.is_some()
 }

@@ -1,108 +1,118 @@
-//! Answers of coordinators that wait: for a rebalance, for what was written to be committed, or for there to be a
-//! coordinator.
+//! Delayed coordinator requests. They wait for a rebalance, for their records to be committed, or for a coordinator to
+//! become available.
 
 use std::collections::BTreeSet;
 
-use super::answers::GroupAnswer;
-use super::loading::{Coordinator, leads};
-use super::transaction_answers::TransactionAnswer;
-use crate::partition_key::PartitionKey;
-use crate::replicas::Replicas;
-use crate::replicas::partition::Partition;
-use crate::request::{Answered, Asked};
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset};
-use klar_state::group::Refusal;
+use klar_state::group::GroupError;
 
-/// Who waits for a coordinator, or for what it wrote.
+use super::group_responses::GroupResponse;
+use super::loading::{CoordinatorPartition, leads_in_epoch};
+use super::txn_responses::TxnResponse;
+use crate::partition_key::PartitionKey;
+use crate::replicas::ReplicaManager;
+use crate::replicas::partition::HostedPartition;
+use crate::request::{HandlerResult, RequestContext};
+
+/// The connections that wait for a coordinator or for its records.
 #[derive(Debug, Default)]
-pub(crate) struct Waits {
-    /// Requests that wait for their coordinator.
-    pub later: BTreeSet<ConnectionId>,
-    /// Answers whose records are not committed yet.
-    pub gated: BTreeSet<ConnectionId>,
-    /// What the former wait for may be there now.
-    pub retry: bool,
+pub(crate) struct CoordinatorWaits {
+    pub awaiting_coordinator: BTreeSet<ConnectionId>,
+    /// Responses whose records are not committed yet.
+    pub awaiting_commit: BTreeSet<ConnectionId>,
+    /// Whether a coordinator may have become available, so that the waiting requests should be retried.
+    pub should_retry: bool,
 }
 
-/// An answer on its way, of one coordinator or the other.
+/// A response of either coordinator that has not been sent yet.
 #[derive(Debug)]
-pub(crate) enum Held {
-    Group(GroupAnswer),
-    Transaction(TransactionAnswer),
+pub(crate) enum CoordinatorResponse {
+    Group(GroupResponse),
+    Transaction(TxnResponse),
 }
 
-/// What must be committed before an answer leaves.
+/// An offset that must be committed before a response is sent.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Gate {
-    /// Of the internal topic that has the records.
+pub(crate) struct CommitBarrier {
+    /// The partition of the internal topic that has the records.
     pub partition: PartitionKey,
     pub epoch: LeaderEpoch,
     pub end: Offset,
-    /// Which part of the answer it is about.
-    pub place: usize,
+    /// The index of the response entry that depends on it.
+    pub position: usize,
 }
 
-impl Waits {
-    /// A connection is gone, and so is whatever waited on it.
-    pub fn forget_connection(&mut self, id: ConnectionId) {
-        self.later.remove(&id);
-        self.gated.remove(&id);
+impl CoordinatorWaits {
+    /// Removes a closed connection's waits.
+    pub fn remove_coordinator_waiter(&mut self, id: ConnectionId) {
+        self.awaiting_coordinator.remove(&id);
+        self.awaiting_commit.remove(&id);
     }
 }
 
-impl Gate {
-    /// For an answer that reveals what a coordinator has now.
-    pub fn of<S>(coordinator: &Coordinator<S>, place: usize) -> Gate {
-        Gate {
+impl CommitBarrier {
+    /// The barrier for a response that reveals a coordinator's current state.
+    pub fn at_current_state<S>(
+        coordinator: &CoordinatorPartition<S>,
+        position: usize,
+    ) -> CommitBarrier {
+        CommitBarrier {
             partition: coordinator.key,
             epoch: coordinator.epoch,
             end: coordinator.applied,
-            place,
+            position,
         }
     }
 
-    /// The same for another part of the answer.
-    pub fn about(self, place: usize) -> Gate {
-        Gate { place, ..self }
+    /// The same barrier for another entry of the response.
+    pub fn with_position(self, position: usize) -> CommitBarrier {
+        CommitBarrier { position, ..self }
     }
 }
 
-impl From<GroupAnswer> for Held {
-    fn from(answer: GroupAnswer) -> Held {
-        Held::Group(answer)
+impl From<GroupResponse> for CoordinatorResponse {
+    fn from(response: GroupResponse) -> CoordinatorResponse {
+        CoordinatorResponse::Group(response)
     }
 }
 
-impl From<TransactionAnswer> for Held {
-    fn from(answer: TransactionAnswer) -> Held {
-        Held::Transaction(answer)
+impl From<TxnResponse> for CoordinatorResponse {
+    fn from(response: TxnResponse) -> CoordinatorResponse {
+        CoordinatorResponse::Transaction(response)
     }
 }
 
-impl Held {
-    /// Turns a part of the answer into an error, because its change is not known to be committed.
-    pub fn fail(&mut self, place: usize, refusal: Refusal) {
+impl CoordinatorResponse {
+    /// Turns one entry of the response into an error, because its change is not known to be committed.
+    pub fn fail(&mut self, position: usize, error: GroupError) {
         match self {
-            Held::Group(answer) => answer.fail(place, refusal),
-            Held::Transaction(answer) => answer.fail(place, refusal),
+            CoordinatorResponse::Group(response) => {
+                response.fail_unbatched_response(position, error)
+            }
+            CoordinatorResponse::Transaction(response) => response.fail(position, error),
         }
     }
 
-    pub fn send(&self, asked: &Asked) -> Answered {
+    pub fn to_reply(&self, context: &RequestContext) -> HandlerResult {
         match self {
-            Held::Group(answer) => answer.send(asked),
-            Held::Transaction(answer) => answer.send(asked),
+            CoordinatorResponse::Group(response) => response.to_reply(context),
+            CoordinatorResponse::Transaction(response) => response.to_reply(context),
         }
     }
 }
 
-/// The partition a gate is about, while this broker leads it in the same epoch.
-pub(crate) fn behind<'a>(replicas: &'a Replicas, gate: &Gate) -> Option<&'a Partition> {
-    let held = leads(replicas, gate.partition, gate.epoch);
-    replicas.partition(gate.partition).filter(|_| held)
+/// A barrier's partition, while this broker leads it in the same epoch.
+pub(crate) fn barrier_partition<'a>(
+    replicas: &'a ReplicaManager,
+    barrier: &CommitBarrier,
+) -> Option<&'a HostedPartition> {
+    let still_leads = leads_in_epoch(replicas, barrier.partition, barrier.epoch);
+    replicas
+        .partition(barrier.partition)
+        .filter(|_| still_leads)
 }
 
-pub(crate) fn is_open(replicas: &Replicas, gate: &Gate) -> bool {
-    let partition = behind(replicas, gate);
-    partition.is_none_or(|partition| partition.high_watermark >= gate.end)
+pub(crate) fn is_barrier_resolved(replicas: &ReplicaManager, barrier: &CommitBarrier) -> bool {
+    let partition = barrier_partition(replicas, barrier);
+    partition.is_none_or(|partition| partition.high_watermark >= barrier.end)
 }

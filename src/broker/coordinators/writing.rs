@@ -1,49 +1,54 @@
-//! Appends what coordinators decide to the partitions of internal topics.
+//! Appends the coordinators' records to the partitions of internal topics.
 
 use bytes::Bytes;
-
-use super::loading::Shards;
-use crate::node::Node;
-use crate::partition_key::PartitionKey;
-use crate::replicas::Replicas;
-use crate::replicas::partition::Role;
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
 use klar_wire::EncodeError;
 use klar_wire::records::BatchBuilder;
 
-/// Bytes of records put into one batch where it may end.
+use super::loading::CoordinatorShards;
+use crate::node::BrokerNode;
+use crate::partition_key::PartitionKey;
+use crate::replicas::ReplicaManager;
+use crate::replicas::partition::PartitionRole;
+
+/// The size after which a batch ends at the next allowed record.
 const BATCH_BYTES: usize = 512 * 1024;
 
-/// The sequence of batches that a coordinator writes in a producer's transaction: it writes each record once.
+/// The sequence of batches that a coordinator writes in a producer's transaction. It needs none, because it writes each
+/// record once.
 const NO_SEQUENCE: i32 = -1;
 
 /// Where records go: a partition this broker leads in an epoch, as part of a producer's transaction if there is one.
-type Place = (
+type AppendTarget = (
     PartitionKey,
     LeaderEpoch,
     Option<(ProducerId, ProducerEpoch)>,
 );
 
-/// A record's key, and its value unless it says that something is gone.
+/// A record's key, and its value unless it is a tombstone.
 type KeyValue = (Bytes, Option<Bytes>);
 
-/// Whether what is decided in a partition of an internal topic can be written now.
-pub(crate) fn may_write<S>(replicas: &Replicas, led: &Shards<S>, index: i32) -> bool {
-    let coordinator = led.by_partition.get(&index);
+/// Whether a partition of an internal topic accepts appends now.
+pub(crate) fn can_write_shard<S>(
+    replicas: &ReplicaManager,
+    shards: &CoordinatorShards<S>,
+    index: i32,
+) -> bool {
+    let coordinator = shards.by_partition.get(&index);
     let partition = coordinator.and_then(|c| replicas.partition(c.key));
     match partition.map(|partition| &partition.role) {
-        Some(Role::Leader(leader)) => leader.judge_append().is_ok(),
+        Some(PartitionRole::Leader(leader)) => leader.check_min_isr().is_ok(),
         _ => false,
     }
 }
 
-/// Appends records to a partition, and returns where they end. A batch may end before the records for which `may_end` says
-/// so.
-pub(super) fn write_state<R>(
-    node: &mut Node,
-    replicas: &mut Replicas,
+/// Appends records to a partition and returns their end offset. A batch may only end before a record for which
+/// `may_end` is true.
+pub(super) fn write_coordinator_records<R>(
+    node: &mut BrokerNode,
+    replicas: &mut ReplicaManager,
     now: Time,
-    (key, epoch, transaction): Place,
+    (key, epoch, transaction): AppendTarget,
     records: &[R],
     encode: impl Fn(&R) -> Result<KeyValue, EncodeError>,
     may_end: impl Fn(usize) -> bool,
@@ -68,7 +73,7 @@ pub(super) fn write_state<R>(
         }
         from += taken;
         let batch = Bytes::from(batch.build().map_err(|error| error.to_string())?);
-        end = Some(append_state(
+        end = Some(append_coordinator_batch(
             node,
             replicas,
             now,
@@ -80,9 +85,9 @@ pub(super) fn write_state<R>(
     Ok(end)
 }
 
-fn append_state(
-    node: &mut Node,
-    replicas: &mut Replicas,
+fn append_coordinator_batch(
+    node: &mut BrokerNode,
+    replicas: &mut ReplicaManager,
     now: Time,
     (key, epoch): (PartitionKey, LeaderEpoch),
     batch: Bytes,
@@ -94,8 +99,8 @@ fn append_state(
     let log = log.ok_or("its log is gone")?;
     let bytes = batch.len();
     let appended = log.append(&mut *node.disk, now, batch, epoch);
-    replicas.take_log_notes(node, now, key);
+    replicas.report_log_events(node, now, key);
     let appended = appended.map_err(|error| error.to_string())?;
-    replicas.on_appended(node, now, key, count as u64, bytes);
+    replicas.on_leader_append(node, now, key, count as u64, bytes);
     Ok(appended.last + 1)
 }

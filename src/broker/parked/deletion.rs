@@ -2,29 +2,30 @@
 
 use std::collections::BTreeMap;
 
-use crate::partition_key::PartitionKey;
-use crate::request::{Answer, Answered, Asked};
 use klar_base::ids::Offset;
 use klar_wire::ErrorCode;
 use klar_wire::messages::delete_records::{
     DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
 
-/// Records that are deleted here, and whose deletion other replicas have not taken over yet.
+use crate::partition_key::PartitionKey;
+use crate::request::{Disposition, HandlerResult, RequestContext};
+
+/// A DeleteRecords request that is done locally and waits for the other replicas.
 #[derive(Debug)]
-pub(crate) struct DeletionWait {
-    pub asked: Asked,
+pub(crate) struct DelayedDeleteRecords {
+    pub context: RequestContext,
     /// By topic and partition.
-    pub done: BTreeMap<(String, i32), Done>,
+    pub statuses: BTreeMap<(String, i32), DeleteRecordsStatus>,
     /// The partitions that wake it.
-    pub waits_at: Vec<PartitionKey>,
+    pub watched: Vec<PartitionKey>,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Done {
+pub(crate) enum DeleteRecordsStatus {
     /// Every replica's log starts here or later.
-    Everywhere(Offset),
-    /// Some log starts at `low`, and all have to start at `target`.
+    Complete(Offset),
+    /// The lowest log start of any replica is `low`; all have to reach `target`.
     Waiting {
         key: PartitionKey,
         target: Offset,
@@ -33,30 +34,30 @@ pub(crate) enum Done {
     Failed(ErrorCode),
 }
 
-impl Done {
-    pub(crate) fn waits_at(&self) -> Option<PartitionKey> {
+impl DeleteRecordsStatus {
+    pub(crate) fn watched(&self) -> Option<PartitionKey> {
         match self {
-            Done::Waiting { key, .. } => Some(*key),
-            Done::Everywhere(_) | Done::Failed(_) => None,
+            DeleteRecordsStatus::Waiting { key, .. } => Some(*key),
+            DeleteRecordsStatus::Complete(_) | DeleteRecordsStatus::Failed(_) => None,
         }
     }
 }
 
-impl DeletionWait {
-    /// The answer, as things stand: what is still waited for has taken too long.
-    pub(crate) fn answer(self) -> Answered {
-        let asked = &self.asked;
+impl DelayedDeleteRecords {
+    /// Builds the response from the current state. Partitions that are still pending get REQUEST_TIMED_OUT.
+    pub(crate) fn into_response(self) -> HandlerResult {
+        let context = &self.context;
         let mut response = DeleteRecordsResponse::default();
-        for ((name, partition_index), done) in self.done {
+        for ((name, partition_index), done) in self.statuses {
             let (low_watermark, error) = match done {
-                Done::Everywhere(low) => (low.0, ErrorCode::None),
-                Done::Waiting { low, .. } => (low.0, ErrorCode::RequestTimedOut),
-                Done::Failed(error) => (-1, error),
+                DeleteRecordsStatus::Complete(low) => (low.0, ErrorCode::None),
+                DeleteRecordsStatus::Waiting { low, .. } => (low.0, ErrorCode::RequestTimedOut),
+                DeleteRecordsStatus::Failed(error) => (-1, error),
             };
             let result = DeleteRecordsPartitionResult {
                 partition_index,
                 low_watermark,
-                error_code: asked.code(error),
+                error_code: context.error_code(error),
             };
             match response.topics.last_mut() {
                 Some(topic) if topic.name == name => topic.partitions.push(result),
@@ -66,7 +67,7 @@ impl DeletionWait {
                 }),
             }
         }
-        let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-        Ok(Answer::Reply(parts))
+        let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+        Ok(Disposition::Reply(parts))
     }
 }

@@ -1,28 +1,29 @@
 //! A Fetch that waits for records.
 
-use crate::fetch_sessions::{Context, Wanted};
-use crate::partition_key::PartitionKey;
-use crate::request::Asked;
 use klar_base::ids::{BrokerEpoch, BrokerId};
 use klar_wire::records::GapMarker;
 
+use crate::fetch_sessions::{FetchContext, RequestedPartition};
+use crate::partition_key::PartitionKey;
+use crate::request::RequestContext;
+
 /// A fetch that waits for records.
 #[derive(Debug)]
-pub(crate) struct FetchWait {
-    pub asked: Asked,
-    pub context: Context,
-    pub wanted: Vec<Wanted>,
-    pub limits: Limits,
-    pub replica: Option<Replica>,
+pub(crate) struct DelayedFetch {
+    pub context: RequestContext,
+    pub fetch_context: FetchContext,
+    pub partitions: Vec<RequestedPartition>,
+    pub limits: FetchReadLimits,
+    pub replica: Option<FetchingFollower>,
     /// Bytes that count towards `min_bytes`: those that were readable when it began to wait, and what came since.
-    pub more_bytes: usize,
+    pub accumulated_bytes: usize,
     /// Partitions whose appends wake it.
     pub watched: Vec<PartitionKey>,
 }
 
-impl FetchWait {
-    /// Whether a follower waits, not a client.
-    pub fn is_replicas(&self) -> bool {
+impl DelayedFetch {
+    /// Whether the fetch is from a follower, not from a consumer.
+    pub fn is_from_follower(&self) -> bool {
         self.replica.is_some()
     }
 
@@ -31,26 +32,26 @@ impl FetchWait {
         self.limits.read_committed && self.replica.is_none()
     }
 
-    /// Counts more bytes that can be read; whether they are enough.
-    pub(crate) fn has_enough_with(&mut self, bytes: usize) -> bool {
-        self.more_bytes = self.more_bytes.saturating_add(bytes);
-        self.more_bytes >= self.limits.min_bytes
+    /// Adds newly readable bytes and returns whether `min_bytes` is reached.
+    pub(crate) fn accumulate_bytes(&mut self, bytes: usize) -> bool {
+        self.accumulated_bytes = self.accumulated_bytes.saturating_add(bytes);
+        self.accumulated_bytes >= self.limits.min_bytes
     }
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Limits {
+pub(crate) struct FetchReadLimits {
     pub min_bytes: usize,
     pub max_bytes: usize,
     pub read_committed: bool,
     pub gap_marker: GapMarker,
 }
 
-/// The follower that asks.
+/// The follower that sent a fetch.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Replica {
+pub(crate) struct FetchingFollower {
     pub id: BrokerId,
     pub epoch: BrokerEpoch,
-    /// It asks now; not so when a fetch that waited is read again.
-    pub counts: bool,
+    /// Whether the leader should record the follower's position. False when a delayed fetch is read again.
+    pub updates_position: bool,
 }

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::partition_key::PartitionKey;
-use crate::request::{Answer, Answered, Asked};
 use klar_base::ids::{LeaderEpoch, Offset};
 use klar_wire::ErrorCode;
 use klar_wire::messages::write_txn_markers::{
@@ -11,36 +9,38 @@ use klar_wire::messages::write_txn_markers::{
     WriteTxnMarkersResponse,
 };
 
-/// One marker's partition, as the answer names it: producer, topic, index.
-pub(crate) type Place = (i64, String, i32);
+use crate::partition_key::PartitionKey;
+use crate::request::{Disposition, HandlerResult, RequestContext};
 
-/// Markers that are in the log and that other replicas do not have yet.
+/// Identifies a marker's result in the response: producer id, topic, partition.
+pub(crate) type MarkerKey = (i64, String, i32);
+
+/// A request whose markers are in the log but not replicated yet.
 #[derive(Debug)]
-pub(crate) struct MarkersWait {
-    pub asked: Asked,
-    pub done: BTreeMap<Place, ErrorCode>,
-    pub pending: Vec<Written>,
+pub(crate) struct DelayedTxnMarkers {
+    pub context: RequestContext,
+    pub results: BTreeMap<MarkerKey, ErrorCode>,
+    pub pending: Vec<AppendedMarker>,
     /// The partitions that wake it.
-    pub waits_at: Vec<PartitionKey>,
+    pub watched: Vec<PartitionKey>,
 }
 
-/// A marker in the log.
 #[derive(Debug)]
-pub(crate) struct Written {
-    pub place: Place,
+pub(crate) struct AppendedMarker {
+    pub marker_key: MarkerKey,
     pub key: PartitionKey,
     pub leader_epoch: LeaderEpoch,
     /// Where it ends.
-    pub next: Offset,
+    pub end_offset: Offset,
     /// The first offset of the transaction that it ended, if one was open.
-    pub ended: Option<Offset>,
+    pub txn_first_offset: Option<Offset>,
 }
 
-impl MarkersWait {
-    pub(crate) fn answer(self) -> Answered {
-        let asked = &self.asked;
+impl DelayedTxnMarkers {
+    pub(crate) fn into_response(self) -> HandlerResult {
+        let context = &self.context;
         let mut markers: Vec<WritableTxnMarkerResult> = Vec::new();
-        for ((producer_id, name, partition_index), error) in self.done {
+        for ((producer_id, name, partition_index), error) in self.results {
             if markers
                 .last()
                 .is_none_or(|last| last.producer_id != producer_id)
@@ -51,7 +51,7 @@ impl MarkersWait {
                 });
             }
             let topics = markers.last_mut().map(|marker| &mut marker.topics);
-            let topics = topics.expect("one was pushed if there was none");
+            let topics = topics.expect("a result for this producer was just pushed");
             if topics.last().is_none_or(|last| last.name != name) {
                 topics.push(WritableTxnMarkerTopicResult {
                     name,
@@ -61,12 +61,12 @@ impl MarkersWait {
             if let Some(topic) = topics.last_mut() {
                 topic.partitions.push(WritableTxnMarkerPartitionResult {
                     partition_index,
-                    error_code: asked.code(error),
+                    error_code: context.error_code(error),
                 });
             }
         }
         let response = WriteTxnMarkersResponse { markers };
-        let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-        Ok(Answer::Reply(parts))
+        let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+        Ok(Disposition::Reply(parts))
     }
 }

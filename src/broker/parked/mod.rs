@@ -1,7 +1,8 @@
-//! Requests that are not answered yet: long polls, and writes that wait for the disk.
+//! Requests whose response is delayed, such as long polls and writes that wait for the disk. This is the counterpart of
+//! Kafka's purgatory.
 //!
-//! A connection has one request in flight, so it is parked at most once, and the number of connections limits the parked
-//! requests. Their contents do not matter here.
+//! A connection has one request in flight, so it is parked at most once, and the number of connections limits the
+//! parked requests. This module does not look into them.
 
 pub(crate) mod deletion;
 pub(crate) mod fetch;
@@ -11,184 +12,191 @@ pub(crate) mod produce;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-
-use crate::coordinators::waits::{Gate, Held};
-use crate::request::Asked;
-use deletion::DeletionWait;
-use fetch::FetchWait;
+use deletion::DelayedDeleteRecords;
+use fetch::DelayedFetch;
 use klar_base::ids::{ConnectionId, Offset, Time};
-use klar_state::quorum::FetchAsked;
-use markers::MarkersWait;
-use produce::{JoinWait, ProduceWait};
+use klar_state::quorum::QuorumFetchRequest;
+use markers::DelayedTxnMarkers;
+use produce::{DelayedProduce, UnverifiedProduce};
 
-/// One request that waits.
+use crate::coordinators::waits::{CommitBarrier, CoordinatorResponse};
+use crate::request::RequestContext;
+
+/// A parked request, by what it waits for.
 #[derive(Debug)]
-pub(super) enum Waiting {
-    /// For records, or for its wait to be over.
-    Fetch(Box<FetchWait>),
-    /// For the sync that makes its records durable, or for the replicas that have them.
-    Produce(Box<ProduceWait>),
-    /// For the coordinator of the transaction that it writes in.
-    Joining(Box<JoinWait>),
-    /// For the replicas that have its markers.
-    Markers(Box<MarkersWait>),
-    /// For the other replicas to delete the same records.
-    Deletion(Box<DeletionWait>),
-    /// For the sync or the voters that make its metadata durable; the answer is ready.
-    Committed(Box<Committed>),
-    /// For every live broker to know the change.
-    Spreading(Box<Spreading>),
-    /// A replica's fetch of the metadata log, for news or for its wait to be over.
-    Metadata(Box<MetadataWait>),
-    /// For the controller's answer to what was passed on.
+pub(super) enum ParkedRequest {
+    /// Waits for records or for its timeout.
+    Fetch(Box<DelayedFetch>),
+    /// Waits for the sync that makes its records durable, or for their replication.
+    Produce(Box<DelayedProduce>),
+    /// Waits for the coordinator of the transaction that it writes in.
+    TxnVerification(Box<UnverifiedProduce>),
+    /// Waits for the replication of its markers.
+    TxnMarkers(Box<DelayedTxnMarkers>),
+    /// Waits for the other replicas to delete the same records.
+    DeleteRecords(Box<DelayedDeleteRecords>),
+    /// Waits for the sync or the voters that make its metadata durable. The response is ready.
+    MetadataCommit(Box<MetadataCommitWait>),
+    /// Waits for every live broker to apply the change.
+    Propagation(Box<PropagationWait>),
+    /// A replica's fetch of the metadata log that waits for new records or for its timeout.
+    MetadataFetch(Box<DelayedMetadataFetch>),
+    /// Waits for the controller's response to the forwarded request.
     Forwarded,
-    /// For a block of producer ids.
-    ProducerId(Box<Asked>),
-    /// For a group's rebalance, or for what its coordinator wrote to be committed.
-    Group(Box<GroupWait>),
-    /// For a group's coordinator, or for this broker to join the cluster.
-    Later(Box<Asked>),
+    /// Waits for a block of producer ids.
+    ProducerId(Box<RequestContext>),
+    /// Waits for a group's rebalance, or for a coordinator's records to be committed.
+    Coordinator(Box<DelayedCoordinatorResponse>),
+    /// Waits for a coordinator to become available, or for this broker to join the cluster.
+    RetryLater(Box<RequestContext>),
 }
 
-/// An answer that leaves once its metadata is committed.
+/// A response that is sent once its metadata is committed.
 #[derive(Debug)]
-pub(super) struct Committed {
+pub(super) struct MetadataCommitWait {
     pub parts: Vec<Bytes>,
-    /// The question, for the next controller.
-    pub asked: Asked,
+    /// The request, in case it must be forwarded to the next controller.
+    pub context: RequestContext,
 }
 
-/// An answer that leaves once every live broker knows the change.
+/// A response that is sent once every live broker has applied the change.
 #[derive(Debug)]
-pub(super) struct Spreading {
+pub(super) struct PropagationWait {
     pub parts: Vec<Bytes>,
-    /// What is sent instead if that takes too long.
-    pub late: Vec<Bytes>,
+    /// The response that is sent instead on timeout.
+    pub timeout_parts: Vec<Bytes>,
     /// Where the change ends in the metadata log.
     pub end: Offset,
-    /// The question, for the next controller.
-    pub asked: Asked,
+    /// The request, in case it must be forwarded to the next controller.
+    pub context: RequestContext,
 }
 
-/// All of them, by connection.
+/// All parked requests, by connection.
 #[derive(Debug, Default)]
-pub(super) struct Parked {
-    waiting: BTreeMap<ConnectionId, (Option<Time>, Waiting)>,
+pub(super) struct ParkedRequests {
+    requests: BTreeMap<ConnectionId, (Option<Time>, ParkedRequest)>,
     deadlines: BTreeSet<(Time, ConnectionId)>,
 }
 
-impl Parked {
+impl ParkedRequests {
     /// Parks a connection's request, until `deadline` if there is one.
-    pub fn put(&mut self, connection: ConnectionId, deadline: Option<Time>, waiting: Waiting) {
-        let before = self.waiting.insert(connection, (deadline, waiting));
+    pub fn park(
+        &mut self,
+        connection: ConnectionId,
+        deadline: Option<Time>,
+        request: ParkedRequest,
+    ) {
+        let before = self.requests.insert(connection, (deadline, request));
         assert!(before.is_none(), "a connection has one request in flight");
         if let Some(deadline) = deadline {
             self.deadlines.insert((deadline, connection));
         }
     }
 
-    /// Takes a connection's request out, to answer or forget it.
-    pub fn take(&mut self, connection: ConnectionId) -> Option<Waiting> {
-        let (deadline, waiting) = self.waiting.remove(&connection)?;
+    /// Removes a connection's request, to respond to it or drop it.
+    pub fn unpark(&mut self, connection: ConnectionId) -> Option<ParkedRequest> {
+        let (deadline, request) = self.requests.remove(&connection)?;
         if let Some(deadline) = deadline {
             self.deadlines.remove(&(deadline, connection));
         }
-        Some(waiting)
+        Some(request)
     }
 
-    /// When the connection's wait is over, if it ends by itself.
+    /// The deadline of the connection's request, if it has one.
     pub fn deadline_of(&self, connection: ConnectionId) -> Option<Time> {
-        self.waiting.get(&connection)?.0
+        self.requests.get(&connection)?.0
     }
 
-    /// Whether the connection waits for an answer.
-    pub fn holds(&self, connection: ConnectionId) -> bool {
-        self.waiting.contains_key(&connection)
+    /// Whether the connection has a parked request.
+    pub fn is_parked(&self, connection: ConnectionId) -> bool {
+        self.requests.contains_key(&connection)
     }
 
-    /// The connection's long poll, if that is what it waits in.
-    pub fn fetch_mut(&mut self, connection: ConnectionId) -> Option<&mut FetchWait> {
-        match self.waiting.get_mut(&connection) {
-            Some((_, Waiting::Fetch(wait))) => Some(wait),
+    /// The connection's parked request, if it is a fetch.
+    pub fn fetch_mut(&mut self, connection: ConnectionId) -> Option<&mut DelayedFetch> {
+        match self.requests.get_mut(&connection) {
+            Some((_, ParkedRequest::Fetch(wait))) => Some(wait),
             _ => None,
         }
     }
 
-    /// The connection's deletion of records, if that is what it waits in.
-    pub fn deletion_mut(&mut self, connection: ConnectionId) -> Option<&mut DeletionWait> {
-        match self.waiting.get_mut(&connection) {
-            Some((_, Waiting::Deletion(wait))) => Some(wait),
+    /// The connection's parked request, if it is a DeleteRecords.
+    pub fn delete_records_mut(
+        &mut self,
+        connection: ConnectionId,
+    ) -> Option<&mut DelayedDeleteRecords> {
+        match self.requests.get_mut(&connection) {
+            Some((_, ParkedRequest::DeleteRecords(wait))) => Some(wait),
             _ => None,
         }
     }
 
-    /// The connection's fetch of the metadata log, if that is what it waits in.
-    pub fn metadata(&self, connection: ConnectionId) -> Option<&MetadataWait> {
-        match self.waiting.get(&connection) {
-            Some((_, Waiting::Metadata(wait))) => Some(wait),
+    /// The connection's parked request, if it is a fetch of the metadata log.
+    pub fn metadata_fetch(&self, connection: ConnectionId) -> Option<&DelayedMetadataFetch> {
+        match self.requests.get(&connection) {
+            Some((_, ParkedRequest::MetadataFetch(wait))) => Some(wait),
             _ => None,
         }
     }
 
-    /// The connection's produce, if that is what it waits in.
-    pub fn produce(&self, connection: ConnectionId) -> Option<&ProduceWait> {
-        match self.waiting.get(&connection) {
-            Some((_, Waiting::Produce(wait))) => Some(wait),
+    /// The connection's parked request, if it is a produce.
+    pub fn delayed_produce(&self, connection: ConnectionId) -> Option<&DelayedProduce> {
+        match self.requests.get(&connection) {
+            Some((_, ParkedRequest::Produce(wait))) => Some(wait),
             _ => None,
         }
     }
 
-    /// What the connection waits in.
-    pub fn get(&self, connection: ConnectionId) -> Option<&Waiting> {
-        self.waiting.get(&connection).map(|(_, waiting)| waiting)
+    pub fn get(&self, connection: ConnectionId) -> Option<&ParkedRequest> {
+        self.requests.get(&connection).map(|(_, request)| request)
     }
 
-    /// Everything that waits, by connection.
-    pub fn iter(&self) -> impl Iterator<Item = (ConnectionId, &Waiting)> {
-        self.waiting.iter().map(|(id, (_, waiting))| (*id, waiting))
+    pub fn iter(&self) -> impl Iterator<Item = (ConnectionId, &ParkedRequest)> {
+        self.requests
+            .iter()
+            .map(|(id, (_, request))| (*id, request))
     }
 
     /// Connections that wait for a producer id.
-    pub fn producer_ids(&self) -> Vec<ConnectionId> {
-        let waits = |waiting: &Waiting| matches!(waiting, Waiting::ProducerId(_));
-        let all = self.waiting.iter().filter(|(_, (_, w))| waits(w));
+    pub fn producer_id_waiters(&self) -> Vec<ConnectionId> {
+        let waits = |request: &ParkedRequest| matches!(request, ParkedRequest::ProducerId(_));
+        let all = self.requests.iter().filter(|(_, (_, w))| waits(w));
         all.map(|(connection, _)| *connection).collect()
     }
 
-    /// Connections whose wait is over.
-    pub fn due(&self, now: Time) -> Vec<ConnectionId> {
+    /// The connections whose deadline has passed.
+    pub fn expired(&self, now: Time) -> Vec<ConnectionId> {
         let due = self.deadlines.iter().take_while(|(at, _)| *at <= now);
         due.map(|(_, connection)| *connection).collect()
     }
 
-    /// When the next wait is over.
     pub fn next_deadline(&self) -> Option<Time> {
         self.deadlines.first().map(|(at, _)| *at)
     }
 
-    /// What must hold between the two.
-    pub fn check(&self) {
-        let timed = self.waiting.values().filter(|(at, _)| at.is_some());
+    /// Asserts that the requests and their deadlines agree.
+    pub fn check_parked_invariants(&self) {
+        let timed = self.requests.values().filter(|(at, _)| at.is_some());
         assert_eq!(timed.count(), self.deadlines.len());
     }
 }
 
-/// A replica's fetch of the metadata log that waits for news.
+/// A replica's fetch of the metadata log that waits for new records.
 #[derive(Debug)]
-pub(crate) struct MetadataWait {
-    pub asked: Asked,
-    pub fetch: FetchAsked,
+pub(crate) struct DelayedMetadataFetch {
+    pub context: RequestContext,
+    pub fetch: QuorumFetchRequest,
 }
 
-/// An answer that waits for a rebalance, or for what it reveals to be committed.
+/// A response that waits for a rebalance, or for the state it reveals to be committed.
 #[derive(Debug)]
-pub(crate) struct GroupWait {
-    pub asked: Asked,
-    /// `None` while the group has not answered.
-    pub answer: Option<Held>,
-    pub gates: Vec<Gate>,
-    /// How long it waits for them to open; `None` while the group has not answered.
-    pub until: Option<Time>,
+pub(crate) struct DelayedCoordinatorResponse {
+    pub context: RequestContext,
+    /// `None` while the group has not replied.
+    pub response: Option<CoordinatorResponse>,
+    pub barriers: Vec<CommitBarrier>,
+    /// The deadline for the barriers; `None` while the group has not replied.
+    pub deadline: Option<Time>,
 }
 
 #[cfg(test)]
@@ -196,19 +204,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_due_is_found_in_order_and_taken_once() {
-        let mut parked = Parked::default();
+    fn expired_requests_are_found_in_order_and_taken_once() {
+        let mut parked = ParkedRequests::default();
         for (connection, at) in [(1, Some(30)), (2, Some(10)), (3, None)] {
-            let waiting = Waiting::Forwarded;
-            parked.put(ConnectionId(connection), at.map(Time), waiting);
+            let request = ParkedRequest::Forwarded;
+            parked.park(ConnectionId(connection), at.map(Time), request);
         }
-        parked.check();
+        parked.check_parked_invariants();
         assert_eq!(parked.next_deadline(), Some(Time(10)));
-        assert_eq!(parked.due(Time(30)), [ConnectionId(2), ConnectionId(1)]);
-        assert!(parked.take(ConnectionId(2)).is_some());
-        assert!(parked.take(ConnectionId(2)).is_none());
-        assert!(parked.holds(ConnectionId(3)));
-        assert_eq!(parked.due(Time(30)), [ConnectionId(1)]);
-        parked.check();
+        assert_eq!(parked.expired(Time(30)), [ConnectionId(2), ConnectionId(1)]);
+        assert!(parked.unpark(ConnectionId(2)).is_some());
+        assert!(parked.unpark(ConnectionId(2)).is_none());
+        assert!(parked.is_parked(ConnectionId(3)));
+        assert_eq!(parked.expired(Time(30)), [ConnectionId(1)]);
+        parked.check_parked_invariants();
     }
 }

@@ -1,68 +1,72 @@
 //! A Produce that waits for the disk, for replicas or for its transaction's coordinator.
 
-use crate::joining::Transactional;
-use crate::partition_key::PartitionKey;
-use crate::request::Asked;
 use klar_base::ids::{LeaderEpoch, Offset, Time};
 use klar_wire::ErrorCode;
 use klar_wire::messages::produce::{ProduceRequest, ProduceResponse};
 
-/// A produce whose records are in the log and whose answer waits for the sync or for replicas.
+use crate::partition_key::PartitionKey;
+use crate::request::RequestContext;
+use crate::txn_verification::TxnProducerInfo;
+
+/// A produce request whose records are in the log and whose response waits for the sync or for replicas.
 #[derive(Debug)]
-pub(crate) struct ProduceWait {
-    pub asked: Asked,
+pub(crate) struct DelayedProduce {
+    pub context: RequestContext,
     pub acks: i16,
     pub response: ProduceResponse,
-    /// What replicas do not have yet.
-    pub pending: Vec<Pending>,
+    /// The appends that are not replicated yet.
+    pub pending: Vec<PendingAck>,
     /// When it stops waiting for replicas.
     pub deadline: Option<Time>,
     /// The partitions that wake it.
-    pub waits_at: Vec<PartitionKey>,
+    pub watched: Vec<PartitionKey>,
 }
 
-impl ProduceWait {
-    /// An answer that waits, for nothing in particular yet.
-    pub(crate) fn new(asked: &Asked, acks: i16, response: ProduceResponse) -> ProduceWait {
-        ProduceWait {
-            asked: asked.clone(),
+impl DelayedProduce {
+    /// A delayed request without pending acks or a deadline yet.
+    pub(crate) fn new(
+        context: &RequestContext,
+        acks: i16,
+        response: ProduceResponse,
+    ) -> DelayedProduce {
+        DelayedProduce {
+            context: context.clone(),
             acks,
             response,
             pending: Vec::new(),
             deadline: None,
-            waits_at: Vec::new(),
+            watched: Vec::new(),
         }
     }
 
     pub(crate) fn fail(&mut self, (topic, partition): (usize, usize), error: ErrorCode) {
         let answer = &mut self.response.responses[topic].partition_responses[partition];
-        answer.error_code = self.asked.code(error);
+        answer.error_code = self.context.error_code(error);
         answer.base_offset = -1;
     }
 }
 
-/// Records that all in-sync replicas must have.
+/// An append that all in-sync replicas must have before it is acknowledged.
 #[derive(Debug)]
-pub(crate) struct Pending {
+pub(crate) struct PendingAck {
     pub key: PartitionKey,
     pub leader_epoch: LeaderEpoch,
-    /// Where they end.
-    pub next: Offset,
-    /// Their topic and partition in the answer.
-    pub place: (usize, usize),
+    pub end_offset: Offset,
+    /// The indexes of its topic and partition in the response.
+    pub position: (usize, usize),
 }
 
-/// A request, and how long the frame was that its records lie in.
+/// A decoded produce request, and the length of the frame that its records point into.
 #[derive(Debug)]
-pub(crate) struct Sent {
+pub(crate) struct ReceivedProduce {
     pub request: ProduceRequest,
     pub frame_bytes: usize,
 }
 
-/// A produce that waits until its partitions belong to its transaction.
+/// A produce request that waits until its partitions are verified to belong to its transaction.
 #[derive(Debug)]
-pub(crate) struct JoinWait {
-    pub asked: Asked,
-    pub sent: Sent,
-    pub who: Transactional,
+pub(crate) struct UnverifiedProduce {
+    pub context: RequestContext,
+    pub received: ReceivedProduce,
+    pub txn_producer: TxnProducerInfo,
 }

@@ -3,31 +3,33 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use super::Replicas;
-use super::partition::{Role, log_key};
-use crate::node::Node;
 use klar_base::ids::Offset;
-use klar_base::plants::{Plant, planted};
-use klar_storage::{Log, LogState, all_synced};
+use klar_base::plants::{PlantedBug, is_planted};
+use klar_storage::{Log, LogState, combine_sync_results};
 
-impl Replicas {
+use super::ReplicaManager;
+use super::partition::{PartitionRole, checkpoint_log_name};
+use crate::node::BrokerNode;
+
+impl ReplicaManager {
     /// How far each log is synced, by its name in checkpoints.
-    pub(crate) fn recovery_points(&self) -> BTreeMap<String, Offset> {
+    pub(crate) fn partition_recovery_points(&self) -> BTreeMap<String, Offset> {
         let unopened = self.last_run.unopened();
         let mut points: BTreeMap<String, Offset> = unopened
             .map(|(name, point)| (name.clone(), point))
             .collect();
         let deletions = self.deletions.by_dir.values();
-        points.extend(deletions.map(|d| (d.log.clone(), d.recovery_point)));
+        points.extend(deletions.map(|d| (d.log_name.clone(), d.recovery_point)));
         for (id, topic) in &self.topics {
             for (index, partition) in topic.partitions.iter().enumerate() {
-                if !matches!(partition.role, Role::Elsewhere) {
-                    let ahead = planted(Plant::CheckpointsAhead);
+                if !matches!(partition.role, PartitionRole::NotHosted) {
+                    let ahead = is_planted(PlantedBug::CheckpointsAhead);
                     let end = partition.log.as_ref().filter(|_| ahead).map(Log::log_end);
                     let point = end.or_else(|| partition.recovery_point());
-                    // Also of one that could not be opened: without it the next start could cut what was synced.
+                    // Include a log that could not be opened, because without an entry the next start could truncate
+                    // synced data.
                     let point = point.unwrap_or(Offset::NONE);
-                    points.insert(log_key(&topic.name, index, *id), point);
+                    points.insert(checkpoint_log_name(&topic.name, index, *id), point);
                 }
             }
         }
@@ -39,9 +41,9 @@ impl Replicas {
     ///
     /// Every log writes first. Then all files are synced at once, because a file system combines syncs that come
     /// together.
-    pub(crate) fn close_clean(
+    pub(crate) fn close_all_logs(
         &mut self,
-        node: &mut Node,
+        node: &mut BrokerNode,
         states: &mut BTreeMap<String, LogState>,
         mut failed: Option<String>,
     ) -> Option<String> {
@@ -49,11 +51,13 @@ impl Replicas {
         for (id, topic) in &mut self.topics {
             for (index, partition) in topic.partitions.iter_mut().enumerate() {
                 let Some(log) = &mut partition.log else {
-                    failed = partition.trouble.clone().or(failed);
+                    failed = partition.open_error.clone().or(failed);
                     continue;
                 };
                 match log.begin_close(&mut *node.disk) {
-                    Ok(ticket) => closing.push((log_key(&topic.name, index, *id), log, ticket)),
+                    Ok(ticket) => {
+                        closing.push((checkpoint_log_name(&topic.name, index, *id), log, ticket))
+                    }
                     Err(error) => failed = Some(error.to_string()),
                 }
             }
@@ -64,7 +68,7 @@ impl Replicas {
         for (name, log, ticket) in closing {
             if let Some(ticket) = ticket {
                 let of_log: Vec<_> = synced.by_ref().take(ticket.files.len()).collect();
-                log.on_synced(&ticket, all_synced(of_log));
+                log.on_synced(&ticket, combine_sync_results(of_log));
             }
             match log.end_close() {
                 Ok(state) => drop(states.insert(name, state)),
@@ -73,7 +77,7 @@ impl Replicas {
         }
         let (closed, open) = self.last_run.take_unopened();
         states.extend(closed);
-        // What a crash did to them is not known yet.
+        // Unopened logs may have crash damage that is not known yet.
         failed.or((open > 0).then(|| format!("{open} logs were not opened")))
     }
 }

@@ -1,133 +1,134 @@
 //! Chooses the next log to compact, and handles the result.
 //!
-//! The dirtiest log is first, one at a time, as in Apache Kafka. The run goes to the driver ([`Effect::Clean`]), because
-//! reading segments takes time, and comes back after each piece: its finished segments then replace the old ones. If the
-//! log changes in another way meanwhile, it discards the rest of the run and is queued again.
+//! The dirtiest log is first, one at a time, as in Apache Kafka. The run goes to the driver ([`BrokerEffect::Clean`]),
+//! because reading segments takes time, and comes back after each step; its finished segments then replace the old
+//! ones. If the log has changed in another way meanwhile, the rest of the run is discarded and the log is queued again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
+use klar_base::plants::{PlantedBug, is_planted};
+use klar_inspect::{CleaningRun, CleaningSnapshot, Durability, EventKind};
+use klar_storage::{CleanerConfig, CleanerRun, Log};
 use rand::Rng as _;
 
-use super::Replicas;
-use super::partition::{Partition, Topic};
-use super::roles::partition_of;
-use crate::effect::Effect;
-use crate::node::Node;
+use super::ReplicaManager;
+use super::partition::{HostedPartition, HostedTopic};
+use super::roles::find_partition_mut;
+use crate::effect::BrokerEffect;
+use crate::node::BrokerNode;
 use crate::partition_key::PartitionKey;
-use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
-use klar_base::plants::{Plant, planted};
-use klar_inspect::{CleaningRun, CleaningSnapshot, Durability, EventKind};
-use klar_storage::{Cleaning, CleaningRules, Log};
 
 /// Milliseconds before a log that could not be compacted is tried again.
-const REST_MS: i64 = 60_000;
-/// Milliseconds that what was just written may take to be replicated and synced, where somebody wants it compacted now.
-const SETTLE_MS: i64 = 5_000;
+const FAILURE_BACKOFF_MS: i64 = 60_000;
+/// How long a requested compaction waits for the newest records to be replicated and synced.
+const REQUESTED_COMPACTION_WAIT_MS: i64 = 5_000;
 
-/// What the cleaner does and is to do.
+/// The log cleaner's current run and queued work.
 #[derive(Debug)]
-pub(crate) struct Cleaner {
+pub(crate) struct CleanerScheduler {
     /// When to look for a dirty log.
     due: Time,
     /// Runs begun so far.
     runs: u64,
-    running: Option<Running>,
-    /// Logs to compact now, however little of them is dirty.
-    asked: BTreeMap<PartitionKey, Asked>,
-    askers: Vec<Asker>,
+    running: Option<ActiveCleaning>,
+    /// Logs whose compaction was requested, regardless of their dirty ratio.
+    requested: BTreeMap<PartitionKey, RequestedCompaction>,
+    requests: Vec<CompactionRequest>,
     last_token: u64,
     /// Logs that could not be compacted, until they are tried again.
-    resting: BTreeMap<PartitionKey, Time>,
-    /// The broker is about to stop: no run goes on.
+    backing_off: BTreeMap<PartitionKey, Time>,
+    /// Whether the broker is shutting down, so that no run continues.
     pub closing: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Running {
+struct ActiveCleaning {
     key: PartitionKey,
     run: u64,
     began: Time,
-    /// Somebody wanted it. Another run under way does not reach as far.
-    asked: bool,
+    /// Whether this run was requested. A run that was already in progress does not reach as far.
+    is_requested: bool,
 }
 
-/// A log that somebody wants compacted now.
+/// A log whose compaction was requested.
 #[derive(Debug, Clone, Copy)]
-struct Asked {
-    /// Where it ended then: it is compacted once that much is settled …
+struct RequestedCompaction {
+    /// The log end at the time of the request. Compaction starts once everything below is cleanable.
     upto: Offset,
-    /// … or as far as it is by this moment.
-    until: Time,
+    /// At this time compaction starts anyway, with whatever is cleanable.
+    deadline: Time,
 }
 
-/// Somebody who waits for logs to be compacted.
+/// A request that waits for logs to be compacted.
 #[derive(Debug)]
-struct Asker {
+struct CompactionRequest {
     token: u64,
-    waits_for: BTreeSet<PartitionKey>,
+    remaining: BTreeSet<PartitionKey>,
     saved_bytes: u64,
 }
 
 /// What the cleaner did to a partition since the broker started.
 #[derive(Debug, Default)]
-pub(crate) struct Cleaned {
-    /// Of the run under way, in thousandths.
+pub(crate) struct PartitionCleaningStats {
+    /// The progress of the current run, in thousandths.
     progress: Option<u16>,
     last_run: Option<CleaningRun>,
     saved_bytes: u64,
 }
 
-impl Cleaner {
-    pub fn new(now: Time, node: &Node) -> Cleaner {
-        Cleaner {
-            due: now.plus_ms(node.number("log.cleaner.backoff.ms")),
+impl CleanerScheduler {
+    pub fn new(now: Time, node: &BrokerNode) -> CleanerScheduler {
+        CleanerScheduler {
+            due: now.plus_ms(node.config_number("log.cleaner.backoff.ms")),
             runs: 0,
             running: None,
-            asked: BTreeMap::new(),
-            askers: Vec::new(),
+            requested: BTreeMap::new(),
+            requests: Vec::new(),
             last_token: 0,
-            resting: BTreeMap::new(),
+            backing_off: BTreeMap::new(),
             closing: false,
         }
     }
 
-    /// A log that was asked for is compacted, or never will be.
-    fn settle(&mut self, node: &mut Node, key: PartitionKey, saved_bytes: u64) {
-        if self.asked.remove(&key).is_none() {
+    /// Marks a requested log as done, whether or not it could be compacted.
+    fn finish_requested_log(&mut self, node: &mut BrokerNode, key: PartitionKey, saved_bytes: u64) {
+        if self.requested.remove(&key).is_none() {
             return;
         }
-        for asker in &mut self.askers {
-            if asker.waits_for.remove(&key) {
-                asker.saved_bytes += saved_bytes;
+        for request in &mut self.requests {
+            if request.remaining.remove(&key) {
+                request.saved_bytes += saved_bytes;
             }
         }
-        for done in self.askers.extract_if(.., |a| a.waits_for.is_empty()) {
-            let Asker {
+        for done in self.requests.extract_if(.., |a| a.remaining.is_empty()) {
+            let CompactionRequest {
                 token, saved_bytes, ..
             } = done;
-            node.effects.push(Effect::Compacted { token, saved_bytes });
+            node.effects
+                .push(BrokerEffect::Compacted { token, saved_bytes });
         }
     }
 
     /// Cuts the cleaner's pause short if metadata has lowered `log.cleaner.backoff.ms`.
-    pub fn apply_cleaner_backoff(&mut self, node: &Node, now: Time) {
-        let latest = now.plus_ms(node.number("log.cleaner.backoff.ms").max(1));
+    pub fn apply_cleaner_backoff(&mut self, node: &BrokerNode, now: Time) {
+        let latest = now.plus_ms(node.config_number("log.cleaner.backoff.ms").max(1));
         self.due = self.due.min(latest);
     }
 
-    /// Begins no run any more and ends the one under way when it comes back.
-    pub(crate) fn end_cleaning(&mut self) {
+    /// Starts no more runs, and ends the current one when it comes back.
+    pub(crate) fn stop_cleaner(&mut self) {
         self.closing = true;
     }
 
     /// The log with the largest dirty part of those that are dirty enough.
-    fn dirtiest(
+    fn dirtiest_log(
         &self,
-        topics: &BTreeMap<TopicId, Topic>,
-        node: &Node,
+        topics: &BTreeMap<TopicId, HostedTopic>,
+        node: &BrokerNode,
         now: Time,
     ) -> Option<PartitionKey> {
-        if !cleans(node) {
+        if !is_cleaner_enabled(node) {
             return None;
         }
         let mut dirtiest: Option<(PartitionKey, f64)> = None;
@@ -137,15 +138,15 @@ impl Cleaner {
                 let Some(log) = &partition.log else {
                     continue;
                 };
-                let settled = partition.settled(log, syncs(node));
-                let Some(cleanable) = log.cleanable(now, settled) else {
+                let cleanable_end = partition.cleanable_end(log, syncs_to_disk(node));
+                let Some(cleanable) = log.cleanable(now, cleanable_end) else {
                     continue;
                 };
                 let ratio = cleanable.dirty_ratio();
                 let enough = ratio > topic.settings.min_cleanable_dirty_ratio
                     || cleanable.overdue && cleanable.dirty_bytes > 0;
-                let dirtier = dirtiest.is_none_or(|(_, most)| ratio > most);
-                if enough && dirtier && !self.resting.contains_key(&key) {
+                let dirtier = dirtiest.is_none_or(|(_, highest)| ratio > highest);
+                if enough && dirtier && !self.backing_off.contains_key(&key) {
                     dirtiest = Some((key, ratio));
                 }
             }
@@ -154,10 +155,10 @@ impl Cleaner {
     }
 }
 
-impl Partition {
+impl HostedPartition {
     /// Everything below may be compacted: it is committed, in no open transaction and, where logs are synced, synced.
-    fn settled(&self, log: &Log, syncs: bool) -> Offset {
-        if planted(Plant::CleansAboveHighWatermark) {
+    fn cleanable_end(&self, log: &Log, syncs: bool) -> Offset {
+        if is_planted(PlantedBug::CleansAboveHighWatermark) {
             return log.log_end();
         }
         let stable = log.last_stable(self.high_watermark);
@@ -168,165 +169,189 @@ impl Partition {
         }
     }
 
-    /// What the cleaner makes of it; `None` if it is not compacted.
-    pub(crate) fn show_cleaning(&self, now: Time) -> Option<CleaningSnapshot> {
+    /// The partition's compaction state; `None` if it is not compacted.
+    pub(crate) fn snapshot_cleaning(&self, now: Time) -> Option<CleaningSnapshot> {
         let log = self.log.as_ref()?;
-        let cleanable = log.cleanable(now, self.settled(log, false))?;
+        let cleanable = log.cleanable(now, self.cleanable_end(log, false))?;
         Some(CleaningSnapshot {
             first_dirty: cleanable.first_dirty,
             first_uncleanable: cleanable.first_uncleanable.max(cleanable.first_dirty),
             clean_bytes: cleanable.clean_bytes,
             dirty_bytes: cleanable.dirty_bytes,
-            progress: self.cleaned.progress,
-            last_run: self.cleaned.last_run.clone(),
-            saved_bytes: self.cleaned.saved_bytes,
+            progress: self.cleaning_stats.progress,
+            last_run: self.cleaning_stats.last_run.clone(),
+            saved_bytes: self.cleaning_stats.saved_bytes,
         })
     }
 }
 
-impl Replicas {
-    /// Begins the next run if it is time and none is under way. Call at the end of every verb.
-    pub(crate) fn drive_cleaner(&mut self, node: &mut Node, now: Time) {
+impl ReplicaManager {
+    /// Begins the next run if one is due and none is in progress. Call it after every input.
+    pub(crate) fn drive_cleaner(&mut self, node: &mut BrokerNode, now: Time) {
         let cleaner = &self.cleaner;
-        let wanted = cleaner.due <= now || !cleaner.asked.is_empty();
+        let wanted = cleaner.due <= now || !cleaner.requested.is_empty();
         if cleaner.running.is_some() || cleaner.closing || !wanted {
             return;
         }
-        while let Some(key) = self.next_asked(node, now) {
-            if self.begin_cleaning(node, now, key, true) {
+        while let Some(key) = self.next_requested_compaction(node, now) {
+            if self.start_cleaning_run(node, now, key, true) {
                 return;
             }
-            self.cleaner.settle(node, key, 0);
+            self.cleaner.finish_requested_log(node, key, 0);
         }
         if self.cleaner.due > now {
             return;
         }
-        self.cleaner.resting.retain(|_, until| *until > now);
-        while let Some(key) = self.cleaner.dirtiest(&self.topics, node, now) {
-            if self.begin_cleaning(node, now, key, false) {
+        self.cleaner
+            .backing_off
+            .retain(|_, deadline| *deadline > now);
+        while let Some(key) = self.cleaner.dirtiest_log(&self.topics, node, now) {
+            if self.start_cleaning_run(node, now, key, false) {
                 return;
             }
-            // Such as one whose sync failed: the others must not wait for it.
-            self.cleaner.resting.insert(key, now.plus_ms(REST_MS));
+            // This log cannot be cleaned now, for example after a failed sync. The others must not wait for it.
+            self.cleaner
+                .backing_off
+                .insert(key, now.plus_ms(FAILURE_BACKOFF_MS));
         }
-        let backoff_ms = node.number("log.cleaner.backoff.ms");
+        let backoff_ms = node.config_number("log.cleaner.backoff.ms");
         self.cleaner.due = now.plus_ms(backoff_ms.max(1));
-        self.sync_unsettled(now);
+        self.sync_unsynced_compacted_logs(now);
     }
 
-    /// Has compacted logs synced that a crash has left unsynced: nobody else does before the next record comes, and what is
-    /// not synced is not compacted.
-    fn sync_unsettled(&mut self, now: Time) {
+    /// Schedules a sync of compacted logs that a crash left unsynced. Nothing else would before the next append, and
+    /// unsynced data is not compacted.
+    fn sync_unsynced_compacted_logs(&mut self, now: Time) {
         for (id, topic) in self.topics.iter().filter(|(_, t)| t.settings.compact) {
             for (index, partition) in (0..).zip(&topic.partitions) {
                 if partition.log.as_ref().is_some_and(Log::needs_sync) {
-                    self.flushes.note_dirty(now, (*id, index));
+                    self.flushes.mark_dirty(now, (*id, index));
                 }
             }
         }
     }
 
-    /// A log that somebody wants compacted and that can be now.
-    fn next_asked(&self, node: &Node, now: Time) -> Option<PartitionKey> {
-        let ready = |(key, asked): &(&PartitionKey, &Asked)| {
+    /// A log whose compaction was requested and can start now.
+    fn next_requested_compaction(&self, node: &BrokerNode, now: Time) -> Option<PartitionKey> {
+        let ready = |(key, requested): &(&PartitionKey, &RequestedCompaction)| {
             let partition = self.partition(**key);
             let log = partition.and_then(|p| Some((p, p.log.as_ref()?)));
-            // One that is gone is done with, too.
+            // A deleted log counts as ready, so that its request completes.
             log.is_none_or(|(partition, log)| {
-                partition.settled(log, syncs(node)) >= asked.upto.min(log.log_end())
-            }) || asked.until <= now
+                partition.cleanable_end(log, syncs_to_disk(node))
+                    >= requested.upto.min(log.log_end())
+            }) || requested.deadline <= now
         };
-        let found = self.cleaner.asked.iter().find(ready);
+        let found = self.cleaner.requested.iter().find(ready);
         found.map(|(key, _)| *key)
     }
 
     /// Hands a run over a log to the driver; false if there is nothing to do.
-    fn begin_cleaning(
+    fn start_cleaning_run(
         &mut self,
-        node: &mut Node,
+        node: &mut BrokerNode,
         now: Time,
         key: PartitionKey,
-        asked: bool,
+        requested: bool,
     ) -> bool {
-        let memory_bytes = node.number("log.cleaner.dedupe.buffer.size");
-        let load_factor = node.text("log.cleaner.io.buffer.load.factor");
-        let run = self.cleaner.runs + 1;
-        let rules = CleaningRules {
-            run,
-            seed: node.random.random(),
+        let memory_bytes = node.config_number("log.cleaner.dedupe.buffer.size");
+        let load_factor = node.config_text("log.cleaner.io.buffer.load.factor");
+        let run_id = self.cleaner.runs + 1;
+        let rules = CleanerConfig {
+            run_id,
+            seed: node.rng.random(),
             memory_bytes: u64::try_from(memory_bytes).unwrap_or(0),
             load_factor: load_factor
                 .and_then(|text| text.parse().ok())
                 .unwrap_or(0.9),
-            synced: syncs(node),
+            synced: syncs_to_disk(node),
         };
         let partition = self.partition(key);
-        let settled = partition.and_then(|p| Some(p.settled(p.log.as_ref()?, rules.synced)));
-        let Some((partition, settled)) = partition_of(&mut self.topics, key).zip(settled) else {
+        let cleanable_end =
+            partition.and_then(|p| Some(p.cleanable_end(p.log.as_ref()?, rules.synced)));
+        let Some((partition, cleanable_end)) =
+            find_partition_mut(&mut self.topics, key).zip(cleanable_end)
+        else {
             return false;
         };
         let log = partition.log.as_mut();
         let Some(cleaning) =
-            log.and_then(|log| log.begin_cleaning(&mut *node.disk, now, settled, &rules))
+            log.and_then(|log| log.begin_cleaning(&mut *node.disk, now, cleanable_end, &rules))
         else {
             return false;
         };
         debug_assert!(
             cleaning.limit() <= partition.high_watermark,
-            "D1: records that a truncation may take would supersede committed ones"
+            "D1: uncommitted records would supersede committed ones"
         );
-        partition.cleaned.progress = Some(0);
-        self.cleaner.runs = run;
-        self.cleaner.running = Some(Running {
+        partition.cleaning_stats.progress = Some(0);
+        self.cleaner.runs = run_id;
+        self.cleaner.running = Some(ActiveCleaning {
             key,
-            run,
+            run: run_id,
             began: now,
-            asked,
+            is_requested: requested,
         });
-        self.unshown.touch(key.0);
-        go_on(node, Box::new(cleaning));
+        self.snapshot_changes.mark_topic_changed(key.0);
+        schedule_cleaning_step(node, Box::new(cleaning));
         true
     }
 
-    /// Takes in what a run has ready. It goes on, or it is over.
-    pub(crate) fn on_cleaned(&mut self, node: &mut Node, now: Time, mut cleaning: Box<Cleaning>) {
-        let running = self.cleaner.running.filter(|r| r.run == cleaning.run());
+    /// Applies the finished segments of a run, then continues or ends it.
+    pub(crate) fn on_cleaned(
+        &mut self,
+        node: &mut BrokerNode,
+        now: Time,
+        mut cleaning: Box<CleanerRun>,
+    ) {
+        let running = self.cleaner.running.filter(|r| r.run == cleaning.run_id());
         let Some(running) = running else {
             return cleaning.discard(&mut *node.disk);
         };
         let key = running.key;
-        self.unshown.touch(key.0);
-        let partition = partition_of(&mut self.topics, key).filter(|_| !self.cleaner.closing);
-        let taken = match partition.and_then(|partition| {
-            partition.cleaned.progress = Some(cleaning.progress());
+        self.snapshot_changes.mark_topic_changed(key.0);
+        let partition = find_partition_mut(&mut self.topics, key).filter(|_| !self.cleaner.closing);
+        let applied = match partition.and_then(|partition| {
+            partition.cleaning_stats.progress = Some(cleaning.progress());
             partition.log.as_mut()
         }) {
-            Some(log) => log.take_cleaned(&mut *node.disk, &mut cleaning),
+            Some(log) => log.swap_in_cleaned(&mut *node.disk, &mut cleaning),
             None => Ok(false),
         };
-        if matches!(taken, Ok(true)) && !cleaning.is_over() {
-            return go_on(node, cleaning);
+        if matches!(applied, Ok(true)) && !cleaning.is_finished() {
+            return schedule_cleaning_step(node, cleaning);
         }
         self.cleaner.running = None;
         self.cleaner.due = now;
-        if let Some(partition) = partition_of(&mut self.topics, key) {
-            partition.cleaned.progress = None;
+        if let Some(partition) = find_partition_mut(&mut self.topics, key) {
+            partition.cleaning_stats.progress = None;
         }
         let failure = cleaning.failure().map(str::to_owned);
-        match (taken, failure) {
-            // The log has changed since the run began: what was asked for is tried again.
+        match (applied, failure) {
+            // The log has changed since the run began. A requested compaction is tried again.
             (Ok(false), _) => {}
-            (Ok(true), None) => self.end_run(node, now, running, &cleaning),
-            (Ok(true), Some(why)) => self.give_up(node, now, running, &cleaning, why),
-            (Err(error), _) => self.give_up(node, now, running, &cleaning, error.to_string()),
+            (Ok(true), None) => self.finish_cleaning_run(node, now, running, &cleaning),
+            (Ok(true), Some(why)) => self.fail_cleaning_run(node, now, running, &cleaning, why),
+            (Err(error), _) => {
+                self.fail_cleaning_run(node, now, running, &cleaning, error.to_string())
+            }
         }
         cleaning.discard(&mut *node.disk);
-        self.take_log_notes(node, now, key);
+        self.report_log_events(node, now, key);
     }
 
-    fn end_run(&mut self, node: &mut Node, now: Time, running: Running, cleaning: &Cleaning) {
-        let Running {
-            key, began, asked, ..
+    fn finish_cleaning_run(
+        &mut self,
+        node: &mut BrokerNode,
+        now: Time,
+        running: ActiveCleaning,
+        cleaning: &CleanerRun,
+    ) {
+        let ActiveCleaning {
+            key,
+            began,
+            is_requested: requested,
+            ..
         } = running;
         let Some(topic) = self.topics.get_mut(&key.0) else {
             return;
@@ -336,13 +361,13 @@ impl Replicas {
             return;
         };
         if let Some(log) = &mut partition.log {
-            // Without the checkpoint the next start takes the whole log for dirty.
+            // Without the checkpoint the next start treats the whole log as dirty.
             let _ = log.end_cleaning(&mut *node.disk, cleaning);
         }
-        let tally = cleaning.tally();
+        let tally = cleaning.stats();
         let saved_bytes = tally.bytes_before.saturating_sub(tally.bytes_after);
-        partition.cleaned.saved_bytes += saved_bytes;
-        partition.cleaned.last_run = Some(CleaningRun {
+        partition.cleaning_stats.saved_bytes += saved_bytes;
+        partition.cleaning_stats.last_run = Some(CleaningRun {
             ended: now,
             took_ms: now.since_us(began) / 1_000,
             bytes_before: tally.bytes_before,
@@ -350,7 +375,7 @@ impl Replicas {
             records_before: tally.records_before,
             records_after: tally.records_after,
         });
-        node.note(EventKind::LogCompacted {
+        node.emit_event(EventKind::LogCompacted {
             topic: name,
             partition: PartitionIndex(key.1),
             bytes_before: tally.bytes_before,
@@ -358,46 +383,48 @@ impl Replicas {
             records_before: tally.records_before,
             records_after: tally.records_after,
         });
-        self.flushes.note_dirty(now, key);
-        if asked {
-            self.cleaner.settle(node, key, saved_bytes);
+        self.flushes.mark_dirty(now, key);
+        if requested {
+            self.cleaner.finish_requested_log(node, key, saved_bytes);
         }
     }
 
-    /// A log cannot be compacted now.
-    fn give_up(
+    /// Handles a failed run, and backs off from its log.
+    fn fail_cleaning_run(
         &mut self,
-        node: &mut Node,
+        node: &mut BrokerNode,
         now: Time,
-        running: Running,
-        cleaning: &Cleaning,
+        running: ActiveCleaning,
+        cleaning: &CleanerRun,
         why: String,
     ) {
         let key = running.key;
-        if let Some(log) = self.log_mut(key) {
-            // If it is damaged there, the log finds out and says so.
+        if let Some(log) = self.partition_log_mut(key) {
+            // If the log is damaged at this position, the read detects and reports that.
             let _ = log.batch_at(&mut *node.disk, cleaning.position());
         }
         let topic = self.topics.get(&key.0).map(|topic| topic.name.to_string());
-        node.note(EventKind::StorageFailed {
+        node.emit_event(EventKind::StorageFailed {
             path: format!("{}-{}", topic.unwrap_or_default(), key.1),
             cause: format!("it is not compacted: {why}"),
         });
-        self.cleaner.resting.insert(key, now.plus_ms(REST_MS));
-        if running.asked {
-            self.cleaner.settle(node, key, 0);
+        self.cleaner
+            .backing_off
+            .insert(key, now.plus_ms(FAILURE_BACKOFF_MS));
+        if running.is_requested {
+            self.cleaner.finish_requested_log(node, key, 0);
         }
     }
 
-    /// Has compacted logs sealed and cleaned at once, of one topic or of all. Returns what [`Effect::Compacted`] will
-    /// name, or why nothing is compacted.
+    /// Rolls and cleans the compacted logs of one topic or of all, at once. Returns the token of the resulting
+    /// [`BrokerEffect::Compacted`], or why nothing is compacted.
     pub(crate) fn compact_now(
         &mut self,
-        node: &mut Node,
+        node: &mut BrokerNode,
         now: Time,
         topic: Option<&str>,
     ) -> Result<u64, String> {
-        if !cleans(node) {
+        if !is_cleaner_enabled(node) {
             return Err("log.cleaner.enable is false or log.cleaner.threads is 0".to_owned());
         }
         let wanted = |name: &str| topic.is_none_or(|wanted| wanted == name);
@@ -408,7 +435,7 @@ impl Replicas {
             is_compacted = true;
             for (index, partition) in (0..).zip(&mut topic.partitions) {
                 if let Some(log) = &mut partition.log {
-                    // Where the disk refuses, what is sealed already is compacted.
+                    // If the roll fails, the segments that are already sealed are compacted.
                     let sealed = log.seal(&mut *node.disk, "it is compacted now");
                     ends.insert((*id, index), sealed.unwrap_or(log.log_start()));
                 }
@@ -418,25 +445,27 @@ impl Replicas {
             return Err(match topic {
                 _ if is_compacted => "no running broker has a replica to compact".to_owned(),
                 None => "no topic has cleanup.policy=compact".to_owned(),
-                Some(name) if node.image.topic_named(name).is_none() => {
+                Some(name) if node.image.topic_by_name(name).is_none() => {
                     format!("there is no topic {name}")
                 }
                 Some(name) => format!("topic {name} does not have cleanup.policy=compact"),
             });
         }
-        let until = now.plus_ms(SETTLE_MS);
+        let deadline = now.plus_ms(REQUESTED_COMPACTION_WAIT_MS);
         for (key, upto) in &ends {
             let upto = *upto;
-            self.cleaner.asked.insert(*key, Asked { upto, until });
-            self.cleaner.resting.remove(key);
-            self.flushes.note_dirty(now, *key);
-            self.take_log_notes(node, now, *key);
+            self.cleaner
+                .requested
+                .insert(*key, RequestedCompaction { upto, deadline });
+            self.cleaner.backing_off.remove(key);
+            self.flushes.mark_dirty(now, *key);
+            self.report_log_events(node, now, *key);
         }
         self.cleaner.last_token += 1;
         let token = self.cleaner.last_token;
-        self.cleaner.askers.push(Asker {
+        self.cleaner.requests.push(CompactionRequest {
             token,
-            waits_for: ends.into_keys().collect(),
+            remaining: ends.into_keys().collect(),
             saved_bytes: 0,
         });
         Ok(token)
@@ -444,19 +473,19 @@ impl Replicas {
 }
 
 /// Whether this broker compacts logs at all.
-fn cleans(node: &Node) -> bool {
-    node.flag("log.cleaner.enable") && node.number("log.cleaner.threads") > 0
+fn is_cleaner_enabled(node: &BrokerNode) -> bool {
+    node.config_flag("log.cleaner.enable") && node.config_number("log.cleaner.threads") > 0
 }
 
-fn syncs(node: &Node) -> bool {
+fn syncs_to_disk(node: &BrokerNode) -> bool {
     node.config.durability != Durability::Memory
 }
 
-/// Has the driver do the next piece.
-fn go_on(node: &mut Node, cleaning: Box<Cleaning>) {
-    let limit = node.text("log.cleaner.io.max.bytes.per.second");
+/// Asks the driver to run the next step.
+fn schedule_cleaning_step(node: &mut BrokerNode, cleaning: Box<CleanerRun>) {
+    let limit = node.config_text("log.cleaner.io.max.bytes.per.second");
     let bytes_per_s = limit.and_then(|text| text.parse().ok()).unwrap_or(f64::MAX);
-    node.effects.push(Effect::Clean {
+    node.effects.push(BrokerEffect::Clean {
         cleaning,
         bytes_per_s,
     });

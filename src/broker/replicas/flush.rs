@@ -1,96 +1,99 @@
-//! Decides when writes are synced, and who waits for the sync.
+//! Decides when writes are synced, and which requests wait for the sync.
 //!
-//! Durability `os`: once a second, on a roll and at a clean stop; nobody waits. `batch`: as soon as no other
-//! sync is under way, and produce answers and the high watermark wait (group commit). `memory`: never.
-//! A failed sync is final for the logs it covered: they take no more writes until they are opened again.
+//! Durability `os`: once a second, on a roll and at a clean stop; nothing waits. `batch`: as soon as no other sync is
+//! in progress, and produce responses and the high watermark wait (group commit). `memory`: never. A failed sync is
+//! final for the logs it covered: they accept no more writes until they are opened again.
 //!
-//! The metadata log is synced beside the others. Only a lone broker takes records for a partition whose metadata is not
-//! synced yet, and that partition's log waits for it ([`UnsyncedMetadata`]): acknowledged records must be found again.
+//! The metadata log is synced in parallel with the others. Only a standalone broker accepts records for a partition
+//! whose metadata is not synced yet. That partition's sync waits for the metadata's ([`UnsyncedMetadata`]), because
+//! acknowledged records must be found again after a restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Replicas;
-use super::partition::{METADATA_LOG, Role};
-use super::roles::partition_of;
-use crate::effect::Effect;
-use crate::node::Node;
-use crate::partition_key::PartitionKey;
 use klar_base::ids::{ConnectionId, Offset, Time};
 use klar_inspect::{Durability, EventKind};
-use klar_state::metadata::Record;
+use klar_state::metadata::MetadataRecord;
 use klar_storage::{Log, SyncTicket};
+
+use super::ReplicaManager;
+use super::partition::{METADATA_LOG, PartitionRole};
+use super::roles::find_partition_mut;
+use crate::effect::BrokerEffect;
+use crate::node::BrokerNode;
+use crate::partition_key::PartitionKey;
 
 /// Milliseconds between two syncs with durability `os`.
 const SYNC_INTERVAL_MS: i64 = 1_000;
 
-/// What is unsynced, being synced, and waited for.
+/// Tracks the unsynced logs, the syncs in progress, and the requests that wait for them.
 #[derive(Debug)]
-pub(crate) struct Flushes {
+pub(crate) struct FlushScheduler {
     durability: Durability,
     dirty: BTreeSet<PartitionKey>,
     /// Durability `os`: when the dirty logs are synced.
     due: Option<Time>,
-    /// Connections whose answers wait for the next sync to begin.
+    /// Connections whose responses wait for the next sync.
     waiting: Vec<ConnectionId>,
-    under_way: BTreeMap<u64, UnderWay>,
+    in_progress: BTreeMap<u64, SyncInProgress>,
     pub unsynced_metadata: UnsyncedMetadata,
-    /// The sync of a checkpoint no log owns.
+    /// The token of the sync of a checkpoint, which belongs to no log.
     checkpoint: Option<u64>,
     last_token: u64,
-    /// The broker is about to stop: no sync begins any more.
+    /// Whether the broker is shutting down, so that no sync begins.
     pub closing: bool,
 }
 
 #[derive(Debug)]
-pub(crate) struct UnderWay {
+pub(crate) struct SyncInProgress {
     pub tickets: Vec<(PartitionKey, SyncTicket)>,
     pub waiting: Vec<ConnectionId>,
-    /// A log somebody waits for takes no more syncs: whether its bytes are safe will not be known.
-    pub refused: bool,
+    /// Whether a log that a request waits for accepts no more syncs, so that its durability will never be known.
+    pub has_failed_log: bool,
 }
 
-/// Partitions whose metadata is in force and not synced yet, with the offset of that metadata.
+/// Partitions whose metadata is applied but not synced yet, with the offset of that metadata.
 #[derive(Debug, Default)]
 pub(crate) struct UnsyncedMetadata {
     newest: BTreeMap<PartitionKey, Offset>,
-    /// Of those that it made. A power loss may take them with all their records.
-    made: BTreeMap<PartitionKey, Offset>,
+    /// The partitions that unsynced metadata created. A power loss may remove them with all their records.
+    created: BTreeMap<PartitionKey, Offset>,
 }
 
 impl UnsyncedMetadata {
     /// Notes a record that was applied before its sync.
-    pub fn note(&mut self, offset: Offset, record: &Record) {
-        if let Record::Partition { topic, index, .. }
-        | Record::PartitionChange { topic, index, .. } = record
+    pub fn track_unsynced_record(&mut self, offset: Offset, record: &MetadataRecord) {
+        if let MetadataRecord::Partition { topic, index, .. }
+        | MetadataRecord::PartitionChange { topic, index, .. } = record
         {
             self.newest.insert((*topic, index.0), offset);
         }
-        if let Record::Partition { topic, index, .. } = record {
-            self.made.insert((*topic, index.0), offset);
+        if let MetadataRecord::Partition { topic, index, .. } = record {
+            self.created.insert((*topic, index.0), offset);
         }
     }
 
     /// The metadata log is synced up to here.
-    pub fn on_synced(&mut self, upto: Offset) {
+    pub fn on_metadata_log_synced(&mut self, upto: Offset) {
         self.newest.retain(|_, offset| *offset >= upto);
-        self.made.retain(|_, offset| *offset >= upto);
+        self.created.retain(|_, offset| *offset >= upto);
     }
 
-    /// The metadata log will not be synced any more. Returns the partitions that exist by its unsynced end alone.
-    fn give_up(&mut self) -> Vec<PartitionKey> {
+    /// Clears the state because the metadata log will not be synced any more. Returns the partitions that exist only in
+    /// its unsynced part.
+    fn take_unsynced_partitions(&mut self) -> Vec<PartitionKey> {
         self.newest.clear();
-        std::mem::take(&mut self.made).into_keys().collect()
+        std::mem::take(&mut self.created).into_keys().collect()
     }
 }
 
-impl Flushes {
-    pub fn new(durability: Durability) -> Flushes {
-        Flushes {
+impl FlushScheduler {
+    pub fn new(durability: Durability) -> FlushScheduler {
+        FlushScheduler {
             durability,
             dirty: BTreeSet::new(),
             due: None,
             waiting: Vec::new(),
-            under_way: BTreeMap::new(),
+            in_progress: BTreeMap::new(),
             unsynced_metadata: UnsyncedMetadata::default(),
             checkpoint: None,
             last_token: 0,
@@ -98,19 +101,19 @@ impl Flushes {
         }
     }
 
-    /// A name for a sync no other has had.
-    pub fn next_token(&mut self) -> u64 {
+    /// A unique token for a sync.
+    pub fn next_flush_token(&mut self) -> u64 {
         self.last_token += 1;
         self.last_token
     }
 
-    /// Whether answers wait for syncs.
-    pub fn holds_acks(&self) -> bool {
+    /// Whether responses wait for syncs.
+    pub fn acks_wait_for_sync(&self) -> bool {
         self.durability == Durability::Batch
     }
 
     /// Notes that a log has bytes that are not synced.
-    pub fn note_dirty(&mut self, now: Time, key: PartitionKey) {
+    pub fn mark_dirty(&mut self, now: Time, key: PartitionKey) {
         if self.durability == Durability::Memory {
             return;
         }
@@ -121,94 +124,94 @@ impl Flushes {
     }
 
     /// When the broker must be woken for the next sync: never while it waits for another.
-    pub fn next_wakeup(&self) -> Option<Time> {
-        self.due.filter(|_| self.may_begin())
+    pub fn next_sync_wakeup(&self) -> Option<Time> {
+        self.due.filter(|_| self.may_begin_sync())
     }
 
-    /// Whether logs can be synced now: one sync at a time, and none that proves nothing without the metadata log's.
-    fn may_begin(&self) -> bool {
-        let of_logs = |sync: &UnderWay| !sync.is_of_metadata();
+    /// Whether logs can be synced now. Only one sync runs at a time, and none starts for a partition whose metadata is
+    /// not synced.
+    fn may_begin_sync(&self) -> bool {
+        let is_log_sync = |sync: &SyncInProgress| !sync.is_metadata_sync();
         let unsynced = &self.unsynced_metadata.newest;
-        let founded =
+        let metadata_is_synced =
             unsynced.is_empty() || !self.dirty.iter().any(|key| unsynced.contains_key(key));
-        !self.closing && founded && !self.under_way.values().any(of_logs)
+        !self.closing && metadata_is_synced && !self.in_progress.values().any(is_log_sync)
     }
 
-    /// Has the dirty logs synced at once rather than at the end of the second.
-    pub fn hurry(&mut self, now: Time) {
+    /// Syncs the dirty logs at once instead of at the end of the second.
+    pub fn sync_early(&mut self, now: Time) {
         if self.durability == Durability::Os && self.due.is_some() {
             self.due = Some(now);
         }
     }
 
-    /// Has a parked connection's answer wait for the next sync.
-    pub fn wait_for_next(&mut self, connection: ConnectionId) {
+    /// Makes a parked connection's response wait for the next sync.
+    pub fn wait_for_next_sync(&mut self, connection: ConnectionId) {
         self.waiting.push(connection);
     }
 
-    /// Names the sync of a checkpoint, which is put in place afterwards; nobody waits for it.
-    pub fn begin_checkpoint(&mut self) -> u64 {
-        let token = self.next_token();
+    /// Returns the token for the sync of a checkpoint, which is moved into place afterwards. No request waits for it.
+    pub fn begin_checkpoint_sync(&mut self) -> u64 {
+        let token = self.next_flush_token();
         self.checkpoint = Some(token);
         token
     }
 
-    /// A partition has another log from now on: syncs that are under way prove nothing about it.
-    pub fn disown(&mut self, key: PartitionKey) {
+    /// Call it when a partition's log is replaced: the syncs in progress say nothing about the new one.
+    pub fn discard_partition_syncs(&mut self, key: PartitionKey) {
         self.dirty.remove(&key);
-        for under_way in self.under_way.values_mut() {
-            let before = under_way.tickets.len();
-            under_way.tickets.retain(|(of, _)| *of != key);
-            under_way.refused |= under_way.tickets.len() < before;
+        for sync in self.in_progress.values_mut() {
+            let before = sync.tickets.len();
+            sync.tickets.retain(|(ticket_key, _)| *ticket_key != key);
+            sync.has_failed_log |= sync.tickets.len() < before;
         }
     }
 
-    /// Forgets what is to be synced: a clean stop syncs by itself.
-    pub fn forget(&mut self) {
+    /// Drops the scheduled syncs, because a clean stop syncs everything itself.
+    pub fn cancel_scheduled_syncs(&mut self) {
         self.dirty.clear();
         self.due = None;
     }
 
-    /// Whether it is time for a sync.
-    fn begins(&self, now: Time) -> bool {
+    fn is_sync_due(&self, now: Time) -> bool {
         let due = match self.durability {
             Durability::Memory => false,
             Durability::Os => self.due.is_some_and(|due| due <= now),
-            // A batch that came again waits, too, and may find nothing left to sync.
+            // A duplicate batch waits, too, although there may be nothing left to sync.
             Durability::Batch => !self.dirty.is_empty() || !self.waiting.is_empty(),
         };
-        due && self.may_begin()
+        due && self.may_begin_sync()
     }
 
-    /// A sync is over: whatever became dirty meanwhile has its turn.
-    pub(crate) fn plan_next(&mut self, now: Time) {
+    /// Schedules the next sync for the logs that became dirty during the last one.
+    pub(crate) fn schedule_next_sync(&mut self, now: Time) {
         if self.durability == Durability::Os && !self.dirty.is_empty() {
             let next = next_sync(now);
             self.due = Some(self.due.map_or(next, |due| due.min(next)));
         }
     }
 
-    /// Syncs what is new in the metadata log, beside any other sync, because the quorum waits for it.
-    pub fn begin_metadata_sync(&mut self, node: &mut Node, metadata_log: &mut Log) {
+    /// Syncs what is new in the metadata log, in parallel with any other sync, because the quorum waits for it.
+    pub fn begin_metadata_sync(&mut self, node: &mut BrokerNode, metadata_log: &mut Log) {
         if self.durability == Durability::Memory || self.closing {
             return;
         }
         let Some(ticket) = metadata_log.begin_sync() else {
             return;
         };
-        let token = self.next_token();
+        let token = self.next_flush_token();
         let files = ticket.files.clone();
-        let under_way = UnderWay {
+        let sync = SyncInProgress {
             tickets: vec![(METADATA_LOG, ticket)],
             waiting: Vec::new(),
-            refused: false,
+            has_failed_log: false,
         };
-        self.under_way.insert(token, under_way);
-        node.effects.push(Effect::Flush { token, files });
+        self.in_progress.insert(token, sync);
+        node.effects.push(BrokerEffect::Flush { token, files });
     }
 
     pub fn is_syncing(&self) -> bool {
-        !self.under_way.is_empty()
+        !self.in_progress.is_empty()
     }
 
     /// Forgets the checkpoint's sync if it has this token, and returns whether it did.
@@ -219,131 +222,139 @@ impl Flushes {
     }
 
     /// Takes out the sync of logs that has this token.
-    pub fn take_finished(&mut self, token: u64) -> Option<UnderWay> {
-        self.under_way.remove(&token)
+    pub fn take_finished(&mut self, token: u64) -> Option<SyncInProgress> {
+        self.in_progress.remove(&token)
     }
 }
 
-impl UnderWay {
-    fn is_of_metadata(&self) -> bool {
+impl SyncInProgress {
+    fn is_metadata_sync(&self) -> bool {
         matches!(self.tickets.as_slice(), [(METADATA_LOG, _)])
     }
 }
 
-impl Replicas {
-    /// Begins a sync if it is time; its token if there is nothing to sync, so that it is over at once.
-    pub(crate) fn begin_syncs(&mut self, node: &mut Node, now: Time) -> Option<u64> {
-        if !self.flushes.begins(now) {
+impl ReplicaManager {
+    /// Begins a sync if one is due. Returns its token if there is nothing to sync, in which case it is already
+    /// finished.
+    pub(crate) fn begin_log_sync(&mut self, node: &mut BrokerNode, now: Time) -> Option<u64> {
+        if !self.flushes.is_sync_due(now) {
             return None;
         }
         self.flushes.due = None;
         let dirty = std::mem::take(&mut self.flushes.dirty);
         let mut tickets = Vec::with_capacity(dirty.len());
-        let mut refused = false;
+        let mut has_failed_log = false;
         for key in dirty {
-            let Some(log) = self.log_mut(key) else {
+            let Some(log) = self.partition_log_mut(key) else {
                 continue;
             };
-            refused |= log.sync_failed();
+            has_failed_log |= log.sync_failed();
             if let Some(ticket) = log.begin_sync() {
                 tickets.push((key, ticket));
             }
         }
         let waiting = std::mem::take(&mut self.flushes.waiting);
-        let token = self.flushes.next_token();
+        let token = self.flushes.next_flush_token();
         let files: BTreeSet<_> = tickets
             .iter()
             .flat_map(|(_, t)| t.files.iter().cloned())
             .collect();
         let files: Vec<_> = files.into_iter().collect();
-        let under_way = UnderWay {
+        let sync = SyncInProgress {
             tickets,
             waiting,
-            refused,
+            has_failed_log,
         };
-        self.flushes.under_way.insert(token, under_way);
+        self.flushes.in_progress.insert(token, sync);
         if files.is_empty() {
             return Some(token);
         }
-        node.effects.push(Effect::Flush { token, files });
+        node.effects.push(BrokerEffect::Flush { token, files });
         None
     }
 
-    /// The sync of a partition's log is over.
-    pub(crate) fn on_synced(
+    /// Handles the finished sync of a partition's log.
+    pub(crate) fn on_partition_synced(
         &mut self,
-        node: &mut Node,
+        node: &mut BrokerNode,
         now: Time,
         key: PartitionKey,
         ticket: &SyncTicket,
         result: &Result<(), String>,
     ) {
-        if let Some(log) = self.log_mut(key) {
+        if let Some(log) = self.partition_log_mut(key) {
             log.on_synced(ticket, result.clone());
         }
         match result {
-            Ok(()) => self.take_log_notes(node, now, key),
-            Err(_) => self.on_log_refusing(node, now, key),
+            Ok(()) => self.report_log_events(node, now, key),
+            Err(_) => self.on_log_unwritable(node, now, key),
         }
-        self.raise_high_watermark(now, key, ticket, result.is_ok());
+        self.update_role_after_sync(now, key, ticket, result.is_ok());
     }
 
-    /// A log takes no more writes: whoever waits for its sync gets an error.
-    fn on_log_refusing(&mut self, node: &mut Node, now: Time, key: PartitionKey) {
-        self.take_log_notes(node, now, key);
-        self.suspect(now, key);
-        if let Some(partition) = partition_of(&mut self.topics, key)
-            && matches!(partition.role, Role::Leader(_))
+    /// Handles a log that accepts no more writes. The requests that wait for its sync get an error.
+    fn on_log_unwritable(&mut self, node: &mut BrokerNode, now: Time, key: PartitionKey) {
+        self.report_log_events(node, now, key);
+        self.mark_lost_if_damaged(now, key);
+        if let Some(partition) = find_partition_mut(&mut self.topics, key)
+            && matches!(partition.role, PartitionRole::Leader(_))
         {
-            self.news.acks_due.extend(&partition.ack_waiters);
+            self.pending_wakeups
+                .ack_waiters
+                .extend(&partition.ack_waiters);
         }
     }
 
-    /// The metadata log takes no more syncs. Partitions that its unsynced end made may be gone after a power loss, so
-    /// they take no records either.
-    pub(crate) fn refuse_unsynced_partitions(&mut self, node: &mut Node, now: Time, cause: &str) {
-        for key in self.flushes.unsynced_metadata.give_up() {
-            if let Some(log) = self.log_mut(key) {
+    /// Call it when the metadata log can no longer be synced. Partitions created by its unsynced part may vanish in a
+    /// power loss, so they accept no more records.
+    pub(crate) fn fail_partitions_with_unsynced_metadata(
+        &mut self,
+        node: &mut BrokerNode,
+        now: Time,
+        cause: &str,
+    ) {
+        for key in self.flushes.unsynced_metadata.take_unsynced_partitions() {
+            if let Some(log) = self.partition_log_mut(key) {
                 log.refuse_writes(format!("the metadata of this new partition: {cause}"));
-                self.on_log_refusing(node, now, key);
+                self.on_log_unwritable(node, now, key);
             }
         }
     }
 
-    fn raise_high_watermark(
+    fn update_role_after_sync(
         &mut self,
         now: Time,
         key: PartitionKey,
         ticket: &SyncTicket,
         synced: bool,
     ) {
-        self.unshown.touch(key.0);
-        let Some(partition) = partition_of(&mut self.topics, key) else {
+        self.snapshot_changes.mark_topic_changed(key.0);
+        let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
         };
         match &mut partition.role {
-            Role::Leader(leader) if synced => {
+            PartitionRole::Leader(leader) if synced => {
                 if leader.on_synced(now, ticket.upto()) {
-                    self.take_leaders_high_watermark(key);
+                    self.on_high_watermark_advanced(key);
                 }
             }
-            Role::Leader(_) => {}
-            // It may ask for more now.
-            Role::Follower(_) => self.touch(key),
-            Role::Offline | Role::Idle | Role::Elsewhere => {}
+            PartitionRole::Leader(_) => {}
+            // The follower may fetch more now.
+            PartitionRole::Follower(_) => self.touch_partition(key),
+            PartitionRole::Offline | PartitionRole::Idle | PartitionRole::NotHosted => {}
         }
     }
 }
 
-pub(crate) fn place_checkpoint(node: &mut Node, synced: &Result<(), String>) {
-    let placed = synced.clone().and_then(|()| {
-        let placed = node.dir.finish_recovery_points(&mut *node.disk);
-        placed.map_err(|error| error.to_string())
+pub(crate) fn install_checkpoint(node: &mut BrokerNode, synced: &Result<(), String>) {
+    let installed = synced.clone().and_then(|()| {
+        let installed = node.dir.finish_recovery_points(&mut *node.disk);
+        installed.map_err(|error| error.to_string())
     });
-    if let Err(cause) = placed {
+    if let Err(cause) = installed {
         let path = node.config.data_dir.display().to_string();
         let cause = format!("a checkpoint could not be kept: {cause}");
-        node.note(EventKind::StorageFailed { path, cause });
+        node.emit_event(EventKind::StorageFailed { path, cause });
     }
 }
 

@@ -1,206 +1,224 @@
-//! The partitions this broker hosts: their logs, who leads them, and how they are replicated.
+//! The partitions that this broker hosts: their logs, their leaders, and their replication.
 //!
-//! [`Replicas`] owns them. Its verbs change partitions and logs, and borrow the [`Node`]. They put results that concern
-//! other rooms in [`News`], which `Broker` passes on before its own verb is over.
+//! [`ReplicaManager`] owns them. Its methods change partitions and logs, and borrow the [`BrokerNode`]. They put
+//! results that concern other modules into [`PendingWakeups`], which `Broker` processes before the current input is
+//! finished.
 //!
-//! Reading order: `partition` (what is kept), `topics` (topics come, change and go), `roles` (leading and following),
-//! `replicated` (what followers fetch), `proposals` (changes of the in-sync replicas), `lost` (replicas that cannot be
-//! relied on), `flush` (durability), `upkeep` (retention), `cleaning` (compaction), `deletions`, and `checkpoint` (what the next start may trust).
+//! Reading order: `partition` (the state), `topics` (creating, changing and deleting topics), `roles` (leading and
+//! following), `follower_fetch` (applying what followers fetch), `proposals` (ISR changes), `lost` (damaged replicas),
+//! `flush` (durability), `maintenance` (retention), `cleaning` (compaction), `deletions`, and `checkpoint` (what the
+//! next start may trust).
 
 mod checkpoint;
 mod cleaning;
 mod deletions;
 mod first_acks;
 pub(crate) mod flush;
+mod follower_fetch;
+mod log_events;
 pub(crate) mod lost;
-mod notes;
+pub(crate) mod maintenance;
 pub(crate) mod partition;
 pub(crate) mod proposals;
-mod replicated;
 pub(crate) mod roles;
 mod strays;
+mod timers;
 mod topics;
-pub(crate) mod upkeep;
 mod waiters;
-mod wakeups;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::node::Node;
-use crate::partition_key::PartitionKey;
-use cleaning::Cleaner;
+use cleaning::CleanerScheduler;
 use deletions::PendingDeletions;
-use first_acks::Awaited;
-use flush::Flushes;
+use first_acks::FirstAckWatch;
+use flush::FlushScheduler;
 use klar_base::ids::{BrokerId, ConnectionId, Time, TopicId};
-use klar_replica::{Attempt, FetchLimits, Fetcher, Leaving, Proposal};
-use klar_state::metadata::Image;
+use klar_replica::{
+    IsrProposal, IsrProposalId, IsrRemovalReason, ReplicaFetchLimits, ReplicaFetcher,
+};
+use klar_state::metadata::MetadataImage;
 use klar_storage::{LastRun, Log, TailBudget};
-use lost::Lost;
-use partition::{Partition, Topic};
-use roles::partition_of;
-use topics::Tally;
-use upkeep::{FIRST_RETENTION_MS, Round};
-use wakeups::Wakeups;
+pub(super) use log_events::log_note_event;
+use lost::LostReplica;
+use maintenance::{INITIAL_RETENTION_DELAY_MS, MaintenancePass};
+use partition::{HostedPartition, HostedTopic};
+use roles::find_partition_mut;
+use timers::PartitionTimers;
+use topics::LogOpenStats;
 
-pub(super) use notes::event_of;
+use crate::node::BrokerNode;
+use crate::partition_key::PartitionKey;
 
-/// The partitions of this broker, and what it keeps to look after them.
-pub(super) struct Replicas {
-    /// Every topic there is, with the partitions this broker hosts.
-    pub topics: BTreeMap<TopicId, Topic>,
-    pub flushes: Flushes,
-    pub news: News,
-    pub unshown: Unshown,
-    /// What opening logs took.
-    pub opened: Tally,
-    /// How logs that are not open yet were left.
+/// This broker's partitions, and the state needed to manage them.
+pub(super) struct ReplicaManager {
+    /// Every topic of the cluster, with the partitions that this broker hosts.
+    pub topics: BTreeMap<TopicId, HostedTopic>,
+    pub flushes: FlushScheduler,
+    pub pending_wakeups: PendingWakeups,
+    pub snapshot_changes: SnapshotChanges,
+    /// Statistics of opening the logs.
+    pub open_stats: LogOpenStats,
+    /// How the last run left the logs that are not open yet.
     last_run: LastRun,
-    /// Directories that no topic owns were looked for.
-    swept: bool,
+    /// Whether the scan for stray directories has been done.
+    strays_checked: bool,
     /// Directories that are deleted once the deletion of their topics is synced.
     pub deletions: PendingDeletions,
     /// The memory that the newest records of all logs share.
     tail_budget: TailBudget,
-    /// Leaders and followers to look at before the verb is over.
+    /// Leaders and followers to update before the current input is finished.
     touched: BTreeSet<PartitionKey>,
-    wakeups: Wakeups,
-    fetchers: BTreeMap<BrokerId, Fetcher>,
-    /// What `replica.fetch.*` said at the start.
-    fetch_limits: FetchLimits,
-    /// Proposals of in-sync replicas that are not sent yet.
-    pub proposals: Vec<(PartitionKey, Proposal)>,
-    /// Proposals this broker decided on itself, as the controller, and that are not applied yet.
-    pub local_alters: Vec<(PartitionKey, Attempt)>,
-    /// Why this leader wants followers out of the in-sync replicas.
-    leaving: BTreeMap<(PartitionKey, BrokerId), Leaving>,
-    /// Replicas that are not to be relied on.
-    lost: BTreeMap<PartitionKey, Lost>,
-    /// When replicas were given up last.
-    renewed: BTreeMap<PartitionKey, Time>,
-    /// Partitions taken over from a leader that is gone, in which nothing was acknowledged yet.
-    first_acks: BTreeMap<PartitionKey, Awaited>,
-    /// Idle memory is given up, and what could not be opened is tried again.
-    tending: Round,
-    /// Retention deletes.
-    retention: Round,
-    pub cleaner: Cleaner,
+    timers: PartitionTimers,
+    fetchers: BTreeMap<BrokerId, ReplicaFetcher>,
+    /// The values of `replica.fetch.*` at startup.
+    fetch_limits: ReplicaFetchLimits,
+    /// ISR proposals that are not sent yet.
+    pub proposals: Vec<(PartitionKey, IsrProposal)>,
+    /// ISR proposals that this broker accepted as the controller, and that are not applied yet.
+    pub local_proposals: Vec<(PartitionKey, IsrProposalId)>,
+    /// Why this leader proposed to remove followers from the ISR.
+    isr_removal_reasons: BTreeMap<(PartitionKey, BrokerId), IsrRemovalReason>,
+    /// Replicas whose log is damaged or failed to sync.
+    lost: BTreeMap<PartitionKey, LostReplica>,
+    /// When each replica was last discarded to be fetched again.
+    last_rebuilt: BTreeMap<PartitionKey, Time>,
+    /// Partitions taken over from a dead leader, in which no produce has been acknowledged yet.
+    first_acks: BTreeMap<PartitionKey, FirstAckWatch>,
+    /// The pass that frees idle memory and retries logs that could not be opened.
+    housekeeping: MaintenancePass,
+    /// The pass that applies retention.
+    retention: MaintenancePass,
+    pub cleaner: CleanerScheduler,
 }
 
-/// What a verb changed here that others wait for.
+/// Changes during the current input that parked requests or coordinators wait for.
 #[derive(Debug, Default)]
-pub(super) struct News {
+pub(super) struct PendingWakeups {
     /// Partitions that fetches wait for and that have more to read.
-    pub grown: Vec<Grown>,
-    /// Long polls to be answered with what there is.
-    pub woken: BTreeSet<ConnectionId>,
-    /// Produces and deletions whose replicas are to be looked at again.
-    pub acks_due: BTreeSet<ConnectionId>,
-    /// Partitions were opened, led by others or configured: coordinators look which of them they lead.
-    pub leaders: bool,
+    pub new_data: Vec<NewReadableData>,
+    /// Delayed fetches to complete with whatever is readable.
+    pub fetches: BTreeSet<ConnectionId>,
+    /// Delayed produce and DeleteRecords requests whose replication must be checked again.
+    pub ack_waiters: BTreeSet<ConnectionId>,
+    /// Whether partitions were opened, changed leader or were reconfigured, so that coordinators must check which ones
+    /// they lead.
+    pub leadership_changed: bool,
 }
 
-/// More bytes of a partition that can be read.
+/// Newly readable bytes of a partition.
 #[derive(Debug)]
-pub(super) struct Grown {
+pub(super) struct NewReadableData {
     pub key: PartitionKey,
     pub bytes: usize,
-    /// By followers; else by consumers.
-    pub by_followers: bool,
+    /// Whether they became readable for followers; otherwise for consumers.
+    pub for_followers: bool,
 }
 
-/// What changed since the last picture.
+/// What changed since the last snapshot.
 #[derive(Debug, Default)]
-pub(super) struct Unshown {
+pub(super) struct SnapshotChanges {
     pub topics: BTreeSet<TopicId>,
-    /// Topics came, went, grew or were configured.
-    pub list: bool,
+    /// Whether topics were created, deleted, extended or reconfigured.
+    pub list_changed: bool,
 }
 
-impl Unshown {
-    /// Has the next picture look at a topic again.
-    pub fn touch(&mut self, id: TopicId) {
+impl SnapshotChanges {
+    /// Makes the next snapshot rebuild a topic.
+    pub fn mark_topic_changed(&mut self, id: TopicId) {
         self.topics.insert(id);
     }
 }
 
-impl News {
-    /// What holds between verbs.
-    pub fn check(&self) {
-        assert!(self.grown.is_empty());
-        assert!(self.woken.is_empty());
-        assert!(self.acks_due.is_empty());
+impl PendingWakeups {
+    /// Asserts that nothing is pending between inputs.
+    pub fn assert_drained(&self) {
+        assert!(self.new_data.is_empty());
+        assert!(self.fetches.is_empty());
+        assert!(self.ack_waiters.is_empty());
     }
 }
 
-impl Replicas {
-    /// Nothing is open yet: metadata says what there is. `last_run` is how logs were left.
-    pub fn new(now: Time, node: &Node, last_run: LastRun, tail_budget: TailBudget) -> Replicas {
-        let retention_ms = node.number("log.retention.check.interval.ms");
-        Replicas {
+impl ReplicaManager {
+    /// No log is open yet; the metadata decides which exist. `last_run` says how they were left.
+    pub fn new(
+        now: Time,
+        node: &BrokerNode,
+        last_run: LastRun,
+        tail_budget: TailBudget,
+    ) -> ReplicaManager {
+        let retention_ms = node.config_number("log.retention.check.interval.ms");
+        ReplicaManager {
             topics: BTreeMap::new(),
-            flushes: Flushes::new(node.config.durability),
-            news: News::default(),
-            unshown: Unshown::default(),
-            opened: Tally::default(),
+            flushes: FlushScheduler::new(node.config.durability),
+            pending_wakeups: PendingWakeups::default(),
+            snapshot_changes: SnapshotChanges::default(),
+            open_stats: LogOpenStats::default(),
             last_run,
-            swept: false,
+            strays_checked: false,
             deletions: PendingDeletions::default(),
             tail_budget,
             touched: BTreeSet::new(),
-            wakeups: Wakeups::default(),
+            timers: PartitionTimers::default(),
             fetchers: BTreeMap::new(),
             fetch_limits: fetch_limits(node),
             proposals: Vec::new(),
-            local_alters: Vec::new(),
-            leaving: BTreeMap::new(),
+            local_proposals: Vec::new(),
+            isr_removal_reasons: BTreeMap::new(),
             lost: BTreeMap::new(),
-            renewed: BTreeMap::new(),
+            last_rebuilt: BTreeMap::new(),
             first_acks: BTreeMap::new(),
-            tending: Round::first_at(now),
-            retention: Round::first_at(now.plus_ms(retention_ms.min(FIRST_RETENTION_MS))),
-            cleaner: Cleaner::new(now, node),
+            housekeeping: MaintenancePass::first_at(now),
+            retention: MaintenancePass::first_at(
+                now.plus_ms(retention_ms.min(INITIAL_RETENTION_DELAY_MS)),
+            ),
+            cleaner: CleanerScheduler::new(now, node),
         }
     }
 
-    pub fn partition(&self, key: PartitionKey) -> Option<&Partition> {
+    pub fn partition(&self, key: PartitionKey) -> Option<&HostedPartition> {
         self.topics.get(&key.0)?.partition(key.1)
     }
 
-    /// The partition, to be changed: the next picture looks at its topic again.
-    fn partition_mut(&mut self, key: PartitionKey) -> Option<&mut Partition> {
-        self.unshown.touch(key.0);
-        partition_of(&mut self.topics, key)
+    /// Mutable access to a partition. The next snapshot rebuilds its topic.
+    fn partition_mut(&mut self, key: PartitionKey) -> Option<&mut HostedPartition> {
+        self.snapshot_changes.mark_topic_changed(key.0);
+        find_partition_mut(&mut self.topics, key)
     }
 
-    fn log_mut(&mut self, key: PartitionKey) -> Option<&mut Log> {
+    fn partition_log_mut(&mut self, key: PartitionKey) -> Option<&mut Log> {
         self.partition_mut(key)?.log.as_mut()
     }
 
-    /// The partitions asked of a leader.
-    pub fn fetched_from(&self, leader: BrokerId) -> impl Iterator<Item = PartitionKey> {
+    /// The partitions that this broker fetches from a leader.
+    pub fn partitions_fetched_from(&self, leader: BrokerId) -> impl Iterator<Item = PartitionKey> {
         let fetcher = self.fetchers.get(&leader).into_iter();
-        let keys = fetcher.flat_map(Fetcher::partitions);
+        let keys = fetcher.flat_map(ReplicaFetcher::partitions);
         keys.map(|(topic, index)| (topic, index.0))
     }
 
-    /// What must hold at any moment. `waits`: whether a connection waits for an answer.
-    pub fn check(&self, image: &Image, waits: impl Fn(ConnectionId) -> bool) {
+    /// Asserts the invariants. `is_parked` says whether a connection has a parked request.
+    pub fn check_replica_invariants(
+        &self,
+        image: &MetadataImage,
+        is_parked: impl Fn(ConnectionId) -> bool,
+    ) {
         for (id, topic) in &self.topics {
-            let image = image.topic(*id).expect("topics are those of the image");
+            let image = image
+                .topic(*id)
+                .expect("every topic is in the metadata image");
             assert_eq!(image.partitions.len(), topic.partitions.len());
             for partition in &topic.partitions {
-                partition.check();
-                assert!(partition.watchers.iter().all(|id| waits(*id)));
+                partition.check_partition_invariants();
+                assert!(partition.watchers.iter().all(|id| is_parked(*id)));
             }
         }
         assert_eq!(image.topic_count(), self.topics.len());
     }
 }
 
-fn fetch_limits(node: &Node) -> FetchLimits {
-    let number = |name| i32::try_from(node.number(name)).unwrap_or(i32::MAX);
-    FetchLimits {
+fn fetch_limits(node: &BrokerNode) -> ReplicaFetchLimits {
+    let number = |name| i32::try_from(node.config_number(name)).unwrap_or(i32::MAX);
+    ReplicaFetchLimits {
         max_wait_ms: number("replica.fetch.wait.max.ms"),
         min_bytes: number("replica.fetch.min.bytes"),
         max_bytes: number("replica.fetch.response.max.bytes"),

@@ -7,168 +7,172 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::cleaning::Cleaned;
-use crate::partition_key::PartitionKey;
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, TopicId};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_inspect::TopicSnapshot;
-use klar_replica::{Follower, Leader};
+use klar_replica::{PartitionFollower, PartitionLeader};
 use klar_state::metadata::TopicSettings;
-use klar_storage::{Log, LogConfig, Opening};
+use klar_storage::{Log, LogConfig, LogOpenMode};
 
-/// The metadata log, where a partition is expected. No topic has this id.
+use super::cleaning::PartitionCleaningStats;
+use crate::partition_key::PartitionKey;
+
+/// The key that stands for the metadata log where a partition is expected. No topic has this id.
 pub(crate) const METADATA_LOG: PartitionKey = (TopicId::ZERO, 0);
 
-/// What checkpoints call a log. With the topic's id, so that a topic made again under an old name is not
-/// held against the old one's recovery points.
-pub(super) fn log_key(topic: &str, index: impl std::fmt::Display, id: TopicId) -> String {
+/// A log's name in checkpoints. It includes the topic id, so that a topic recreated under an old name is not checked
+/// against the old one's recovery points.
+pub(super) fn checkpoint_log_name(
+    topic: &str,
+    index: impl std::fmt::Display,
+    id: TopicId,
+) -> String {
     format!("{topic}-{index}@{id}")
 }
 
 /// One topic this broker has partitions of.
 #[derive(Debug)]
-pub(crate) struct Topic {
+pub(crate) struct HostedTopic {
     pub name: Arc<str>,
     pub id: TopicId,
     pub settings: TopicSettings,
     pub log_config: Arc<LogConfig>,
     /// By index, without gaps; those that other brokers host have no log.
-    pub partitions: Vec<Partition>,
-    /// As the last picture showed it.
-    pub shown: Option<Arc<TopicSnapshot>>,
+    pub partitions: Vec<HostedPartition>,
+    /// The topic's last snapshot.
+    pub cached_snapshot: Option<Arc<TopicSnapshot>>,
 }
 
-/// What a broker is to a partition.
+/// This broker's role for a partition.
 #[derive(Debug)]
-pub(crate) enum Role {
-    Leader(Box<Leader>),
-    /// Its leader by what metadata says, without a log that could be opened.
+pub(crate) enum PartitionRole {
+    Leader(Box<PartitionLeader>),
+    /// The leader according to the metadata, but its log could not be opened.
     Offline,
-    Follower(Box<Follower>),
-    /// A replica while nobody leads.
+    Follower(Box<PartitionFollower>),
+    /// A replica of a partition without a leader.
     Idle,
-    /// Other brokers host it.
-    Elsewhere,
+    /// This broker has no replica of the partition.
+    NotHosted,
 }
 
-impl Role {
-    /// The leader epoch it was taken up in.
+impl PartitionRole {
+    /// The leader epoch in which the role was assumed.
     pub fn leader_epoch(&self) -> Option<LeaderEpoch> {
         match self {
-            Role::Leader(leader) => Some(leader.leader_epoch()),
-            Role::Follower(follower) => Some(follower.leader_epoch()),
-            Role::Offline | Role::Idle | Role::Elsewhere => None,
+            PartitionRole::Leader(leader) => Some(leader.leader_epoch()),
+            PartitionRole::Follower(follower) => Some(follower.leader_epoch()),
+            PartitionRole::Offline | PartitionRole::Idle | PartitionRole::NotHosted => None,
         }
     }
 
-    /// Whether clients are in the right place here.
-    pub fn leads(&self) -> bool {
+    /// Whether this broker is the leader that clients should talk to.
+    pub fn is_leader(&self) -> bool {
         match self {
-            Role::Leader(leader) => leader.leads(),
-            Role::Offline => true,
-            Role::Follower(_) | Role::Idle | Role::Elsewhere => false,
+            PartitionRole::Leader(leader) => leader.is_active(),
+            PartitionRole::Offline => true,
+            PartitionRole::Follower(_) | PartitionRole::Idle | PartitionRole::NotHosted => false,
         }
     }
 }
 
 /// One partition of a topic this broker knows.
 #[derive(Debug)]
-pub(crate) struct Partition {
-    /// `None` when it could not be opened: `trouble` says why, `reopening` how to try again.
+pub(crate) struct HostedPartition {
+    /// `None` if it could not be opened; `open_error` then says why, and `reopening` how to try again.
     pub log: Option<Log>,
-    /// Without a log: what is known of the one on disk; `None` if none of the topic's was made yet.
-    pub reopening: Option<Opening>,
-    pub role: Role,
+    /// While there is no log: what is known of the one on disk, or `None` if it was never created.
+    pub reopening: Option<LogOpenMode>,
+    pub role: PartitionRole,
     pub leader_epoch: LeaderEpoch,
     pub high_watermark: Offset,
-    /// The last stable offset as readers that wait for it know it.
-    pub told_stable: Offset,
+    /// The last stable offset that waiting fetches were last notified of.
+    pub notified_last_stable: Offset,
     /// Bytes appended above the high watermark: they wait for a sync.
     pub held_back_bytes: usize,
-    pub counters: Counters,
-    pub cleaned: Cleaned,
-    pub trouble: Option<String>,
-    /// Long polls that wait for records here.
+    pub counters: PartitionCounters,
+    pub cleaning_stats: PartitionCleaningStats,
+    pub open_error: Option<String>,
+    /// The delayed fetches that wait for records here.
     pub watchers: BTreeSet<ConnectionId>,
-    /// Produces and deletions that wait for replicas to follow what they did here.
+    /// The delayed produce and DeleteRecords requests that wait for this partition's replicas.
     pub ack_waiters: BTreeSet<ConnectionId>,
 }
 
-/// What went through a partition since the broker started.
+/// A partition's traffic since the broker started.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Counters {
+pub(crate) struct PartitionCounters {
     pub records_in: u64,
     pub bytes_in: u64,
     pub bytes_out: u64,
 }
 
-impl Topic {
-    /// The partition with this index.
-    pub fn partition(&self, index: i32) -> Option<&Partition> {
+impl HostedTopic {
+    pub fn partition(&self, index: i32) -> Option<&HostedPartition> {
         self.partitions.get(usize::try_from(index).ok()?)
     }
 
-    /// The partition with this index, to be changed. What a picture shows of it counts only once the topic is
-    /// touched (`Shown::touch`).
-    pub fn partition_mut(&mut self, index: i32) -> Option<&mut Partition> {
+    /// Mutable access to a partition. Snapshots show a change only once the topic is marked
+    /// (`SnapshotChanges::mark_topic_changed`).
+    pub fn partition_mut(&mut self, index: i32) -> Option<&mut HostedPartition> {
         self.partitions.get_mut(usize::try_from(index).ok()?)
     }
 }
 
-impl Partition {
-    /// A replica that has no part yet: what is committed of its log the leader will say, or its followers.
-    pub fn new(log: Log, leader_epoch: LeaderEpoch) -> Partition {
-        Partition {
+impl HostedPartition {
+    /// A replica without a role yet. Its high watermark comes later, from the leader or from its followers.
+    pub fn new(log: Log, leader_epoch: LeaderEpoch) -> HostedPartition {
+        HostedPartition {
             high_watermark: log.log_start(),
-            told_stable: log.log_start(),
+            notified_last_stable: log.log_start(),
             log: Some(log),
             reopening: None,
-            role: Role::Idle,
+            role: PartitionRole::Idle,
             leader_epoch,
             held_back_bytes: 0,
-            counters: Counters::default(),
-            cleaned: Cleaned::default(),
-            trouble: None,
+            counters: PartitionCounters::default(),
+            cleaning_stats: PartitionCleaningStats::default(),
+            open_error: None,
             watchers: BTreeSet::new(),
             ack_waiters: BTreeSet::new(),
         }
     }
 
     /// A partition whose log cannot be opened.
-    pub fn broken(
-        trouble: String,
-        reopening: Option<Opening>,
+    pub fn without_log(
+        open_error: String,
+        reopening: Option<LogOpenMode>,
         leader_epoch: LeaderEpoch,
-    ) -> Partition {
-        Partition {
+    ) -> HostedPartition {
+        HostedPartition {
             log: None,
             reopening,
-            role: Role::Idle,
+            role: PartitionRole::Idle,
             leader_epoch,
             high_watermark: Offset::ZERO,
-            told_stable: Offset::ZERO,
+            notified_last_stable: Offset::ZERO,
             held_back_bytes: 0,
-            counters: Counters::default(),
-            cleaned: Cleaned::default(),
-            trouble: Some(trouble),
+            counters: PartitionCounters::default(),
+            cleaning_stats: PartitionCleaningStats::default(),
+            open_error: Some(open_error),
             watchers: BTreeSet::new(),
             ack_waiters: BTreeSet::new(),
         }
     }
 
     /// A partition other brokers host.
-    pub fn elsewhere(leader_epoch: LeaderEpoch) -> Partition {
-        Partition {
-            role: Role::Elsewhere,
-            trouble: None,
-            ..Partition::broken(String::new(), None, leader_epoch)
+    pub fn not_hosted(leader_epoch: LeaderEpoch) -> HostedPartition {
+        HostedPartition {
+            role: PartitionRole::NotHosted,
+            open_error: None,
+            ..HostedPartition::without_log(String::new(), None, leader_epoch)
         }
     }
 
     /// Up to where committed records can be read: every transaction below has ended.
     pub fn last_stable(&self) -> Offset {
         let stable = |log: &Log| {
-            if planted(Plant::ReadsUnstable) {
+            if is_planted(PlantedBug::ReadsUnstable) {
                 self.high_watermark
             } else {
                 log.last_stable(self.high_watermark)
@@ -177,22 +181,23 @@ impl Partition {
         self.log.as_ref().map_or(self.high_watermark, stable)
     }
 
-    /// Has a fetch wait for more records.
-    pub fn watch(&mut self, connection: ConnectionId) {
-        // The last stable offset may have gone back while another broker led. Reaching the old one again is news then.
-        self.told_stable = self.told_stable.min(self.last_stable());
+    /// Registers a delayed fetch.
+    pub fn add_watcher(&mut self, connection: ConnectionId) {
+        // The last stable offset may have gone back while another broker led. Reaching the old one again must then wake
+        // fetches.
+        self.notified_last_stable = self.notified_last_stable.min(self.last_stable());
         self.watchers.insert(connection);
     }
 
-    /// Whether the last stable offset has moved since this was last asked.
-    pub fn has_stable_news(&mut self) -> bool {
+    /// Whether the last stable offset has moved since the last call.
+    pub fn take_last_stable_change(&mut self) -> bool {
         let stable = self.last_stable();
-        std::mem::replace(&mut self.told_stable, stable) != stable
+        std::mem::replace(&mut self.notified_last_stable, stable) != stable
     }
 
-    /// The largest epoch not after `epoch` that left records, and where it ended; of the leader's own, its log end
-    /// (KIP-101). `None` without a log and of an epoch that has not begun. The log's epochs begin with their first
-    /// records, so what came after the newest of them and before the leader's own ended where the log does.
+    /// The largest epoch not after `epoch` that has records, and its end offset; for the current leader epoch, the log
+    /// end (KIP-101). `None` without a log or for a future epoch. The log's epochs begin with their first records, so
+    /// an epoch between the newest of them and the current one ends at the log end.
     pub fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         let log = self.log.as_ref()?;
         let end = log.log_end();
@@ -206,7 +211,7 @@ impl Partition {
         }
     }
 
-    /// Everything below is synced, as far as that is known.
+    /// The offset below which everything is known to be synced.
     pub fn recovery_point(&self) -> Option<Offset> {
         match &self.log {
             Some(log) => Some(log.recovery_point()),
@@ -214,21 +219,21 @@ impl Partition {
         }
     }
 
-    /// What must hold at any moment (D5).
-    pub fn check(&self) {
+    /// Asserts the partition's invariants (D5).
+    pub fn check_partition_invariants(&self) {
         let Some(log) = &self.log else {
-            let elsewhere = matches!(self.role, Role::Elsewhere);
+            let elsewhere = matches!(self.role, PartitionRole::NotHosted);
             assert!(
-                elsewhere || self.trouble.is_some(),
-                "a partition without a log says why"
+                elsewhere || self.open_error.is_some(),
+                "a hosted partition without a log has an open error"
             );
             return;
         };
-        log.check();
+        log.check_invariants();
         assert!(log.log_start() <= self.high_watermark);
         assert!(self.high_watermark <= log.log_end());
         assert!(self.last_stable() <= self.high_watermark);
-        if let Role::Leader(leader) = &self.role {
+        if let PartitionRole::Leader(leader) = &self.role {
             leader.check();
         }
     }
@@ -239,14 +244,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_last_stable_offset_that_went_back_is_news_when_it_returns() {
-        let mut partition = Partition::elsewhere(LeaderEpoch(0));
+    fn a_last_stable_offset_that_went_back_wakes_fetches_when_it_returns() {
+        let mut partition = HostedPartition::not_hosted(LeaderEpoch(0));
         partition.high_watermark = Offset(5);
-        assert!(partition.has_stable_news());
+        assert!(partition.take_last_stable_change());
         partition.high_watermark = Offset(3);
-        partition.watch(ConnectionId(1));
-        assert!(!partition.has_stable_news());
+        partition.add_watcher(ConnectionId(1));
+        assert!(!partition.take_last_stable_change());
         partition.high_watermark = Offset(5);
-        assert!(partition.has_stable_news());
+        assert!(partition.take_last_stable_change());
     }
 }

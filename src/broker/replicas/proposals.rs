@@ -1,130 +1,142 @@
-//! Changes of in-sync replicas: from a partition's leader to the controller and back (AlterPartition).
+//! ISR changes: from a partition's leader to the controller and back (AlterPartition).
 //!
-//! All pending proposals go in one request. The controller needs no connection for its own partitions: its decisions
-//! about them come back with the committed metadata. A missing answer counts as unknown, never as refused (E7).
+//! All pending proposals go in one request. The controller needs no connection for its own partitions; the results come
+//! back with the committed metadata. A missing response counts as an unknown outcome, never as a rejection (E7).
 
-use super::Replicas;
-use super::partition::Role;
-use super::roles::partition_of;
-use crate::node::Node;
-use crate::partition_key::PartitionKey;
-use crate::peers::Purpose;
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Time};
-use klar_replica::{Attempt, Leaving, Outcome, Proposal};
+use klar_replica::{IsrProposal, IsrProposalId, IsrProposalOutcome, IsrRemovalReason};
 use klar_wire::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerState, PartitionData, TopicData,
 };
-use klar_wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, WireReader};
+
+use super::ReplicaManager;
+use super::partition::PartitionRole;
+use super::roles::find_partition_mut;
+use crate::node::BrokerNode;
+use crate::partition_key::PartitionKey;
+use crate::peers::PeerRequestPurpose;
 
 /// The version with broker epochs (KIP-903).
 const VERSION: i16 = 3;
 
-impl Replicas {
-    /// This broker is not the controller any more: the outcome of its own proposals is unknown.
-    pub(crate) fn leave_local_alters(&mut self, now: Time) {
-        let altering = std::mem::take(&mut self.local_alters);
-        self.on_alter_lost(now, &altering);
+impl ReplicaManager {
+    /// Marks the outcome of this broker's own proposals as unknown, after it has stopped being the controller.
+    pub(crate) fn abandon_local_isr_proposals(&mut self, now: Time) {
+        let proposals = std::mem::take(&mut self.local_proposals);
+        self.on_alter_partition_failed(now, &proposals);
     }
 
-    /// Everything this controller wrote is applied, its own proposals with it.
-    pub(crate) fn forget_local_alters(&mut self) {
-        self.local_alters.clear();
+    /// Call it when everything this controller wrote is applied, including its own proposals.
+    pub(crate) fn clear_local_isr_proposals(&mut self) {
+        self.local_proposals.clear();
     }
 
-    /// Why this leader wanted a follower out of the in-sync replicas.
-    pub(crate) fn why_leaving(&self, key: PartitionKey, id: BrokerId) -> Option<&Leaving> {
-        self.leaving.get(&(key, id))
+    /// Why this leader proposed to remove a follower from the ISR.
+    pub(crate) fn proposed_removal_reason(
+        &self,
+        key: PartitionKey,
+        id: BrokerId,
+    ) -> Option<&IsrRemovalReason> {
+        self.isr_removal_reasons.get(&(key, id))
     }
 
-    /// The in-sync replicas have changed, and the reasons are reported.
-    pub(crate) fn forget_leaving(&mut self, key: PartitionKey) {
-        self.leaving.retain(|(of, _), _| *of != key);
+    /// Call it when an ISR change and its reasons have been reported.
+    pub(crate) fn clear_removal_reasons(&mut self, key: PartitionKey) {
+        self.isr_removal_reasons
+            .retain(|(reason_key, _), _| *reason_key != key);
     }
 
-    pub(crate) fn settle_proposal(
+    pub(crate) fn apply_isr_proposal_outcome(
         &mut self,
         now: Time,
         key: PartitionKey,
-        attempt: Attempt,
-        outcome: Outcome,
+        attempt: IsrProposalId,
+        outcome: IsrProposalOutcome,
     ) {
-        let Some(partition) = partition_of(&mut self.topics, key) else {
+        let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
         };
-        let Role::Leader(leader) = &mut partition.role else {
+        let PartitionRole::Leader(leader) = &mut partition.role else {
             return;
         };
-        if leader.on_alter_outcome(now, attempt, outcome) {
-            self.take_leaders_high_watermark(key);
+        if leader.on_proposal_outcome(now, attempt, outcome) {
+            self.on_high_watermark_advanced(key);
         }
-        self.touch(key);
-        self.unshown.touch(key.0);
+        self.touch_partition(key);
+        self.snapshot_changes.mark_topic_changed(key.0);
     }
 
-    /// The controller answered.
-    pub(crate) fn on_alter_answer(
+    pub(crate) fn on_alter_partition_response(
         &mut self,
         now: Time,
-        proposals: &[(PartitionKey, Attempt)],
+        proposals: &[(PartitionKey, IsrProposalId)],
         version: i16,
-        mut body: Reader,
+        mut body: WireReader,
     ) {
-        let Ok(answer) = AlterPartitionResponse::decode(&mut body, version) else {
-            return self.on_alter_lost(now, proposals);
+        let Ok(response) = AlterPartitionResponse::decode(&mut body, version) else {
+            return self.on_alter_partition_failed(now, proposals);
         };
         for (key, attempt) in proposals {
-            let topic = answer.topics.iter().find(|topic| topic.topic_id == key.0);
+            let topic = response.topics.iter().find(|topic| topic.topic_id == key.0);
             let partition =
                 topic.and_then(|t| t.partitions.iter().find(|p| p.partition_index == key.1));
-            let outcome = match (ErrorCode::answered(answer.error_code), partition) {
-                (ErrorCode::None, None) => Outcome::Unknown,
+            let outcome = match (
+                ErrorCode::from_code_or_unknown(response.error_code),
+                partition,
+            ) {
+                (ErrorCode::None, None) => IsrProposalOutcome::Unknown,
                 (ErrorCode::None, Some(partition)) => {
-                    match ErrorCode::answered(partition.error_code) {
-                        ErrorCode::None => Outcome::Accepted {
+                    match ErrorCode::from_code_or_unknown(partition.error_code) {
+                        ErrorCode::None => IsrProposalOutcome::Accepted {
                             isr: partition.isr.iter().copied().map(BrokerId).collect(),
                             leader_epoch: LeaderEpoch(partition.leader_epoch),
                             partition_epoch: partition.partition_epoch,
                         },
-                        error => Outcome::Refused(error),
+                        error => IsrProposalOutcome::Rejected(error),
                     }
                 }
-                (error, _) => Outcome::Refused(error),
+                (error, _) => IsrProposalOutcome::Rejected(error),
             };
-            self.settle_proposal(now, *key, *attempt, outcome);
+            self.apply_isr_proposal_outcome(now, *key, *attempt, outcome);
         }
     }
 
-    /// The controller did not answer.
-    pub(crate) fn on_alter_lost(&mut self, now: Time, proposals: &[(PartitionKey, Attempt)]) {
+    /// Handles an AlterPartition request that got no response.
+    pub(crate) fn on_alter_partition_failed(
+        &mut self,
+        now: Time,
+        proposals: &[(PartitionKey, IsrProposalId)],
+    ) {
         for (key, attempt) in proposals {
-            self.settle_proposal(now, *key, *attempt, Outcome::Unknown);
+            self.apply_isr_proposal_outcome(now, *key, *attempt, IsrProposalOutcome::Unknown);
         }
     }
 }
 
 /// Sends proposals to a controller on another broker.
 pub(crate) fn send_alter_partition(
-    node: &mut Node,
+    node: &mut BrokerNode,
     now: Time,
     controller: BrokerId,
     epoch: BrokerEpoch,
-    proposals: &[(PartitionKey, Proposal)],
+    proposals: &[(PartitionKey, IsrProposal)],
 ) {
-    let request = request(node.config.id, epoch, proposals);
-    let attempts = proposals.iter().map(|(key, p)| (*key, p.attempt)).collect();
-    node.ask(
+    let request = alter_partition_request(node.config.id, epoch, proposals);
+    let attempts = proposals.iter().map(|(key, p)| (*key, p.id)).collect();
+    node.send_peer_request(
         now,
         controller,
         VERSION,
-        Purpose::Alter(attempts),
+        PeerRequestPurpose::AlterPartition(attempts),
         |writer| request.encode(writer, VERSION),
     );
 }
 
-fn request(
+fn alter_partition_request(
     me: BrokerId,
     epoch: BrokerEpoch,
-    proposals: &[(PartitionKey, Proposal)],
+    proposals: &[(PartitionKey, IsrProposal)],
 ) -> AlterPartitionRequest {
     let mut topics: Vec<TopicData> = Vec::new();
     for (key, proposal) in proposals {
@@ -134,8 +146,8 @@ fn request(
                 ..TopicData::default()
             });
         }
-        let topic = topics.last_mut().expect("there is one by now");
-        let member = |m: &klar_replica::IsrMember| BrokerState {
+        let topic = topics.last_mut().expect("a topic was just pushed");
+        let member = |m: &klar_replica::ProposedIsrMember| BrokerState {
             broker_id: m.broker.0,
             broker_epoch: m.broker_epoch.0,
         };

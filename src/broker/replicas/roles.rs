@@ -1,58 +1,68 @@
-//! Leading and following partitions: how the rules of `replica` reach logs, peers and clients.
+//! Leading and following partitions: connects the rules of `replica` to logs, peers and clients.
 //!
-//! Committed metadata sets a partition's role ([`Replicas::align_partition`]). Any change to a leader or a follower marks
-//! its partition as touched. Before the verb ends, the broker updates each touched partition's ISR proposals, next fetch
-//! and next wakeup. A high watermark that moved wakes consumers and answers producers that wait for all in-sync replicas.
+//! Committed metadata sets a partition's role ([`ReplicaManager::apply_partition_metadata`]). Any change to a leader or
+//! a follower marks its partition as touched. Before the input is finished, the broker updates each touched partition's
+//! ISR proposals, next fetch and next wakeup. A high watermark that moved wakes consumers and completes the produce
+//! requests that wait for all in-sync replicas.
 
 use std::collections::BTreeMap;
 
-use super::partition::{Partition, Role, Topic, log_key};
-use super::{Grown, Replicas};
-use crate::effect::{Effect, PeerLane};
-use crate::node::Node;
-use crate::partition_key::PartitionKey;
-use crate::peers::Purpose;
 use klar_base::ids::{BrokerEpoch, BrokerId, PartitionIndex, Time, TopicId};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_inspect::{Durability, EventKind};
-use klar_replica::{Assignment, Fetcher, Follower, Leader, LeaderConfig, LogFacts, Registration};
-use klar_state::metadata::{Image, LeaderRecovery, PartitionImage};
-use klar_storage::{Log, Opening, delete_replica};
+use klar_replica::{
+    LeaderAndIsrState, LeaderConfig, PartitionFollower, PartitionLeader, ReplicaFetcher,
+    ReplicaLogView, ReplicaRegistration,
+};
+use klar_state::metadata::{LeaderRecovery, MetadataImage, PartitionImage};
+use klar_storage::{Log, LogOpenMode, delete_replica};
+
+use super::partition::{HostedPartition, HostedTopic, PartitionRole, checkpoint_log_name};
+use super::{NewReadableData, ReplicaManager};
+use crate::effect::{BrokerEffect, PeerChannel};
+use crate::node::BrokerNode;
+use crate::partition_key::PartitionKey;
+use crate::peers::PeerRequestPurpose;
 
 /// The version followers fetch in: by topic id, with replica state and high watermark.
 const FETCH_VERSION: i16 = 18;
 
-impl Replicas {
+impl ReplicaManager {
     /// Gives a partition the role that the image has for it on this broker.
-    pub(crate) fn align_partition(&mut self, node: &mut Node, now: Time, key: PartitionKey) {
+    pub(crate) fn apply_partition_metadata(
+        &mut self,
+        node: &mut BrokerNode,
+        now: Time,
+        key: PartitionKey,
+    ) {
         let index = PartitionIndex(key.1);
         let image = node.image.topic(key.0).and_then(|t| t.partition(index));
         let Some(image) = image.cloned() else {
             return;
         };
-        self.make_room(key, &image);
+        self.ensure_partition_slots(key, &image);
         if image.replicas.contains(&node.config.id) {
-            self.host(node, now, key, &image)
+            self.become_leader_or_follower(node, now, key, &image)
         } else {
-            self.forget_last_run(key);
-            self.host_no_more(node, key, &image);
+            self.drop_last_run_entry(key);
+            self.remove_reassigned_replica(node, key, &image);
         }
-        self.touch(key);
-        self.unshown.touch(key.0);
-        self.unshown.list = true;
-        self.news.leaders = true;
+        self.touch_partition(key);
+        self.snapshot_changes.mark_topic_changed(key.0);
+        self.snapshot_changes.list_changed = true;
+        self.pending_wakeups.leadership_changed = true;
     }
 
-    /// A log of the last run belongs to a replica that is elsewhere by now.
-    fn forget_last_run(&mut self, key: PartitionKey) {
+    /// Drops the last run's record of a log whose replica has been reassigned.
+    fn drop_last_run_entry(&mut self, key: PartitionKey) {
         if let Some(topic) = self.topics.get(&key.0) {
-            let name = log_key(&topic.name, key.1, key.0);
+            let name = checkpoint_log_name(&topic.name, key.1, key.0);
             self.last_run.forget(&name);
         }
     }
 
-    /// Every index of a topic has a place, hosted here or not.
-    fn make_room(&mut self, key: PartitionKey, image: &PartitionImage) {
+    /// Adds placeholders, so that every index of a topic has an entry, hosted here or not.
+    fn ensure_partition_slots(&mut self, key: PartitionKey, image: &PartitionImage) {
         let Some(topic) = self.topics.get_mut(&key.0) else {
             return;
         };
@@ -60,22 +70,28 @@ impl Replicas {
         while topic.partitions.len() < needed {
             topic
                 .partitions
-                .push(Partition::elsewhere(image.leader_epoch));
-            topic.shown = None;
+                .push(HostedPartition::not_hosted(image.leader_epoch));
+            topic.cached_snapshot = None;
         }
     }
 
-    /// Has a partition looked after before the verb is over.
-    pub(crate) fn touch(&mut self, key: PartitionKey) {
+    /// Marks a partition to be updated before the current input is finished.
+    pub(crate) fn touch_partition(&mut self, key: PartitionKey) {
         self.touched.insert(key);
     }
 
-    fn host(&mut self, node: &mut Node, now: Time, key: PartitionKey, image: &PartitionImage) {
+    fn become_leader_or_follower(
+        &mut self,
+        node: &mut BrokerNode,
+        now: Time,
+        key: PartitionKey,
+        image: &PartitionImage,
+    ) {
         self.open_replica(node, now, key);
-        self.await_first_ack(node, key, image);
+        self.watch_for_first_ack(node, key, image);
         let config = leader_config(node, key.0);
         let me = node.config.id;
-        let Some(partition) = partition_of(&mut self.topics, key) else {
+        let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
         };
         let before = partition.role.leader_epoch();
@@ -83,49 +99,61 @@ impl Replicas {
         partition.leader_epoch = image.leader_epoch;
         let leads = image.leader == Some(me);
         let Some(log) = partition.log.as_mut() else {
-            partition.role = if leads { Role::Offline } else { Role::Idle };
+            partition.role = if leads {
+                PartitionRole::Offline
+            } else {
+                PartitionRole::Idle
+            };
             return;
         };
         let assignment = assignment(image);
-        log.set_followed(leads && image.replicas.len() > 1);
+        log.set_has_followers(leads && image.replicas.len() > 1);
         let mut moved = false;
         match (&mut partition.role, image.leader) {
-            (Role::Leader(leader), Some(_)) if leads && same_epoch => {
+            (PartitionRole::Leader(leader), Some(_)) if leads && same_epoch => {
                 moved = leader.on_metadata(now, assignment);
-                moved |= leader.on_brokers(now, |id| registration_of(&node.image, id));
+                moved |= leader.on_registrations(now, |id| broker_registration(&node.image, id));
             }
-            (Role::Follower(_), Some(_)) if !leads && same_epoch => {}
+            (PartitionRole::Follower(_), Some(_)) if !leads && same_epoch => {}
             (_, leader) => {
-                self.news.woken.extend(&partition.watchers);
-                self.news.acks_due.extend(&partition.ack_waiters);
+                self.pending_wakeups.fetches.extend(&partition.watchers);
+                self.pending_wakeups
+                    .ack_waiters
+                    .extend(&partition.ack_waiters);
                 let known = partition.high_watermark;
                 partition.role = match leader {
                     Some(_) if leads => {
                         let epoch = node.epoch.unwrap_or(BrokerEpoch::NONE);
                         let end = log.log_end();
                         let mut leader =
-                            Leader::new(me, epoch, config, assignment, end, known, now);
-                        moved = leader.on_brokers(now, |id| registration_of(&node.image, id));
+                            PartitionLeader::new(me, epoch, config, assignment, end, known, now);
+                        moved =
+                            leader.on_registrations(now, |id| broker_registration(&node.image, id));
                         moved |= leader.on_synced(now, log.recovery_point());
-                        Role::Leader(Box::new(leader))
+                        PartitionRole::Leader(Box::new(leader))
                     }
                     Some(leader) => {
                         let epoch = image.leader_epoch;
-                        let follower = Follower::new(leader, epoch, LogFacts::from(&*log), known);
-                        Role::Follower(Box::new(follower))
+                        let follower = PartitionFollower::new(
+                            leader,
+                            epoch,
+                            ReplicaLogView::from(&*log),
+                            known,
+                        );
+                        PartitionRole::Follower(Box::new(follower))
                     }
-                    None => Role::Idle,
+                    None => PartitionRole::Idle,
                 };
             }
         }
         if moved {
-            self.take_leaders_high_watermark(key);
+            self.on_high_watermark_advanced(key);
         }
-        self.drop_fetches_but(key);
+        self.remove_from_other_fetchers(key);
     }
 
     /// Opens a replica's log unless it is open.
-    fn open_replica(&mut self, node: &mut Node, now: Time, key: PartitionKey) {
+    fn open_replica(&mut self, node: &mut BrokerNode, now: Time, key: PartitionKey) {
         let Some(topic) = self.topics.get(&key.0) else {
             return;
         };
@@ -133,70 +161,75 @@ impl Replicas {
         if partition.is_some_and(|p| p.log.is_some()) {
             return;
         }
-        let name = log_key(&topic.name, key.1, key.0);
-        let opening = match partition.filter(|p| p.trouble.is_some()) {
+        let name = checkpoint_log_name(&topic.name, key.1, key.0);
+        let opening = match partition.filter(|p| p.open_error.is_some()) {
             Some(broken) => broken.reopening.clone(),
-            // What the last run left was looked through: this replica is new here.
-            None if self.swept => None,
-            None => Some(self.last_run.opening(&name)),
+            // The scan for stray directories is done, so this replica is new here.
+            None if self.strays_checked => None,
+            None => Some(self.last_run.take_open_mode(&name)),
         };
-        self.put_replica(node, now, key, opening);
+        self.install_replica(node, now, key, opening);
     }
 
-    /// Opens a replica's log, or makes it where there is no `opening`, and puts the replica in its place.
-    pub(super) fn put_replica(
+    /// Opens a replica's log, or creates it if there is no `opening`, and installs the replica.
+    pub(super) fn install_replica(
         &mut self,
-        node: &mut Node,
+        node: &mut BrokerNode,
         now: Time,
         key: PartitionKey,
-        opening: Option<Opening>,
+        opening: Option<LogOpenMode>,
     ) {
-        let opened = self.opened_partition(node, now, key.0, PartitionIndex(key.1), opening);
+        let opened = self.open_partition(node, now, key.0, PartitionIndex(key.1), opening);
         let Some((mut partition, recovered)) = opened else {
             return;
         };
-        if let Some(place) = partition_of(&mut self.topics, key) {
-            partition.watchers = std::mem::take(&mut place.watchers);
-            *place = partition;
+        if let Some(slot) = find_partition_mut(&mut self.topics, key) {
+            partition.watchers = std::mem::take(&mut slot.watchers);
+            *slot = partition;
         }
         if let Some(recovered) = recovered {
-            self.opened.add(&recovered);
+            self.open_stats.add(&recovered);
             let name = self.topics.get(&key.0).map(|topic| topic.name.to_string());
-            self.note_recovery(node, &name.unwrap_or_default(), key, recovered);
+            self.report_log_recovery(node, &name.unwrap_or_default(), key, recovered);
         }
-        self.take_quiet_log_notes(node, now, key);
+        self.report_log_events_untouched(node, now, key);
     }
 
-    /// The replica moved to other brokers: its records are deleted.
-    fn host_no_more(&mut self, node: &mut Node, key: PartitionKey, image: &PartitionImage) {
-        let Some(partition) = partition_of(&mut self.topics, key) else {
+    /// Deletes a replica that was reassigned to other brokers.
+    fn remove_reassigned_replica(
+        &mut self,
+        node: &mut BrokerNode,
+        key: PartitionKey,
+        image: &PartitionImage,
+    ) {
+        let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
         };
         partition.leader_epoch = image.leader_epoch;
-        if matches!(partition.role, Role::Elsewhere) {
+        if matches!(partition.role, PartitionRole::NotHosted) {
             return;
         }
-        let elsewhere = Partition::elsewhere(image.leader_epoch);
+        let elsewhere = HostedPartition::not_hosted(image.leader_epoch);
         let before = std::mem::replace(partition, elsewhere);
         partition.watchers.clone_from(&before.watchers);
-        self.news.woken.extend(&before.watchers);
-        self.news.acks_due.extend(&before.ack_waiters);
+        self.pending_wakeups.fetches.extend(&before.watchers);
+        self.pending_wakeups.ack_waiters.extend(&before.ack_waiters);
         let Some(dir) = node.partition_dir(key.0, PartitionIndex(key.1)) else {
             return;
         };
         drop(before.log);
-        self.flushes.disown(key);
+        self.flushes.discard_partition_syncs(key);
         let id = key.0;
         if let Err(error) = delete_replica(&mut *node.disk, &dir, &format!("{id}-{}", key.1)) {
             let path = dir.display().to_string();
             let cause = format!("the directory of a replica that moved away stays: {error}");
-            node.note(EventKind::StorageFailed { path, cause });
+            node.emit_event(EventKind::StorageFailed { path, cause });
         }
-        self.drop_fetches_but(key);
+        self.remove_from_other_fetchers(key);
     }
 
-    /// A topic is gone: nobody is asked for its partitions any more.
-    pub(crate) fn forget_replicas(&mut self, id: TopicId) {
+    /// Stops fetching and timers for the partitions of a deleted topic.
+    pub(crate) fn stop_topic_replication(&mut self, id: TopicId) {
         self.last_run.forget(&format!("@{id}"));
         let Some(topic) = self.topics.get(&id) else {
             return;
@@ -205,18 +238,20 @@ impl Replicas {
             for fetcher in self.fetchers.values_mut() {
                 fetcher.remove((id, PartitionIndex(index)));
             }
-            self.wakeups.set((id, index), None);
+            self.timers.set((id, index), None);
             self.touched.remove(&(id, index));
             self.lost.remove(&(id, index));
-            self.renewed.remove(&(id, index));
-            self.news.acks_due.extend(&partition.ack_waiters);
+            self.last_rebuilt.remove(&(id, index));
+            self.pending_wakeups
+                .ack_waiters
+                .extend(&partition.ack_waiters);
         }
     }
 
-    /// Only the leader a partition follows is asked for it.
-    fn drop_fetches_but(&mut self, key: PartitionKey) {
-        let leader = match partition_of(&mut self.topics, key).map(|p| &p.role) {
-            Some(Role::Follower(follower)) => Some(follower.leader()),
+    /// Removes a partition from the fetchers of all brokers but its current leader.
+    fn remove_from_other_fetchers(&mut self, key: PartitionKey) {
+        let leader = match find_partition_mut(&mut self.topics, key).map(|p| &p.role) {
+            Some(PartitionRole::Follower(follower)) => Some(follower.leader()),
             _ => None,
         };
         for (id, fetcher) in &mut self.fetchers {
@@ -226,197 +261,210 @@ impl Replicas {
         }
     }
 
-    /// Registrations changed: leaders judge their followers by them.
-    pub(crate) fn tell_leaders_of_brokers(&mut self, node: &Node, now: Time) {
+    /// Passes changed broker registrations to the leaders, which use them to judge their followers.
+    pub(crate) fn notify_leaders_of_registrations(&mut self, node: &BrokerNode, now: Time) {
         let mut moved = Vec::new();
         for (id, topic) in &mut self.topics {
             for (index, partition) in (0..).zip(&mut topic.partitions) {
-                if let Role::Leader(leader) = &mut partition.role {
-                    if leader.on_brokers(now, |broker| registration_of(&node.image, broker)) {
+                if let PartitionRole::Leader(leader) = &mut partition.role {
+                    if leader
+                        .on_registrations(now, |broker| broker_registration(&node.image, broker))
+                    {
                         moved.push((*id, index));
                     }
                     self.touched.insert((*id, index));
-                    self.unshown.touch(*id);
-                    // A deletion does not wait for a broker that is gone.
-                    self.news.acks_due.extend(&partition.ack_waiters);
+                    self.snapshot_changes.mark_topic_changed(*id);
+                    // A DeleteRecords request does not wait for a dead broker.
+                    self.pending_wakeups
+                        .ack_waiters
+                        .extend(&partition.ack_waiters);
                 }
             }
         }
         for key in moved {
-            self.take_leaders_high_watermark(key);
+            self.on_high_watermark_advanced(key);
         }
     }
 
-    /// Gives the followers of all partitions that this broker leads so much more time to catch up.
-    pub(crate) fn postpone_deadlines(&mut self, now: Time, by_us: u64) {
+    /// Extends the time that followers have to catch up, in all partitions that this broker leads.
+    pub(crate) fn postpone_follower_deadlines(&mut self, now: Time, by_us: u64) {
         let topics = self.topics.values_mut();
         for partition in topics.flat_map(|topic| &mut topic.partitions) {
-            if let Role::Leader(leader) = &mut partition.role {
+            if let PartitionRole::Leader(leader) = &mut partition.role {
                 leader.postpone_deadlines(now, by_us);
             }
         }
     }
 
-    /// The leader's high watermark moved: consumers read on, producers are answered.
-    pub(crate) fn take_leaders_high_watermark(&mut self, key: PartitionKey) {
-        let Some(partition) = partition_of(&mut self.topics, key) else {
+    /// Adopts the leader's new high watermark, and wakes the fetches and produce requests that wait for it.
+    pub(crate) fn on_high_watermark_advanced(&mut self, key: PartitionKey) {
+        let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
         };
-        if let Role::Leader(leader) = &partition.role {
+        if let PartitionRole::Leader(leader) = &partition.role {
             partition.high_watermark = leader.high_watermark();
             if let Some(log) = &mut partition.log {
                 log.on_replicated(partition.high_watermark);
             }
         }
-        self.news.acks_due.extend(&partition.ack_waiters);
+        self.pending_wakeups
+            .ack_waiters
+            .extend(&partition.ack_waiters);
         let bytes = std::mem::take(&mut partition.held_back_bytes);
-        self.unshown.touch(key.0);
+        self.snapshot_changes.mark_topic_changed(key.0);
         if !partition.watchers.is_empty() {
-            let by_followers = false;
-            self.news.grown.push(Grown {
+            let for_followers = false;
+            self.pending_wakeups.new_data.push(NewReadableData {
                 key,
                 bytes,
-                by_followers,
+                for_followers,
             });
         }
     }
 
-    /// A partition's log grew by what a producer sent or a coordinator wrote.
-    pub(crate) fn on_appended(
+    /// Call it after an append by a producer or a coordinator.
+    pub(crate) fn on_leader_append(
         &mut self,
-        node: &mut Node,
+        node: &mut BrokerNode,
         now: Time,
         key: PartitionKey,
         records: u64,
         bytes: usize,
     ) {
-        let Some(partition) = partition_of(&mut self.topics, key) else {
+        let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
         };
         partition.counters.records_in += records;
         partition.counters.bytes_in += bytes as u64;
         let log_end = partition.log.as_ref().map(Log::log_end).unwrap_or_default();
-        if let Role::Leader(leader) = &mut partition.role {
+        if let PartitionRole::Leader(leader) = &mut partition.role {
             partition.held_back_bytes += bytes;
             let moved = leader.on_append(now, log_end);
             let followed = leader.followers().next().is_some();
-            let by_followers = true;
+            let for_followers = true;
             if followed && !partition.watchers.is_empty() {
-                self.news.grown.push(Grown {
+                self.pending_wakeups.new_data.push(NewReadableData {
                     key,
                     bytes,
-                    by_followers,
+                    for_followers,
                 });
             }
             if moved {
-                self.take_leaders_high_watermark(key);
+                self.on_high_watermark_advanced(key);
             }
             if followed {
-                self.touch(key);
+                self.touch_partition(key);
             }
         }
-        self.unshown.touch(key.0);
-        self.flushes.note_dirty(now, key);
-        self.take_log_notes(node, now, key);
+        self.snapshot_changes.mark_topic_changed(key.0);
+        self.flushes.mark_dirty(now, key);
+        self.report_log_events(node, now, key);
     }
 
-    /// Looks after what was touched and what is due. Call at the end of every verb.
-    pub(crate) fn drive(&mut self, node: &mut Node, now: Time) {
+    /// Updates the partitions that were touched or whose timer is due. Call it after every input.
+    pub(crate) fn drive_replication(&mut self, node: &mut BrokerNode, now: Time) {
         let mut keys = std::mem::take(&mut self.touched);
-        keys.extend(self.wakeups.due(now));
+        keys.extend(self.timers.take_due(now));
         for key in keys {
-            self.look_after(node, now, key);
+            self.update_partition_role(node, now, key);
         }
         self.drive_fetchers(node, now);
     }
 
-    fn look_after(&mut self, node: &mut Node, now: Time, key: PartitionKey) {
-        let sound = self.look_after_soundness(node, now, key);
-        let Some(partition) = partition_of(&mut self.topics, key) else {
+    fn update_partition_role(&mut self, node: &mut BrokerNode, now: Time, key: PartitionKey) {
+        let is_intact = self.advance_replica_recovery(node, now, key);
+        let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;
         };
         let syncs_first = node.config.durability == Durability::Batch;
         let mut moved = false;
         match (&mut partition.role, &partition.log) {
-            (Role::Leader(leader), _) => {
+            (PartitionRole::Leader(leader), _) => {
                 moved = leader.on_tick(now);
-                if let Some(proposal) = leader.wanted_isr(now) {
-                    let leaving = proposal.leaves.iter();
-                    let leaving = leaving.map(|(id, why)| ((key, *id), *why));
-                    self.leaving.extend(leaving);
+                if let Some(proposal) = leader.next_isr_proposal(now) {
+                    let leaving = proposal.removed.iter();
+                    let leaving = leaving.map(|(id, reason)| ((key, *id), *reason));
+                    self.isr_removal_reasons.extend(leaving);
                     self.proposals.push((key, proposal));
-                    self.unshown.touch(key.0);
+                    self.snapshot_changes.mark_topic_changed(key.0);
                 }
-                self.wakeups.set(key, leader.next_wakeup(now));
+                self.timers.set(key, leader.next_wakeup(now));
             }
-            (Role::Follower(follower), Some(log)) => {
+            (PartitionRole::Follower(follower), Some(log)) => {
                 let id = follower.leader();
-                let fetcher = self.fetchers.entry(id).or_insert_with(|| Fetcher::new(id));
+                let fetcher = self
+                    .fetchers
+                    .entry(id)
+                    .or_insert_with(|| ReplicaFetcher::new(id));
                 let name = (key.0, PartitionIndex(key.1));
-                // With group commit a fetch offset is this replica's word that everything below is synced.
-                let vouches = !syncs_first || log.recovery_point() >= log.log_end();
-                let ask = follower.ask(now, LogFacts::from(log));
-                let ask = ask.filter(|_| vouches && sound);
-                match ask {
-                    Some(ask) => fetcher.put(name, ask),
+                // With group commit, a fetch offset is this replica's promise that everything below is synced.
+                let is_synced_enough = !syncs_first || log.recovery_point() >= log.log_end();
+                let position = follower.fetch_position(now, ReplicaLogView::from(log));
+                let position = position.filter(|_| is_synced_enough && is_intact);
+                match position {
+                    Some(position) => fetcher.set_position(name, position),
                     None => fetcher.remove(name),
                 }
-                let later = ask.is_none().then(|| follower.next_wakeup()).flatten();
-                // A moment in the past means that it waits for a sync, whose end is reported.
-                self.wakeups.set(key, later.filter(|at| *at > now));
+                let later = position.is_none().then(|| follower.next_wakeup()).flatten();
+                // A time in the past means that it waits for a sync, whose completion touches the partition.
+                self.timers.set(key, later.filter(|at| *at > now));
             }
-            _ => self.wakeups.set(key, None),
+            _ => self.timers.set(key, None),
         }
         if moved {
-            self.take_leaders_high_watermark(key);
+            self.on_high_watermark_advanced(key);
         }
     }
 
     /// Sends each leader the next fetch.
-    fn drive_fetchers(&mut self, node: &mut Node, now: Time) {
+    fn drive_fetchers(&mut self, node: &mut BrokerNode, now: Time) {
         let me = node.config.id;
         let Some(epoch) = node.epoch else {
             return;
         };
         let mut requests = Vec::new();
         for (to, fetcher) in &mut self.fetchers {
-            let (to, lane) = (*to, PeerLane::Replica);
-            if fetcher.holds_up_news() {
+            let (to, channel) = (*to, PeerChannel::Replica);
+            if fetcher.delays_first_fetch() {
                 fetcher.abandon();
-                node.peers.forget(to, lane);
-                node.effects.push(Effect::Hangup { to, lane });
+                node.peers.cancel_peer_request(to, channel);
+                node.effects.push(BrokerEffect::Disconnect { to, channel });
             }
-            if let Some(request) = fetcher.request(now, me, epoch, self.fetch_limits) {
+            if let Some(request) = fetcher.next_request(now, me, epoch, self.fetch_limits) {
                 requests.push((to, request));
             }
         }
         for (to, request) in requests {
-            node.ask(now, to, FETCH_VERSION, Purpose::Replicate, |writer| {
-                request.encode(writer, FETCH_VERSION)
-            });
+            node.send_peer_request(
+                now,
+                to,
+                FETCH_VERSION,
+                PeerRequestPurpose::ReplicaFetch,
+                |writer| request.encode(writer, FETCH_VERSION),
+            );
         }
     }
 
-    /// When a leader, a follower or a fetcher wants to be looked after.
-    pub(crate) fn next_wakeup(&self, node: &Node) -> Option<Time> {
-        let able = node.epoch.is_some();
-        let fetchers = self.fetchers.values().filter(|_| able);
-        let fetchers = fetchers.filter(|fetcher| fetcher.asked_at().is_none());
-        let fetchers = fetchers.filter_map(Fetcher::next_wakeup);
-        fetchers.chain(self.wakeups.next()).min()
+    /// When a leader, a follower or a fetcher next has timed work.
+    pub(crate) fn next_replication_wakeup(&self, node: &BrokerNode) -> Option<Time> {
+        let is_registered = node.epoch.is_some();
+        let fetchers = self.fetchers.values().filter(|_| is_registered);
+        let fetchers = fetchers.filter(|fetcher| fetcher.in_flight_since().is_none());
+        let fetchers = fetchers.filter_map(ReplicaFetcher::next_wakeup);
+        fetchers.chain(self.timers.earliest()).min()
     }
 }
 
-/// A partition, to be changed, while other parts of the broker are in use.
-pub(crate) fn partition_of(
-    topics: &mut BTreeMap<TopicId, Topic>,
+/// Mutable access to a partition that borrows only the topic map.
+pub(crate) fn find_partition_mut(
+    topics: &mut BTreeMap<TopicId, HostedTopic>,
     key: PartitionKey,
-) -> Option<&mut Partition> {
+) -> Option<&mut HostedPartition> {
     topics.get_mut(&key.0)?.partition_mut(key.1)
 }
 
-fn assignment(image: &PartitionImage) -> Assignment<'_> {
-    Assignment {
+fn assignment(image: &PartitionImage) -> LeaderAndIsrState<'_> {
+    LeaderAndIsrState {
         leader_epoch: image.leader_epoch,
         partition_epoch: image.partition_epoch,
         replicas: &image.replicas,
@@ -425,23 +473,23 @@ fn assignment(image: &PartitionImage) -> Assignment<'_> {
     }
 }
 
-fn registration_of(image: &Image, id: BrokerId) -> Option<Registration> {
+fn broker_registration(image: &MetadataImage, id: BrokerId) -> Option<ReplicaRegistration> {
     let broker = image.broker(id)?;
-    Some(Registration {
+    Some(ReplicaRegistration {
         broker_epoch: broker.epoch,
         fenced: broker.fenced,
         in_controlled_shutdown: broker.in_controlled_shutdown,
     })
 }
 
-fn leader_config(node: &Node, id: TopicId) -> LeaderConfig {
+fn leader_config(node: &BrokerNode, id: TopicId) -> LeaderConfig {
     let topic = node.image.topic(id);
     LeaderConfig {
-        lag_time_max_ms: node.number("replica.lag.time.max.ms"),
+        lag_time_max_ms: node.config_number("replica.lag.time.max.ms"),
         min_insync: topic.map_or(1, |topic| {
             node.settings.min_insync_replicas(&node.image, topic)
         }),
         waits_for_sync: node.config.durability == Durability::Batch
-            && !planted(Plant::AcksUnsynced),
+            && !is_planted(PlantedBug::AcksUnsynced),
     }
 }

@@ -1,32 +1,32 @@
 //! Directories that no topic owns. Those of deleted topics are deleted; others are renamed, never deleted.
 
-use super::Replicas;
-use crate::config::OpenError;
-use crate::node::Node;
 use klar_base::ids::PartitionIndex;
 use klar_inspect::EventKind;
 use klar_storage::{delete_replica, set_aside};
 
-impl Replicas {
-    /// Sets aside what no topic owns, once the image is complete: everything that was committed before this run is
-    /// applied before the registration of this run. `metadata_log` is the directory of that log, which no topic owns
-    /// either.
-    pub(crate) fn sweep_once(&mut self, node: &mut Node, metadata_log: &str) {
+use super::ReplicaManager;
+use crate::config::BrokerOpenError;
+use crate::node::BrokerNode;
+
+impl ReplicaManager {
+    /// Moves stray directories aside, once, when the image is complete: everything committed before this run is applied
+    /// before this run's registration. `metadata_log` is the directory of that log, which no topic owns either.
+    pub(crate) fn handle_stray_dirs_once(&mut self, node: &mut BrokerNode, metadata_log: &str) {
         let own = node.image.broker(node.config.id).map(|own| own.epoch);
-        if self.swept || own.is_none() || own != node.epoch {
+        if self.strays_checked || own.is_none() || own != node.epoch {
             return;
         }
-        self.swept = true;
+        self.strays_checked = true;
         if let Err(error) = set_strays_aside(node, metadata_log) {
             let path = node.config.data_dir.display().to_string();
             let cause = error.to_string();
-            node.note(EventKind::StorageFailed { path, cause });
+            node.emit_event(EventKind::StorageFailed { path, cause });
         }
     }
 }
 
 /// Deletes the directories of deleted topics, and renames others that the metadata does not know.
-fn set_strays_aside(node: &mut Node, metadata_log: &str) -> Result<(), OpenError> {
+fn set_strays_aside(node: &mut BrokerNode, metadata_log: &str) -> Result<(), BrokerOpenError> {
     for (n, name) in (0..).zip(node.dir.log_names(&mut *node.disk)?) {
         let Some((topic, index)) = name.rsplit_once('-') else {
             continue;
@@ -34,14 +34,14 @@ fn set_strays_aside(node: &mut Node, metadata_log: &str) -> Result<(), OpenError
         let Ok(index) = index.parse().map(PartitionIndex) else {
             continue;
         };
-        let known = node.image.topic_named(topic);
+        let known = node.image.topic_by_name(topic);
         let partition = known.and_then(|topic| topic.partition(index));
         let known = partition.is_some_and(|partition| partition.replicas.contains(&node.config.id));
         if known || name == metadata_log {
             continue;
         }
         let dir = node.dir.log_dir(&name);
-        let cause = if node.image.removed().any(|removed| removed == topic) {
+        let cause = if node.image.removed_topics().any(|removed| removed == topic) {
             let deleted = delete_replica(&mut *node.disk, &dir, &format!("stray-{n}"));
             let error = deleted.err();
             error.map(|error| format!("the topic was deleted, but it stays: {error}"))
@@ -56,12 +56,12 @@ fn set_strays_aside(node: &mut Node, metadata_log: &str) -> Result<(), OpenError
                 )),
             }
         };
-        // What cannot be moved stops no other partition.
+        // A directory that cannot be moved does not affect other partitions.
         let Some(cause) = cause else {
             continue;
         };
         let path = dir.display().to_string();
-        node.note(EventKind::StorageFailed { path, cause });
+        node.emit_event(EventKind::StorageFailed { path, cause });
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! What tools ask a broker without security and with one directory, as Apache Kafka 4.4 answers it.
+//! Admin requests to a broker without security and with one log directory, checked against the responses of Apache
+//! Kafka 4.4.
 
 use klar_wire::messages as m;
 use m::alter_client_quotas as alter_quotas;
@@ -19,13 +20,13 @@ use m::describe_user_scram_credentials::{
 };
 use m::list_config_resources::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 
-use crate::rig::{Rig, ask};
+use crate::rig::{TestBroker, ask};
 
 const SECURITY_DISABLED: i16 = 54;
 
 #[test]
 fn acls_are_refused_where_there_is_no_authorizer() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     for version in 1..=3 {
         let to = rig.connect();
         let request = DescribeAclsRequest::default();
@@ -53,8 +54,8 @@ fn acls_are_refused_where_there_is_no_authorizer() {
 }
 
 #[test]
-fn a_client_that_means_another_cluster_or_broker_starts_anew() {
-    let mut rig = Rig::new();
+fn a_client_that_expects_another_cluster_or_broker_must_rebootstrap() {
+    let mut rig = TestBroker::new();
     for (cluster, node_id, code) in [
         (None, -1, 0),
         (Some("a-cluster"), 1, 0),
@@ -76,7 +77,7 @@ fn a_client_that_means_another_cluster_or_broker_starts_anew() {
 
 #[test]
 fn resources_with_configurations_are_listed_by_kind() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let mut list = |version: i16, kinds: &[i8]| {
         let to = rig.connect();
@@ -104,7 +105,7 @@ fn resources_with_configurations_are_listed_by_kind() {
 
 #[test]
 fn a_replica_moves_only_to_the_directory_it_is_in() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     for (path, topic, code) in [
         ("/d/broker-1", "t", 0),
@@ -135,7 +136,7 @@ fn a_replica_moves_only_to_the_directory_it_is_in() {
     }
 }
 
-fn set_quota(rig: &mut Rig, user: Option<&str>, value: f64) -> i16 {
+fn set_quota(rig: &mut TestBroker, user: Option<&str>, value: f64) -> i16 {
     let to = rig.connect();
     let request = alter_quotas::AlterClientQuotasRequest {
         entries: vec![alter_quotas::EntryData {
@@ -162,7 +163,7 @@ fn set_quota(rig: &mut Rig, user: Option<&str>, value: f64) -> i16 {
     answer.entries[0].error_code
 }
 
-fn quotas(rig: &mut Rig, match_type: i8, name: Option<&str>) -> Vec<(Option<String>, f64)> {
+fn quotas(rig: &mut TestBroker, match_type: i8, name: Option<&str>) -> Vec<(Option<String>, f64)> {
     let to = rig.connect();
     let request = DescribeClientQuotasRequest {
         components: vec![ComponentData {
@@ -187,8 +188,8 @@ fn quotas(rig: &mut Rig, match_type: i8, name: Option<&str>) -> Vec<(Option<Stri
 }
 
 #[test]
-fn quotas_are_kept_and_found() {
-    let mut rig = Rig::new();
+fn quotas_are_stored_and_described() {
+    let mut rig = TestBroker::new();
     assert!(quotas(&mut rig, 2, None).is_empty());
     assert_eq!(set_quota(&mut rig, Some("a"), 1000.0), 0);
     assert_eq!(set_quota(&mut rig, None, 500.0), 0);
@@ -203,9 +204,9 @@ fn quotas_are_kept_and_found() {
 }
 
 #[test]
-fn users_with_a_password_are_kept_without_it() {
-    let mut rig = Rig::new();
-    let describe = |rig: &mut Rig, user: Option<&str>| {
+fn scram_users_are_stored_without_their_password() {
+    let mut rig = TestBroker::new();
+    let describe = |rig: &mut TestBroker, user: Option<&str>| {
         let to = rig.connect();
         let name = |user: &str| UserName {
             name: user.to_owned(),

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use klar_wire::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceResponse, TopicProduceData,
 };
-use klar_wire::records::{BatchBuilder, BatchHeader, Codec};
+use klar_wire::records::{BatchBuilder, BatchHeader, CompressionCodec};
 
-use crate::rig::{Rig, ask, batch, idempotent, produce_request};
+use crate::rig::{TestBroker, ask, batch, idempotent, produce_request};
 
-pub fn packed(rig: &Rig, codec: Codec, values: &[&[u8]]) -> Bytes {
+pub fn compressed(rig: &TestBroker, codec: CompressionCodec, values: &[&[u8]]) -> Bytes {
     let mut builder = BatchBuilder::new().codec(codec);
     for value in values {
         builder.push(rig.now.as_ms(), None, Some(value), &[]);
@@ -17,7 +17,7 @@ pub fn packed(rig: &Rig, codec: Codec, values: &[&[u8]]) -> Bytes {
 }
 
 /// A batch whose header says something else about its records.
-fn claiming(batch: &Bytes, record_count: i32, last_offset_delta: i32) -> Bytes {
+fn with_claimed_counts(batch: &Bytes, record_count: i32, last_offset_delta: i32) -> Bytes {
     let mut header = BatchHeader::parse(batch).unwrap();
     (header.record_count, header.last_offset_delta) = (record_count, last_offset_delta);
     let mut claims = [&header.to_bytes()[..], &batch[BatchHeader::BYTES..]].concat();
@@ -28,13 +28,13 @@ fn claiming(batch: &Bytes, record_count: i32, last_offset_delta: i32) -> Bytes {
 
 /// CORRUPT_MESSAGE would have producers send the same batch until they give up.
 #[test]
-fn a_batch_that_counts_its_records_wrongly_is_refused_for_good() {
-    let mut rig = Rig::new();
+fn a_batch_with_a_wrong_record_count_gets_a_non_retriable_error() {
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let connection = rig.connect();
-    let batch = packed(&rig, Codec::None, &[b"a", b"b"]);
+    let batch = compressed(&rig, CompressionCodec::None, &[b"a", b"b"]);
     for (count, delta) in [(3, 2), (1, 0), (2, 5), (0, -1), (-1, 1), (3, 1), (1, 1)] {
-        let claims = claiming(&batch, count, delta);
+        let claims = with_claimed_counts(&batch, count, delta);
         assert_eq!(rig.produce_bytes(connection, "t", 0, claims).0, 87);
     }
     assert_eq!(rig.produce_bytes(connection, "t", 0, batch), (0, 0));
@@ -42,7 +42,7 @@ fn a_batch_that_counts_its_records_wrongly_is_refused_for_good() {
 
 #[test]
 fn a_batch_larger_than_a_segment_is_record_list_too_large() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let sizes = [
         ("segment.bytes", "1048576"),
         ("max.message.bytes", "2000000"),
@@ -54,18 +54,18 @@ fn a_batch_larger_than_a_segment_is_record_list_too_large() {
         (1_048_576, (18, -1)),
         (2_000_000, (10, -1)),
     ] {
-        let batch = packed(&rig, Codec::None, &[&vec![7; bytes]]);
+        let batch = compressed(&rig, CompressionCodec::None, &[&vec![7; bytes]]);
         assert_eq!(rig.produce_bytes(connection, "t", 0, batch), want);
     }
 }
 
 #[test]
 fn kip_110_zstd_is_for_clients_that_know_it() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let connection = rig.connect();
     for (version, want) in [(3, 76), (6, 76), (7, 0), (12, 0)] {
-        let batch = packed(&rig, Codec::Zstd, &[b"a"]);
+        let batch = compressed(&rig, CompressionCodec::Zstd, &[b"a"]);
         let request = produce_request("t", 0, Some(batch), -1);
         let response = ask!(rig, connection, Produce, version, request, ProduceResponse);
         let partition = &response.responses[0].partition_responses[0];
@@ -73,16 +73,16 @@ fn kip_110_zstd_is_for_clients_that_know_it() {
     }
 }
 
-/// What a partition answers to these records.
-fn answer(rig: &mut Rig, topic: &str, records: Bytes) -> PartitionProduceResponse {
+/// A partition's response to these records.
+fn produce_response(rig: &mut TestBroker, topic: &str, records: Bytes) -> PartitionProduceResponse {
     let connection = rig.connect();
     let request = produce_request(topic, 0, Some(records), -1);
     let mut response = ask!(rig, connection, Produce, 9, request, ProduceResponse);
     response.responses.remove(0).partition_responses.remove(0)
 }
 
-/// A batch with other bytes behind its header.
-fn holding(batch: &Bytes, records: &[u8]) -> Bytes {
+/// A batch with other bytes after its header.
+fn with_body(batch: &Bytes, records: &[u8]) -> Bytes {
     let mut header = BatchHeader::parse(batch).unwrap();
     header.length = i32::try_from(BatchHeader::BYTES - 12 + records.len()).unwrap();
     let head = header.to_bytes();
@@ -92,10 +92,10 @@ fn holding(batch: &Bytes, records: &[u8]) -> Bytes {
 }
 
 #[test]
-fn bytes_behind_the_last_field_of_a_record_or_behind_the_last_record_are_refused() {
-    let mut rig = Rig::new();
+fn trailing_bytes_in_a_record_or_a_batch_are_rejected() {
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
-    let good = packed(&rig, Codec::None, &[b"a"]);
+    let good = compressed(&rig, CompressionCodec::None, &[b"a"]);
     let record = &good[BatchHeader::BYTES..];
     assert_eq!(record, [14, 0, 0, 0, 1, 2, b'a', 0]);
     for wrong in [
@@ -104,15 +104,18 @@ fn bytes_behind_the_last_field_of_a_record_or_behind_the_last_record_are_refused
         &[14, 0, 0, 0, 1, 2, b'a', 1],
         &[14, 0, 0, 0, 1, 2, b'a', 0, 0],
     ] {
-        let refused = answer(&mut rig, "t", holding(&good, wrong));
+        let refused = produce_response(&mut rig, "t", with_body(&good, wrong));
         assert_eq!(refused.error_code, 87, "{wrong:?}");
     }
-    assert_eq!(answer(&mut rig, "t", holding(&good, record)).error_code, 0);
+    assert_eq!(
+        produce_response(&mut rig, "t", with_body(&good, record)).error_code,
+        0
+    );
 }
 
 #[test]
-fn a_refusal_says_where_the_log_begins_unless_the_batch_was_damaged_or_too_large() {
-    let mut rig = Rig::new();
+fn an_error_has_the_log_start_unless_the_batch_was_corrupt_or_too_large() {
+    let mut rig = TestBroker::new();
     let sizes = [
         ("segment.bytes", "1048576"),
         ("max.message.bytes", "2000000"),
@@ -121,23 +124,31 @@ fn a_refusal_says_where_the_log_begins_unless_the_batch_was_damaged_or_too_large
     rig.create("t", 1, &sizes);
     rig.produce("t", 0, &["a", "b"]);
     rig.pass_ms(60_000);
-    let good = packed(&rig, Codec::None, &[b"a", b"b"]);
+    let good = compressed(&rig, CompressionCodec::None, &[b"a", b"b"]);
     let mut damaged = good.to_vec();
     damaged[70] ^= 1;
     let now = rig.now;
     for (records, code, log_start) in [
         (good.clone(), 0, 2),
-        (claiming(&good, 3, 2), 87, 2),
+        (with_claimed_counts(&good, 3, 2), 87, 2),
         (idempotent(now, 7, 0, 0, &["a"]), 0, 2),
         (idempotent(now, 7, 0, 5, &["a"]), 45, 2),
         (batch(now.plus_ms(99_000_000), &["a"]), 32, 2),
         (damaged.into(), 2, -1),
-        (packed(&rig, Codec::None, &[&vec![7; 1_048_576]]), 18, -1),
-        (packed(&rig, Codec::None, &[&vec![7; 2_000_000]]), 10, -1),
+        (
+            compressed(&rig, CompressionCodec::None, &[&vec![7; 1_048_576]]),
+            18,
+            -1,
+        ),
+        (
+            compressed(&rig, CompressionCodec::None, &[&vec![7; 2_000_000]]),
+            10,
+            -1,
+        ),
         (Bytes::new(), 87, -1),
         ([good.clone(), good].concat().into(), 87, -1),
     ] {
-        let answered = answer(&mut rig, "t", records);
+        let answered = produce_response(&mut rig, "t", records);
         let found = (answered.error_code, answered.log_start_offset);
         assert_eq!(found, (code, log_start), "{answered:?}");
     }
@@ -145,7 +156,7 @@ fn a_refusal_says_where_the_log_begins_unless_the_batch_was_damaged_or_too_large
 
 #[test]
 fn kip_467_records_that_a_topic_cannot_take_are_named_each_with_its_reason() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let settings = [
         ("cleanup.policy", "compact"),
         ("message.timestamp.before.max.ms", "1000"),
@@ -165,7 +176,7 @@ fn kip_467_records_that_a_topic_cannot_take_are_named_each_with_its_reason() {
         for (ms, key) in records {
             builder.push(*ms, *key, Some(b"v"), &[]);
         }
-        let refused = answer(&mut rig, "t", builder.build().unwrap().into());
+        let refused = produce_response(&mut rig, "t", builder.build().unwrap().into());
         let errors = &refused.record_errors;
         let found: Vec<i32> = errors.iter().map(|error| error.batch_index).collect();
         assert_eq!((refused.error_code, &found[..]), (code, named));
@@ -174,21 +185,21 @@ fn kip_467_records_that_a_topic_cannot_take_are_named_each_with_its_reason() {
 }
 
 #[test]
-fn a_batch_sent_again_answers_its_first_offset_and_latest_timestamp() {
-    let mut rig = Rig::new();
+fn a_duplicate_batch_gets_its_base_offset_and_max_timestamp() {
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let records = idempotent(rig.now, 7, 0, 0, &["a", "b"]);
-    let first = answer(&mut rig, "t", records.clone());
+    let first = produce_response(&mut rig, "t", records.clone());
     assert_eq!((first.base_offset, first.log_append_time_ms), (0, -1));
     let written = rig.now.as_ms();
     rig.pass_ms(5_000);
-    let again = answer(&mut rig, "t", records);
+    let again = produce_response(&mut rig, "t", records);
     assert_eq!((again.base_offset, again.log_append_time_ms), (0, written));
     assert_eq!(rig.fetch("t", 0, 0).1.len(), 2);
 }
 
 /// Several partitions' records in one request; the error of each.
-fn codes(rig: &mut Rig, acks: i16, parts: &[(&str, i32, &Bytes)]) -> Vec<i16> {
+fn codes(rig: &mut TestBroker, acks: i16, parts: &[(&str, i32, &Bytes)]) -> Vec<i16> {
     let connection = rig.connect();
     let mut request = produce_request("", 0, None, acks);
     let topics = parts
@@ -210,10 +221,10 @@ fn codes(rig: &mut Rig, acks: i16, parts: &[(&str, i32, &Bytes)]) -> Vec<i16> {
 
 #[test]
 fn a_transactional_batch_without_a_transactional_id_refuses_the_whole_request() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     rig.create("u", 1, &[]);
-    let good = packed(&rig, Codec::None, &[b"a"]);
+    let good = compressed(&rig, CompressionCodec::None, &[b"a"]);
     let mut builder = BatchBuilder::new().transactional();
     builder.push(rig.now.as_ms(), None, Some(b"a"), &[]);
     let transactional = Bytes::from(builder.build().unwrap());
@@ -228,10 +239,13 @@ fn a_transactional_batch_without_a_transactional_id_refuses_the_whole_request() 
 
 #[test]
 fn unknown_partitions_and_missing_batches_come_before_wrong_acks() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     rig.create("u", 1, &[]);
-    let (good, none) = (packed(&rig, Codec::None, &[b"a"]), Bytes::new());
+    let (good, none) = (
+        compressed(&rig, CompressionCodec::None, &[b"a"]),
+        Bytes::new(),
+    );
     let parts = [("t", 0, &good), ("nowhere", 0, &good), ("u", 0, &none)];
     assert_eq!(codes(&mut rig, 2, &parts), [21, 3, 87]);
 }

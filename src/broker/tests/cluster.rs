@@ -1,4 +1,4 @@
-//! Three brokers in one thread, their wires carried by hand: elections, replication, failover.
+//! Three brokers in one thread, with their messages delivered by the test: elections, replication, failover.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -6,10 +6,10 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
-use klar_broker::effect::{Effect, PeerLane};
-use klar_broker::{Broker, BrokerConfig, BrokerPicture, ConnectionFacts, Listener};
-use klar_inspect::{Durability, EventKind, Focus, TopicSnapshot};
-use klar_storage::{Cleaning, Disk, MemoryDisk};
+use klar_broker::effect::{BrokerEffect, PeerChannel};
+use klar_broker::{Broker, BrokerConfig, BrokerListener, BrokerStateSnapshot, ConnectionInfo};
+use klar_inspect::{Durability, EventKind, SnapshotFocus, TopicSnapshot};
+use klar_storage::{CleanerRun, Disk, MemoryDisk};
 use klar_wire::messages::create_topics::{
     CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
@@ -23,68 +23,68 @@ use klar_wire::messages::metadata::{
 };
 use klar_wire::messages::produce::ProduceResponse;
 use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, Reader, Writer, response};
+use klar_wire::{ApiKey, WireReader, WireWriter, response};
 
-use crate::rig::{Outcome, START, ask, batch, fetch_request, produce_request};
+use crate::rig::{RequestOutcome, START, ask, batch, fetch_request, produce_request};
 use crate::snapshots::damage;
 
-/// Milliseconds a frame is on its way.
-const WIRE_MS: i64 = 1;
+/// The network delay of a frame.
+const NETWORK_DELAY_MS: i64 = 1;
 /// Milliseconds of virtual time after which a wait has failed.
-const PATIENCE_MS: i64 = 20_000;
+const WAIT_TIMEOUT_MS: i64 = 20_000;
 
 pub type Client = (BrokerId, ConnectionId);
 
-struct Node {
+struct TestNode {
     broker: Option<Broker>,
     config: BrokerConfig,
     disk: MemoryDisk,
     seed: u64,
 }
 
-enum Event {
-    Request(BrokerId, BrokerId, PeerLane, Bytes),
-    Answer(BrokerId, BrokerId, PeerLane, Bytes),
-    Lost(BrokerId, BrokerId, PeerLane),
+enum ScheduledEvent {
+    Request(BrokerId, BrokerId, PeerChannel, Bytes),
+    Response(BrokerId, BrokerId, PeerChannel, Bytes),
+    Lost(BrokerId, BrokerId, PeerChannel),
     Flushed(BrokerId, u64, u64, Result<(), String>),
-    Cleaned(BrokerId, u64, Box<Cleaning>),
+    Cleaned(BrokerId, u64, Box<CleanerRun>),
 }
 
-pub struct Cluster {
+pub struct TestCluster {
     pub now: Time,
-    /// What every broker noted.
-    pub notes: Vec<(BrokerId, EventKind)>,
-    /// A broker whose syncs of files under a path with this in it fail.
-    pub unsynced: Option<(BrokerId, &'static str)>,
+    /// The events that each broker emitted.
+    pub emitted: Vec<(BrokerId, EventKind)>,
+    /// A broker whose syncs fail for files whose path contains this text.
+    pub failing_syncs: Option<(BrokerId, &'static str)>,
     /// Milliseconds that every sync takes.
     pub sync_ms: i64,
-    nodes: BTreeMap<BrokerId, Node>,
-    events: BTreeMap<(Time, u64), Event>,
-    /// Who asks whom over which connection of the one that is asked.
-    lines: BTreeMap<(BrokerId, BrokerId, PeerLane), ConnectionId>,
-    replies: Vec<(Client, Outcome)>,
+    nodes: BTreeMap<BrokerId, TestNode>,
+    events: BTreeMap<(Time, u64), ScheduledEvent>,
+    /// The connection on the receiving broker, by sender, receiver and channel.
+    peer_connections: BTreeMap<(BrokerId, BrokerId, PeerChannel), ConnectionId>,
+    replies: Vec<(Client, RequestOutcome)>,
     last: u64,
 }
 
-impl Cluster {
-    pub fn new(count: i32, durability: Durability) -> Cluster {
-        let mut cluster = Cluster::planned(count, durability);
+impl TestCluster {
+    pub fn new(count: i32, durability: Durability) -> TestCluster {
+        let mut cluster = TestCluster::unstarted(count, durability);
         for id in 1..=count {
             cluster.start(BrokerId(id));
         }
         cluster
     }
 
-    /// Brokers that do not run yet.
-    fn planned(count: i32, durability: Durability) -> Cluster {
-        let mut cluster = Cluster {
+    /// A cluster whose brokers are not started yet.
+    fn unstarted(count: i32, durability: Durability) -> TestCluster {
+        let mut cluster = TestCluster {
             now: START,
-            notes: Vec::new(),
-            unsynced: None,
+            emitted: Vec::new(),
+            failing_syncs: None,
             sync_ms: 1,
             nodes: BTreeMap::new(),
             events: BTreeMap::new(),
-            lines: BTreeMap::new(),
+            peer_connections: BTreeMap::new(),
             replies: Vec::new(),
             last: 0,
         };
@@ -94,12 +94,12 @@ impl Cluster {
                 id: BrokerId(id),
                 voters: (1..=count).map(BrokerId).collect(),
                 cluster_id: "a-cluster".to_owned(),
-                listeners: vec![Listener::plaintext(([127, 0, 0, 1], port).into())],
+                listeners: vec![BrokerListener::plaintext(([127, 0, 0, 1], port).into())],
                 data_dir: PathBuf::from("/d"),
                 durability,
                 settings: Vec::new(),
             };
-            let node = Node {
+            let node = TestNode {
                 broker: None,
                 config,
                 disk: MemoryDisk::new(),
@@ -116,12 +116,12 @@ impl Cluster {
         let disk: Box<dyn Disk> = Box::new(node.disk.clone());
         let broker = Broker::open(node.config.clone(), disk, node.seed, self.now).unwrap();
         node.broker = Some(broker);
-        self.settle(id);
+        self.execute_effects(id);
     }
 
     /// Three brokers with these listeners, given as broker 1 has them: each further broker has the next ports.
-    pub fn listening(listeners: &[Listener]) -> Cluster {
-        let mut cluster = Cluster::planned(3, Durability::Os);
+    pub fn with_listeners(listeners: &[BrokerListener]) -> TestCluster {
+        let mut cluster = TestCluster::unstarted(3, Durability::Os);
         for (id, node) in &mut cluster.nodes {
             let mut listeners = listeners.to_vec();
             for listener in &mut listeners {
@@ -137,8 +137,8 @@ impl Cluster {
     }
 
     /// Three brokers with broker configurations.
-    pub fn set(settings: &[(&str, &str)]) -> Cluster {
-        let mut cluster = Cluster::planned(3, Durability::Os);
+    pub fn with_settings(settings: &[(&str, &str)]) -> TestCluster {
+        let mut cluster = TestCluster::unstarted(3, Durability::Os);
         for node in cluster.nodes.values_mut() {
             let set = settings.iter();
             node.config.settings = set
@@ -151,16 +151,16 @@ impl Cluster {
         cluster
     }
 
-    /// One broker that asks nobody.
-    pub fn alone() -> Cluster {
-        let mut cluster = Cluster::planned(1, Durability::Os);
+    /// One standalone broker.
+    pub fn standalone() -> TestCluster {
+        let mut cluster = TestCluster::unstarted(1, Durability::Os);
         cluster.start(BrokerId(1));
         cluster
     }
 
-    /// From now on there are so many brokers; those that are new have no vote.
+    /// Grows the cluster to `count` brokers. The new ones are not voters.
     pub fn grow(&mut self, count: i32) {
-        let more = Cluster::planned(count, Durability::Os);
+        let more = TestCluster::unstarted(count, Durability::Os);
         let voters: Vec<BrokerId> = self.nodes.keys().copied().collect();
         for (id, node) in more.nodes {
             let node = self.nodes.entry(id).or_insert(node);
@@ -169,7 +169,7 @@ impl Cluster {
     }
 
     pub fn may_stop(&self, id: BrokerId) -> bool {
-        self.nodes[&id].broker.as_ref().unwrap().may_stop()
+        self.nodes[&id].broker.as_ref().unwrap().may_shut_down()
     }
 
     pub fn is_up(&self, id: BrokerId) -> bool {
@@ -181,31 +181,31 @@ impl Cluster {
         self.now
     }
 
-    /// Ends a broker cleanly.
+    /// Stops a broker cleanly.
     pub fn stop(&mut self, id: BrokerId) {
-        self.with(id, |broker, _| broker.end_syncs());
+        self.with(id, |broker, _| broker.stop_background_io());
         self.pass_ms(2);
-        self.with(id, |broker, now| broker.stop_clean(now));
-        self.pass_ms(2 * WIRE_MS);
+        self.with(id, |broker, now| broker.shut_down_cleanly(now));
+        self.pass_ms(2 * NETWORK_DELAY_MS);
         self.kill(id);
     }
 
-    /// The broker's thread is gone at once; its sockets are reset.
+    /// Kills a broker at once; its sockets are reset.
     pub fn kill(&mut self, id: BrokerId) {
         self.nodes.get_mut(&id).unwrap().broker = None;
-        let lines: Vec<_> = self.lines.keys().copied().collect();
-        for (from, to, lane) in lines {
+        let lines: Vec<_> = self.peer_connections.keys().copied().collect();
+        for (from, to, channel) in lines {
             if from == id {
-                let connection = self.lines.remove(&(from, to, lane)).unwrap();
+                let connection = self.peer_connections.remove(&(from, to, channel)).unwrap();
                 self.with(to, |broker, now| broker.on_disconnected(now, connection));
             } else if to == id {
-                self.lines.remove(&(from, to, lane));
-                self.put(WIRE_MS, Event::Lost(from, to, lane));
+                self.peer_connections.remove(&(from, to, channel));
+                self.schedule(NETWORK_DELAY_MS, ScheduledEvent::Lost(from, to, channel));
             }
         }
     }
 
-    fn put(&mut self, in_ms: i64, event: Event) {
+    fn schedule(&mut self, in_ms: i64, event: ScheduledEvent) {
         self.last += 1;
         self.events
             .insert((self.now.plus_ms(in_ms), self.last), event);
@@ -215,70 +215,87 @@ impl Cluster {
         let now = self.now;
         if let Some(broker) = self.nodes.get_mut(&id).unwrap().broker.as_mut() {
             act(broker, now);
-            broker.check();
-            self.settle(id);
+            broker.check_invariants();
+            self.execute_effects(id);
         }
     }
 
-    fn settle(&mut self, id: BrokerId) {
+    fn execute_effects(&mut self, id: BrokerId) {
         let node = self.nodes.get_mut(&id).unwrap();
-        let effects = node.broker.as_mut().unwrap().effects();
+        let effects = node.broker.as_mut().unwrap().take_effects();
         let seed = node.seed;
         for effect in effects {
             match effect {
-                Effect::Reply { to, parts } => {
+                BrokerEffect::Reply { to, parts } => {
                     let frame = Bytes::from(parts.concat()).slice(4..);
-                    match self.line_of(id, to) {
-                        Some((from, lane)) => {
-                            self.put(WIRE_MS, Event::Answer(from, id, lane, frame));
+                    match self.peer_of_connection(id, to) {
+                        Some((from, channel)) => {
+                            self.schedule(
+                                NETWORK_DELAY_MS,
+                                ScheduledEvent::Response(from, id, channel, frame),
+                            );
                         }
-                        None => self.replies.push(((id, to), Outcome::Reply(frame))),
+                        None => self.replies.push(((id, to), RequestOutcome::Reply(frame))),
                     }
                 }
-                Effect::NoReply { to } => self.replies.push(((id, to), Outcome::Silent)),
-                Effect::Close { to, why } => match self.line_of(id, to) {
-                    Some((from, lane)) => {
-                        self.lines.remove(&(from, id, lane));
-                        self.put(WIRE_MS, Event::Lost(from, id, lane));
+                BrokerEffect::NoReply { to } => {
+                    self.replies.push(((id, to), RequestOutcome::Silent))
+                }
+                BrokerEffect::Close { to, reason } => match self.peer_of_connection(id, to) {
+                    Some((from, channel)) => {
+                        self.peer_connections.remove(&(from, id, channel));
+                        self.schedule(NETWORK_DELAY_MS, ScheduledEvent::Lost(from, id, channel));
                     }
-                    None => self.replies.push(((id, to), Outcome::Closed(why))),
+                    None => self
+                        .replies
+                        .push(((id, to), RequestOutcome::Closed(reason))),
                 },
-                Effect::Send { to, lane, frame } => {
+                BrokerEffect::Send { to, channel, frame } => {
                     let frame = Bytes::from(frame.concat()).slice(4..);
-                    self.put(WIRE_MS, Event::Request(id, to, lane, frame));
+                    self.schedule(
+                        NETWORK_DELAY_MS,
+                        ScheduledEvent::Request(id, to, channel, frame),
+                    );
                 }
-                Effect::Hangup { to, lane } => {
-                    if let Some(connection) = self.lines.remove(&(id, to, lane)) {
+                BrokerEffect::Disconnect { to, channel } => {
+                    if let Some(connection) = self.peer_connections.remove(&(id, to, channel)) {
                         self.with(to, |broker, now| broker.on_disconnected(now, connection));
                     }
                 }
-                Effect::Flush { token, files } => {
-                    let struck = self.unsynced.filter(|(of, part)| {
+                BrokerEffect::Flush { token, files } => {
+                    let struck = self.failing_syncs.filter(|(of, part)| {
                         let holds = |file: &PathBuf| file.to_string_lossy().contains(part);
                         *of == id && files.iter().any(holds)
                     });
                     let result = struck.map_or(Ok(()), |_| Err("on purpose".to_owned()));
-                    self.put(self.sync_ms, Event::Flushed(id, seed, token, result));
+                    self.schedule(
+                        self.sync_ms,
+                        ScheduledEvent::Flushed(id, seed, token, result),
+                    );
                 }
-                Effect::Clean { mut cleaning, .. } => {
+                BrokerEffect::Clean { mut cleaning, .. } => {
                     let disk = &mut self.nodes.get_mut(&id).unwrap().disk;
                     cleaning.step(disk, 1 << 20, || true);
-                    self.put(1, Event::Cleaned(id, seed, cleaning));
+                    self.schedule(1, ScheduledEvent::Cleaned(id, seed, cleaning));
                 }
-                Effect::Compacted { .. } => {}
-                Effect::Note(kind) => self.notes.push((id, kind)),
+                BrokerEffect::Compacted { .. } => {}
+                BrokerEffect::Event(kind) => self.emitted.push((id, kind)),
             }
         }
     }
 
-    fn line_of(&self, at: BrokerId, connection: ConnectionId) -> Option<(BrokerId, PeerLane)> {
-        let mut lines = self.lines.iter();
+    fn peer_of_connection(
+        &self,
+        at: BrokerId,
+        connection: ConnectionId,
+    ) -> Option<(BrokerId, PeerChannel)> {
+        let mut lines = self.peer_connections.iter();
         let found = lines.find(|((_, to, _), c)| *to == at && **c == connection);
-        found.map(|((from, _, lane), _)| (*from, *lane))
+        found.map(|((from, _, channel), _)| (*from, *channel))
     }
 
     pub fn connect(&mut self, to: BrokerId) -> Client {
-        let local = self.nodes[&to].config.between_brokers().address;
+        let local = self.nodes[&to].config.inter_broker_listener().address;
         self.connect_at(to, local, false)
     }
 
@@ -286,7 +303,7 @@ impl Cluster {
     pub fn connect_at(&mut self, to: BrokerId, local: SocketAddr, own: bool) -> Client {
         self.last += 1;
         let id = ConnectionId(self.last);
-        let facts = ConnectionFacts {
+        let facts = ConnectionInfo {
             peer: "127.0.0.1:50000".parse().unwrap(),
             local,
             own,
@@ -295,45 +312,46 @@ impl Cluster {
         (to, id)
     }
 
-    fn carry(&mut self, event: Event) {
+    fn deliver(&mut self, event: ScheduledEvent) {
         match event {
-            Event::Request(from, to, lane, frame) => {
+            ScheduledEvent::Request(from, to, channel, frame) => {
                 if self.nodes[&to].broker.is_none() {
-                    self.with(from, |b, now| b.on_peer_lost(now, to, lane, "refused"));
+                    self.with(from, |b, now| b.on_peer_lost(now, to, channel, "refused"));
                     return;
                 }
-                let connection = match self.lines.get(&(from, to, lane)) {
+                let connection = match self.peer_connections.get(&(from, to, channel)) {
                     Some(connection) => *connection,
                     None => {
                         let (_, connection) = self.connect(to);
-                        self.lines.insert((from, to, lane), connection);
+                        self.peer_connections
+                            .insert((from, to, channel), connection);
                         connection
                     }
                 };
                 self.with(to, |broker, now| broker.on_frame(now, connection, frame));
             }
-            Event::Answer(at, from, lane, frame) => {
-                if self.lines.contains_key(&(at, from, lane)) {
-                    self.with(at, |b, now| b.on_peer_frame(now, from, lane, frame));
+            ScheduledEvent::Response(at, from, channel, frame) => {
+                if self.peer_connections.contains_key(&(at, from, channel)) {
+                    self.with(at, |b, now| b.on_peer_frame(now, from, channel, frame));
                 }
             }
-            Event::Lost(at, peer, lane) => {
-                self.with(at, |b, now| b.on_peer_lost(now, peer, lane, "reset"));
+            ScheduledEvent::Lost(at, peer, channel) => {
+                self.with(at, |b, now| b.on_peer_lost(now, peer, channel, "reset"));
             }
-            Event::Flushed(at, seed, token, result) => {
+            ScheduledEvent::Flushed(at, seed, token, result) => {
                 if self.nodes[&at].seed == seed {
                     self.with(at, |b, now| b.on_flushed(now, token, result));
                 }
             }
-            Event::Cleaned(at, seed, cleaning) => {
+            ScheduledEvent::Cleaned(at, seed, cleaning) => {
                 if self.nodes[&at].seed == seed {
-                    self.with(at, |b, now| b.on_cleaned(now, cleaning));
+                    self.with(at, |b, now| b.apply_cleaning_step(now, cleaning));
                 }
             }
         }
     }
 
-    /// Goes on to whatever comes next, at most until `until`.
+    /// Advances to the next event, at most until `until`.
     fn step(&mut self, until: Time) {
         let event = self.events.first_key_value().map(|((at, _), _)| *at);
         let running = self.nodes.iter().filter_map(|(id, node)| {
@@ -350,7 +368,7 @@ impl Cluster {
         match (event, wakeup) {
             (Some(at), _) if at <= next => {
                 let (_, event) = self.events.pop_first().unwrap();
-                self.carry(event);
+                self.deliver(event);
             }
             (_, Some((_, id))) => self.with(id, |broker, now| broker.on_tick(now)),
             _ => unreachable!("one of them came first"),
@@ -364,7 +382,7 @@ impl Cluster {
         }
     }
 
-    /// No broker runs for so long. Timers that came due meanwhile fire before the frames under way arrive.
+    /// No broker runs for `ms`. Timers that came due meanwhile fire before the frames in flight arrive.
     pub fn stall_ms(&mut self, ms: i64) {
         self.now = self.now.plus_ms(ms);
         for id in self.nodes.keys().copied().collect::<Vec<_>>() {
@@ -376,23 +394,23 @@ impl Cluster {
     }
 
     /// Lets time pass until something holds.
-    pub fn wait_for(&mut self, what: &str, mut holds: impl FnMut(&mut Cluster) -> bool) {
-        let until = self.now.plus_ms(PATIENCE_MS);
+    pub fn wait_for(&mut self, what: &str, mut holds: impl FnMut(&mut TestCluster) -> bool) {
+        let until = self.now.plus_ms(WAIT_TIMEOUT_MS);
         while !holds(self) {
             assert!(self.now < until, "waited in vain: {what}");
             self.pass_ms(20);
         }
     }
 
-    /// Sends a request and does not wait for the answer.
+    /// Sends a request without waiting for the response.
     pub fn post(
         &mut self,
         from: Client,
         api: ApiKey,
         version: i16,
-        body: impl FnOnce(&mut Writer),
+        body: impl FnOnce(&mut WireWriter),
     ) {
-        let mut writer = Writer::new();
+        let mut writer = WireWriter::new();
         let header = RequestHeader {
             api_key: api,
             api_version: version,
@@ -410,21 +428,21 @@ impl Cluster {
         from: Client,
         api: ApiKey,
         version: i16,
-        body: impl FnOnce(&mut Writer),
+        body: impl FnOnce(&mut WireWriter),
     ) {
         self.post(from, api, version, body);
-        let until = self.now.plus_ms(PATIENCE_MS);
+        let until = self.now.plus_ms(WAIT_TIMEOUT_MS);
         while !self.replies.iter().any(|(to, _)| *to == from) {
             assert!(self.now < until, "{} is not answered", api.name());
             self.step(until);
         }
     }
 
-    pub fn body(&mut self, of: Client, api: ApiKey, version: i16) -> Reader {
+    pub fn body(&mut self, of: Client, api: ApiKey, version: i16) -> WireReader {
         let at = self.replies.iter().position(|(to, _)| *to == of).unwrap();
         match self.replies.remove(at).1 {
-            Outcome::Reply(frame) => {
-                let mut reader = Reader::new(frame);
+            RequestOutcome::Reply(frame) => {
+                let mut reader = WireReader::new(frame);
                 let correlation = response::decode_header(&mut reader, api, version).unwrap();
                 assert_eq!(correlation, 77);
                 reader
@@ -451,7 +469,7 @@ impl Cluster {
         answer.topics.pop()?.partitions.into_iter().next()
     }
 
-    pub fn wait_until_whole(&mut self) {
+    pub fn wait_until_all_live(&mut self) {
         let ids: Vec<BrokerId> = self.nodes.keys().copied().collect();
         let count = ids.len();
         for id in ids {
@@ -513,10 +531,10 @@ impl Cluster {
         (partition.error_code, partition.base_offset)
     }
 
-    /// Sends records for acks=all and does not wait for the answer.
+    /// Sends records with acks=all without waiting for the response.
     pub fn write_unacked(&mut self, client: Client, topic: &str, values: &[&str]) {
         let request = produce_request(topic, 0, Some(batch(self.now, values)), -1);
-        let mut writer = Writer::new();
+        let mut writer = WireWriter::new();
         let header = RequestHeader {
             api_key: ApiKey::Produce,
             api_version: 9,
@@ -541,17 +559,17 @@ impl Cluster {
         (partition.error_code, partition.high_watermark, bytes)
     }
 
-    /// What a broker shows of itself, everything looked at anew.
-    pub fn picture(&mut self, of: BrokerId) -> BrokerPicture {
+    /// A broker's snapshot, with every topic rebuilt.
+    pub fn snapshot(&mut self, of: BrokerId) -> BrokerStateSnapshot {
         let now = self.now;
         let broker = self.nodes.get_mut(&of).unwrap().broker.as_mut().unwrap();
-        broker.show_anew();
-        broker.picture(now, &Focus::default())
+        broker.invalidate_topic_snapshots();
+        broker.build_snapshot(now, &SnapshotFocus::default())
     }
 
-    /// What a broker shows of the only topic.
+    /// A broker's snapshot of the only topic.
     pub fn topic(&mut self, of: BrokerId) -> TopicSnapshot {
-        TopicSnapshot::clone(&self.picture(of).topics[0])
+        TopicSnapshot::clone(&self.snapshot(of).topics[0])
     }
 
     pub fn leader(&mut self, at: BrokerId, topic: &str) -> Option<BrokerId> {
@@ -562,8 +580,8 @@ impl Cluster {
 
 #[test]
 fn three_brokers_elect_a_controller_and_know_each_other() {
-    let mut cluster = Cluster::new(3, Durability::Os);
-    cluster.wait_until_whole();
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    cluster.wait_until_all_live();
     let controllers: Vec<i32> = (1..=3)
         .map(|id| cluster.metadata(BrokerId(id), "none").controller_id)
         .collect();
@@ -580,9 +598,9 @@ fn three_brokers_elect_a_controller_and_know_each_other() {
 
 /// Some clients give up when Metadata names a controller that is not among the brokers, or none.
 #[test]
-fn without_a_controller_clients_are_told_of_a_live_broker() {
-    let mut cluster = Cluster::new(3, Durability::Os);
-    cluster.wait_until_whole();
+fn without_a_controller_metadata_names_a_live_broker() {
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    cluster.wait_until_all_live();
     cluster.kill(BrokerId(2));
     cluster.kill(BrokerId(3));
     cluster.pass_ms(5_000);
@@ -594,8 +612,8 @@ fn without_a_controller_clients_are_told_of_a_live_broker() {
 #[test]
 fn what_all_replicas_have_outlives_its_leader() {
     for durability in [Durability::Os, Durability::Memory, Durability::Batch] {
-        let mut cluster = Cluster::new(3, durability);
-        cluster.wait_until_whole();
+        let mut cluster = TestCluster::new(3, durability);
+        cluster.wait_until_all_live();
         cluster.create(BrokerId(1), "orders", 3);
         cluster.wait_for("the topic is known", |c| {
             (1..=3).all(|id| c.leader(BrokerId(id), "orders").is_some())
@@ -631,14 +649,14 @@ fn a_broker_that_was_dead_for_long_catches_up_by_a_snapshot() {
     let often = "metadata.log.max.record.bytes.between.snapshots";
     let often = vec![(often.to_owned(), "1000".to_owned())];
     for (durability, killed) in [(Durability::Os, 3), (Durability::Batch, 2)] {
-        let mut cluster = Cluster::planned(4, durability);
+        let mut cluster = TestCluster::unstarted(4, durability);
         for node in cluster.nodes.values_mut() {
             node.config.settings = often.clone();
         }
         for id in 1..=4 {
             cluster.start(BrokerId(id));
         }
-        cluster.wait_until_whole();
+        cluster.wait_until_all_live();
         cluster.create(BrokerId(1), "kept", 4);
         cluster.create(BrokerId(1), "deleted", 4);
         let dead = BrokerId(killed);
@@ -658,7 +676,7 @@ fn a_broker_that_was_dead_for_long_catches_up_by_a_snapshot() {
         for n in 0..40 {
             cluster.create(alive, &format!("topic-{n}"), 3);
         }
-        cluster.notes.clear();
+        cluster.emitted.clear();
         cluster.start(dead);
         cluster.wait_for("it is in sync again", |c| {
             let partition = c.partition(dead, "kept");
@@ -667,24 +685,25 @@ fn a_broker_that_was_dead_for_long_catches_up_by_a_snapshot() {
         let fetched = |(id, kind): &(BrokerId, EventKind)| {
             *id == dead && matches!(kind, EventKind::SnapshotFetched { .. })
         };
-        assert!(cluster.notes.iter().any(fetched));
+        assert!(cluster.emitted.iter().any(fetched));
         assert_eq!(cluster.leader(dead, "deleted"), None);
         assert!(cluster.leader(dead, "topic-39").is_some());
-        let quorum = cluster.picture(dead).quorum;
+        let quorum = cluster.snapshot(dead).quorum;
         let newest = quorum.snapshot.map(|snapshot| snapshot.end_offset);
         assert!(newest.is_some_and(|newest| newest >= quorum.log_start));
         let leader = cluster.leader(dead, "kept").unwrap();
         assert_eq!(cluster.produce(leader, "kept", &["a"]), (0, 0));
-        // Everybody at once: what a snapshot begins with is applied and decided on by whoever leads then.
+        // Restart all brokers at once: whoever leads then applies the snapshot and decides on it.
         for id in 1..=4 {
             cluster.kill(BrokerId(id));
         }
         for id in 1..=4 {
             cluster.start(BrokerId(id));
         }
-        // What the images begin with says so, but that was before: registered anew, all are fenced at first.
+        // The snapshots say so, but they are from before the restart. After registering again, all brokers are fenced
+        // at first.
         cluster.pass_ms(1_000);
-        cluster.wait_until_whole();
+        cluster.wait_until_all_live();
         cluster.wait_for("all are in sync again", |c| {
             let partition = c.partition(dead, "kept");
             partition.is_some_and(|p| p.isr_nodes.len() == 4 && p.leader_id > 0)
@@ -694,18 +713,18 @@ fn a_broker_that_was_dead_for_long_catches_up_by_a_snapshot() {
     }
 }
 
-/// Without a vote nothing rests on its log: it begins anew.
+/// An observer has no vote, so nothing depends on its log, which starts anew.
 #[test]
-fn an_observer_without_a_sound_snapshot_fetches_one() {
+fn an_observer_without_a_valid_snapshot_fetches_one() {
     let often = ("metadata.log.max.record.bytes.between.snapshots", "1000");
-    let mut cluster = Cluster::set(&[often]);
-    cluster.wait_until_whole();
+    let mut cluster = TestCluster::with_settings(&[often]);
+    cluster.wait_until_all_live();
     cluster.grow(4);
     let observer = BrokerId(4);
     let config = &mut cluster.nodes.get_mut(&observer).unwrap().config;
     config.settings = vec![(often.0.to_owned(), often.1.to_owned())];
     cluster.start(observer);
-    cluster.wait_until_whole();
+    cluster.wait_until_all_live();
     for n in 0..40 {
         cluster.create(BrokerId(1), &format!("topic-{n}"), 2);
     }
@@ -716,14 +735,14 @@ fn an_observer_without_a_sound_snapshot_fetches_one() {
     for file in &files {
         damage(&mut cluster.nodes.get_mut(&observer).unwrap().disk, file);
     }
-    cluster.notes.clear();
+    cluster.emitted.clear();
     cluster.start(observer);
     cluster.wait_for("it knows the last topic", |c| {
         c.leader(observer, "topic-39").is_some()
     });
-    cluster.wait_until_whole();
+    cluster.wait_until_all_live();
     let told: Vec<_> = cluster
-        .notes
+        .emitted
         .iter()
         .filter(|(id, kind)| *id == observer && matches!(kind, EventKind::SnapshotDamaged { .. }))
         .collect();
@@ -731,14 +750,16 @@ fn an_observer_without_a_sound_snapshot_fetches_one() {
     let fetched = |(id, kind): &(BrokerId, EventKind)| {
         *id == observer && matches!(kind, EventKind::SnapshotFetched { .. })
     };
-    assert!(cluster.notes.iter().any(fetched));
+    assert!(cluster.emitted.iter().any(fetched));
 }
 
-/// What the controller's disk lost is neither passed on nor believed where it arrives: another is made and fetched.
+/// A snapshot that is damaged on the controller's disk is neither served nor accepted. Another one is written and
+/// fetched.
 #[test]
-fn a_damaged_snapshot_is_not_passed_on() {
-    let mut cluster = Cluster::set(&[("metadata.log.max.record.bytes.between.snapshots", "1000")]);
-    cluster.wait_until_whole();
+fn a_damaged_snapshot_is_not_served() {
+    let mut cluster =
+        TestCluster::with_settings(&[("metadata.log.max.record.bytes.between.snapshots", "1000")]);
+    cluster.wait_until_all_live();
     let dead = BrokerId(3);
     cluster.kill(dead);
     cluster.wait_for("somebody else decides", |c| {
@@ -756,13 +777,13 @@ fn a_damaged_snapshot_is_not_passed_on() {
             &newest,
         );
     }
-    cluster.notes.clear();
+    cluster.emitted.clear();
     cluster.start(dead);
     cluster.wait_for("it knows the last topic", |c| {
         c.leader(dead, "topic-39").is_some()
     });
     let told = |by: &dyn Fn(&EventKind) -> bool| {
-        let notes = cluster.notes.iter().filter(|(_, kind)| by(kind));
+        let notes = cluster.emitted.iter().filter(|(_, kind)| by(kind));
         notes.map(|(id, _)| *id).collect::<Vec<_>>()
     };
     let damaged = told(&|kind| matches!(kind, EventKind::SnapshotDamaged { .. }));
@@ -773,8 +794,8 @@ fn a_damaged_snapshot_is_not_passed_on() {
 
 #[test]
 fn producer_ids_are_never_given_twice() {
-    let mut cluster = Cluster::new(3, Durability::Os);
-    cluster.wait_until_whole();
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    cluster.wait_until_all_live();
     let mut ids = std::collections::BTreeSet::new();
     for id in [1, 2, 3, 1, 2, 3] {
         let client = cluster.connect(BrokerId(id));

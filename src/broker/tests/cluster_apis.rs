@@ -16,15 +16,15 @@ use m::elect_leaders as elect;
 use m::list_partition_reassignments as list;
 use m::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
-use crate::cluster::Cluster;
+use crate::cluster::TestCluster;
 use crate::rig::ask;
 
 const ONE: BrokerId = BrokerId(1);
 
 /// Three brokers that know the topic `orders`, one partition on all of them.
-fn with_orders() -> Cluster {
-    let mut cluster = Cluster::new(3, Durability::Os);
-    cluster.wait_until_whole();
+fn with_orders() -> TestCluster {
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    cluster.wait_until_all_live();
     cluster.create(ONE, "orders", 3);
     cluster
 }
@@ -33,8 +33,8 @@ fn versions(key: ApiKey) -> std::ops::RangeInclusive<i16> {
     api(key).versions()
 }
 
-/// Brokers that neither lead `orders` nor decide.
-pub fn bystander(cluster: &mut Cluster) -> BrokerId {
+/// A broker that neither leads `orders` nor is the controller.
+pub fn bystander(cluster: &mut TestCluster) -> BrokerId {
     let leader = cluster.leader(ONE, "orders").unwrap();
     let controller = BrokerId(cluster.metadata(ONE, "orders").controller_id);
     let mut others = (1..=3).map(BrokerId);
@@ -44,7 +44,7 @@ pub fn bystander(cluster: &mut Cluster) -> BrokerId {
 }
 
 #[test]
-fn log_dirs_tell_of_each_replica_and_how_far_it_is() {
+fn log_dirs_describe_each_replica_and_its_lag() {
     let mut cluster = with_orders();
     let leader = cluster.leader(ONE, "orders").unwrap();
     cluster.produce(leader, "orders", &["a", "b"]);
@@ -83,11 +83,11 @@ fn log_dirs_tell_of_each_replica_and_how_far_it_is() {
 }
 
 #[test]
-fn the_preferred_leader_is_elected_and_what_cannot_be_is_said() {
+fn the_preferred_leader_is_elected_and_impossible_elections_get_errors() {
     let mut cluster = with_orders();
     let preferred = cluster.leader(ONE, "orders").unwrap();
     let other = BrokerId(1 + preferred.0 % 3);
-    let elect = |cluster: &mut Cluster, version, kind, topic: &str, index| {
+    let elect = |cluster: &mut TestCluster, version, kind, topic: &str, index| {
         let client = cluster.connect(other);
         let request = elect::ElectLeadersRequest {
             election_type: kind,
@@ -148,7 +148,7 @@ fn the_preferred_leader_is_elected_and_what_cannot_be_is_said() {
 }
 
 #[test]
-fn partitions_that_need_no_election_are_left_out_when_all_are_meant() {
+fn an_election_for_all_partitions_omits_those_that_need_none() {
     let mut cluster = with_orders();
     let client = cluster.connect(ONE);
     let request = elect::ElectLeadersRequest {
@@ -172,7 +172,7 @@ fn partitions_that_need_no_election_are_left_out_when_all_are_meant() {
 }
 
 fn reassign(
-    cluster: &mut Cluster,
+    cluster: &mut TestCluster,
     version: i16,
     topic: &str,
     to: Option<&[i32]>,
@@ -202,7 +202,7 @@ fn reassign(
     answer.responses[0].partitions[0].error_code
 }
 
-fn moving(cluster: &mut Cluster) -> Vec<(Vec<i32>, Vec<i32>, Vec<i32>)> {
+fn ongoing_reassignments(cluster: &mut TestCluster) -> Vec<(Vec<i32>, Vec<i32>, Vec<i32>)> {
     let client = cluster.connect(BrokerId(3));
     let named = list::ListPartitionReassignmentsTopics {
         name: "moved".to_owned(),
@@ -233,8 +233,8 @@ fn moving(cluster: &mut Cluster) -> Vec<(Vec<i32>, Vec<i32>, Vec<i32>)> {
 
 #[test]
 fn replicas_move_are_listed_meanwhile_and_stay_when_it_is_cancelled() {
-    let mut cluster = Cluster::new(3, Durability::Os);
-    cluster.wait_until_whole();
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    cluster.wait_until_all_live();
     cluster.create(ONE, "moved", 1);
     let from = cluster.leader(ONE, "moved").unwrap();
     assert_eq!(cluster.produce(from, "moved", &["a"]), (0, 0));
@@ -256,8 +256,8 @@ fn replicas_move_are_listed_meanwhile_and_stay_when_it_is_cancelled() {
         );
     }
     assert_eq!(reassign(&mut cluster, 1, "moved", Some(&[1, 2]), false), 38);
-    assert_eq!(moving(&mut cluster), []);
-    // To a broker that is dead: it does not get done, and is taken back.
+    assert_eq!(ongoing_reassignments(&mut cluster), []);
+    // A reassignment to a dead broker does not finish, and is cancelled.
     let dead = 6 - from.0 - to;
     cluster.kill(BrokerId(dead));
     cluster.wait_for("it is fenced", |c| {
@@ -271,11 +271,11 @@ fn replicas_move_are_listed_meanwhile_and_stay_when_it_is_cancelled() {
     if client == BrokerId(2) {
         assert_eq!(reassign(&mut cluster, 1, "moved", Some(&[dead]), true), 0);
         assert_eq!(
-            moving(&mut cluster),
+            ongoing_reassignments(&mut cluster),
             [(vec![dead, from.0], vec![dead], vec![from.0])]
         );
         assert_eq!(reassign(&mut cluster, 1, "moved", None, true), 0);
-        assert_eq!(moving(&mut cluster), []);
+        assert_eq!(ongoing_reassignments(&mut cluster), []);
     }
     cluster.start(BrokerId(dead));
     cluster.wait_for("it is back", |c| {
@@ -400,7 +400,7 @@ fn a_broker_that_will_not_come_back_is_unregistered() {
         c.metadata(other, "orders").brokers.len() == 2
     });
     let client = cluster.connect(other);
-    let describe = |cluster: &mut Cluster, with_fenced| {
+    let describe = |cluster: &mut TestCluster, with_fenced| {
         let request = DescribeClusterRequest {
             endpoint_type: 1,
             include_fenced_brokers: with_fenced,
@@ -459,7 +459,7 @@ fn a_live_broker_that_is_unregistered_stays_out_until_it_is_started_again() {
         UnregisterBrokerResponse
     );
     assert_eq!(answer.error_code, 0, "{:?}", answer.error_message);
-    let brokers = |c: &mut Cluster| c.metadata(other, "orders").brokers.len();
+    let brokers = |c: &mut TestCluster| c.metadata(other, "orders").brokers.len();
     cluster.wait_for("it has left", |c| brokers(c) == 2);
     cluster.pass_ms(3_000);
     assert_eq!(brokers(&mut cluster), 2, "it does not come back by itself");
@@ -494,7 +494,7 @@ fn clients_are_sent_to_another_broker_once_the_controller_is_unregistered() {
 }
 
 #[test]
-fn a_dead_broker_is_told_of_as_offline() {
+fn a_dead_broker_is_reported_as_offline() {
     let mut cluster = with_orders();
     let dead = bystander(&mut cluster);
     cluster.kill(dead);

@@ -1,4 +1,4 @@
-//! What a cluster promises when topics are created, brokers shut down cleanly, and records are given up.
+//! A cluster's guarantees when topics are created, brokers shut down cleanly, and unclean elections lose records.
 
 use klar_base::ids::BrokerId;
 use klar_inspect::Durability;
@@ -14,24 +14,24 @@ use m::incremental_alter_configs as alter;
 use m::metadata;
 use m::produce::ProduceResponse;
 
-use crate::cluster::Cluster;
+use crate::cluster::TestCluster;
 use crate::cluster_apis::bystander;
 use crate::rig::{ask, batch, fetch_request, produce_request};
 
 const ALL: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
 
-fn three() -> Cluster {
-    let mut cluster = Cluster::new(3, Durability::Os);
-    cluster.wait_until_whole();
+fn three() -> TestCluster {
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    cluster.wait_until_all_live();
     cluster
 }
 
-fn create(cluster: &mut Cluster, at: BrokerId, name: &str, timeout_ms: i32) -> i16 {
+fn create(cluster: &mut TestCluster, at: BrokerId, name: &str, timeout_ms: i32) -> i16 {
     ask_to_create(cluster, at, name, timeout_ms, false)
 }
 
 fn ask_to_create(
-    cluster: &mut Cluster,
+    cluster: &mut TestCluster,
     at: BrokerId,
     name: &str,
     timeout_ms: i32,
@@ -60,7 +60,7 @@ fn ask_to_create(
 }
 
 #[test]
-fn a_topic_two_clients_make_at_once_is_no_error_for_the_second() {
+fn a_topic_that_two_clients_create_at_once_is_no_error_for_the_second() {
     let mut cluster = three();
     let controller = BrokerId(cluster.metadata(ALL[0], "none").controller_id);
     let request = metadata::MetadataRequest {
@@ -90,12 +90,12 @@ fn a_topic_two_clients_make_at_once_is_no_error_for_the_second() {
 }
 
 #[test]
-fn a_topic_is_known_to_every_live_broker_once_it_is_made() {
+fn a_topic_is_known_to_every_live_broker_once_it_is_created() {
     let mut cluster = three();
-    for (n, asked) in (0..9).zip(ALL.into_iter().cycle()) {
+    for (n, context) in (0..9).zip(ALL.into_iter().cycle()) {
         let name = format!("t{n}");
-        assert_eq!(create(&mut cluster, asked, &name, 5_000), 0);
-        let leader = cluster.leader(asked, &name).unwrap();
+        assert_eq!(create(&mut cluster, context, &name, 5_000), 0);
+        let leader = cluster.leader(context, &name).unwrap();
         for id in ALL {
             assert_eq!(cluster.leader(id, &name), Some(leader), "{name} at {id}");
         }
@@ -126,7 +126,7 @@ fn a_topic_is_known_to_every_live_broker_once_it_is_made() {
 }
 
 #[test]
-fn a_topic_that_a_silent_broker_does_not_know_in_time_is_there_all_the_same() {
+fn a_topic_exists_even_if_its_propagation_times_out() {
     let mut cluster = three();
     let controller = BrokerId(cluster.metadata(ALL[0], "none").controller_id);
     let silent = BrokerId(1 + controller.0 % 3);
@@ -153,11 +153,13 @@ fn a_broker_that_stops_hands_everything_over_first() {
         names.push(format!("t{n}"));
         assert_eq!(create(&mut cluster, ALL[0], &names[n], 5_000), 0);
     }
-    // Once the controller, too.
+    // Stop another broker first, then the controller.
     let controller = BrokerId(cluster.metadata(ALL[0], "none").controller_id);
     for stopping in [BrokerId(1 + controller.0 % 3), controller] {
         let other = BrokerId(1 + (controller.0 + 1) % 3);
-        cluster.with(stopping, |broker, now| broker.begin_stop(now));
+        cluster.with(stopping, |broker, now| {
+            broker.begin_controlled_shutdown(now)
+        });
         cluster.wait_for("it may stop", |c| c.may_stop(stopping));
         for name in &names {
             let leader = cluster.leader(other, name);
@@ -185,8 +187,9 @@ fn a_broker_that_stops_hands_everything_over_first() {
 fn leadership_goes_back_to_the_preferred_leader_by_itself() {
     let every = ("leader.imbalance.check.interval.seconds", "5");
     for (enabled, returns) in [("true", true), ("false", false)] {
-        let mut cluster = Cluster::set(&[every, ("auto.leader.rebalance.enable", enabled)]);
-        cluster.wait_until_whole();
+        let mut cluster =
+            TestCluster::with_settings(&[every, ("auto.leader.rebalance.enable", enabled)]);
+        cluster.wait_until_all_live();
         cluster.create(ALL[0], "t", 3);
         let preferred = cluster.leader(ALL[0], "t").unwrap();
         let other = BrokerId(1 + preferred.0 % 3);
@@ -206,9 +209,9 @@ fn leadership_goes_back_to_the_preferred_leader_by_itself() {
 }
 
 #[test]
-fn a_topic_that_does_not_say_gets_the_default_replication_factor() {
-    let mut cluster = Cluster::set(&[("default.replication.factor", "2")]);
-    cluster.wait_until_whole();
+fn a_topic_without_a_replication_factor_gets_the_default() {
+    let mut cluster = TestCluster::with_settings(&[("default.replication.factor", "2")]);
+    cluster.wait_until_all_live();
     cluster.create(ALL[1], "t", -1);
     assert_eq!(
         cluster.partition(ALL[2], "t").unwrap().replica_nodes.len(),
@@ -217,7 +220,7 @@ fn a_topic_that_does_not_say_gets_the_default_replication_factor() {
 }
 
 fn described(
-    cluster: &mut Cluster,
+    cluster: &mut TestCluster,
     at: BrokerId,
 ) -> pages::DescribeTopicPartitionsResponsePartition {
     let client = cluster.connect(at);
@@ -238,14 +241,14 @@ fn described(
 
 #[test]
 fn an_unclean_election_is_asked_for_and_recovered_from() {
-    let mut cluster = Cluster::new(3, Durability::Os);
-    cluster.wait_until_whole();
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    cluster.wait_until_all_live();
     cluster.create(ALL[0], "t", 2);
     let leader = cluster.leader(ALL[0], "t").unwrap();
     let replicas = cluster.partition(ALL[0], "t").unwrap().replica_nodes;
     let follower = BrokerId(*replicas.iter().find(|id| **id != leader.0).unwrap());
     let third = BrokerId(6 - leader.0 - follower.0);
-    // The follower falls out of sync, then the leader goes: nobody may lead.
+    // The follower falls out of sync, then the leader dies, so no replica may lead.
     cluster.kill(follower);
     cluster.wait_for("it is out of sync", |c| {
         c.partition(third, "t")
@@ -318,7 +321,8 @@ fn a_changed_min_insync_replicas_is_in_force_for_its_topic_alone() {
     let leader = cluster.leader(ALL[0], "t").unwrap();
     cluster.kill(BrokerId(1 + leader.0 % 3));
     cluster.wait_for("the dead broker is out of sync", |c| {
-        let isr = |c: &mut Cluster, topic| c.partition(leader, topic).map(|p| p.isr_nodes.len());
+        let isr =
+            |c: &mut TestCluster, topic| c.partition(leader, topic).map(|p| p.isr_nodes.len());
         isr(c, "t") == Some(2) && isr(c, "other") == Some(2)
     });
     let other = cluster.leader(leader, "other").unwrap();
@@ -353,7 +357,7 @@ fn a_changed_min_insync_replicas_is_in_force_for_its_topic_alone() {
 
 #[test]
 fn a_broker_that_was_alone_leads_what_it_had_as_one_of_several() {
-    let mut cluster = Cluster::alone();
+    let mut cluster = TestCluster::standalone();
     let one = ALL[0];
     cluster.create(one, "old", 1);
     assert_eq!(cluster.produce(one, "old", &["a", "b"]), (0, 0));
@@ -361,13 +365,13 @@ fn a_broker_that_was_alone_leads_what_it_had_as_one_of_several() {
     cluster.grow(2);
     cluster.start(one);
     cluster.start(ALL[1]);
-    cluster.wait_until_whole();
+    cluster.wait_until_all_live();
     cluster.wait_for("it leads again", |c| c.leader(ALL[1], "old") == Some(one));
     assert_eq!(cluster.produce(one, "old", &["c"]), (0, 2));
     cluster.create(ALL[1], "new", 2);
     let leader = cluster.leader(one, "new").unwrap();
     assert_eq!(cluster.produce(leader, "new", &["x"]), (0, 0));
-    // It goes on without the other.
+    // It continues without the other.
     cluster.kill(ALL[1]);
     cluster.stop(one);
     cluster.start(one);
@@ -377,14 +381,14 @@ fn a_broker_that_was_alone_leads_what_it_had_as_one_of_several() {
 }
 
 #[test]
-fn a_lone_broker_takes_another_in_while_it_runs() {
-    let mut cluster = Cluster::alone();
+fn a_second_broker_joins_a_running_standalone_broker() {
+    let mut cluster = TestCluster::standalone();
     let one = ALL[0];
     cluster.create(one, "old", 1);
     assert_eq!(cluster.produce(one, "old", &["a"]), (0, 0));
     cluster.grow(2);
     cluster.start(ALL[1]);
-    cluster.wait_until_whole();
+    cluster.wait_until_all_live();
     assert_eq!(cluster.produce(one, "old", &["b"]), (0, 1));
     let led = cluster.partition(ALL[1], "old").unwrap();
     assert_eq!(
@@ -404,7 +408,7 @@ fn a_lone_broker_takes_another_in_while_it_runs() {
 }
 
 #[test]
-fn who_asks_the_wrong_broker_is_told_the_right_one_and_where_it_is() {
+fn a_request_to_the_wrong_broker_gets_the_leader_and_its_address() {
     let mut cluster = three();
     cluster.create(ALL[0], "orders", 3);
     let leader = cluster.leader(ALL[0], "orders").unwrap();
@@ -457,7 +461,7 @@ fn who_asks_the_wrong_broker_is_told_the_right_one_and_where_it_is() {
 const SESSION_US: u64 = 700_000;
 
 #[test]
-fn a_killed_broker_is_missed_before_its_session_is_over() {
+fn a_killed_broker_is_fenced_before_its_session_expires() {
     for controller_dies in [true, false] {
         let mut cluster = three();
         let controller = BrokerId(cluster.metadata(ALL[0], "none").controller_id);
@@ -477,7 +481,7 @@ fn a_killed_broker_is_missed_before_its_session_is_over() {
 }
 
 #[test]
-fn a_topic_made_again_while_a_broker_is_dead_has_none_of_the_old_records() {
+fn a_topic_recreated_while_a_broker_is_dead_has_none_of_the_old_records() {
     let mut cluster = three();
     let first = BrokerId(1);
     cluster.create(first, "orders", 3);
@@ -506,7 +510,7 @@ fn a_topic_made_again_while_a_broker_is_dead_has_none_of_the_old_records() {
         let partition = cluster.partition(alive, "orders");
         partition.is_some_and(|p| p.isr_nodes.len() == 3)
     });
-    let held = |cluster: &mut Cluster, id| {
+    let held = |cluster: &mut TestCluster, id| {
         let topic = cluster.topic(id);
         (topic.partitions[0].log_end, topic.partitions[0].bytes)
     };
@@ -514,20 +518,20 @@ fn a_topic_made_again_while_a_broker_is_dead_has_none_of_the_old_records() {
 }
 
 #[test]
-fn a_restarted_broker_tells_clients_of_the_cluster_once_it_has_caught_up() {
+fn a_restarted_broker_serves_metadata_once_it_has_caught_up() {
     let mut cluster = three();
     cluster.create(ALL[0], "made-before", 3);
     cluster.kill(ALL[2]);
     cluster.create(ALL[0], "made-meanwhile", 2);
     cluster.start(ALL[2]);
-    // Asked before it has heard of anybody.
+    // The request arrives before it has any metadata.
     for name in ["made-before", "made-meanwhile"] {
         assert!(cluster.partition(ALL[2], name).is_some(), "{name}");
     }
 }
 
 #[test]
-fn a_cluster_without_a_majority_still_says_what_a_broker_knows() {
+fn a_broker_without_a_majority_still_serves_its_metadata() {
     let mut cluster = three();
     cluster.create(ALL[0], "made-before", 3);
     for id in ALL {
@@ -543,7 +547,7 @@ fn a_cluster_without_a_majority_still_says_what_a_broker_knows() {
 #[test]
 fn offsets_get_their_replicas_also_when_a_client_asks_while_the_cluster_starts() {
     use m::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-    let mut cluster = Cluster::new(3, Durability::Os);
+    let mut cluster = TestCluster::new(3, Durability::Os);
     let mut found = -1;
     for _ in 0..50 {
         let client = cluster.connect(ALL[0]);

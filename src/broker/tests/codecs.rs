@@ -1,13 +1,13 @@
 //! Topics with a `compression.type`: what is stored, as Apache Kafka 4.4 stores it.
 
 use klar_wire::messages::fetch::FetchResponse;
-use klar_wire::records::{Codec, batches};
+use klar_wire::records::{CompressionCodec, batches};
 
-use crate::batches::packed;
-use crate::rig::{Rig, ask, fetch_request};
+use crate::batches::compressed;
+use crate::rig::{TestBroker, ask, fetch_request};
 
 /// The codecs a topic's batches are stored in.
-fn codecs(rig: &mut Rig, topic: &str) -> Vec<Codec> {
+fn codecs(rig: &mut TestBroker, topic: &str) -> Vec<CompressionCodec> {
     let connection = rig.connect();
     let request = fetch_request(topic, 0, 0);
     let response = ask!(rig, connection, Fetch, 12, request, FetchResponse);
@@ -19,22 +19,22 @@ fn codecs(rig: &mut Rig, topic: &str) -> Vec<Codec> {
 
 #[test]
 fn a_topics_compression_type_is_the_codec_of_all_its_batches() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let connection = rig.connect();
     for (kind, codec) in [
         ("producer", None),
-        ("uncompressed", Some(Codec::None)),
-        ("gzip", Some(Codec::Gzip)),
-        ("snappy", Some(Codec::Snappy)),
-        ("lz4", Some(Codec::Lz4)),
-        ("zstd", Some(Codec::Zstd)),
+        ("uncompressed", Some(CompressionCodec::None)),
+        ("gzip", Some(CompressionCodec::Gzip)),
+        ("snappy", Some(CompressionCodec::Snappy)),
+        ("lz4", Some(CompressionCodec::Lz4)),
+        ("zstd", Some(CompressionCodec::Zstd)),
     ] {
         rig.create(kind, 1, &[("compression.type", kind)]);
-        for produced in Codec::ALL {
-            let batch = packed(&rig, produced, &[b"a", b"b"]);
+        for produced in CompressionCodec::ALL {
+            let batch = compressed(&rig, produced, &[b"a", b"b"]);
             assert_eq!(rig.produce_bytes(connection, kind, 0, batch).0, 0);
         }
-        let want = Codec::ALL.map(|produced| codec.unwrap_or(produced));
+        let want = CompressionCodec::ALL.map(|produced| codec.unwrap_or(produced));
         assert_eq!(codecs(&mut rig, kind), want);
         let (error, found) = rig.fetch(kind, 0, 0);
         let value = |offset: i64| if offset % 2 == 0 { "a" } else { "b" };
@@ -45,29 +45,29 @@ fn a_topics_compression_type_is_the_codec_of_all_its_batches() {
 
 #[test]
 fn what_counts_for_max_message_bytes_is_what_arrives_and_what_is_stored() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let connection = rig.connect();
     for (topic, kind, produced) in [
-        ("grows", "uncompressed", Codec::Gzip),
-        ("shrinks", "gzip", Codec::None),
+        ("grows", "uncompressed", CompressionCodec::Gzip),
+        ("shrinks", "gzip", CompressionCodec::None),
     ] {
         let settings = [("compression.type", kind), ("max.message.bytes", "1000")];
         rig.create(topic, 1, &settings);
-        let batch = packed(&rig, produced, &[&[7; 5_000]]);
+        let batch = compressed(&rig, produced, &[&[7; 5_000]]);
         assert_eq!(rig.produce_bytes(connection, topic, 0, batch).0, 10);
     }
 }
 
 #[test]
 fn log_append_time_and_a_codec_go_together() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let settings = [
         ("compression.type", "zstd"),
         ("message.timestamp.type", "LogAppendTime"),
     ];
     rig.create("t", 1, &settings);
     rig.produce("t", 0, &["a", "b"]);
-    assert_eq!(codecs(&mut rig, "t"), [Codec::Zstd]);
+    assert_eq!(codecs(&mut rig, "t"), [CompressionCodec::Zstd]);
     let want = vec![(0, "a".to_owned()), (1, "b".to_owned())];
     assert_eq!(rig.fetch("t", 0, 0), (0, want));
 }

@@ -2,17 +2,19 @@
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId};
-use klar_inspect::{CleaningSnapshot, Durability, EventKind, Focus, RecordAnswer, RecordFocus};
+use klar_inspect::{
+    CleaningSnapshot, Durability, EventKind, RecordFocus, RecordLookup, SnapshotFocus,
+};
 use klar_wire::messages::fetch::FetchResponse;
 use klar_wire::messages::offset_commit::OffsetCommitResponse;
 use klar_wire::messages::offset_fetch::OffsetFetchResponse;
 use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::records::{BatchBuilder, Codec, batches};
+use klar_wire::records::{BatchBuilder, CompressionCodec, batches};
 
 use super::ask;
-use super::cluster::Cluster;
+use super::cluster::TestCluster;
 use super::groups::{commit_request, fetch_offsets, find};
-use super::rig::{Rig, fetch_request, produce_request};
+use super::rig::{TestBroker, fetch_request, produce_request};
 use super::settings::{BROKER, set};
 
 /// Segments of a few records, and no reason to wait.
@@ -28,7 +30,7 @@ fn keyed(at_ms: i64, key: u8, value: &str) -> Bytes {
 }
 
 /// Writes to each of five keys in turn.
-fn write(rig: &mut Rig, topic: &str, count: usize) {
+fn write(rig: &mut TestBroker, topic: &str, count: usize) {
     let connection = rig.connect();
     for n in 0..count {
         let batch = keyed(rig.now.as_ms(), (n % 5) as u8, &format!("value {n}"));
@@ -36,8 +38,8 @@ fn write(rig: &mut Rig, topic: &str, count: usize) {
     }
 }
 
-/// Every record from an offset on, as a client finds them that goes on where an answer ends.
-fn read(rig: &mut Rig, topic: &str, from: i64) -> Vec<(i64, Vec<u8>, Vec<u8>)> {
+/// Every record from an offset on, as read by a client that continues where each response ends.
+fn read(rig: &mut TestBroker, topic: &str, from: i64) -> Vec<(i64, Vec<u8>, Vec<u8>)> {
     let connection = rig.connect();
     let (mut at, mut found) = (from, Vec::new());
     loop {
@@ -61,22 +63,24 @@ fn read(rig: &mut Rig, topic: &str, from: i64) -> Vec<(i64, Vec<u8>, Vec<u8>)> {
     }
 }
 
-fn runs(rig: &Rig, of: &str) -> usize {
+fn runs(rig: &TestBroker, of: &str) -> usize {
     let of_topic =
         |event: &&EventKind| matches!(event, EventKind::LogCompacted { topic, .. } if topic == of);
     rig.events.iter().filter(of_topic).count()
 }
 
-fn cleaning(rig: &mut Rig, name: &str) -> CleaningSnapshot {
-    let picture = rig.broker.picture(rig.now, &Focus::default());
-    let topic = picture.topics.iter().find(|t| t.name == name).unwrap();
+fn cleaning(rig: &mut TestBroker, name: &str) -> CleaningSnapshot {
+    let snapshot = rig
+        .broker
+        .build_snapshot(rig.now, &SnapshotFocus::default());
+    let topic = snapshot.topics.iter().find(|t| t.name == name).unwrap();
     topic.partitions[0].cleaning.clone().unwrap()
 }
 
 #[test]
 fn a_dirty_log_is_compacted_by_itself_and_a_clean_one_is_left_alone() {
     for durability in [Durability::Os, Durability::Batch, Durability::Memory] {
-        let mut rig = Rig::with(durability, &[]);
+        let mut rig = TestBroker::with(durability, &[]);
         rig.create("t", 1, COMPACTED);
         rig.create("u", 1, &COMPACTED[1..]);
         write(&mut rig, "t", 100);
@@ -109,24 +113,24 @@ fn a_dirty_log_is_compacted_by_itself_and_a_clean_one_is_left_alone() {
 
 #[test]
 fn a_lane_and_a_record_that_are_watched_follow_the_cleaner() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, COMPACTED);
     write(&mut rig, "t", 100);
-    let mut focus = super::pictures::lanes("t", &[(0, 0, 100)]);
+    let mut focus = super::state_snapshots::lanes("t", &[(0, 0, 100)]);
     focus.record = Some(RecordFocus {
         topic: "t".into(),
         partition: PartitionIndex(0),
         offset: Offset(0),
     });
-    let picture = rig.broker.picture(rig.now, &focus);
-    assert_eq!(picture.lanes[0].cells.len(), 100);
+    let snapshot = rig.broker.build_snapshot(rig.now, &focus);
+    assert_eq!(snapshot.lanes[0].cells.len(), 100);
     assert!(matches!(
-        picture.record.as_deref(),
-        Some(RecordAnswer::Found(_))
+        snapshot.record.as_deref(),
+        Some(RecordLookup::Found(_))
     ));
     rig.pass_ms(20_000);
-    let picture = rig.broker.picture(rig.now, &focus);
-    let cells: Vec<i64> = picture.lanes[0]
+    let snapshot = rig.broker.build_snapshot(rig.now, &focus);
+    let cells: Vec<i64> = snapshot.lanes[0]
         .cells
         .iter()
         .map(|cell| cell.offset.0)
@@ -138,36 +142,36 @@ fn a_lane_and_a_record_that_are_watched_follow_the_cleaner() {
     assert!(left.len() < 20);
     assert_eq!(cells, left);
     assert!(matches!(
-        picture.record.as_deref(),
-        Some(RecordAnswer::Absent { .. })
+        snapshot.record.as_deref(),
+        Some(RecordLookup::Absent { .. })
     ));
 }
 
 #[test]
 fn a_large_record_stays_in_its_batch_and_is_shown_in_the_window() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &COMPACTED[..1]);
     let value = b"0123456789".repeat(2_000_000);
-    let mut builder = BatchBuilder::new().codec(Codec::Zstd);
+    let mut builder = BatchBuilder::new().codec(CompressionCodec::Zstd);
     for key in [b"a", b"a", b"b"] {
         builder.push(rig.now.as_ms(), Some(key), Some(&value), &[]);
     }
     let (connection, batch) = (rig.connect(), builder.build().unwrap());
     assert_eq!(rig.produce_bytes(connection, "t", 0, batch.into()).0, 0);
-    rig.broker.compact_now(rig.now, Some("t")).unwrap();
-    rig.settle();
+    rig.broker.request_compaction(rig.now, Some("t")).unwrap();
+    rig.execute_effects();
     rig.pass_ms(1_000);
-    let mut focus = super::pictures::lanes("t", &[(0, 0, 100)]);
+    let mut focus = super::state_snapshots::lanes("t", &[(0, 0, 100)]);
     focus.record = Some(RecordFocus {
         topic: "t".into(),
         partition: PartitionIndex(0),
         offset: Offset(2),
     });
-    let snapshot = rig.broker.picture(rig.now, &focus);
+    let snapshot = rig.broker.build_snapshot(rig.now, &focus);
     let cells = snapshot.lanes[0].cells.iter();
     let cells: Vec<_> = cells.map(|cell| (cell.offset.0, cell.bytes)).collect();
     assert_eq!(cells, [(1, 20_000_001), (2, 20_000_001)]);
-    let Some(RecordAnswer::Found(record)) = snapshot.record.as_deref() else {
+    let Some(RecordLookup::Found(record)) = snapshot.record.as_deref() else {
         panic!("{:?}", snapshot.record);
     };
     assert_eq!(record.value_len, 20_000_000);
@@ -176,7 +180,7 @@ fn a_large_record_stays_in_its_batch_and_is_shown_in_the_window() {
 
 #[test]
 fn a_consumer_gets_no_batch_that_compaction_has_emptied() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &COMPACTED[..1]);
     let connection = rig.connect();
     for sequence in 0..4 {
@@ -185,8 +189,8 @@ fn a_consumer_gets_no_batch_that_compaction_has_emptied() {
         let batch = builder.build().unwrap().into();
         assert_eq!(rig.produce_bytes(connection, "t", 0, batch).0, 0);
     }
-    rig.broker.compact_now(rig.now, Some("t")).unwrap();
-    rig.settle();
+    rig.broker.request_compaction(rig.now, Some("t")).unwrap();
+    rig.execute_effects();
     rig.pass_ms(1_000);
     for (from, max_bytes) in [(0, 1), (0, 1 << 20), (2, 0), (3, 1)] {
         let mut request = fetch_request("t", 0, from);
@@ -201,7 +205,7 @@ fn a_consumer_gets_no_batch_that_compaction_has_emptied() {
 
 #[test]
 fn what_a_crash_left_is_compacted_without_another_record() {
-    let mut rig = Rig::with(Durability::Os, &[("log.cleaner.backoff.ms", "3600000")]);
+    let mut rig = TestBroker::with(Durability::Os, &[("log.cleaner.backoff.ms", "3600000")]);
     rig.create("t", 1, COMPACTED);
     rig.auto_flush = false;
     write(&mut rig, "t", 100);
@@ -213,13 +217,13 @@ fn what_a_crash_left_is_compacted_without_another_record() {
 }
 
 #[test]
-fn whoever_wants_it_has_a_topic_compacted_at_once() {
-    let mut rig = Rig::new();
+fn a_topic_is_compacted_at_once_on_request() {
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &COMPACTED[..1]);
     rig.create("u", 1, &[]);
     write(&mut rig, "t", 50);
-    let token = rig.broker.compact_now(rig.now, Some("t")).unwrap();
-    rig.settle();
+    let token = rig.broker.request_compaction(rig.now, Some("t")).unwrap();
+    rig.execute_effects();
     rig.pass_ms(1_000);
     assert_eq!(rig.compacted.len(), 1);
     assert_eq!(rig.compacted[0].0, token);
@@ -233,23 +237,26 @@ fn whoever_wants_it_has_a_topic_compacted_at_once() {
     write(&mut rig, "t", 1);
     assert_eq!(read(&mut rig, "t", 49)[1].0, 50);
     for topic in ["u", "none"] {
-        let refused = rig.broker.compact_now(rig.now, Some(topic)).unwrap_err();
+        let refused = rig
+            .broker
+            .request_compaction(rig.now, Some(topic))
+            .unwrap_err();
         assert!(refused.contains(topic), "{refused}");
     }
 }
 
 #[test]
-fn a_run_under_way_does_not_count_for_whoever_asks_later() {
-    let mut rig = Rig::new();
+fn a_run_in_progress_does_not_satisfy_a_later_request() {
+    let mut rig = TestBroker::new();
     rig.create("t", 1, COMPACTED);
     write(&mut rig, "t", 100);
     rig.auto_clean = false;
     rig.pass_ms(20_000);
     assert_eq!(rig.cleanings.len(), 1);
     write(&mut rig, "t", 100);
-    rig.broker.compact_now(rig.now, Some("t")).unwrap();
+    rig.broker.request_compaction(rig.now, Some("t")).unwrap();
     rig.auto_clean = true;
-    rig.settle();
+    rig.execute_effects();
     rig.pass_ms(1_000);
     assert_eq!((runs(&rig, "t"), rig.compacted.len()), (2, 1));
     assert_eq!(read(&mut rig, "t", 0).len(), 5);
@@ -257,7 +264,7 @@ fn a_run_under_way_does_not_count_for_whoever_asks_later() {
 
 #[test]
 fn a_log_whose_sync_failed_keeps_no_other_from_being_compacted() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     for topic in ["t", "u"] {
         rig.create(topic, 1, COMPACTED);
         write(&mut rig, topic, 100);
@@ -269,8 +276,8 @@ fn a_log_whose_sync_failed_keeps_no_other_from_being_compacted() {
     rig.flush(Err("EIO".to_owned()));
     rig.auto_flush = true;
     // With a clean part it is less dirty than the other one.
-    rig.broker.compact_now(rig.now, Some("u")).unwrap();
-    rig.settle();
+    rig.broker.request_compaction(rig.now, Some("u")).unwrap();
+    rig.execute_effects();
     rig.pass_ms(1_000);
     write(&mut rig, "u", 100);
     rig.pass_ms(60_000);
@@ -283,27 +290,27 @@ fn a_cleaner_that_is_switched_off_does_nothing() {
         ("log.cleaner.enable", "false"),
         ("log.cleaner.threads", "0"),
     ] {
-        let mut rig = Rig::with(Durability::Os, &[setting]);
+        let mut rig = TestBroker::with(Durability::Os, &[setting]);
         rig.create("t", 1, COMPACTED);
         write(&mut rig, "t", 100);
         rig.pass_ms(60_000);
         assert_eq!(runs(&rig, "t"), 0);
-        let refused = rig.broker.compact_now(rig.now, None).unwrap_err();
+        let refused = rig.broker.request_compaction(rig.now, None).unwrap_err();
         assert!(refused.contains(setting.0), "{refused}");
     }
 }
 
 #[test]
-fn a_topic_that_is_deleted_or_stopped_under_way_keeps_nothing_of_the_run() {
+fn a_deletion_or_a_stop_during_a_run_discards_the_run() {
     for (delete, clean) in [(true, true), (false, true), (false, false)] {
-        let mut rig = Rig::new();
+        let mut rig = TestBroker::new();
         rig.create("t", 1, COMPACTED);
         write(&mut rig, "t", 100);
         rig.auto_clean = false;
         rig.pass_ms(20_000);
         for _ in 0..4 {
             rig.clean();
-            rig.settle();
+            rig.execute_effects();
         }
         assert_eq!(rig.cleanings.len(), 1, "it is under way");
         assert!(cleaning(&mut rig, "t").progress > Some(0));
@@ -312,10 +319,10 @@ fn a_topic_that_is_deleted_or_stopped_under_way_keeps_nothing_of_the_run() {
             rig.create("t", 1, COMPACTED);
             write(&mut rig, "t", 3);
         } else if clean {
-            rig.broker.end_syncs();
+            rig.broker.stop_background_io();
         }
         rig.clean();
-        rig.settle();
+        rig.execute_effects();
         assert!(rig.cleanings.is_empty() || !clean);
         rig.auto_clean = true;
         let count = if delete { 3 } else { 5 };
@@ -333,7 +340,7 @@ fn a_topic_that_is_deleted_or_stopped_under_way_keeps_nothing_of_the_run() {
 
 #[test]
 fn committed_offsets_take_no_more_room_than_they_need() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("orders", 1, &[]);
     let connection = rig.connect();
     let found = ask!(
@@ -357,9 +364,11 @@ fn committed_offsets_take_no_more_room_than_they_need() {
         );
         assert_eq!(answer.topics[0].partitions[0].error_code, 0);
     }
-    let bytes = |rig: &mut Rig| -> u64 {
-        let picture = rig.broker.picture(rig.now, &Focus::default());
-        let topic = picture
+    let bytes = |rig: &mut TestBroker| -> u64 {
+        let snapshot = rig
+            .broker
+            .build_snapshot(rig.now, &SnapshotFocus::default());
+        let topic = snapshot
             .topics
             .iter()
             .find(|t| t.name == "__consumer_offsets");
@@ -367,9 +376,9 @@ fn committed_offsets_take_no_more_room_than_they_need() {
     };
     let before = bytes(&mut rig);
     rig.broker
-        .compact_now(rig.now, Some("__consumer_offsets"))
+        .request_compaction(rig.now, Some("__consumer_offsets"))
         .unwrap();
-    rig.settle();
+    rig.execute_effects();
     rig.pass_ms(1_000);
     let after = bytes(&mut rig);
     assert!(after * 20 < before, "{before} bytes became {after}");
@@ -391,8 +400,8 @@ fn committed_offsets_take_no_more_room_than_they_need() {
 
 #[test]
 fn a_replica_that_was_away_fetches_what_the_others_have_compacted() {
-    let mut cluster = Cluster::set(&[("log.cleanup.policy", "compact")]);
-    cluster.wait_until_whole();
+    let mut cluster = TestCluster::with_settings(&[("log.cleanup.policy", "compact")]);
+    cluster.wait_until_all_live();
     cluster.create(BrokerId(1), "t", 3);
     let leader = cluster.leader(BrokerId(1), "t").unwrap();
     let away = *[1, 2, 3]
@@ -400,7 +409,7 @@ fn a_replica_that_was_away_fetches_what_the_others_have_compacted() {
         .iter()
         .find(|id| **id != leader)
         .unwrap();
-    let write = |cluster: &mut Cluster, from: usize, to: usize| {
+    let write = |cluster: &mut TestCluster, from: usize, to: usize| {
         let client = cluster.connect(leader);
         for n in from..to {
             let batch = keyed(cluster.now().as_ms(), (n % 3) as u8, &format!("value {n}"));
@@ -416,7 +425,7 @@ fn a_replica_that_was_away_fetches_what_the_others_have_compacted() {
     write(&mut cluster, 20, 60);
     cluster.pass_ms(1_500);
     cluster.with(leader, |broker, now| {
-        broker.compact_now(now, Some("t")).unwrap();
+        broker.request_compaction(now, Some("t")).unwrap();
     });
     cluster.pass_ms(7_000);
     let compacted = |(at, event): &(BrokerId, EventKind)| {
@@ -429,7 +438,7 @@ fn a_replica_that_was_away_fetches_what_the_others_have_compacted() {
                 }
             )
     };
-    assert!(cluster.notes.iter().any(compacted));
+    assert!(cluster.emitted.iter().any(compacted));
     cluster.start(away);
     cluster.wait_for("the replica that was away", |cluster| {
         let topic = cluster.topic(leader);
@@ -441,7 +450,7 @@ fn a_replica_that_was_away_fetches_what_the_others_have_compacted() {
 #[test]
 fn a_lowered_backoff_counts_at_once_and_after_a_restart() {
     for restarts in [false, true] {
-        let mut rig = Rig::with(Durability::Os, &[]);
+        let mut rig = TestBroker::with(Durability::Os, &[]);
         rig.create("t", 1, COMPACTED);
         assert_eq!(set(&mut rig, BROKER, "", "log.cleaner.backoff.ms", "50"), 0);
         if restarts {

@@ -1,4 +1,5 @@
-//! Groups of the new protocol (KIP-848) over the wire: joining, committing, being described, leaving, and another run.
+//! Groups of the consumer protocol (KIP-848) through real requests: joining, committing, being described, leaving, and
+//! a restart.
 
 use klar_base::ids::{ConnectionId, TopicId};
 use klar_wire::ErrorCode;
@@ -19,10 +20,10 @@ use klar_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse,
 };
 
-use crate::rig::{Rig, ask};
+use crate::rig::{TestBroker, ask};
 
-fn with_coordinator() -> (Rig, ConnectionId, TopicId) {
-    let mut rig = Rig::new();
+fn with_coordinator() -> (TestBroker, ConnectionId, TopicId) {
+    let mut rig = TestBroker::new();
     let topic = rig.create("t", 2, &[]);
     let connection = rig.connect();
     let request = FindCoordinatorRequest {
@@ -51,8 +52,8 @@ fn join(id: &str) -> ConsumerGroupHeartbeatRequest {
     }
 }
 
-fn beat(
-    rig: &mut Rig,
+fn heartbeat(
+    rig: &mut TestBroker,
     connection: ConnectionId,
     request: &ConsumerGroupHeartbeatRequest,
 ) -> ConsumerGroupHeartbeatResponse {
@@ -66,7 +67,7 @@ fn beat(
     )
 }
 
-fn describe(rig: &mut Rig, connection: ConnectionId, group: &str) -> DescribedGroup {
+fn describe(rig: &mut TestBroker, connection: ConnectionId, group: &str) -> DescribedGroup {
     let request = ConsumerGroupDescribeRequest {
         group_ids: vec![group.to_owned()],
         ..ConsumerGroupDescribeRequest::default()
@@ -82,7 +83,7 @@ fn describe(rig: &mut Rig, connection: ConnectionId, group: &str) -> DescribedGr
     response.groups.remove(0)
 }
 
-fn commit(rig: &mut Rig, connection: ConnectionId, version: i16, epoch: i32) -> i16 {
+fn commit(rig: &mut TestBroker, connection: ConnectionId, version: i16, epoch: i32) -> i16 {
     let request = OffsetCommitRequest {
         group_id: "g".to_owned(),
         member_id: "a".to_owned(),
@@ -108,7 +109,7 @@ fn commit(rig: &mut Rig, connection: ConnectionId, version: i16, epoch: i32) -> 
     response.topics[0].partitions[0].error_code
 }
 
-fn fetch(rig: &mut Rig, connection: ConnectionId, epoch: i32) -> (i16, Option<i64>) {
+fn fetch(rig: &mut TestBroker, connection: ConnectionId, epoch: i32) -> (i16, Option<i64>) {
     let request = OffsetFetchRequest {
         groups: vec![OffsetFetchRequestGroup {
             group_id: "g".to_owned(),
@@ -137,7 +138,7 @@ fn fetch(rig: &mut Rig, connection: ConnectionId, epoch: i32) -> (i16, Option<i6
 #[test]
 fn a_member_joins_commits_is_described_and_leaves() {
     let (mut rig, connection, topic) = with_coordinator();
-    let joined = beat(&mut rig, connection, &join("a"));
+    let joined = heartbeat(&mut rig, connection, &join("a"));
     assert_eq!((joined.error_code, joined.member_epoch), (0, 2));
     assert_eq!(joined.heartbeat_interval_ms, 5_000);
     let everything = vec![TopicPartitions {
@@ -155,7 +156,7 @@ fn a_member_joins_commits_is_described_and_leaves() {
         topic_partitions: Some(everything),
         ..ConsumerGroupHeartbeatRequest::default()
     };
-    let heard = beat(&mut rig, connection, &stays);
+    let heard = heartbeat(&mut rig, connection, &stays);
     assert_eq!((heard.error_code, heard.assignment), (0, None));
     assert_eq!(commit(&mut rig, connection, 9, 2), 0);
     assert_eq!(
@@ -182,7 +183,7 @@ fn a_member_joins_commits_is_described_and_leaves() {
         member_epoch: -1,
         ..stays
     };
-    let left = beat(&mut rig, connection, &leaves);
+    let left = heartbeat(&mut rig, connection, &leaves);
     assert_eq!((left.error_code, left.member_epoch), (0, -1));
     let group = describe(&mut rig, connection, "g");
     assert_eq!((&*group.group_state, group.group_epoch), ("Empty", 3));
@@ -192,7 +193,7 @@ fn a_member_joins_commits_is_described_and_leaves() {
 #[test]
 fn it_is_listed_as_a_consumer_group_and_is_no_classic_one() {
     let (mut rig, connection, _) = with_coordinator();
-    beat(&mut rig, connection, &join("a"));
+    heartbeat(&mut rig, connection, &join("a"));
     let mut list = |types: &[&str]| -> Vec<(String, String)> {
         let request = ListGroupsRequest {
             types_filter: types.iter().map(|name| (*name).to_owned()).collect(),
@@ -226,7 +227,7 @@ fn it_is_listed_as_a_consumer_group_and_is_no_classic_one() {
 }
 
 #[test]
-fn refusals_carry_kafkas_codes_and_a_sentence() {
+fn errors_carry_kafkas_codes_and_a_message() {
     let (mut rig, connection, _) = with_coordinator();
     let bad = |change: fn(&mut ConsumerGroupHeartbeatRequest)| {
         let mut request = join("a");
@@ -250,20 +251,20 @@ fn refusals_carry_kafkas_codes_and_a_sentence() {
         (bad(|r| r.member_epoch = 3), ErrorCode::GroupIdNotFound),
     ];
     for (request, code) in cases {
-        let answer = beat(&mut rig, connection, &request);
+        let answer = heartbeat(&mut rig, connection, &request);
         assert_eq!(answer.error_code, code.code(), "{request:?}");
         assert!(answer.error_message.is_some_and(|why| !why.is_empty()));
     }
 }
 
 #[test]
-fn a_topic_that_grows_is_heard_of_with_the_next_heartbeat_and_a_restart_changes_nothing() {
+fn new_partitions_arrive_with_the_next_heartbeat_and_a_restart_changes_nothing() {
     let (mut rig, connection, _) = with_coordinator();
-    beat(&mut rig, connection, &join("a"));
+    heartbeat(&mut rig, connection, &join("a"));
     let mut later = join("a");
     later.subscribed_topic_names = Some(vec!["t".to_owned(), "later".to_owned()]);
     later.member_epoch = 2;
-    assert_eq!(beat(&mut rig, connection, &later).member_epoch, 3);
+    assert_eq!(heartbeat(&mut rig, connection, &later).member_epoch, 3);
     rig.create("later", 1, &[]);
     let stays = ConsumerGroupHeartbeatRequest {
         member_epoch: 3,
@@ -272,7 +273,7 @@ fn a_topic_that_grows_is_heard_of_with_the_next_heartbeat_and_a_restart_changes_
         topic_partitions: None,
         ..join("a")
     };
-    let heard = beat(&mut rig, connection, &stays);
+    let heard = heartbeat(&mut rig, connection, &stays);
     assert_eq!((heard.error_code, heard.member_epoch), (0, 4));
     let told = heard.assignment.expect("it is to read more");
     assert_eq!(told.topic_partitions.len(), 2);
@@ -285,6 +286,6 @@ fn a_topic_that_grows_is_heard_of_with_the_next_heartbeat_and_a_restart_changes_
         member_epoch: 4,
         ..stays
     };
-    let heard = beat(&mut rig, connection, &stays);
+    let heard = heartbeat(&mut rig, connection, &stays);
     assert_eq!((heard.error_code, heard.member_epoch), (0, 4));
 }

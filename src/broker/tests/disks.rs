@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use klar_base::ids::ConnectionId;
 use klar_inspect::{Durability, EventKind};
-use klar_storage::{Disk as _, Fault, FaultPlan, Operation};
+use klar_storage::{Disk as _, DiskFault, DiskOperation, FaultPlan};
 use klar_wire::ApiKey;
 use klar_wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
@@ -13,15 +13,15 @@ use klar_wire::messages::delete_records::{
 use klar_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use klar_wire::messages::produce::ProduceResponse;
 
-use crate::rig::{Rig, ask, idempotent, produce_request};
+use crate::rig::{TestBroker, ask, idempotent, produce_request};
 
 const STORAGE_ERROR: i16 = 56;
 const CORRUPT: i16 = 2;
 
-fn fault(operation: Operation, path_end: &str) -> Fault {
-    Fault {
+fn fault(operation: DiskOperation, path_end: &str) -> DiskFault {
+    DiskFault {
         operation,
-        path_end: path_end.to_owned(),
+        path_suffix: path_end.to_owned(),
         error: ErrorKind::StorageFull,
         short_write: 0,
         times: None,
@@ -32,7 +32,7 @@ fn path(name: &str) -> PathBuf {
     Path::new("/d/broker-1").join(name)
 }
 
-fn get(rig: &mut Rig, name: &str) -> Vec<u8> {
+fn get(rig: &mut TestBroker, name: &str) -> Vec<u8> {
     let len = rig.disk.len(&path(name)).unwrap();
     rig.disk
         .read_at(&path(name), 0, len as usize)
@@ -40,7 +40,7 @@ fn get(rig: &mut Rig, name: &str) -> Vec<u8> {
         .to_vec()
 }
 
-fn put(rig: &mut Rig, name: &str, bytes: &[u8]) {
+fn put(rig: &mut TestBroker, name: &str, bytes: &[u8]) {
     rig.disk.truncate(&path(name), 0).unwrap();
     rig.disk.write_at(&path(name), 0, bytes).unwrap();
 }
@@ -54,7 +54,7 @@ fn of_version_2(file: &[u8]) -> Vec<u8> {
     file
 }
 
-fn failures(rig: &Rig) -> Vec<String> {
+fn failures(rig: &TestBroker) -> Vec<String> {
     let cause = |event: &EventKind| match event {
         EventKind::StorageFailed { cause, .. } => Some(cause.clone()),
         _ => None,
@@ -66,8 +66,8 @@ const LOG: &str = "t-0/00000000000000000000.log";
 const EPOCHS: &str = "t-0/leader-epoch-checkpoint";
 
 /// A broker whose topic `t` has three synced batches and cannot be opened; the file that is in the way.
-fn with_a_broken_partition() -> (Rig, Vec<u8>) {
-    let mut rig = Rig::new();
+fn with_a_broken_partition() -> (TestBroker, Vec<u8>) {
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     rig.create("u", 1, &[]);
     for value in ["a", "b", "c"] {
@@ -116,8 +116,8 @@ fn a_partition_that_could_not_be_opened_is_opened_once_it_can_be() {
 }
 
 #[test]
-fn a_topic_with_the_longest_name_is_deleted_for_good() {
-    let mut rig = Rig::new();
+fn a_topic_with_the_longest_name_is_deleted_permanently() {
+    let mut rig = TestBroker::new();
     for length in [244, 245, 246, 249] {
         let name = "n".repeat(length);
         rig.create(&name, 1, &[]);
@@ -135,10 +135,10 @@ fn a_topic_with_the_longest_name_is_deleted_for_good() {
 
 #[test]
 fn what_a_failed_deletion_left_is_not_taken_over_by_a_new_topic() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     rig.produce("t", 0, &["old"]);
-    rig.faults.add(fault(Operation::Rename, "t-0"));
+    rig.faults.add(fault(DiskOperation::Rename, "t-0"));
     rig.delete("t");
     rig.create("t", 1, &[]);
     assert_eq!(
@@ -156,18 +156,18 @@ fn what_a_failed_deletion_left_is_not_taken_over_by_a_new_topic() {
 
 #[test]
 fn a_directory_that_cannot_be_moved_or_deleted_stops_no_start() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("kept", 1, &[]);
     rig.create("t", 1, &[]);
     rig.produce("kept", 0, &["a"]);
-    rig.faults.add(fault(Operation::Rename, "t-0"));
+    rig.faults.add(fault(DiskOperation::Rename, "t-0"));
     rig.delete("t");
     rig.disk.create_dir_all(&path("half-0.deleted")).unwrap();
     rig.disk.create_dir_all(&path("stray-0")).unwrap();
     rig.disk.write_at(&path("stray-0/x"), 0, b"x").unwrap();
     let faults = FaultPlan::default();
-    faults.add(fault(Operation::Rename, "-0"));
-    faults.add(fault(Operation::Remove, ".deleted"));
+    faults.add(fault(DiskOperation::Rename, "-0"));
+    faults.add(fault(DiskOperation::Remove, ".deleted"));
     let mut rig = rig.restart_on(faults, false);
     assert_eq!(rig.fetch("kept", 0, 0).1.len(), 1);
     assert_eq!(failures(&rig).len(), 3, "{:?}", failures(&rig));
@@ -178,8 +178,8 @@ fn a_directory_that_cannot_be_moved_or_deleted_stops_no_start() {
     assert_eq!(rig.fetch("t", 0, 0), (0, vec![]));
 }
 
-/// Sends the same idempotent batch again, as a client whose answer was lost.
-fn send_again(rig: &mut Rig, sequence: i32) -> ConnectionId {
+/// Sends the same idempotent batch again, like a client whose response was lost.
+fn send_again(rig: &mut TestBroker, sequence: i32) -> ConnectionId {
     let connection = rig.connect();
     let batch = idempotent(rig.now, 5, 0, sequence, &["v"]);
     let request = produce_request("t", 0, Some(batch), -1);
@@ -189,7 +189,7 @@ fn send_again(rig: &mut Rig, sequence: i32) -> ConnectionId {
     connection
 }
 
-fn produced(rig: &mut Rig, connection: ConnectionId) -> (i16, i64) {
+fn produced(rig: &mut TestBroker, connection: ConnectionId) -> (i16, i64) {
     let mut reader = rig.body(connection, ApiKey::Produce, 9);
     let response = ProduceResponse::decode(&mut reader, 9).unwrap();
     let partition = &response.responses[0].partition_responses[0];
@@ -198,7 +198,7 @@ fn produced(rig: &mut Rig, connection: ConnectionId) -> (i16, i64) {
 
 #[test]
 fn a_repeated_batch_is_answered_in_durability_batch() {
-    let mut rig = Rig::with(Durability::Batch, &[]);
+    let mut rig = TestBroker::with(Durability::Batch, &[]);
     rig.create("t", 1, &[]);
     rig.auto_flush = false;
     let first = send_again(&mut rig, 0);
@@ -215,7 +215,7 @@ fn a_repeated_batch_is_answered_in_durability_batch() {
 #[test]
 fn a_batch_whose_sync_failed_is_not_acked_when_it_is_repeated() {
     for durability in [Durability::Batch, Durability::Os] {
-        let mut rig = Rig::with(durability, &[]);
+        let mut rig = TestBroker::with(durability, &[]);
         rig.create("t", 1, &[]);
         rig.pass_ms(2_000);
         let safe = send_again(&mut rig, 0);
@@ -223,7 +223,7 @@ fn a_batch_whose_sync_failed_is_not_acked_when_it_is_repeated() {
         rig.pass_ms(2_000);
         rig.auto_flush = false;
         let lost = send_again(&mut rig, 1);
-        // Comes while the sync that fails is under way.
+        // It arrives while the failing sync is in progress.
         rig.pass_ms(if durability == Durability::Os {
             1_000
         } else {
@@ -243,8 +243,8 @@ fn a_batch_whose_sync_failed_is_not_acked_when_it_is_repeated() {
 }
 
 #[test]
-fn a_broker_starts_on_a_full_disk_serves_what_is_there_and_goes_on_when_there_is_room() {
-    let mut rig = Rig::new();
+fn a_broker_on_a_full_disk_starts_serves_reads_and_resumes_writes_when_there_is_room() {
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[("segment.bytes", "1048576")]);
     let big = "x".repeat(300_000);
     for _ in 0..9 {
@@ -256,7 +256,7 @@ fn a_broker_starts_on_a_full_disk_serves_what_is_there_and_goes_on_when_there_is
         }
     }
     let faults = FaultPlan::default();
-    faults.add(fault(Operation::Write, ""));
+    faults.add(fault(DiskOperation::Write, ""));
     let mut rig = rig.restart_on(faults.clone(), false);
     for offset in 0..9 {
         let (error, found) = rig.fetch("t", 0, offset);
@@ -269,11 +269,11 @@ fn a_broker_starts_on_a_full_disk_serves_what_is_there_and_goes_on_when_there_is
 }
 
 #[test]
-fn a_lone_broker_on_a_full_disk_is_found_by_clients_and_decides_once_there_is_room() {
-    let mut rig = Rig::new();
+fn a_standalone_broker_on_a_full_disk_is_found_by_clients_and_writes_metadata_once_there_is_room() {
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let faults = FaultPlan::default();
-    faults.add(fault(Operation::Write, ""));
+    faults.add(fault(DiskOperation::Write, ""));
     let mut rig = rig.restart_on(faults.clone(), false);
     let connection = rig.connect();
     let request = MetadataRequest::default();
@@ -288,8 +288,8 @@ fn a_lone_broker_on_a_full_disk_is_found_by_clients_and_decides_once_there_is_ro
 
 /// Its log says which epochs there were.
 #[test]
-fn a_lone_broker_that_lost_its_election_state_keeps_what_it_decides_from_then_on() {
-    let mut rig = Rig::new();
+fn a_standalone_broker_that_lost_its_election_state_keeps_later_metadata() {
+    let mut rig = TestBroker::new();
     for clean in [true, false, true] {
         rig = rig.restart(clean);
     }
@@ -301,7 +301,7 @@ fn a_lone_broker_that_lost_its_election_state_keeps_what_it_decides_from_then_on
     assert_eq!(rig.fetch("t", 0, 0), (0, vec![(0, "a".to_owned())]));
 }
 
-fn delete_records(rig: &mut Rig, offsets: &[i64]) -> Vec<(i16, i64)> {
+fn delete_records(rig: &mut TestBroker, offsets: &[i64]) -> Vec<(i16, i64)> {
     let connection = rig.connect();
     let partitions = offsets.iter().map(|offset| DeleteRecordsPartition {
         partition_index: 0,
@@ -330,18 +330,18 @@ fn delete_records(rig: &mut Rig, offsets: &[i64]) -> Vec<(i16, i64)> {
 
 #[test]
 fn deleting_records_and_checkpoints_sync_nothing_on_the_brokers_thread() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     for value in ["a", "b", "c"] {
         rig.produce("t", 0, &[value]);
     }
     rig.pass_ms(2_000);
     rig.auto_flush = false;
-    rig.faults.add(fault(Operation::Sync, ""));
+    rig.faults.add(fault(DiskOperation::Sync, ""));
     let deleted = delete_records(&mut rig, &[3, 1, 2]);
     assert_eq!(deleted, [(0, 2)], "the last one said counts");
     rig.pass_ms(1_000);
-    let synced = |rig: &Rig, name: &str| {
+    let synced = |rig: &TestBroker, name: &str| {
         let files = rig.flushes.iter().flat_map(|(_, files)| files);
         files.into_iter().any(|file| file.ends_with(name))
     };

@@ -3,14 +3,14 @@
 use std::io::ErrorKind;
 
 use klar_inspect::{Durability, EventKind};
-use klar_storage::{Fault, Operation};
+use klar_storage::{DiskFault, DiskOperation};
 use klar_wire::ApiKey;
 use klar_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use klar_wire::messages::produce::ProduceResponse;
 
-use crate::rig::{Rig, batch, idempotent, produce_request};
+use crate::rig::{TestBroker, batch, idempotent, produce_request};
 
-fn send_produce(rig: &mut Rig) -> klar_base::ids::ConnectionId {
+fn send_produce(rig: &mut TestBroker) -> klar_base::ids::ConnectionId {
     let connection = rig.connect();
     let request = produce_request("t", 0, Some(batch(rig.now, &["a"])), -1);
     rig.send(connection, ApiKey::Produce, 9, |w| {
@@ -19,7 +19,7 @@ fn send_produce(rig: &mut Rig) -> klar_base::ids::ConnectionId {
     connection
 }
 
-fn error_of(rig: &mut Rig, connection: klar_base::ids::ConnectionId) -> i16 {
+fn error_of(rig: &mut TestBroker, connection: klar_base::ids::ConnectionId) -> i16 {
     let mut reader = rig.body(connection, ApiKey::Produce, 9);
     let response = ProduceResponse::decode(&mut reader, 9).unwrap();
     response.responses[0].partition_responses[0].error_code
@@ -27,7 +27,7 @@ fn error_of(rig: &mut Rig, connection: klar_base::ids::ConnectionId) -> i16 {
 
 #[test]
 fn os_acks_at_once_and_syncs_within_a_second() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     rig.pass_ms(1_500);
     rig.auto_flush = false;
@@ -52,7 +52,7 @@ fn os_acks_at_once_and_syncs_within_a_second() {
 }
 
 /// Asks for a topic of one partition.
-fn send_create(rig: &mut Rig, name: &str) -> klar_base::ids::ConnectionId {
+fn send_create(rig: &mut TestBroker, name: &str) -> klar_base::ids::ConnectionId {
     let connection = rig.connect();
     let request = CreateTopicsRequest {
         topics: vec![CreatableTopic {
@@ -70,14 +70,14 @@ fn send_create(rig: &mut Rig, name: &str) -> klar_base::ids::ConnectionId {
 }
 
 /// Whether a file whose path contains `name` is being synced.
-fn synced(rig: &Rig, name: &str) -> bool {
+fn synced(rig: &TestBroker, name: &str) -> bool {
     let mut files = rig.flushes.iter().flat_map(|(_, files)| files);
     files.any(|file| file.to_string_lossy().contains(name))
 }
 
 #[test]
 fn batch_syncs_a_new_topic_before_the_records_in_it() {
-    let mut rig = Rig::with(Durability::Batch, &[]);
+    let mut rig = TestBroker::with(Durability::Batch, &[]);
     rig.create("u", 1, &[]);
     rig.auto_flush = false;
     let creator = send_create(&mut rig, "t");
@@ -91,8 +91,8 @@ fn batch_syncs_a_new_topic_before_the_records_in_it() {
 }
 
 #[test]
-fn batch_syncs_records_beside_metadata_that_is_not_theirs() {
-    let mut rig = Rig::with(Durability::Batch, &[]);
+fn batch_syncs_records_without_waiting_for_unrelated_metadata() {
+    let mut rig = TestBroker::with(Durability::Batch, &[]);
     rig.create("t", 1, &[]);
     rig.auto_flush = false;
     let creator = send_create(&mut rig, "u");
@@ -111,7 +111,7 @@ fn batch_syncs_records_beside_metadata_that_is_not_theirs() {
 #[test]
 fn a_topic_whose_creation_was_not_synced_takes_no_records() {
     for durability in [Durability::Batch, Durability::Os] {
-        let mut rig = Rig::with(durability, &[]);
+        let mut rig = TestBroker::with(durability, &[]);
         rig.create("u", 1, &[]);
         rig.auto_flush = false;
         let creator = send_create(&mut rig, "t");
@@ -132,7 +132,7 @@ fn a_topic_whose_creation_was_not_synced_takes_no_records() {
 
 #[test]
 fn batch_acks_and_shows_records_after_the_sync_that_covers_them() {
-    let mut rig = Rig::with(Durability::Batch, &[]);
+    let mut rig = TestBroker::with(Durability::Batch, &[]);
     rig.create("t", 1, &[]);
     rig.auto_flush = false;
     let first = send_produce(&mut rig);
@@ -156,7 +156,7 @@ fn batch_acks_and_shows_records_after_the_sync_that_covers_them() {
 
 #[test]
 fn a_failed_sync_refuses_the_records_it_covered_and_all_later_ones() {
-    let mut rig = Rig::with(Durability::Batch, &[]);
+    let mut rig = TestBroker::with(Durability::Batch, &[]);
     rig.create("t", 1, &[]);
     rig.create("other", 1, &[]);
     rig.auto_flush = false;
@@ -179,7 +179,7 @@ fn a_failed_sync_refuses_the_records_it_covered_and_all_later_ones() {
 /// Found by `klar sim`: the second batch was acknowledged because nothing was left that could be synced.
 #[test]
 fn records_appended_while_a_sync_fails_are_refused_with_it() {
-    let mut rig = Rig::with(Durability::Batch, &[]);
+    let mut rig = TestBroker::with(Durability::Batch, &[]);
     rig.create("t", 1, &[]);
     rig.auto_flush = false;
     let first = send_produce(&mut rig);
@@ -191,8 +191,8 @@ fn records_appended_while_a_sync_fails_are_refused_with_it() {
 
 /// Found by `klar sim`: the duplicate waited for a sync that nothing called for.
 #[test]
-fn a_batch_that_comes_again_is_answered_when_it_is_synced() {
-    let mut rig = Rig::with(Durability::Batch, &[]);
+fn a_duplicate_batch_is_acked_when_it_is_synced() {
+    let mut rig = TestBroker::with(Durability::Batch, &[]);
     rig.create("t", 1, &[]);
     let records = idempotent(rig.now, 7, 0, 0, &["a"]);
     let connection = rig.connect();
@@ -204,7 +204,7 @@ fn a_batch_that_comes_again_is_answered_when_it_is_synced() {
 /// Found by `klar sim`: they were below the high watermark, and a power loss took them.
 #[test]
 fn records_recovered_after_a_kill_are_synced_before_anyone_sees_them() {
-    let mut rig = Rig::with(Durability::Batch, &[]);
+    let mut rig = TestBroker::with(Durability::Batch, &[]);
     rig.create("t", 1, &[]);
     rig.auto_flush = false;
     let never_synced = send_produce(&mut rig);
@@ -218,7 +218,7 @@ fn records_recovered_after_a_kill_are_synced_before_anyone_sees_them() {
 
 #[test]
 fn memory_never_syncs() {
-    let mut rig = Rig::with(Durability::Memory, &[]);
+    let mut rig = TestBroker::with(Durability::Memory, &[]);
     rig.auto_flush = false;
     rig.create("t", 1, &[]);
     let connection = send_produce(&mut rig);
@@ -229,13 +229,13 @@ fn memory_never_syncs() {
 
 #[test]
 fn a_full_disk_is_an_error_and_writing_resumes_by_itself() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     rig.produce("t", 0, &["a"]);
     for short_write in [0, 20] {
-        rig.faults.add(Fault {
-            operation: Operation::Write,
-            path_end: ".log".to_owned(),
+        rig.faults.add(DiskFault {
+            operation: DiskOperation::Write,
+            path_suffix: ".log".to_owned(),
             error: ErrorKind::StorageFull,
             short_write,
             times: None,
@@ -258,14 +258,14 @@ fn a_full_disk_is_an_error_and_writing_resumes_by_itself() {
 }
 
 #[test]
-fn a_metadata_log_that_takes_nothing_changes_nothing() {
+fn a_failed_metadata_write_changes_nothing() {
     use klar_wire::messages::create_topics::{
         CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
     };
-    let mut rig = Rig::new();
-    rig.faults.add(Fault {
-        operation: Operation::Write,
-        path_end: ".log".to_owned(),
+    let mut rig = TestBroker::new();
+    rig.faults.add(DiskFault {
+        operation: DiskOperation::Write,
+        path_suffix: ".log".to_owned(),
         error: ErrorKind::StorageFull,
         short_write: 0,
         times: None,
@@ -296,9 +296,9 @@ fn a_metadata_log_that_takes_nothing_changes_nothing() {
 }
 
 #[test]
-fn a_directory_nobody_knows_is_set_aside_and_told_of() {
+fn an_unknown_directory_is_set_aside_and_reported() {
     use klar_storage::Disk as _;
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     rig.produce("t", 0, &["a"]);
     let old = std::path::Path::new("/d/broker-1/t-0");

@@ -1,4 +1,5 @@
-//! Requests that name nothing, name something twice, or leave no time: what Apache Kafka 4.4 answers to them.
+//! Requests that name nothing, name something twice, or have a timeout of 0, checked against the responses of Apache
+//! Kafka 4.4.
 
 use klar_base::ids::TopicId;
 use klar_wire::messages::alter_partition_reassignments::{
@@ -24,7 +25,7 @@ use klar_wire::messages::offset_commit::{
 };
 use klar_wire::messages::produce::{ProduceRequest, ProduceResponse, TopicProduceData};
 
-use crate::rig::{Rig, ask};
+use crate::rig::{TestBroker, ask};
 
 const TIMED_OUT: i16 = 7;
 const INVALID_REQUEST: i16 = 42;
@@ -44,8 +45,8 @@ fn new_topic(name: &str, configs: &[(&str, &str)]) -> CreatableTopic {
 }
 
 #[test]
-fn a_change_without_time_is_refused_and_not_made() {
-    let mut rig = Rig::new();
+fn a_change_with_a_zero_timeout_is_rejected_and_not_made() {
+    let mut rig = TestBroker::new();
     let id = rig.create("t", 1, &[]);
     let to = rig.connect();
     for timeout_ms in [0, -1] {
@@ -87,7 +88,7 @@ fn a_change_without_time_is_refused_and_not_made() {
 
 #[test]
 fn a_new_topics_own_configurations_are_answered_as_they_were_written() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let to = rig.connect();
     let own = [("preallocate", "TRUE"), ("retention.ms", " 7 ")];
     let request = CreateTopicsRequest {
@@ -103,8 +104,8 @@ fn a_new_topics_own_configurations_are_answered_as_they_were_written() {
 }
 
 #[test]
-fn topics_without_partitions_are_left_out_of_answers() {
-    let mut rig = Rig::new();
+fn topics_without_partitions_are_left_out_of_responses() {
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let to = rig.connect();
     let topic = |name: &str| TopicProduceData {
@@ -153,7 +154,7 @@ fn topics_without_partitions_are_left_out_of_answers() {
 
 #[test]
 fn a_partition_whose_records_are_deleted_twice_is_answered_once() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 2, &[]);
     rig.produce("t", 0, &["a", "b"]);
     let to = rig.connect();
@@ -182,8 +183,8 @@ fn a_partition_whose_records_are_deleted_twice_is_answered_once() {
 }
 
 #[test]
-fn a_reassignment_of_nothing_says_nothing() {
-    let mut rig = Rig::new();
+fn an_empty_reassignment_gets_the_default_response() {
+    let mut rig = TestBroker::new();
     let to = rig.connect();
     let request = AlterPartitionReassignmentsRequest {
         allow_replication_factor_change: false,
@@ -202,7 +203,7 @@ fn a_reassignment_of_nothing_says_nothing() {
 
 #[test]
 fn a_cursor_with_a_negative_partition_refuses_every_topic() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let to = rig.connect();
     let request = DescribeTopicPartitionsRequest {
@@ -230,7 +231,7 @@ fn a_cursor_with_a_negative_partition_refuses_every_topic() {
 
 #[test]
 fn metadata_by_id_before_version_12_is_refused_without_brokers() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let topic_id = rig.create("t", 1, &[]);
     let to = rig.connect();
     let request = MetadataRequest {

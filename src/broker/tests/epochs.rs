@@ -1,4 +1,4 @@
-//! Where leader epochs ended, as Apache Kafka 4.4 answers it after leaders changed and nothing was written.
+//! The end offsets of leader epochs after leaders changed and nothing was written, checked against Apache Kafka 4.4.
 
 use klar_base::ids::BrokerId;
 use klar_inspect::Durability;
@@ -8,11 +8,11 @@ use klar_wire::messages::offset_for_leader_epoch::{
     OffsetForLeaderTopic,
 };
 
-use crate::cluster::Cluster;
+use crate::cluster::TestCluster;
 use crate::rig::{ask, fetch_request};
 
 /// Where a partition's leader says that an epoch ended.
-fn end_of_epoch(cluster: &mut Cluster, leader: BrokerId, leader_epoch: i32) -> (i32, i64) {
+fn end_of_epoch(cluster: &mut TestCluster, leader: BrokerId, leader_epoch: i32) -> (i32, i64) {
     let client = cluster.connect(leader);
     let request = OffsetForLeaderEpochRequest {
         topics: vec![OffsetForLeaderTopic {
@@ -38,8 +38,8 @@ fn end_of_epoch(cluster: &mut Cluster, leader: BrokerId, leader_epoch: i32) -> (
     (end.leader_epoch, end.end_offset)
 }
 
-/// Has another broker lead, and the one that led follow it.
-fn change_leader(cluster: &mut Cluster) -> (BrokerId, i32) {
+/// Moves the leadership to another broker, and makes the old leader follow it.
+fn change_leader(cluster: &mut TestCluster) -> (BrokerId, i32) {
     let led = cluster.leader(BrokerId(1), "t").unwrap();
     let other = BrokerId(1 + led.0 % 3);
     cluster.kill(led);
@@ -47,7 +47,7 @@ fn change_leader(cluster: &mut Cluster) -> (BrokerId, i32) {
         c.leader(other, "t").is_some_and(|now| now != led)
     });
     cluster.start(led);
-    cluster.wait_until_whole();
+    cluster.wait_until_all_live();
     cluster.wait_for("all are in sync again", |c| {
         let partition = c.partition(other, "t");
         partition.is_some_and(|p| p.isr_nodes.len() == 3)
@@ -59,8 +59,8 @@ fn change_leader(cluster: &mut Cluster) -> (BrokerId, i32) {
 /// librdkafka takes −1 for a truncation and reads the partition again from its start.
 #[test]
 fn an_epoch_in_which_nothing_was_written_ended_where_the_next_began() {
-    let mut cluster = Cluster::new(3, Durability::Os);
-    cluster.wait_until_whole();
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    cluster.wait_until_all_live();
     cluster.create(BrokerId(1), "t", 3);
     cluster.wait_for("a leader", |c| c.leader(BrokerId(1), "t").is_some());
     change_leader(&mut cluster);

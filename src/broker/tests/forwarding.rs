@@ -1,33 +1,32 @@
 //! Requests that brokers forward to the controller in an Envelope (KIP-590).
 
 use bytes::Bytes;
-
 use klar_base::ids::BrokerId;
-use klar_broker::effect::{Effect, PeerLane};
+use klar_broker::effect::{BrokerEffect, PeerChannel};
 use klar_inspect::{Durability, EventKind};
 use klar_wire::messages::create_topics::{
     CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
 use klar_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 use klar_wire::request::{RequestHeader, decode_header};
-use klar_wire::{ApiKey, ErrorCode, Reader, Writer, response};
+use klar_wire::{ApiKey, ErrorCode, WireReader, WireWriter, response};
 
-use crate::cluster::{Client, Cluster};
+use crate::cluster::{Client, TestCluster};
 use crate::rig::ask;
 
 /// `User:ANONYMOUS`: the version, two compact strings, "not token-authenticated", and no tagged fields.
 const ANONYMOUS: &[u8] = b"\0\0\x05User\x0aANONYMOUS\0\0";
 
 /// A cluster, its controller and another broker.
-fn three_brokers() -> (Cluster, BrokerId, BrokerId) {
-    let mut cluster = Cluster::new(3, Durability::Os);
-    cluster.wait_until_whole();
+fn three_brokers() -> (TestCluster, BrokerId, BrokerId) {
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    cluster.wait_until_all_live();
     let controller = cluster.metadata(BrokerId(1), "none").controller_id;
     (cluster, BrokerId(controller), BrokerId(controller % 3 + 1))
 }
 
-fn header(api_key: ApiKey, api_version: i16) -> Writer {
-    let mut writer = Writer::new();
+fn header(api_key: ApiKey, api_version: i16) -> WireWriter {
+    let mut writer = WireWriter::new();
     let header = RequestHeader {
         api_key,
         api_version,
@@ -58,21 +57,21 @@ fn create_topic() -> EnvelopeRequest {
     }
 }
 
-fn send(cluster: &mut Cluster, to: BrokerId, envelope: &EnvelopeRequest) -> EnvelopeResponse {
+fn send(cluster: &mut TestCluster, to: BrokerId, envelope: &EnvelopeRequest) -> EnvelopeResponse {
     let peer = cluster.connect(to);
     ask!(cluster, peer, Envelope, 0, *envelope, EnvelopeResponse)
 }
 
 /// Sends the request of [`create_topic`], and takes the forwarded frame off the network.
-fn intercept(cluster: &mut Cluster, client: Client) -> (RequestHeader, EnvelopeRequest) {
+fn intercept(cluster: &mut TestCluster, client: Client) -> (RequestHeader, EnvelopeRequest) {
     let mut effects = Vec::new();
     cluster.with(client.0, |broker, now| {
         broker.on_frame(now, client.1, create_topic().request_data);
-        effects = broker.effects();
+        effects = broker.take_effects();
     });
     let [
-        Effect::Send {
-            lane: PeerLane::Forward,
+        BrokerEffect::Send {
+            channel: PeerChannel::Forward,
             frame,
             ..
         },
@@ -80,13 +79,13 @@ fn intercept(cluster: &mut Cluster, client: Client) -> (RequestHeader, EnvelopeR
     else {
         panic!("{effects:?}");
     };
-    let mut reader = Reader::new(Bytes::from(frame.concat()).slice(4..));
+    let mut reader = WireReader::new(Bytes::from(frame.concat()).slice(4..));
     let header = decode_header(&mut reader).unwrap();
     (header, EnvelopeRequest::decode(&mut reader, 0).unwrap())
 }
 
 fn refusal(of: &RequestHeader, error: ErrorCode) -> Bytes {
-    let mut writer = Writer::new();
+    let mut writer = WireWriter::new();
     response::encode_header(&mut writer, ApiKey::Envelope, 0, of.correlation_id);
     let response = EnvelopeResponse {
         response_data: None,
@@ -111,12 +110,12 @@ fn the_controller_answers_inside_the_envelope_and_names_the_client() {
     let (mut cluster, controller, _) = three_brokers();
     let outer = send(&mut cluster, controller, &create_topic());
     assert_eq!(outer.error_code, 0);
-    let mut inner = Reader::new(outer.response_data.unwrap());
+    let mut inner = WireReader::new(outer.response_data.unwrap());
     let correlation_id = response::decode_header(&mut inner, ApiKey::CreateTopics, 7);
     assert_eq!(correlation_id.unwrap(), 77);
     let created = CreateTopicsResponse::decode(&mut inner, 7).unwrap();
     assert_eq!((created.topics[0].error_code, inner.remaining()), (0, 0));
-    let cause = cluster.notes.iter().find_map(|(_, note)| match note {
+    let cause = cluster.emitted.iter().find_map(|(_, note)| match note {
         EventKind::TopicCreated { cause, .. } => Some(cause.as_str()),
         _ => None,
     });
@@ -159,7 +158,7 @@ fn an_envelope_that_cannot_be_handled_is_refused_and_changes_nothing() {
             envelope.request_data = header(api, version).finish_value();
         });
     }
-    assert!(cluster.picture(controller).topics.is_empty());
+    assert!(cluster.snapshot(controller).topics.is_empty());
 }
 
 #[test]
@@ -169,7 +168,7 @@ fn a_request_is_forwarded_again_after_not_controller() {
     let (header, _) = intercept(&mut cluster, client);
     let frame = refusal(&header, ErrorCode::NotController);
     cluster.with(other, |broker, now| {
-        broker.on_peer_frame(now, controller, PeerLane::Forward, frame);
+        broker.on_peer_frame(now, controller, PeerChannel::Forward, frame);
     });
     cluster.pass_ms(1_000);
     let mut body = cluster.body(client, ApiKey::CreateTopics, 7);
@@ -184,9 +183,9 @@ fn any_other_refusal_of_the_envelope_closes_the_clients_connection() {
     let (header, _) = intercept(&mut cluster, client);
     let frame = refusal(&header, ErrorCode::InvalidRequest);
     cluster.with(other, |broker, now| {
-        broker.on_peer_frame(now, controller, PeerLane::Forward, frame);
-        let effects = broker.effects();
-        let closes = |effect: &Effect| matches!(effect, Effect::Close { to, why } if *to == client.1 && why.contains("INVALID_REQUEST"));
+        broker.on_peer_frame(now, controller, PeerChannel::Forward, frame);
+        let effects = broker.take_effects();
+        let closes = |effect: &BrokerEffect| matches!(effect, BrokerEffect::Close { to, reason } if *to == client.1 && reason.contains("INVALID_REQUEST"));
         assert!(effects.iter().any(closes), "{effects:?}");
     });
 }

@@ -1,7 +1,7 @@
 //! Groups on whole brokers: who coordinates, what waits for replicas, and what another coordinator knows.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{Durability, EventKind, Focus};
+use klar_inspect::{Durability, EventKind, SnapshotFocus};
 use klar_storage::Disk as _;
 use klar_wire::messages::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
 use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
@@ -24,10 +24,9 @@ use klar_wire::messages::sync_group::{
 use klar_wire::{ApiKey, ErrorCode};
 
 use super::ask;
-use super::cluster::{Client, Cluster};
-use super::rig::Rig;
+use super::cluster::{Client, TestCluster};
+use super::rig::TestBroker;
 
-/// The error codes of these names.
 const INVALID_GROUP_ID: i16 = 24;
 const INVALID_REQUEST: i16 = 42;
 const NOT_COORDINATOR: i16 = 16;
@@ -88,11 +87,11 @@ pub fn find() -> FindCoordinatorRequest {
     }
 }
 
-impl Cluster {
+impl TestCluster {
     /// Three brokers with a topic, and the broker that coordinates the group.
-    fn with_group() -> (Cluster, BrokerId) {
-        let mut cluster = Cluster::new(3, Durability::Os);
-        cluster.wait_until_whole();
+    fn with_group() -> (TestCluster, BrokerId) {
+        let mut cluster = TestCluster::new(3, Durability::Os);
+        cluster.wait_until_all_live();
         cluster.create(BrokerId(1), "orders", 3);
         let coordinator = cluster.coordinator(BrokerId(2));
         (cluster, coordinator)
@@ -193,8 +192,8 @@ impl Cluster {
 }
 
 #[test]
-fn the_first_one_to_ask_has_the_topic_made_and_is_answered_when_it_is_led() {
-    let (mut cluster, coordinator) = Cluster::with_group();
+fn the_first_find_coordinator_creates_the_topic_and_waits_for_its_leader() {
+    let (mut cluster, coordinator) = TestCluster::with_group();
     for at in 1..=3 {
         assert_eq!(cluster.coordinator(BrokerId(at)), coordinator);
     }
@@ -206,7 +205,7 @@ fn the_first_one_to_ask_has_the_topic_made_and_is_answered_when_it_is_led() {
 
 #[test]
 fn only_the_coordinator_answers() {
-    let (mut cluster, coordinator) = Cluster::with_group();
+    let (mut cluster, coordinator) = TestCluster::with_group();
     let other = (1..=3).map(BrokerId).find(|id| *id != coordinator).unwrap();
     let client = cluster.connect(other);
     let code = cluster.commit(client, &commit_request(5, "", -1));
@@ -216,7 +215,7 @@ fn only_the_coordinator_answers() {
 
 #[test]
 fn c2_a_commit_and_a_member_survive_the_coordinator() {
-    let (mut cluster, coordinator) = Cluster::with_group();
+    let (mut cluster, coordinator) = TestCluster::with_group();
     let member = cluster.member(coordinator);
     let client = cluster.connect(coordinator);
     assert_eq!(cluster.commit(client, &commit_request(5, &member, 1)), 0);
@@ -246,8 +245,8 @@ fn c2_a_commit_and_a_member_survive_the_coordinator() {
 }
 
 #[test]
-fn c2_nothing_is_told_committed_that_replicas_do_not_have() {
-    let (mut cluster, coordinator) = Cluster::with_group();
+fn c2_no_offset_is_reported_as_committed_before_it_is_replicated() {
+    let (mut cluster, coordinator) = TestCluster::with_group();
     let client = cluster.connect(coordinator);
     assert_eq!(cluster.commit(client, &commit_request(5, "", -1)), 0);
     let others: Vec<BrokerId> = (1..=3)
@@ -257,7 +256,7 @@ fn c2_nothing_is_told_committed_that_replicas_do_not_have() {
     for other in &others {
         cluster.kill(*other);
     }
-    // Until they are out of the ISR nobody can say what becomes of it: neither the commit nor the offset is told.
+    // Until the followers leave the ISR the outcome is unknown, so neither the commit nor the offset is reported.
     let unknown = ErrorCode::CoordinatorNotAvailable.code();
     let refused = cluster.commit(client, &commit_request(9, "", -1));
     assert!([unknown, NOT_COORDINATOR].contains(&refused), "{refused}");
@@ -271,7 +270,7 @@ fn c2_nothing_is_told_committed_that_replicas_do_not_have() {
 
 #[test]
 fn nobody_but_coordinators_writes_their_topic() {
-    let (mut cluster, _) = Cluster::with_group();
+    let (mut cluster, _) = TestCluster::with_group();
     let leader = cluster.leader(BrokerId(1), "__consumer_offsets").unwrap();
     let (code, _) = cluster.produce(leader, "__consumer_offsets", &["no"]);
     assert_eq!(code, ErrorCode::InvalidTopicException.code());
@@ -279,7 +278,7 @@ fn nobody_but_coordinators_writes_their_topic() {
 
 #[test]
 fn a_deleted_topic_takes_its_offsets_with_it() {
-    let (mut cluster, coordinator) = Cluster::with_group();
+    let (mut cluster, coordinator) = TestCluster::with_group();
     let client = cluster.connect(coordinator);
     assert_eq!(cluster.commit(client, &commit_request(5, "", -1)), 0);
     cluster.delete(BrokerId(1), "orders");
@@ -288,8 +287,8 @@ fn a_deleted_topic_takes_its_offsets_with_it() {
 }
 
 #[test]
-fn a_broker_alone_keeps_its_groups_over_restarts() {
-    let mut rig = Rig::new();
+fn a_standalone_broker_keeps_its_groups_across_restarts() {
+    let mut rig = TestBroker::new();
     rig.create("orders", 1, &[]);
     let client = rig.connect();
     let answer: FindCoordinatorResponse = ask!(
@@ -307,10 +306,12 @@ fn a_broker_alone_keeps_its_groups_over_restarts() {
     assert_eq!(answer.topics[0].partitions[0].error_code, 0);
     for clean in [true, false] {
         rig = rig.restart(clean);
-        // Whoever looks sees them without anybody asking.
+        // They appear in snapshots without any request for them.
         rig.pass_ms(1_000);
-        let picture = rig.broker.picture(rig.now, &Focus::default());
-        assert_eq!(picture.groups.len(), 1);
+        let snapshot = rig
+            .broker
+            .build_snapshot(rig.now, &SnapshotFocus::default());
+        assert_eq!(snapshot.groups.len(), 1);
         let client = rig.connect();
         let answer: OffsetFetchResponse = ask!(
             rig,
@@ -330,12 +331,12 @@ fn a_broker_alone_keeps_its_groups_over_restarts() {
 
 #[test]
 fn groups_are_shown_with_their_members_and_offsets() {
-    let (mut cluster, coordinator) = Cluster::with_group();
+    let (mut cluster, coordinator) = TestCluster::with_group();
     let member = cluster.member(coordinator);
     let client = cluster.connect(coordinator);
     assert_eq!(cluster.commit(client, &commit_request(5, &member, 1)), 0);
-    let picture = cluster.picture(coordinator);
-    let group = &picture.groups[0];
+    let snapshot = cluster.snapshot(coordinator);
+    let group = &snapshot.groups[0];
     assert_eq!(
         (group.group.as_str(), group.state.as_str()),
         ("g", "Stable")
@@ -344,13 +345,13 @@ fn groups_are_shown_with_their_members_and_offsets() {
     assert_eq!(group.members[0].id, member);
     assert_eq!(group.offsets[0].committed.0, 5);
     for other in (1..=3).map(BrokerId).filter(|id| *id != coordinator) {
-        assert!(cluster.picture(other).groups.is_empty());
+        assert!(cluster.snapshot(other).groups.is_empty());
     }
 }
 
 #[test]
-fn versions_without_an_error_for_the_request_say_it_of_each_partition() {
-    let (mut cluster, coordinator) = Cluster::with_group();
+fn versions_without_a_top_level_error_repeat_it_for_each_partition() {
+    let (mut cluster, coordinator) = TestCluster::with_group();
     let other = (1..=3).map(BrokerId).find(|id| *id != coordinator).unwrap();
     let client = cluster.connect(other);
     let request = OffsetFetchRequest {
@@ -377,8 +378,8 @@ fn versions_without_an_error_for_the_request_say_it_of_each_partition() {
 }
 
 #[test]
-fn what_a_request_names_again_is_answered_ten_times_more() {
-    let (mut cluster, coordinator) = Cluster::with_group();
+fn a_request_may_have_ten_duplicates() {
+    let (mut cluster, coordinator) = TestCluster::with_group();
     let client = cluster.connect(coordinator);
     assert_eq!(cluster.commit(client, &commit_request(5, "", -1)), 0);
     let mut request = fetch_offsets();
@@ -421,7 +422,7 @@ fn what_a_request_names_again_is_answered_ten_times_more() {
 
 #[test]
 fn a_group_whose_name_no_record_can_hold_is_refused() {
-    let (mut cluster, coordinator) = Cluster::with_group();
+    let (mut cluster, coordinator) = TestCluster::with_group();
     let client = cluster.connect(coordinator);
     let request = OffsetCommitRequest {
         group_id: "g".repeat(40_000),
@@ -434,12 +435,16 @@ fn a_group_whose_name_no_record_can_hold_is_refused() {
     assert_eq!(cluster.commit(client, &commit_request(6, "", -1)), 0);
     let failed =
         |(_, note): &&(BrokerId, EventKind)| matches!(note, EventKind::StorageFailed { .. });
-    assert_eq!(cluster.notes.iter().find(failed), None, "nothing was tried");
+    assert_eq!(
+        cluster.emitted.iter().find(failed),
+        None,
+        "nothing was tried"
+    );
 }
 
 #[test]
-fn a_static_member_is_not_told_its_new_id_before_replicas_know_it() {
-    let (mut cluster, coordinator) = Cluster::with_group();
+fn a_static_member_gets_its_new_id_only_once_it_is_replicated() {
+    let (mut cluster, coordinator) = TestCluster::with_group();
     let client = cluster.connect(coordinator);
     let request = JoinGroupRequest {
         group_instance_id: Some("one".to_owned()),
@@ -467,14 +472,14 @@ fn a_static_member_is_not_told_its_new_id_before_replicas_know_it() {
     for other in (1..=3).map(BrokerId).filter(|id| *id != coordinator) {
         cluster.kill(other);
     }
-    // Whoever coordinates next knows the old id only, and fences this one for good.
+    // The next coordinator would know only the old id, and would fence this one permanently.
     let joined: JoinGroupResponse = ask!(cluster, client, JoinGroup, 9, request, JoinGroupResponse);
     assert_ne!(joined.error_code, 0);
 }
 
 #[test]
-fn who_waited_long_for_its_assignment_still_has_time_until_it_is_replicated() {
-    let (mut cluster, coordinator) = Cluster::with_group();
+fn a_long_wait_for_an_assignment_does_not_shorten_its_commit_timeout() {
+    let (mut cluster, coordinator) = TestCluster::with_group();
     let (leader, follower) = (cluster.connect(coordinator), cluster.connect(coordinator));
     let mut ids = Vec::new();
     for client in [leader, follower] {
@@ -488,13 +493,13 @@ fn who_waited_long_for_its_assignment_still_has_time_until_it_is_replicated() {
         );
         ids.push(given.member_id);
     }
-    let join = |cluster: &mut Cluster, client, id: &str| {
+    let join = |cluster: &mut TestCluster, client, id: &str| {
         let request = join_request(id);
         cluster.post(client, ApiKey::JoinGroup, 9, |writer| {
             request.encode(writer, 9).unwrap();
         });
     };
-    let joined = |cluster: &mut Cluster, client| {
+    let joined = |cluster: &mut TestCluster, client| {
         let mut reader = cluster.body(client, ApiKey::JoinGroup, 9);
         JoinGroupResponse::decode(&mut reader, 9).unwrap()
     };
@@ -535,7 +540,7 @@ fn who_waited_long_for_its_assignment_still_has_time_until_it_is_replicated() {
     assert_eq!(synced.error_code, 0);
 }
 
-impl Rig {
+impl TestBroker {
     /// The groups there are, or an error.
     fn list(&mut self, client: klar_base::ids::ConnectionId) -> Result<Vec<String>, i16> {
         let request = ListGroupsRequest::default();
@@ -550,8 +555,8 @@ impl Rig {
 }
 
 #[test]
-fn a_list_lacks_no_group_that_is_still_being_read() {
-    let mut rig = Rig::new();
+fn list_groups_omits_no_group_that_is_still_loading() {
+    let mut rig = TestBroker::new();
     rig.create("orders", 1, &[]);
     let client = rig.connect();
     let _found: FindCoordinatorResponse = ask!(
@@ -577,15 +582,19 @@ fn a_list_lacks_no_group_that_is_still_being_read() {
     rig.send(client, ApiKey::ListGroups, 5, |writer| {
         list.encode(writer, 5).unwrap();
     });
-    // As if reading took long.
+    // Simulate a slow load.
     rig.now = rig.now.plus_ms(5_000);
     rig.broker.on_tick(rig.now);
-    rig.settle();
+    rig.execute_effects();
     let mut reader = rig.body(client, ApiKey::ListGroups, 5);
     let answer = ListGroupsResponse::decode(&mut reader, 5).unwrap();
     let loading = ErrorCode::CoordinatorLoadInProgress.code();
     assert_eq!((answer.error_code, answer.groups.len()), (loading, 0));
-    let loads = |rig: &mut Rig| rig.broker.picture(rig.now, &Default::default()).loading;
+    let loads = |rig: &mut TestBroker| {
+        rig.broker
+            .build_snapshot(rig.now, &Default::default())
+            .loading
+    };
     let shown = loads(&mut rig);
     let begun = shown.iter().find(|load| load.read > 0).unwrap();
     assert_eq!(begun.topic, "__consumer_offsets");
@@ -597,7 +606,7 @@ fn a_list_lacks_no_group_that_is_still_being_read() {
 
 #[test]
 fn a_coordinator_is_found_for_a_group_without_a_name_and_for_a_transaction() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let client = rig.connect();
     for (key_type, key) in [(0, ""), (1, "t")] {
         for version in [3, 6] {
@@ -629,10 +638,11 @@ fn a_coordinator_is_found_for_a_group_without_a_name_and_for_a_transaction() {
 
 #[test]
 fn a_damaged_partition_holds_up_its_own_groups_only() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("orders", 1, &[]);
     // "a" lies in front of "test", and "g" between them.
-    let groups = ["a", "g", "test"].map(|name| (name, klar_state::group::partition_of(name, 50)));
+    let groups =
+        ["a", "g", "test"].map(|name| (name, klar_state::group::partition_for_group(name, 50)));
     let commit = |name: &str| OffsetCommitRequest {
         group_id: name.to_owned(),
         ..commit_request(5, "", -1)
@@ -685,15 +695,15 @@ fn a_damaged_partition_holds_up_its_own_groups_only() {
 
 #[test]
 fn commits_and_replication_count_neither_as_produced_nor_as_consumed() {
-    let (mut cluster, coordinator) = Cluster::with_group();
+    let (mut cluster, coordinator) = TestCluster::with_group();
     let client = cluster.connect(coordinator);
     assert_eq!(cluster.commit(client, &commit_request(1, "", -1)), 0);
     let leader = cluster.leader(coordinator, "orders").unwrap();
     assert_eq!(cluster.produce(leader, "orders", &["a", "b"]), (0, 0));
     assert_eq!(cluster.fetch(leader, "orders").1, 2);
-    let mut totals = klar_inspect::Totals::default();
+    let mut totals = klar_inspect::ClusterTotals::default();
     for id in 1..=3 {
-        totals.add(cluster.picture(BrokerId(id)).totals);
+        totals.add(cluster.snapshot(BrokerId(id)).totals);
     }
     assert_eq!((totals.records_in, totals.records_out), (2, 2));
 }

@@ -1,8 +1,8 @@
-//! Hostile requests: numbers no client would send, names twice, lengths that lie. Nothing panics, nothing is lost, and each
-//! request gets an answer or a closed connection.
+//! Hostile requests: numbers that no client would send, duplicate names, false lengths. Nothing panics, nothing is
+//! lost, and each request gets a response or a closed connection.
 
 use bytes::Bytes;
-use klar_inspect::{Durability, Focus};
+use klar_inspect::{Durability, SnapshotFocus};
 use klar_wire::messages::fetch::FetchResponse;
 use klar_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
@@ -10,11 +10,11 @@ use klar_wire::messages::list_offsets::{
 use klar_wire::messages::produce::{PartitionProduceData, ProduceResponse};
 use klar_wire::{ApiKey, apis::APIS};
 
-use crate::rig::{Outcome, Rig, ask, batch, fetch_request, produce_request};
+use crate::rig::{RequestOutcome, TestBroker, ask, batch, fetch_request, produce_request};
 
 #[test]
 fn a_partition_named_twice_is_produced_to_once_and_fetched_once() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let connection = rig.connect();
     let mut request = produce_request("t", 0, Some(batch(rig.now, &["first"])), -1);
@@ -58,7 +58,7 @@ fn a_partition_named_twice_is_produced_to_once_and_fetched_once() {
 
 #[test]
 fn offsets_partitions_and_epochs_at_the_ends_of_their_ranges() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     rig.produce("t", 0, &["a"]);
     let connection = rig.connect();
@@ -85,7 +85,7 @@ fn offsets_partitions_and_epochs_at_the_ends_of_their_ranges() {
 
 #[test]
 fn timestamps_too_far_from_now_are_refused() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[("message.timestamp.before.max.ms", "1000")]);
     let connection = rig.connect();
     for (shift_ms, code) in [
@@ -107,7 +107,7 @@ fn timestamps_too_far_from_now_are_refused() {
 /// Every API, every version: garbage of every length, and an empty body.
 #[test]
 fn garbage_in_every_api_is_answered_or_closed() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let mut seed: u32 = 1;
     let mut byte = || {
@@ -123,7 +123,7 @@ fn garbage_in_every_api_is_answered_or_closed() {
                 frame.extend_from_slice(&body);
                 rig.send_frame(connection, Bytes::from(frame));
                 rig.broker.on_disconnected(rig.now, connection);
-                rig.settle();
+                rig.execute_effects();
             }
         }
     }
@@ -133,7 +133,7 @@ fn garbage_in_every_api_is_answered_or_closed() {
 /// A good request of each hot API, cut at every byte and with every bit flipped.
 #[test]
 fn cut_and_flipped_requests_do_no_harm() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let produce = produce_request("t", 0, Some(batch(rig.now, &["a"])), -1);
     let fetch = fetch_request("t", 0, 0);
@@ -147,7 +147,7 @@ fn cut_and_flipped_requests_do_no_harm() {
             rig.send_frame(connection, frame.slice(..cut));
             assert!(matches!(
                 rig.outcome(connection),
-                Some(Outcome::Closed(_) | Outcome::Reply(_))
+                Some(RequestOutcome::Closed(_) | RequestOutcome::Reply(_))
             ));
         }
         for bit in 0..frame.len() * 8 {
@@ -156,28 +156,29 @@ fn cut_and_flipped_requests_do_no_harm() {
             let connection = rig.connect();
             rig.send_frame(connection, Bytes::from(flipped));
             rig.broker.on_disconnected(rig.now, connection);
-            rig.settle();
+            rig.execute_effects();
         }
     }
-    rig.broker.picture(rig.now, &Focus::default());
+    rig.broker
+        .build_snapshot(rig.now, &SnapshotFocus::default());
 }
 
 #[test]
 fn connections_beyond_the_limit_are_closed_at_once() {
-    let mut rig = Rig::with(Durability::Os, &[("max.connections", "2")]);
+    let mut rig = TestBroker::with(Durability::Os, &[("max.connections", "2")]);
     let first = rig.connect();
     rig.connect();
     let third = rig.connect();
     assert!(rig.closed(third).contains("max.connections"));
     rig.broker.on_disconnected(rig.now, first);
-    rig.settle();
+    rig.execute_effects();
     let fourth = rig.connect();
     assert!(rig.outcome(fourth).is_none());
 }
 
 #[test]
-fn a_silent_connection_is_closed_after_its_time() {
-    let mut rig = Rig::with(Durability::Os, &[("connections.max.idle.ms", "60000")]);
+fn an_idle_connection_is_closed_after_its_timeout() {
+    let mut rig = TestBroker::with(Durability::Os, &[("connections.max.idle.ms", "60000")]);
     let connection = rig.connect();
     rig.pass_ms(59_000);
     assert!(rig.outcome(connection).is_none());

@@ -1,4 +1,4 @@
-//! What one request may cost: names that repeat, topics made by the thousand, batches that lie.
+//! What one request may cost: duplicate names, topics created by the thousand, batches with false headers.
 
 use bytes::Bytes;
 use klar_base::ids::TopicId;
@@ -7,11 +7,11 @@ use klar_wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
 };
 use klar_wire::messages::produce::{PartitionProduceData, ProduceResponse};
-use klar_wire::records::{BatchBuilder, BatchHeader, Codec};
+use klar_wire::records::{BatchBuilder, BatchHeader, CompressionCodec};
 
-use crate::rig::{Rig, ask, batch, produce_request};
+use crate::rig::{TestBroker, ask, batch, produce_request};
 
-fn metadata(rig: &mut Rig, topics: Vec<MetadataRequestTopic>) -> Vec<MetadataResponseTopic> {
+fn metadata(rig: &mut TestBroker, topics: Vec<MetadataRequestTopic>) -> Vec<MetadataResponseTopic> {
     let connection = rig.connect();
     let request = MetadataRequest {
         topics: Some(topics),
@@ -33,8 +33,8 @@ fn by_id(id: TopicId, name: Option<String>) -> MetadataRequestTopic {
 }
 
 #[test]
-fn a_topic_is_told_once_whatever_names_stand_beside_its_id() {
-    let mut rig = Rig::new();
+fn a_topic_requested_by_id_is_listed_once_whatever_names_come_with_it() {
+    let mut rig = TestBroker::new();
     let id = rig.create("t", 50, &[]);
     let mut topics: Vec<_> = (0..400).map(|n| by_id(id, Some(format!("n{n}")))).collect();
     topics.extend([by_id(id, None), named("t"), by_id(TopicId([9; 16]), None)]);
@@ -45,8 +45,8 @@ fn a_topic_is_told_once_whatever_names_stand_beside_its_id() {
 }
 
 #[test]
-fn one_request_makes_few_topics_and_is_told_to_ask_again_for_the_others() {
-    let mut rig = Rig::new();
+fn one_request_auto_creates_few_topics_and_must_retry_for_the_others() {
+    let mut rig = TestBroker::new();
     let names: Vec<String> = (0..300).map(|n| format!("a_{n}")).collect();
     let mut rounds = 0;
     loop {
@@ -62,8 +62,8 @@ fn one_request_makes_few_topics_and_is_told_to_ask_again_for_the_others() {
 }
 
 #[test]
-fn topics_are_no_longer_made_by_themselves_in_a_full_cluster_and_it_says_so_once() {
-    let mut rig = Rig::new();
+fn auto_creation_stops_at_the_topic_limit_and_reports_that_once() {
+    let mut rig = TestBroker::new();
     for n in 0..10_000 / 100 {
         let topics: Vec<_> = (0..100).map(|m| named(format!("t-{n}-{m}"))).collect();
         assert!(metadata(&mut rig, topics).iter().all(|t| t.error_code == 0));
@@ -75,13 +75,13 @@ fn topics_are_no_longer_made_by_themselves_in_a_full_cluster_and_it_says_so_once
     let told = rig.events.iter();
     let told = told.filter(|event| matches!(event, EventKind::LimitReached { .. }));
     assert_eq!(told.count(), 1);
-    // Made on purpose, it is there.
+    // An explicitly created topic is not limited.
     rig.create("wanted", 1, &[]);
 }
 
 #[test]
 fn a_client_of_an_ipv6_socket_that_came_over_ipv4_is_sent_back_over_ipv4() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     for (local, host) in [
         ("[::ffff:127.0.0.1]:9092", "127.0.0.1"),
         ("[::1]:9092", "::1"),
@@ -95,7 +95,7 @@ fn a_client_of_an_ipv6_socket_that_came_over_ipv4_is_sent_back_over_ipv4() {
 
 #[test]
 fn a_partition_named_in_two_topic_entries_is_produced_to_once() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let connection = rig.connect();
     let mut request = produce_request("t", 0, Some(batch(rig.now, &["first"])), -1);
@@ -107,11 +107,11 @@ fn a_partition_named_in_two_topic_entries_is_produced_to_once() {
 }
 
 #[test]
-fn a_request_unpacks_only_so_much_for_compacted_topics() {
-    let mut rig = Rig::new();
+fn decompression_for_compacted_topics_is_limited_per_request() {
+    let mut rig = TestBroker::new();
     rig.create("t", 5, &[("cleanup.policy", "compact")]);
     let zeros = vec![0; 60_000];
-    let mut bomb = BatchBuilder::new().codec(Codec::Zstd);
+    let mut bomb = BatchBuilder::new().codec(CompressionCodec::Zstd);
     for _ in 0..800 {
         bomb.push(rig.now.as_ms(), Some(b"k"), Some(&zeros), &[]);
     }
@@ -131,8 +131,8 @@ fn a_request_unpacks_only_so_much_for_compacted_topics() {
 }
 
 #[test]
-fn refusals_name_a_hundred_records_per_request() {
-    let mut rig = Rig::new();
+fn record_errors_name_a_hundred_records_per_request() {
+    let mut rig = TestBroker::new();
     rig.create("t", 3, &[("cleanup.policy", "compact")]);
     let keyless = batch(rig.now, &["v"; 80]);
     let mut request = produce_request("t", 0, None, -1);
@@ -160,10 +160,10 @@ fn refusals_name_a_hundred_records_per_request() {
 /// Anything the broker appends must let later readers decide by the header what the records are.
 #[test]
 fn compressed_batches_that_cannot_hold_what_they_claim_are_refused() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let connection = rig.connect();
-    let mut honest = BatchBuilder::new().codec(Codec::Gzip);
+    let mut honest = BatchBuilder::new().codec(CompressionCodec::Gzip);
     honest.push(rig.now.as_ms(), None, Some(b"v"), &[]);
     let honest = honest.build().unwrap();
     let forge = |count: i32, body: &[u8]| {

@@ -1,7 +1,7 @@
 //! The addresses that clients of each listener get, from every request that names brokers.
 
 use klar_base::ids::BrokerId;
-use klar_broker::{Advertised, Listener};
+use klar_broker::{AdvertisedListener, BrokerListener};
 use klar_wire::messages as m;
 use m::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use m::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
@@ -11,26 +11,26 @@ use m::describe_configs::{
 use m::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use m::metadata::{MetadataRequest, MetadataResponse};
 
-use crate::cluster::{Client, Cluster};
+use crate::cluster::{Client, TestCluster};
 use crate::rig::ask;
 
 const BROKER: i8 = 4;
 
-fn listener(name: &str, address: &str, advertised: Option<(&str, Option<u16>)>) -> Listener {
-    Listener {
+fn listener(name: &str, address: &str, advertised: Option<(&str, Option<u16>)>) -> BrokerListener {
+    BrokerListener {
         name: name.to_owned(),
-        between_brokers: name == "PLAINTEXT",
-        advertised: advertised.map(|(host, first_port)| Advertised {
+        is_inter_broker: name == "PLAINTEXT",
+        advertised: advertised.map(|(host, first_port)| AdvertisedListener {
             host: (!host.is_empty()).then(|| host.to_owned()),
             first_port,
         }),
-        ..Listener::plaintext(address.parse().unwrap())
+        ..BrokerListener::plaintext(address.parse().unwrap())
     }
 }
 
-/// One listener that is told as it is reached, one behind a forward to other ports, one told by a name.
-fn three() -> Cluster {
-    let mut cluster = Cluster::listening(&[
+/// Three listeners: one advertised as it is reached, one behind port forwarding, and one advertised by a host name.
+fn three() -> TestCluster {
+    let mut cluster = TestCluster::with_listeners(&[
         listener("PLAINTEXT", "127.0.0.1:9092", None),
         listener("TUNNEL", "0.0.0.0:9192", Some(("localhost", Some(32_001)))),
         listener(
@@ -39,17 +39,18 @@ fn three() -> Cluster {
             Some(("host.docker.internal", None)),
         ),
     ]);
-    cluster.wait_until_whole();
+    cluster.wait_until_all_live();
     cluster
 }
 
-/// What Metadata tells a client that reached broker 2 there, and whether DescribeCluster says the same.
-fn told(cluster: &mut Cluster, local: &str, own: bool) -> Vec<String> {
+/// The addresses that Metadata gives a client that reached broker 2 at `local`. It also checks that DescribeCluster
+/// agrees.
+fn advertised(cluster: &mut TestCluster, local: &str, own: bool) -> Vec<String> {
     let client = cluster.connect_at(BrokerId(2), local.parse().unwrap(), own);
-    told_to(cluster, client)
+    advertised_to(cluster, client)
 }
 
-fn told_to(cluster: &mut Cluster, client: Client) -> Vec<String> {
+fn advertised_to(cluster: &mut TestCluster, client: Client) -> Vec<String> {
     let request = MetadataRequest::default();
     let metadata = ask!(cluster, client, Metadata, 12, request, MetadataResponse);
     let request = DescribeClusterRequest {
@@ -72,7 +73,7 @@ fn told_to(cluster: &mut Cluster, client: Client) -> Vec<String> {
     told
 }
 
-fn row(host: &str, first: u16) -> Vec<String> {
+fn consecutive_addresses(host: &str, first: u16) -> Vec<String> {
     (first..first + 3)
         .map(|port| format!("{host}:{port}"))
         .collect()
@@ -82,21 +83,21 @@ fn row(host: &str, first: u16) -> Vec<String> {
 fn each_listener_has_its_own_addresses() {
     let mut cluster = three();
     assert_eq!(
-        told(&mut cluster, "127.0.0.1:9093", false),
-        row("127.0.0.1", 9092)
+        advertised(&mut cluster, "127.0.0.1:9093", false),
+        consecutive_addresses("127.0.0.1", 9092)
     );
     assert_eq!(
-        told(&mut cluster, "172.17.0.1:9193", false),
-        row("localhost", 32_001)
+        advertised(&mut cluster, "172.17.0.1:9193", false),
+        consecutive_addresses("localhost", 32_001)
     );
     assert_eq!(
-        told(&mut cluster, "172.17.0.1:9293", false),
-        row("host.docker.internal", 9292)
+        advertised(&mut cluster, "172.17.0.1:9293", false),
+        consecutive_addresses("host.docker.internal", 9292)
     );
     // An advertised name need not lead anywhere from where klar runs.
     assert_eq!(
-        told(&mut cluster, "127.0.0.1:9193", true),
-        row("127.0.0.1", 9192)
+        advertised(&mut cluster, "127.0.0.1:9193", true),
+        consecutive_addresses("127.0.0.1", 9192)
     );
 }
 
@@ -105,8 +106,11 @@ fn each_listener_has_its_own_addresses() {
 fn klars_own_clients_are_known_by_their_name_on_this_machine_alone() {
     let mut cluster = three();
     for (local, expected) in [
-        ("127.0.0.1:9193", row("127.0.0.1", 9192)),
-        ("172.17.0.1:9193", row("localhost", 32_001)),
+        ("127.0.0.1:9193", consecutive_addresses("127.0.0.1", 9192)),
+        (
+            "172.17.0.1:9193",
+            consecutive_addresses("localhost", 32_001),
+        ),
     ] {
         let client = cluster.connect_at(BrokerId(2), local.parse().unwrap(), false);
         let request = ApiVersionsRequest {
@@ -122,28 +126,31 @@ fn klars_own_clients_are_known_by_their_name_on_this_machine_alone() {
             request,
             ApiVersionsResponse
         );
-        assert_eq!(told_to(&mut cluster, client), expected);
+        assert_eq!(advertised_to(&mut cluster, client), expected);
     }
 }
 
 #[test]
 fn a_dead_broker_is_left_out_and_comes_back_at_the_same_address() {
     let mut cluster = three();
-    let docker = row("host.docker.internal", 9292);
+    let docker = consecutive_addresses("host.docker.internal", 9292);
     cluster.kill(BrokerId(3));
     cluster.wait_for("broker 3 is fenced", |cluster| {
-        told(cluster, "10.0.0.1:9293", false).len() == 2
+        advertised(cluster, "10.0.0.1:9293", false).len() == 2
     });
-    assert_eq!(told(&mut cluster, "10.0.0.1:9293", false), docker[..2]);
+    assert_eq!(
+        advertised(&mut cluster, "10.0.0.1:9293", false),
+        docker[..2]
+    );
     cluster.start(BrokerId(3));
     cluster.wait_for("broker 3 is back", |cluster| {
-        told(cluster, "10.0.0.1:9293", false).len() == 3
+        advertised(cluster, "10.0.0.1:9293", false).len() == 3
     });
-    assert_eq!(told(&mut cluster, "10.0.0.1:9293", false), docker);
+    assert_eq!(advertised(&mut cluster, "10.0.0.1:9293", false), docker);
 }
 
 #[test]
-fn a_coordinator_is_told_by_the_listener_too() {
+fn a_coordinators_address_depends_on_the_listener_too() {
     let mut cluster = three();
     let client = cluster.connect_at(BrokerId(1), "10.0.0.1:9292".parse().unwrap(), false);
     let request = FindCoordinatorRequest {
@@ -168,7 +175,7 @@ fn a_coordinator_is_told_by_the_listener_too() {
 }
 
 #[test]
-fn configurations_show_what_is_open_and_what_is_told() {
+fn configurations_show_bound_and_advertised_listeners() {
     let mut cluster = three();
     let client = cluster.connect(BrokerId(2));
     let names = [

@@ -7,21 +7,21 @@ use klar_inspect::Durability;
 use klar_storage::Disk as _;
 use klar_wire::ErrorCode;
 
-use crate::cluster::{Client, Cluster};
-use crate::transactions::{CLIENTS, NOBODY, Producer};
+use crate::cluster::{Client, TestCluster};
+use crate::transactions::{CLIENT_VERSION, NO_PRODUCER, Producer};
 
 /// The sizes of the segments of `__transaction_state` on each broker.
 type SyncedSizes = Vec<(BrokerId, PathBuf, u64)>;
 
 struct PowerCut {
-    cluster: Cluster,
+    cluster: TestCluster,
     brokers: Vec<BrokerId>,
     synced: SyncedSizes,
     /// The producer that was writing at the cut.
     survivor: Producer,
 }
 
-impl Cluster {
+impl TestCluster {
     fn coordinator_client(&mut self) -> Client {
         self.wait_for("a coordinator", |c| {
             c.look_for_coordinator(BrokerId(1)).0 == 0
@@ -31,10 +31,10 @@ impl Cluster {
     }
 
     fn new_producer(&mut self) -> Producer {
-        let mut begun = (-1, NOBODY);
+        let mut begun = (-1, NO_PRODUCER);
         self.wait_for("a producer id", |cluster| {
             let client = cluster.coordinator_client();
-            begun = cluster.begin(client, NOBODY);
+            begun = cluster.begin(client, NO_PRODUCER);
             begun.0 == 0
         });
         begun.1
@@ -43,7 +43,7 @@ impl Cluster {
     /// Opens a transaction with one record at sequence 0, which must be acknowledged and stored.
     fn write_one(&mut self, by: Producer) {
         let client = self.coordinator_client();
-        assert_eq!(self.add_partition(client, by, "orders", CLIENTS), 0);
+        assert_eq!(self.add_partition(client, by, "orders", CLIENT_VERSION), 0);
         let leader = self.leader(BrokerId(1), "orders").unwrap();
         let before = self.fetch(leader, "orders").1;
         assert_eq!(self.write_in_transaction(by, "orders"), 0);
@@ -62,10 +62,10 @@ impl Cluster {
 }
 
 impl PowerCut {
-    /// The last sync of `__transaction_state` is followed by so many commits and an open transaction.
+    /// The last sync of `__transaction_state` is followed by `lost_commits` commits and an open transaction.
     fn after(brokers: i32, lost_commits: usize) -> PowerCut {
-        let mut cluster = Cluster::new(brokers, Durability::Os);
-        cluster.wait_until_whole();
+        let mut cluster = TestCluster::new(brokers, Durability::Os);
+        cluster.wait_until_all_live();
         cluster.create(BrokerId(1), "orders", i16::try_from(brokers).unwrap());
         let brokers: Vec<BrokerId> = (1..=brokers).map(BrokerId).collect();
         let first = cluster.new_producer();
@@ -132,7 +132,7 @@ fn the_raised_epoch_survives_a_clean_restart() {
 
 #[test]
 fn a_clean_stop_before_the_check_leaves_it_to_the_next_start() {
-    let has_file = |cluster: &Cluster| {
+    let has_file = |cluster: &TestCluster| {
         let paths = cluster.disk(BrokerId(1)).paths();
         paths
             .iter()
@@ -141,7 +141,8 @@ fn a_clean_stop_before_the_check_leaves_it_to_the_next_start() {
     let mut cut = PowerCut::after(3, 1);
     cut.restart();
     for &id in &cut.brokers {
-        cut.cluster.with(id, |broker, now| broker.stop_clean(now));
+        cut.cluster
+            .with(id, |broker, now| broker.shut_down_cleanly(now));
         cut.cluster.kill(id);
     }
     assert!(has_file(&cut.cluster));
@@ -174,7 +175,7 @@ fn while_a_partition_is_offline_a_new_producer_gets_a_new_id() {
     let mut cut = PowerCut::after(3, 1);
     cut.cluster.grow(4);
     cut.cluster.start(BrokerId(4));
-    cut.cluster.wait_until_whole();
+    cut.cluster.wait_until_all_live();
     // Replicas are placed in turn, so one of these has its only replica on broker 4.
     for topic in ["a", "b", "c", "d", "e", "f", "g", "h"] {
         cut.cluster.create(BrokerId(1), topic, 1);

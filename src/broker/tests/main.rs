@@ -2,12 +2,12 @@
 
 #![allow(clippy::unwrap_used)]
 
-// The rig is larger than any one test needs.
+// Not every test uses all of the fixture.
 #[allow(dead_code)]
 mod rig;
 
 mod administration;
-mod alone;
+mod basics;
 mod batches;
 mod clients;
 mod cluster;
@@ -20,16 +20,15 @@ mod disks;
 mod durability;
 mod empty_requests;
 mod epochs;
+mod events;
 mod forwarding;
 mod groups;
 mod hostile;
 mod limits;
-mod line;
 mod listeners;
 mod lost_epochs;
 mod lost_replicas;
 mod markers;
-mod pictures;
 mod polls;
 mod power_losses;
 mod reads;
@@ -37,8 +36,9 @@ mod retention;
 mod settings;
 mod snapshots;
 mod stalls;
+mod standalone;
 mod startup;
-mod told;
+mod state_snapshots;
 mod topic_requests;
 mod topics;
 mod transactional_offsets;

@@ -1,28 +1,34 @@
-//! Transactions on a partition's leader: markers, isolation levels, and what does not belong. Coordinators are not asked
-//! here: clients of older versions may do without.
+//! Transactions on a partition's leader: markers, isolation levels, and invalid writes. Most tests switch verification
+//! off, which older clients allow, so that no coordinator is involved.
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, ProducerEpoch, ProducerId};
-use klar_inspect::{Durability, EventKind, Focus};
+use klar_inspect::{Durability, EventKind, SnapshotFocus};
 use klar_wire::messages::describe_producers as described;
 use klar_wire::messages::fetch::{FetchRequest, FetchResponse, PartitionData};
 use klar_wire::messages::list_offsets as listed;
 use klar_wire::messages::produce::{ProduceRequest, ProduceResponse};
 use klar_wire::messages::write_txn_markers as marked;
 use klar_wire::records::BatchBuilder;
-use klar_wire::{ApiKey, Writer};
+use klar_wire::{ApiKey, WireWriter};
 
-use crate::rig::{Rig, ask, batch, fetch_request, idempotent, produce_request, values};
+use crate::rig::{TestBroker, ask, batch, fetch_request, idempotent, produce_request, values};
 
 const UNVERIFIED: (&str, &str) = ("transaction.partition.verification.enable", "false");
 
-fn rig() -> Rig {
-    let mut rig = Rig::with(Durability::Os, &[UNVERIFIED]);
+fn rig() -> TestBroker {
+    let mut rig = TestBroker::with(Durability::Os, &[UNVERIFIED]);
     rig.create("t", 1, &[]);
     rig
 }
 
-fn transactional(rig: &Rig, producer: i64, epoch: i16, sequence: i32, values: &[&str]) -> Bytes {
+fn transactional(
+    rig: &TestBroker,
+    producer: i64,
+    epoch: i16,
+    sequence: i32,
+    values: &[&str],
+) -> Bytes {
     let producer = (ProducerId(producer), ProducerEpoch(epoch));
     let batch = BatchBuilder::new().transactional();
     let mut batch = batch.producer(producer.0, producer.1, sequence);
@@ -40,7 +46,7 @@ fn in_transaction(records: Bytes) -> ProduceRequest {
 }
 
 /// Error code and base offset.
-fn send(rig: &mut Rig, records: Bytes) -> (i16, i64) {
+fn send(rig: &mut TestBroker, records: Bytes) -> (i16, i64) {
     let connection = rig.connect();
     let request = in_transaction(records);
     let response = ask!(rig, connection, Produce, 9, request, ProduceResponse);
@@ -62,7 +68,7 @@ fn marker(producer: i64, epoch: i16, committed: bool) -> marked::WritableTxnMark
     }
 }
 
-fn mark(rig: &mut Rig, marker: marked::WritableTxnMarker) -> i16 {
+fn mark(rig: &mut TestBroker, marker: marked::WritableTxnMarker) -> i16 {
     let connection = rig.connect();
     let request = marked::WriteTxnMarkersRequest {
         markers: vec![marker],
@@ -91,12 +97,17 @@ fn only(response: FetchResponse) -> PartitionData {
     topic.partitions.into_iter().next().unwrap()
 }
 
-fn read(rig: &mut Rig, version: i16, from: i64) -> PartitionData {
+fn read(rig: &mut TestBroker, version: i16, from: i64) -> PartitionData {
     let connection = rig.connect();
     let request = committed(from, 0);
-    rig.send(connection, ApiKey::Fetch, version, |writer: &mut Writer| {
-        request.encode(writer, version).unwrap();
-    });
+    rig.send(
+        connection,
+        ApiKey::Fetch,
+        version,
+        |writer: &mut WireWriter| {
+            request.encode(writer, version).unwrap();
+        },
+    );
     let mut body = rig.body(connection, ApiKey::Fetch, version);
     only(FetchResponse::decode(&mut body, version).unwrap())
 }
@@ -115,7 +126,7 @@ fn listed_aborts(partition: &PartitionData) -> Vec<(i64, i64)> {
 }
 
 #[test]
-fn readers_of_committed_records_stop_at_the_last_stable_offset() {
+fn read_committed_stops_at_the_last_stable_offset() {
     let mut rig = rig();
     assert_eq!(rig.produce("t", 0, &["plain"]), (0, 0));
     let first = transactional(&rig, 7, 0, 0, &["a", "b"]);
@@ -130,7 +141,7 @@ fn readers_of_committed_records_stop_at_the_last_stable_offset() {
         );
         assert!(texts(&read(&mut rig, version, 1)).is_empty());
     }
-    // Whoever reads everything gets everything.
+    // A `read_uncommitted` consumer gets everything.
     assert_eq!(rig.fetch("t", 0, 0).1.len(), 4);
     assert_eq!(mark(&mut rig, marker(7, 0, false)), 0);
     let ended = read(&mut rig, 12, 0);
@@ -149,7 +160,7 @@ fn a_fetch_that_waits_for_committed_records_is_woken_by_the_marker() {
     let first = transactional(&rig, 7, 0, 0, &["a"]);
     assert_eq!(send(&mut rig, first), (0, 0));
     let waiting = rig.connect();
-    let wait = |rig: &mut Rig, id: ConnectionId, min_bytes| {
+    let wait = |rig: &mut TestBroker, id: ConnectionId, min_bytes| {
         let request = FetchRequest {
             min_bytes,
             ..committed(0, 10_000)
@@ -210,11 +221,11 @@ fn the_latest_committed_offset_is_the_last_stable_one() {
 }
 
 #[test]
-fn what_does_not_belong_is_refused() {
+fn invalid_transactional_writes_and_markers_are_rejected() {
     let mut rig = rig();
     let first = transactional(&rig, 7, 1, 0, &["a"]);
     assert_eq!(send(&mut rig, first.clone()), (0, 0));
-    // It comes again.
+    // The batch is sent again.
     assert_eq!(send(&mut rig, first), (0, 0));
     let outside = idempotent(rig.now, 7, 1, 1, &["outside"]);
     let connection = rig.connect();
@@ -223,7 +234,7 @@ fn what_does_not_belong_is_refused() {
     assert_eq!(send(&mut rig, stale).0, 47);
     let skips = transactional(&rig, 7, 1, 5, &["skips"]);
     assert_eq!(send(&mut rig, skips).0, 45);
-    // Markers of clients are taken, as in Kafka, but none that is late or means nobody.
+    // Markers from clients are accepted, as in Kafka, unless they are stale or have no producer.
     assert_eq!(mark(&mut rig, marker(7, 0, true)), 47);
     assert_eq!(mark(&mut rig, marker(-1, 0, true)), 42);
     assert_eq!(mark(&mut rig, marker(7, 1, true)), 0);
@@ -279,7 +290,7 @@ fn a_transaction_that_an_operator_aborts_is_reported_once() {
 
 #[test]
 fn without_its_coordinator_a_transaction_writes_nothing() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     // Versions that have the leader add the partition, and that only have it checked.
     for (version, due) in [(9, 19), (12, 19)] {
@@ -296,7 +307,7 @@ fn without_its_coordinator_a_transaction_writes_nothing() {
         assert_eq!(partition.error_code, due, "version {version}");
     }
     assert!(rig.fetch("t", 0, 0).1.is_empty());
-    // One that hangs up meanwhile is forgotten.
+    // A client that disconnects meanwhile is dropped.
     let connection = rig.connect();
     let request = in_transaction(transactional(&rig, 7, 0, 0, &["a"]));
     rig.send(connection, ApiKey::Produce, 9, |writer| {
@@ -357,7 +368,7 @@ fn producers_and_their_transactions_are_described() {
 }
 
 #[test]
-fn a_picture_shows_transactions_and_what_they_hold_up() {
+fn a_snapshot_shows_transactions_and_what_they_hold_up() {
     use klar_inspect::{LaneFocus, TransactionOutcome};
 
     let mut rig = rig();
@@ -367,7 +378,7 @@ fn a_picture_shows_transactions_and_what_they_hold_up() {
         assert_eq!(send(&mut rig, part).0, 0);
     }
     mark(&mut rig, marker(7, 0, false));
-    let focus = |from, count| Focus {
+    let focus = |from, count| SnapshotFocus {
         lanes: vec![LaneFocus {
             topic: "t".to_owned(),
             ranges: vec![(
@@ -376,10 +387,10 @@ fn a_picture_shows_transactions_and_what_they_hold_up() {
                 count,
             )],
         }],
-        ..Focus::default()
+        ..SnapshotFocus::default()
     };
-    let picture = rig.broker.picture(rig.now, &focus(0, 100));
-    let partition = &picture.topics[0].partitions[0];
+    let snapshot = rig.broker.build_snapshot(rig.now, &focus(0, 100));
+    let partition = &snapshot.topics[0].partitions[0];
     assert_eq!(
         (partition.high_watermark.0, partition.last_stable.0),
         (4, 1)
@@ -389,7 +400,7 @@ fn a_picture_shows_transactions_and_what_they_hold_up() {
         (open.len(), open[0].producer_id.0, open[0].first.0),
         (1, 8, 1)
     );
-    let spans = &picture.lanes[0].transactions;
+    let spans = &snapshot.lanes[0].transactions;
     let outcomes: Vec<_> = spans.iter().map(|span| span.outcome).collect();
     assert_eq!(
         outcomes,
@@ -399,9 +410,9 @@ fn a_picture_shows_transactions_and_what_they_hold_up() {
         (spans[0].batches.len(), spans[0].marker.map(|at| at.0)),
         (2, Some(3))
     );
-    // The marker lies behind this lane.
-    let picture = rig.broker.picture(rig.now, &focus(0, 2));
-    let spans = &picture.lanes[0].transactions;
+    // The marker lies beyond this lane.
+    let snapshot = rig.broker.build_snapshot(rig.now, &focus(0, 2));
+    let spans = &snapshot.lanes[0].transactions;
     assert_eq!(
         (spans[0].outcome, spans[0].marker),
         (TransactionOutcome::Aborted, None)
@@ -420,12 +431,12 @@ fn plain_records_stay_readable_while_nothing_is_open() {
 }
 
 #[test]
-fn a_broker_alone_takes_a_transaction_from_its_begin_to_its_end() {
+fn a_standalone_broker_runs_a_whole_transaction() {
     use klar_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
     use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
     use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let client = rig.connect();
     let request = FindCoordinatorRequest {

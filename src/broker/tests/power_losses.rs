@@ -1,18 +1,18 @@
-//! What a power loss undoes: a decision that was not synced, and everything that followed from it.
+//! What a power loss undoes: a metadata change that was not synced, and everything that followed from it.
 
-use klar_inspect::{Durability, Focus};
+use klar_inspect::{Durability, SnapshotFocus};
 use klar_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 };
 
-use crate::rig::{Rig, ask};
+use crate::rig::{TestBroker, ask};
 
 const SEEDS: u64 = 40;
 
 /// Records that are synced; what comes next is not.
-fn synced(configs: &[(&str, &str)], values: &[&str]) -> Rig {
-    let mut rig = Rig::new();
+fn synced(configs: &[(&str, &str)], values: &[&str]) -> TestBroker {
+    let mut rig = TestBroker::new();
     rig.create("t", 1, configs);
     for value in values {
         rig.produce("t", 0, &[value]);
@@ -22,12 +22,12 @@ fn synced(configs: &[(&str, &str)], values: &[&str]) -> Rig {
     rig
 }
 
-fn lose_power(rig: Rig, seed: u64) -> Rig {
+fn lose_power(rig: TestBroker, seed: u64) -> TestBroker {
     rig.disk.lose_power(seed);
     rig.restart(false)
 }
 
-fn holds_directory(rig: &Rig) -> bool {
+fn holds_directory(rig: &TestBroker) -> bool {
     let paths = rig.disk.paths();
     paths.iter().any(|path| path.starts_with("/d/broker-1/t-0"))
 }
@@ -35,9 +35,11 @@ fn holds_directory(rig: &Rig) -> bool {
 /// Found by `klar sim`: a later start led in an earlier epoch than the log had.
 #[test]
 fn the_leader_epoch_of_a_start_survives_a_power_loss() {
-    let epoch = |rig: &mut Rig| {
-        let picture = rig.broker.picture(rig.now, &Focus::default());
-        picture.topics[0].partitions[0].leader_epoch
+    let epoch = |rig: &mut TestBroker| {
+        let snapshot = rig
+            .broker
+            .build_snapshot(rig.now, &SnapshotFocus::default());
+        snapshot.topics[0].partitions[0].leader_epoch
     };
     for seed in 0..SEEDS {
         let mut rig = synced(&[], &["a"]).restart(false);
@@ -47,8 +49,8 @@ fn the_leader_epoch_of_a_start_survives_a_power_loss() {
 }
 
 #[test]
-fn a_restarted_broker_syncs_records_without_a_further_decision() {
-    let mut rig = Rig::with(Durability::Batch, &[]);
+fn a_restarted_broker_syncs_records_without_a_further_metadata_change() {
+    let mut rig = TestBroker::with(Durability::Batch, &[]);
     rig.create("t", 1, &[]);
     rig.produce("t", 0, &["a"]);
     let mut rig = rig.restart(false);
@@ -76,7 +78,7 @@ fn a_topic_whose_deletion_is_lost_comes_back_with_its_records() {
 }
 
 #[test]
-fn a_topic_made_again_before_the_deletion_is_synced_is_empty() {
+fn a_topic_recreated_before_the_deletion_is_synced_is_empty() {
     for seed in 0..SEEDS {
         let mut rig = synced(&[], &["a"]);
         rig.delete("t");
@@ -103,7 +105,7 @@ fn the_directory_of_a_deleted_topic_goes_with_the_sync_or_the_stop() {
         assert!(!holds_directory(&rig), "clean stop: {clean}");
     }
 
-    let mut rig = Rig::with(Durability::Memory, &[]);
+    let mut rig = TestBroker::with(Durability::Memory, &[]);
     rig.create("t", 1, &[]);
     rig.delete("t");
     assert!(!holds_directory(&rig), "nothing is ever synced");

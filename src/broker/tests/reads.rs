@@ -1,21 +1,21 @@
-//! What Fetch and ListOffsets answer beside records, with the values of Apache Kafka 4.4.
+//! The fields of Fetch and ListOffsets responses other than records, checked against Apache Kafka 4.4.
 
 use klar_wire::messages::fetch::{FetchRequest, FetchResponse, PartitionData};
 use klar_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 
-use crate::rig::{Rig, ask, fetch_request};
+use crate::rig::{TestBroker, ask, fetch_request};
 
-fn fetched(rig: &mut Rig, request: &FetchRequest) -> PartitionData {
+fn fetched(rig: &mut TestBroker, request: &FetchRequest) -> PartitionData {
     let connection = rig.connect();
     let mut response = ask!(rig, connection, Fetch, 12, request, FetchResponse);
     response.responses.remove(0).partitions.remove(0)
 }
 
 #[test]
-fn only_readers_of_committed_records_are_given_a_list_of_aborted_transactions() {
-    let mut rig = Rig::new();
+fn only_read_committed_gets_a_list_of_aborted_transactions() {
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     rig.produce("t", 0, &["a"]);
     for (level, partition, offset, listed) in [
@@ -34,8 +34,8 @@ fn only_readers_of_committed_records_are_given_a_list_of_aborted_transactions() 
 }
 
 #[test]
-fn a_fetch_out_of_range_says_nothing_of_the_log() {
-    let mut rig = Rig::new();
+fn a_fetch_out_of_range_has_no_log_offsets() {
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     rig.produce("t", 0, &["a", "b"]);
     for (offset, error, high_watermark, log_start) in [(2, 0, 2, 0), (3, 1, -1, -1)] {
@@ -48,8 +48,8 @@ fn a_fetch_out_of_range_says_nothing_of_the_log() {
 }
 
 #[test]
-fn kip_320_who_believes_in_a_later_epoch_is_told_no_leader() {
-    let mut rig = Rig::new();
+fn kip_320_a_fetch_with_a_future_epoch_gets_no_current_leader() {
+    let mut rig = TestBroker::new();
     let id = rig.create("t", 1, &[]);
     let connection = rig.connect();
     let mut request = fetch_request("", 0, 0);
@@ -63,7 +63,7 @@ fn kip_320_who_believes_in_a_later_epoch_is_told_no_leader() {
 }
 
 /// Where the partition begins, and in which leader epoch.
-fn beginning(rig: &mut Rig) -> (i64, i32) {
+fn beginning(rig: &mut TestBroker) -> (i64, i32) {
     let connection = rig.connect();
     let request = ListOffsetsRequest {
         topics: vec![ListOffsetsTopic {
@@ -90,7 +90,7 @@ fn beginning(rig: &mut Rig) -> (i64, i32) {
 
 #[test]
 fn an_empty_partition_begins_in_the_epoch_of_its_leader() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[("retention.ms", "1000")]);
     assert_eq!(beginning(&mut rig), (0, 0));
     rig.produce("t", 0, &["a"]);

@@ -11,17 +11,17 @@ use klar_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::records::{BatchBuilder, Codec, batches};
+use klar_wire::records::{BatchBuilder, CompressionCodec, batches};
 
-use crate::cluster::Cluster;
-use crate::rig::{Rig, ask, fetch_request, produce_request};
+use crate::cluster::TestCluster;
+use crate::rig::{TestBroker, ask, fetch_request, produce_request};
 
 const ALL: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
 const MINUTE_MS: i64 = 60_000;
 const EARLIEST: i64 = -2;
 
 /// Records with these timestamps under a header that says `header_ms`, as some clients write it.
-fn misdated(codec: Codec, times: &[i64], header_ms: i64) -> Bytes {
+fn misdated(codec: CompressionCodec, times: &[i64], header_ms: i64) -> Bytes {
     let mut builder = BatchBuilder::new().codec(codec);
     for ms in times {
         builder.push(*ms, None, Some(b"a record"), &[]);
@@ -49,7 +49,7 @@ fn offset_request(timestamp: i64) -> ListOffsetsRequest {
 }
 
 /// Offset and timestamp of the first record as late as this, or of a special offset.
-fn offset_for(rig: &mut Rig, timestamp: i64) -> (i64, i64) {
+fn offset_for(rig: &mut TestBroker, timestamp: i64) -> (i64, i64) {
     let connection = rig.connect();
     let request = offset_request(timestamp);
     let answer = ask!(
@@ -67,9 +67,9 @@ fn offset_for(rig: &mut Rig, timestamp: i64) -> (i64, i64) {
 
 #[test]
 fn a_header_that_is_wrong_about_its_latest_record_deletes_and_hides_nothing() {
-    for codec in [Codec::None, Codec::Gzip] {
+    for codec in [CompressionCodec::None, CompressionCodec::Gzip] {
         for header_ms in [-1, 1_000, 1 << 45] {
-            let mut rig = Rig::new();
+            let mut rig = TestBroker::new();
             rig.create("t", 1, &[("retention.ms", "600000")]);
             let now = rig.now.as_ms();
             let times = [now - 60 * MINUTE_MS, now, now - 30 * MINUTE_MS];
@@ -100,7 +100,7 @@ fn a_header_that_is_wrong_about_its_latest_record_deletes_and_hides_nothing() {
 
 #[test]
 fn a_producer_may_not_stamp_records_for_the_broker() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     for kind in ["CreateTime", "LogAppendTime"] {
         rig.create(kind, 1, &[("message.timestamp.type", kind)]);
         let mut builder = BatchBuilder::new().log_append_time();
@@ -113,11 +113,11 @@ fn a_producer_may_not_stamp_records_for_the_broker() {
 }
 
 #[test]
-fn retention_looks_half_a_minute_after_the_start_and_then_as_often_as_its_setting_says() {
+fn retention_runs_half_a_minute_after_the_start_and_then_at_its_interval() {
     let settings = [("log.retention.check.interval.ms", "120000")];
-    let mut rig = Rig::with(Durability::Os, &settings);
+    let mut rig = TestBroker::with(Durability::Os, &settings);
     rig.create("t", 1, &[("retention.ms", "1000")]);
-    let start = |rig: &mut Rig| offset_for(rig, EARLIEST).0;
+    let start = |rig: &mut TestBroker| offset_for(rig, EARLIEST).0;
     rig.produce("t", 0, &["a"]);
     rig.pass_ms(28_000);
     assert_eq!(start(&mut rig), 0);
@@ -126,26 +126,26 @@ fn retention_looks_half_a_minute_after_the_start_and_then_as_often_as_its_settin
     rig.produce("t", 0, &["b"]);
     rig.pass_ms(115_000);
     assert_eq!(start(&mut rig), 1);
-    assert_eq!(rig.broker.retain_now(rig.now, Some("u")), None);
+    assert_eq!(rig.broker.apply_retention_now(rig.now, Some("u")), None);
     assert_eq!(start(&mut rig), 1);
-    assert!(rig.broker.retain_now(rig.now, Some("t")) > Some(0));
-    rig.settle();
+    assert!(rig.broker.apply_retention_now(rig.now, Some("t")) > Some(0));
+    rig.execute_effects();
     assert_eq!(start(&mut rig), 2, "somebody asked for it at once");
     rig.produce("t", 0, &["c"]);
     rig.pass_ms(10_000);
     assert_eq!(start(&mut rig), 3);
 }
 
-fn three(topic: &str) -> (Cluster, BrokerId) {
-    let mut cluster = Cluster::new(3, Durability::Os);
-    cluster.wait_until_whole();
+fn three(topic: &str) -> (TestCluster, BrokerId) {
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    cluster.wait_until_all_live();
     cluster.create(ALL[0], topic, 3);
     let leader = cluster.leader(ALL[0], topic).unwrap();
     (cluster, leader)
 }
 
-/// Another broker leads; which one.
-fn next_leader(cluster: &mut Cluster, dead: BrokerId) -> BrokerId {
+/// Waits until another broker leads, and returns it.
+fn next_leader(cluster: &mut TestCluster, dead: BrokerId) -> BrokerId {
     let asked = *ALL.iter().find(|id| **id != dead).unwrap();
     cluster.wait_for("another leader", |cluster| {
         let leader = cluster.leader(asked, "t");
@@ -155,7 +155,7 @@ fn next_leader(cluster: &mut Cluster, dead: BrokerId) -> BrokerId {
 }
 
 /// As [`offset_for`], once the leader knows what is committed.
-fn offset_at(cluster: &mut Cluster, at: BrokerId, timestamp: i64) -> i64 {
+fn offset_at(cluster: &mut TestCluster, at: BrokerId, timestamp: i64) -> i64 {
     let mut offset = None;
     cluster.wait_for("an offset", |cluster| {
         let client = cluster.connect(at);
@@ -179,7 +179,11 @@ fn offset_at(cluster: &mut Cluster, at: BrokerId, timestamp: i64) -> i64 {
 fn followers_find_records_by_their_own_times_too() {
     let (mut cluster, leader) = three("t");
     let now = cluster.now().as_ms();
-    let batch = misdated(Codec::None, &[now - MINUTE_MS, now], now - MINUTE_MS);
+    let batch = misdated(
+        CompressionCodec::None,
+        &[now - MINUTE_MS, now],
+        now - MINUTE_MS,
+    );
     let client = cluster.connect(leader);
     let request = produce_request("t", 0, Some(batch), -1);
     let answer = ask!(cluster, client, Produce, 9, request, ProduceResponse);
@@ -204,7 +208,12 @@ fn deletion(offset: i64, timeout_ms: i32) -> DeleteRecordsRequest {
 }
 
 /// Error and low watermark.
-fn delete_before(cluster: &mut Cluster, at: BrokerId, offset: i64, timeout_ms: i32) -> (i16, i64) {
+fn delete_before(
+    cluster: &mut TestCluster,
+    at: BrokerId,
+    offset: i64,
+    timeout_ms: i32,
+) -> (i16, i64) {
     let client = cluster.connect(at);
     let request = deletion(offset, timeout_ms);
     let answer = ask!(
@@ -235,7 +244,7 @@ fn what_was_deleted_does_not_come_back_with_another_leader() {
 fn a_deletion_waits_for_live_replicas_as_long_as_it_may() {
     let (mut cluster, leader) = three("t");
     assert_eq!(cluster.produce(leader, "t", &["a", "b", "c"]).0, 0);
-    // Less than a follower's answer takes.
+    // This is less than a follower's round trip.
     for (offset, timeout_ms) in [(1, 0), (2, 1)] {
         let (error, low) = delete_before(&mut cluster, leader, offset, timeout_ms);
         assert_eq!(error, 7, "REQUEST_TIMED_OUT");
@@ -264,7 +273,7 @@ fn a_client_that_goes_away_leaves_nothing_waiting() {
 
 #[test]
 fn internal_topics_keep_their_records() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let connection = rig.connect();
     let mut request = deletion(0, 1_000);
     request.topics[0].name = "__consumer_offsets".to_owned();

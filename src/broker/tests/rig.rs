@@ -7,10 +7,10 @@ use bytes::Bytes;
 use klar_base::ids::{
     BrokerId, ConnectionId, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time, TopicId,
 };
-use klar_broker::effect::Effect;
-use klar_broker::{Broker, BrokerConfig, ConnectionFacts, Listener};
+use klar_broker::effect::BrokerEffect;
+use klar_broker::{Broker, BrokerConfig, BrokerListener, ConnectionInfo};
 use klar_inspect::{Durability, EventKind};
-use klar_storage::{Cleaning, Disk, FailingDisk, FaultPlan, MemoryDisk};
+use klar_storage::{CleanerRun, Disk, FailingDisk, FaultPlan, MemoryDisk};
 use klar_wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
 };
@@ -18,51 +18,51 @@ use klar_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use klar_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use klar_wire::records::{BatchBuilder, batches};
 use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, Reader, Writer, response};
+use klar_wire::{ApiKey, WireReader, WireWriter, response};
 
 /// When every test begins: a day in 2026, so that default timestamps are not too old or too new.
 pub const START: Time = Time(1_770_000_000_000_000);
 
-pub struct Rig {
+pub struct TestBroker {
     pub broker: Broker,
     pub now: Time,
     pub disk: MemoryDisk,
     pub faults: FaultPlan,
     pub events: Vec<EventKind>,
     pub flushes: Vec<(u64, Vec<PathBuf>)>,
-    /// Answer syncs as soon as they are asked for.
+    /// Whether syncs complete as soon as they are requested.
     pub auto_flush: bool,
-    /// Runs of the cleaner that were not carried on yet.
-    pub cleanings: Vec<Cleaning>,
-    /// Carry them on as soon as they come.
+    /// Cleaner runs that wait for their next step.
+    pub cleanings: Vec<CleanerRun>,
+    /// Whether cleaner runs are stepped as soon as they arrive.
     pub auto_clean: bool,
-    /// What was compacted because somebody asked for it: its number, and the bytes saved.
+    /// The finished compaction requests: token and bytes saved.
     pub compacted: Vec<(u64, u64)>,
     config: BrokerConfig,
-    replies: Vec<(ConnectionId, Outcome)>,
+    replies: Vec<(ConnectionId, RequestOutcome)>,
     next_connection: u64,
     correlation: Cell<i32>,
 }
 
-/// What a request came to.
+/// The outcome of a request.
 #[derive(Debug, Clone)]
-pub enum Outcome {
+pub enum RequestOutcome {
     Reply(Bytes),
     Silent,
     Closed(String),
 }
 
-impl Rig {
-    pub fn new() -> Rig {
-        Rig::with(Durability::Os, &[])
+impl TestBroker {
+    pub fn new() -> TestBroker {
+        TestBroker::with(Durability::Os, &[])
     }
 
-    pub fn with(durability: Durability, settings: &[(&str, &str)]) -> Rig {
+    pub fn with(durability: Durability, settings: &[(&str, &str)]) -> TestBroker {
         let config = BrokerConfig {
             id: BrokerId(1),
             voters: vec![BrokerId(1)],
             cluster_id: "a-cluster".to_owned(),
-            listeners: vec![Listener::plaintext("127.0.0.1:9092".parse().unwrap())],
+            listeners: vec![BrokerListener::plaintext("127.0.0.1:9092".parse().unwrap())],
             data_dir: PathBuf::from("/d"),
             durability,
             settings: settings
@@ -70,19 +70,19 @@ impl Rig {
                 .map(|(n, v)| ((*n).to_owned(), (*v).to_owned()))
                 .collect(),
         };
-        Rig::start(
+        TestBroker::start(
             config,
-            MemoryDisk::with_power(),
+            MemoryDisk::with_sync_tracking(),
             START,
             FaultPlan::default(),
         )
     }
 
-    fn start(config: BrokerConfig, disk: MemoryDisk, now: Time, faults: FaultPlan) -> Rig {
+    fn start(config: BrokerConfig, disk: MemoryDisk, now: Time, faults: FaultPlan) -> TestBroker {
         let failing: Box<dyn Disk> =
             Box::new(FailingDisk::new(Box::new(disk.clone()), faults.clone()));
         let broker = Broker::open(config.clone(), failing, 7, now).unwrap();
-        let mut rig = Rig {
+        let mut rig = TestBroker {
             broker,
             now,
             disk,
@@ -98,29 +98,29 @@ impl Rig {
             next_connection: 1,
             correlation: Cell::new(1),
         };
-        rig.settle();
+        rig.execute_effects();
         rig
     }
 
     /// The same disk under a new broker: after a clean stop, or as if the process had been killed.
-    pub fn restart(self, clean: bool) -> Rig {
+    pub fn restart(self, clean: bool) -> TestBroker {
         self.restart_on(FaultPlan::default(), clean)
     }
 
-    /// As [`Rig::restart`], on a disk that fails as planned from the first moment.
-    pub fn restart_on(mut self, faults: FaultPlan, clean: bool) -> Rig {
+    /// As [`TestBroker::restart`], on a disk that fails as planned from the first moment.
+    pub fn restart_on(mut self, faults: FaultPlan, clean: bool) -> TestBroker {
         if clean {
-            self.broker.end_syncs();
-            self.answer_flushes(Ok(()));
-            self.broker.stop_clean(self.now);
-            self.settle();
+            self.broker.stop_background_io();
+            self.complete_flushes(Ok(()));
+            self.broker.shut_down_cleanly(self.now);
+            self.execute_effects();
         }
-        Rig::start(self.config, self.disk, self.now, faults)
+        TestBroker::start(self.config, self.disk, self.now, faults)
     }
 
     /// A broker as this one was started, on another disk.
-    pub fn on(&self, disk: MemoryDisk) -> Rig {
-        Rig::start(self.config.clone(), disk, self.now, FaultPlan::default())
+    pub fn on_disk(&self, disk: MemoryDisk) -> TestBroker {
+        TestBroker::start(self.config.clone(), disk, self.now, FaultPlan::default())
     }
 
     pub fn connect(&mut self) -> ConnectionId {
@@ -130,68 +130,72 @@ impl Rig {
     pub fn connect_to(&mut self, local: &str) -> ConnectionId {
         let id = ConnectionId(self.next_connection);
         self.next_connection += 1;
-        let facts = ConnectionFacts {
+        let facts = ConnectionInfo {
             peer: "127.0.0.1:50000".parse().unwrap(),
             local: local.parse().unwrap(),
             own: false,
         };
         self.broker.on_connected(self.now, id, facts);
-        self.settle();
+        self.execute_effects();
         id
     }
 
-    /// Carries effects out until there are none.
-    pub fn settle(&mut self) {
+    /// Executes effects until there are none.
+    pub fn execute_effects(&mut self) {
         loop {
-            let effects = self.broker.effects();
+            let effects = self.broker.take_effects();
             if effects.is_empty() {
                 break;
             }
             for effect in effects {
                 match effect {
-                    Effect::Reply { to, parts } => {
+                    BrokerEffect::Reply { to, parts } => {
                         let frame = Bytes::from(parts.concat());
                         let length = u32::from_be_bytes(frame[..4].try_into().unwrap());
                         assert_eq!(length as usize, frame.len() - 4);
-                        self.replies.push((to, Outcome::Reply(frame.slice(4..))));
+                        self.replies
+                            .push((to, RequestOutcome::Reply(frame.slice(4..))));
                     }
-                    Effect::NoReply { to } => self.replies.push((to, Outcome::Silent)),
-                    Effect::Close { to, why } => self.replies.push((to, Outcome::Closed(why))),
-                    Effect::Flush { token, files } => self.flushes.push((token, files)),
-                    Effect::Clean { cleaning, .. } => self.cleanings.push(*cleaning),
-                    Effect::Compacted { token, saved_bytes } => {
+                    BrokerEffect::NoReply { to } => self.replies.push((to, RequestOutcome::Silent)),
+                    BrokerEffect::Close { to, reason } => {
+                        self.replies.push((to, RequestOutcome::Closed(reason)))
+                    }
+                    BrokerEffect::Flush { token, files } => self.flushes.push((token, files)),
+                    BrokerEffect::Clean { cleaning, .. } => self.cleanings.push(*cleaning),
+                    BrokerEffect::Compacted { token, saved_bytes } => {
                         self.compacted.push((token, saved_bytes));
                     }
-                    Effect::Note(kind) => self.events.push(kind),
-                    Effect::Send { .. } | Effect::Hangup { .. } => {
+                    BrokerEffect::Event(kind) => self.events.push(kind),
+                    BrokerEffect::Send { .. } | BrokerEffect::Disconnect { .. } => {
                         panic!("a lone broker asks nobody")
                     }
                 }
             }
             if self.auto_flush {
-                self.answer_flushes(Ok(()));
+                self.complete_flushes(Ok(()));
             }
             if self.auto_clean {
                 self.clean();
             }
         }
-        self.broker.check();
+        self.broker.check_invariants();
     }
 
-    /// Carries the cleaner's runs on for a piece.
+    /// Advances the cleaner's runs by one step.
     pub fn clean(&mut self) {
         for mut cleaning in std::mem::take(&mut self.cleanings) {
             cleaning.step(&mut self.disk, 1_000, || true);
-            self.broker.on_cleaned(self.now, Box::new(cleaning));
+            self.broker
+                .apply_cleaning_step(self.now, Box::new(cleaning));
         }
     }
 
     pub fn flush(&mut self, result: Result<(), String>) {
-        self.answer_flushes(result);
-        self.settle();
+        self.complete_flushes(result);
+        self.execute_effects();
     }
 
-    fn answer_flushes(&mut self, result: Result<(), String>) {
+    fn complete_flushes(&mut self, result: Result<(), String>) {
         for (token, files) in std::mem::take(&mut self.flushes) {
             // Some may be deleted by now.
             let files = files.iter().filter(|_| result.is_ok());
@@ -206,30 +210,30 @@ impl Rig {
         while let Some(wakeup) = self.broker.next_wakeup().filter(|at| *at <= until) {
             self.now = self.now.max(wakeup);
             self.broker.on_tick(self.now);
-            self.settle();
+            self.execute_effects();
         }
         self.now = until;
     }
 
     pub fn send_frame(&mut self, to: ConnectionId, frame: Bytes) {
         self.broker.on_frame(self.now, to, frame);
-        self.settle();
+        self.execute_effects();
     }
 
-    /// Sends a request without waiting for what it comes to.
+    /// Sends a request without waiting for its outcome.
     pub fn send(
         &mut self,
         from: ConnectionId,
         api: ApiKey,
         version: i16,
-        body: impl FnOnce(&mut Writer),
+        body: impl FnOnce(&mut WireWriter),
     ) {
         let frame = self.frame(api, version, body);
         self.send_frame(from, frame);
     }
 
-    pub fn frame(&self, api: ApiKey, version: i16, body: impl FnOnce(&mut Writer)) -> Bytes {
-        let mut writer = Writer::new();
+    pub fn frame(&self, api: ApiKey, version: i16, body: impl FnOnce(&mut WireWriter)) -> Bytes {
+        let mut writer = WireWriter::new();
         let header = RequestHeader {
             api_key: api,
             api_version: version,
@@ -241,24 +245,24 @@ impl Rig {
         Bytes::from(writer.finish_frame().concat()).slice(4..)
     }
 
-    /// What a connection's request came to, if it is answered yet.
-    pub fn outcome(&mut self, of: ConnectionId) -> Option<Outcome> {
+    /// The outcome of a connection's request, if it has one yet.
+    pub fn outcome(&mut self, of: ConnectionId) -> Option<RequestOutcome> {
         let at = self.replies.iter().position(|(to, _)| *to == of)?;
         Some(self.replies.remove(at).1)
     }
 
     pub fn closed(&mut self, of: ConnectionId) -> String {
         match self.outcome(of) {
-            Some(Outcome::Closed(why)) => why,
+            Some(RequestOutcome::Closed(why)) => why,
             other => panic!("not closed: {other:?}"),
         }
     }
 
-    /// The body of a reply that is there, behind its header.
-    pub fn body(&mut self, of: ConnectionId, api: ApiKey, version: i16) -> Reader {
+    /// The body of a response that has arrived, after its header.
+    pub fn body(&mut self, of: ConnectionId, api: ApiKey, version: i16) -> WireReader {
         match self.outcome(of) {
-            Some(Outcome::Reply(frame)) => {
-                let mut reader = Reader::new(frame);
+            Some(RequestOutcome::Reply(frame)) => {
+                let mut reader = WireReader::new(frame);
                 response::decode_header(&mut reader, api, version).unwrap();
                 reader
             }
@@ -427,7 +431,7 @@ pub fn fetch_request(topic: &str, partition: i32, from: i64) -> FetchRequest {
     }
 }
 
-/// Sends a request and reads its answer, which must be there at once and read to its end.
+/// Sends a request and decodes its response, which must be available at once and be read to its end.
 #[macro_export]
 macro_rules! ask {
     ($rig:expr, $connection:expr, $api:ident, $version:expr, $request:expr, $response:ty) => {{

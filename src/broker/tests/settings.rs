@@ -1,5 +1,6 @@
-//! Settings as Apache Kafka 4.4 has them: every name is taken, described with its type and default, and refused with the
-//! same codes. The right values come from Kafka's ConfigDefs and from a Kafka broker that got the same requests.
+//! Settings as Apache Kafka 4.4 has them: every name is accepted, described with its type and default, and rejected
+//! with the same codes. The expected values come from Kafka's ConfigDefs and from a Kafka broker that got the same
+//! requests.
 
 use klar_inspect::Durability;
 use klar_wire::messages::describe_configs::{
@@ -11,7 +12,7 @@ use klar_wire::messages::incremental_alter_configs::{
     IncrementalAlterConfigsResponse,
 };
 
-use crate::rig::{Rig, ask};
+use crate::rig::{TestBroker, ask};
 
 const TOPIC: i8 = 2;
 pub const BROKER: i8 = 4;
@@ -22,7 +23,7 @@ const SET: i8 = 0;
 const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 
-const KAFKAS: &str = include_str!("kafka-4.4-configs.txt");
+const KAFKA_CONFIGS: &str = include_str!("kafka-4.4-configs.txt");
 
 /// Defaults that differ from Kafka's, because klar's brokers are neighbours in one process. `metadata::configs` says why for each.
 const OTHER_DEFAULTS: &[&str] = &[
@@ -35,7 +36,7 @@ const OTHER_DEFAULTS: &[&str] = &[
 ];
 
 /// What klar's own options decide, whatever `--set` says.
-const DECIDED: &[(&str, &str)] = &[
+const DERIVED: &[(&str, &str)] = &[
     ("advertised.listeners", "PLAINTEXT://127.0.0.1:9092"),
     ("broker.id", "1"),
     ("inter.broker.listener.name", "PLAINTEXT"),
@@ -45,15 +46,15 @@ const DECIDED: &[(&str, &str)] = &[
     ("process.roles", "broker,controller"),
 ];
 
-struct Known {
+struct KafkaConfigDef {
     name: &'static str,
     kind: i8,
     default: Option<&'static str>,
 }
 
 /// Kafka's configurations of `broker`, `topic` or `group`.
-fn known(of: &str) -> Vec<Known> {
-    let lines = KAFKAS.lines().filter(|line| !line.starts_with('#'));
+fn kafka_configs(of: &str) -> Vec<KafkaConfigDef> {
+    let lines = KAFKA_CONFIGS.lines().filter(|line| !line.starts_with('#'));
     let known = lines.filter_map(|line| {
         let (whose, rest) = line.split_once(' ').unwrap();
         let (name, rest) = rest.split_once(' ').unwrap();
@@ -62,7 +63,7 @@ fn known(of: &str) -> Vec<Known> {
             "BOOLEAN", "STRING", "INT", "SHORT", "LONG", "DOUBLE", "LIST", "CLASS", "PASSWORD",
         ];
         let kind = kinds.iter().position(|known| *known == kind).unwrap();
-        (whose == of).then(|| Known {
+        (whose == of).then(|| KafkaConfigDef {
             name,
             kind: i8::try_from(kind + 1).unwrap(),
             default: (default != "-").then(|| default.trim_matches('"')),
@@ -71,7 +72,14 @@ fn known(of: &str) -> Vec<Known> {
     known.collect()
 }
 
-fn change(rig: &mut Rig, kind: i8, of: &str, op: i8, name: &str, value: &str) -> (i16, String) {
+fn change(
+    rig: &mut TestBroker,
+    kind: i8,
+    of: &str,
+    op: i8,
+    name: &str,
+    value: &str,
+) -> (i16, String) {
     let connection = rig.connect();
     let request = IncrementalAlterConfigsRequest {
         resources: vec![AlterConfigsResource {
@@ -97,11 +105,11 @@ fn change(rig: &mut Rig, kind: i8, of: &str, op: i8, name: &str, value: &str) ->
     (answer.error_code, answer.error_message.unwrap_or_default())
 }
 
-pub fn set(rig: &mut Rig, kind: i8, of: &str, name: &str, value: &str) -> i16 {
+pub fn set(rig: &mut TestBroker, kind: i8, of: &str, name: &str, value: &str) -> i16 {
     change(rig, kind, of, SET, name, value).0
 }
 
-fn describe(rig: &mut Rig, kind: i8, of: &str) -> Vec<DescribeConfigsResourceResult> {
+fn describe(rig: &mut TestBroker, kind: i8, of: &str) -> Vec<DescribeConfigsResourceResult> {
     let connection = rig.connect();
     let request = DescribeConfigsRequest {
         resources: vec![DescribeConfigsResource {
@@ -126,7 +134,7 @@ fn describe(rig: &mut Rig, kind: i8, of: &str) -> Vec<DescribeConfigsResourceRes
 }
 
 /// One configuration as `value source [name=value source …]`.
-fn one(rig: &mut Rig, kind: i8, of: &str, name: &str) -> String {
+fn describe_one(rig: &mut TestBroker, kind: i8, of: &str, name: &str) -> String {
     let configs = describe(rig, kind, of);
     let Some(config) = configs.iter().find(|config| config.name == name) else {
         return "none".to_owned();
@@ -143,8 +151,8 @@ fn one(rig: &mut Rig, kind: i8, of: &str, name: &str) -> String {
 }
 
 #[test]
-fn every_broker_configuration_of_kafka_is_taken_and_described() {
-    let known = known("broker");
+fn every_broker_configuration_of_kafka_is_accepted_and_described() {
+    let known = kafka_configs("broker");
     assert_eq!(known.len(), 382);
     let values = known.iter().map(|known| {
         let value = known.default.unwrap_or(match known.name {
@@ -154,10 +162,10 @@ fn every_broker_configuration_of_kafka_is_taken_and_described() {
         (known.name, value)
     });
     let values: Vec<_> = values.collect();
-    let mut taken = Rig::with(Durability::Os, &values);
+    let mut taken = TestBroker::with(Durability::Os, &values);
     assert!(describe(&mut taken, BROKER, "1").len() >= known.len());
-    let described = describe(&mut Rig::new(), BROKER, "1");
-    for Known {
+    let described = describe(&mut TestBroker::new(), BROKER, "1");
+    for KafkaConfigDef {
         name,
         kind,
         default,
@@ -170,7 +178,7 @@ fn every_broker_configuration_of_kafka_is_taken_and_described() {
         };
         assert_eq!(config.config_type, kind, "{name}");
         assert!(!config.documentation.as_ref().unwrap().is_empty(), "{name}");
-        let decided = DECIDED.iter().find(|(decided, _)| *decided == name);
+        let decided = DERIVED.iter().find(|(decided, _)| *decided == name);
         let right = decided.map(|(_, value)| *value).or(default);
         let differs = OTHER_DEFAULTS.contains(&name);
         assert_eq!(
@@ -182,14 +190,14 @@ fn every_broker_configuration_of_kafka_is_taken_and_described() {
 }
 
 #[test]
-fn every_topic_configuration_of_kafka_is_taken_and_described() {
-    let mut rig = Rig::new();
+fn every_topic_configuration_of_kafka_is_accepted_and_described() {
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[("remote.storage.enable", "false")]);
-    for Known {
+    for KafkaConfigDef {
         name,
         kind,
         default,
-    } in known("topic")
+    } in kafka_configs("topic")
     {
         let default = match default {
             Some(default) => {
@@ -204,13 +212,16 @@ fn every_topic_configuration_of_kafka_is_taken_and_described() {
         };
         assert_eq!(set(&mut rig, TOPIC, "t", name, default), 0, "{name}");
         let set = format!("{default} 1 {name}={default} 1");
-        assert!(one(&mut rig, TOPIC, "t", name).starts_with(&set), "{name}");
+        assert!(
+            describe_one(&mut rig, TOPIC, "t", name).starts_with(&set),
+            "{name}"
+        );
     }
 }
 
 #[test]
 fn throttles_of_a_reassignment_are_kept_and_checked() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let replicas = "leader.replication.throttled.replicas";
     for (value, code) in [
@@ -229,7 +240,7 @@ fn throttles_of_a_reassignment_are_kept_and_checked() {
     ] {
         assert_eq!(set(&mut rig, BROKER, "1", name, "1000"), 0);
         assert_eq!(
-            one(&mut rig, BROKER, "1", name),
+            describe_one(&mut rig, BROKER, "1", name),
             format!("1000 2 {name}=1000 2 {name}=9223372036854775807 5")
         );
         assert_eq!(change(&mut rig, BROKER, "1", DELETE, name, "").0, 0);
@@ -238,7 +249,7 @@ fn throttles_of_a_reassignment_are_kept_and_checked() {
 
 #[test]
 fn a_topic_has_no_remote_storage_and_no_contradictions() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let (code, why) = change(&mut rig, TOPIC, "t", SET, "remote.storage.enable", "true");
     assert_eq!(code, 40);
@@ -251,8 +262,8 @@ fn a_topic_has_no_remote_storage_and_no_contradictions() {
 
 #[test]
 fn a_group_has_configurations_within_the_brokers_bounds() {
-    let mut rig = Rig::new();
-    for Known { name, kind, .. } in known("group") {
+    let mut rig = TestBroker::new();
+    for KafkaConfigDef { name, kind, .. } in kafka_configs("group") {
         let behind = describe(&mut rig, GROUP, "g");
         let Some(config) = behind.into_iter().find(|config| config.name == name) else {
             continue;
@@ -264,7 +275,7 @@ fn a_group_has_configurations_within_the_brokers_bounds() {
     let session = "consumer.session.timeout.ms";
     let default = "group.consumer.session.timeout.ms=45000 5";
     assert_eq!(
-        one(&mut rig, GROUP, "g", session),
+        describe_one(&mut rig, GROUP, "g", session),
         format!("45000 5 {default}")
     );
     for (value, why) in [
@@ -289,18 +300,18 @@ fn a_group_has_configurations_within_the_brokers_bounds() {
     assert_eq!(set(&mut rig, GROUP, "", session, "50000"), 42);
     let mut rig = rig.restart(false);
     let own = format!("50000 8 {session}=50000 8 {default}");
-    assert_eq!(one(&mut rig, GROUP, "g", session), own);
+    assert_eq!(describe_one(&mut rig, GROUP, "g", session), own);
 }
 
 #[test]
-fn brokers_keep_names_only_the_user_knows_and_show_no_value() {
-    let mut rig = Rig::new();
+fn brokers_store_custom_configurations_and_hide_their_values() {
+    let mut rig = TestBroker::new();
     assert_eq!(set(&mut rig, BROKER, "1", "my.password", "secret"), 0);
     assert_eq!(set(&mut rig, BROKER, "", "my.password", "secret"), 0);
     let shown = "null 2 my.password=null 2 my.password=null 3";
-    assert_eq!(one(&mut rig, BROKER, "1", "my.password"), shown);
+    assert_eq!(describe_one(&mut rig, BROKER, "1", "my.password"), shown);
     assert_eq!(
-        one(&mut rig, BROKER, "", "my.password"),
+        describe_one(&mut rig, BROKER, "", "my.password"),
         "null 3 my.password=null 3"
     );
     let configs = describe(&mut rig, BROKER, "1");
@@ -321,7 +332,7 @@ fn brokers_keep_names_only_the_user_knows_and_show_no_value() {
 
 #[test]
 fn broker_configurations_are_refused_with_kafkas_codes() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     for (broker, name, value, code, why) in [
         (
             "1",
@@ -378,32 +389,41 @@ fn broker_configurations_are_refused_with_kafkas_codes() {
 #[test]
 fn synonyms_are_those_kafka_lists() {
     let started = [("log.retention.hours", "1"), ("log.retention.minutes", "2")];
-    let mut rig = Rig::with(Durability::Os, &started);
+    let mut rig = TestBroker::with(Durability::Os, &started);
     rig.create("t", 1, &[]);
-    assert_eq!(one(&mut rig, TOPIC, "t", "retention.ms"), "120000 5");
-    assert_eq!(one(&mut rig, BROKER, "1", "log.retention.ms"), "null 5");
+    assert_eq!(
+        describe_one(&mut rig, TOPIC, "t", "retention.ms"),
+        "120000 5"
+    );
+    assert_eq!(
+        describe_one(&mut rig, BROKER, "1", "log.retention.ms"),
+        "null 5"
+    );
     let weaker = "log.retention.minutes=2 4 log.retention.hours=1 4 log.retention.hours=168 5";
     assert_eq!(
-        one(&mut rig, BROKER, "1", "log.retention.minutes"),
+        describe_one(&mut rig, BROKER, "1", "log.retention.minutes"),
         format!("2 4 {weaker}")
     );
     assert_eq!(set(&mut rig, BROKER, "1", "log.retention.ms", "5000"), 0);
     let all = format!("5000 2 log.retention.ms=5000 2 {weaker}");
-    assert_eq!(one(&mut rig, TOPIC, "t", "retention.ms"), all);
-    assert_eq!(one(&mut rig, BROKER, "1", "log.retention.ms"), all);
+    assert_eq!(describe_one(&mut rig, TOPIC, "t", "retention.ms"), all);
+    assert_eq!(describe_one(&mut rig, BROKER, "1", "log.retention.ms"), all);
 }
 
 #[test]
 fn client_metrics_subscriptions_are_kept() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     assert_eq!(set(&mut rig, CLIENT_METRICS, "m", "interval.ms", "50"), 42);
     assert_eq!(set(&mut rig, CLIENT_METRICS, "m", "match", "x=1"), 40);
     assert_eq!(set(&mut rig, CLIENT_METRICS, "m", "no.such", "1"), 42);
     assert_eq!(
-        one(&mut rig, CLIENT_METRICS, "m", "interval.ms"),
+        describe_one(&mut rig, CLIENT_METRICS, "m", "interval.ms"),
         "300000 5"
     );
     assert_eq!(set(&mut rig, CLIENT_METRICS, "m", "interval.ms", "5000"), 0);
     let own = "5000 7 interval.ms=5000 7";
-    assert_eq!(one(&mut rig, CLIENT_METRICS, "m", "interval.ms"), own);
+    assert_eq!(
+        describe_one(&mut rig, CLIENT_METRICS, "m", "interval.ms"),
+        own
+    );
 }

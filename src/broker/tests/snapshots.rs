@@ -1,15 +1,15 @@
-//! A broker alone and its metadata snapshots: made, loaded, broken, and what is left of the log.
+//! A standalone broker's metadata snapshots: writing, loading, damage, and what is left of the log.
 
 use std::path::Path;
 
-use klar_inspect::{Durability, EventKind, Focus};
+use klar_inspect::{Durability, EventKind, SnapshotFocus};
 use klar_storage::{Disk, MemoryDisk};
 use klar_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 
-use crate::rig::{Rig, ask};
+use crate::rig::{TestBroker, ask};
 
 const DIR: &str = "/d/broker-1/__cluster_metadata-0";
-/// A few decisions make a snapshot.
+/// With this setting a few metadata changes trigger a snapshot.
 const OFTEN: &[(&str, &str)] = &[("metadata.log.max.record.bytes.between.snapshots", "1500")];
 
 fn files(disk: &mut MemoryDisk, ending: &str) -> Vec<String> {
@@ -22,7 +22,7 @@ fn snapshots(disk: &mut MemoryDisk) -> Vec<String> {
     files(disk, ".checkpoint")
 }
 
-fn topics(rig: &mut Rig) -> Vec<(String, usize)> {
+fn topics(rig: &mut TestBroker) -> Vec<(String, usize)> {
     let connection = rig.connect();
     let request = MetadataRequest {
         topics: None,
@@ -37,9 +37,10 @@ fn topics(rig: &mut Rig) -> Vec<(String, usize)> {
     known
 }
 
-/// A broker that made several snapshots, of topics that came and went, with a record in the first topic.
-fn worn(durability: Durability) -> Rig {
-    let mut rig = Rig::with(durability, OFTEN);
+/// A broker that has written several snapshots, after topics were created and deleted, with a record in the first
+/// topic.
+fn with_snapshots(durability: Durability) -> TestBroker {
+    let mut rig = TestBroker::with(durability, OFTEN);
     rig.create("first", 2, &[("retention.ms", "-1")]);
     assert_eq!(rig.produce("first", 1, &["a", "b"]), (0, 0));
     for n in 0..60 {
@@ -53,14 +54,14 @@ fn worn(durability: Durability) -> Rig {
 }
 
 #[test]
-fn a_broker_starts_from_its_newest_snapshot_and_the_log_behind_it() {
+fn a_broker_starts_from_its_newest_snapshot_and_the_log_after_it() {
     for (durability, clean) in [
         (Durability::Os, true),
         (Durability::Os, false),
         (Durability::Batch, false),
         (Durability::Memory, true),
     ] {
-        let mut rig = worn(durability);
+        let mut rig = with_snapshots(durability);
         let kept = snapshots(&mut rig.disk);
         assert_eq!(kept.len(), 2, "the two newest stay: {kept:?}");
         let logs = files(&mut rig.disk, ".log");
@@ -85,7 +86,7 @@ pub fn damage(disk: &mut MemoryDisk, path: &Path) {
     disk.write_at(path, 200, &[!bytes[0]]).unwrap();
 }
 
-fn says_damaged(rig: &Rig, name: &str) -> bool {
+fn reports_damage(rig: &TestBroker, name: &str) -> bool {
     let end: i64 = name[..20].parse().unwrap();
     let mut events = rig.events.iter();
     events
@@ -93,7 +94,7 @@ fn says_damaged(rig: &Rig, name: &str) -> bool {
 }
 
 #[test]
-fn a_broken_snapshot_is_told_of_and_the_one_before_it_serves() {
+fn a_damaged_snapshot_is_reported_and_the_previous_one_is_used() {
     type Break = fn(&mut MemoryDisk, &Path);
     let breaks: [(Break, bool); 4] = [
         (damage, true),
@@ -102,13 +103,13 @@ fn a_broken_snapshot_is_told_of_and_the_one_before_it_serves() {
         (|disk, path| disk.remove(path).unwrap(), false),
     ];
     for (spoil, told) in breaks {
-        let mut rig = worn(Durability::Os);
+        let mut rig = with_snapshots(Durability::Os);
         let before = topics(&mut rig);
         let kept = snapshots(&mut rig.disk);
         spoil(&mut rig.disk, &Path::new(DIR).join(&kept[1]));
         let mut rig = rig.restart(true);
         assert_eq!(topics(&mut rig), before);
-        assert_eq!(says_damaged(&rig, &kept[1]), told);
+        assert_eq!(reports_damage(&rig, &kept[1]), told);
         for n in 0..20 {
             rig.create(&format!("more-{n}"), 3, &[]);
         }
@@ -119,10 +120,10 @@ fn a_broken_snapshot_is_told_of_and_the_one_before_it_serves() {
     }
 }
 
-/// A crash in the middle of writing one: the file has not its name yet.
+/// A crash in the middle of writing one: the file does not have its final name yet.
 #[test]
 fn an_unfinished_snapshot_is_removed_and_never_read() {
-    let mut rig = worn(Durability::Os);
+    let mut rig = with_snapshots(Durability::Os);
     let before = topics(&mut rig);
     let newest = snapshots(&mut rig.disk).pop().unwrap();
     let path = Path::new(DIR).join(&newest);
@@ -135,15 +136,15 @@ fn an_unfinished_snapshot_is_removed_and_never_read() {
     assert!(snapshots(&mut rig.disk).contains(&newest));
 }
 
-/// Until then the snapshots before it and the log behind them are all there is after a power loss.
+/// Until then, the earlier snapshots and the log after them are all that survives a power loss.
 #[test]
 fn the_log_is_cut_only_when_the_snapshot_is_synced() {
-    let mut rig = worn(Durability::Os);
+    let mut rig = with_snapshots(Durability::Os);
     let before = topics(&mut rig);
     let kept = snapshots(&mut rig.disk);
     let logs = files(&mut rig.disk, ".log");
     rig.auto_flush = false;
-    let due = |rig: &Rig| {
+    let due = |rig: &TestBroker| {
         let mut syncs = rig.flushes.iter();
         let of = |files: &[std::path::PathBuf]| {
             let mut names = files.iter().map(|path| path.display().to_string());
@@ -162,20 +163,20 @@ fn the_log_is_cut_only_when_the_snapshot_is_synced() {
     for seed in 0..40 {
         let disk = rig.disk.fork();
         disk.lose_power(seed);
-        let mut after = rig.on(disk);
+        let mut after = rig.on_disk(disk);
         let now = topics(&mut after);
         let lost = before.iter().find(|topic| !now.contains(topic));
         assert_eq!(lost, None, "seed {seed}");
     }
-    // A sync that fails leaves nothing that reads well until the cache forgets it.
+    // A failed sync must leave no file that only looks intact while it is in the page cache.
     let token = due(&rig).unwrap();
     let failed = Err("the disk is gone".to_owned());
     rig.broker.on_flushed(rig.now, token, failed);
-    rig.settle();
+    rig.execute_effects();
     assert_eq!(snapshots(&mut rig.disk), kept);
     let logs_now = files(&mut rig.disk, ".log");
     assert!(logs.iter().all(|log| logs_now.contains(log)));
-    // The next is one again.
+    // The next snapshot succeeds again.
     rig.flushes.retain(|(of, _)| *of != token);
     rig.auto_flush = true;
     rig.flush(Ok(()));
@@ -189,9 +190,9 @@ fn the_log_is_cut_only_when_the_snapshot_is_synced() {
 }
 
 #[test]
-fn time_makes_a_snapshot_of_the_little_there_is() {
+fn the_interval_triggers_a_snapshot_of_few_changes() {
     let interval = "metadata.log.max.snapshot.interval.ms";
-    let mut rig = Rig::with(Durability::Os, &[(interval, "60000")]);
+    let mut rig = TestBroker::with(Durability::Os, &[(interval, "60000")]);
     rig.create("a", 1, &[]);
     rig.pass_ms(59_000);
     assert_eq!(snapshots(&mut rig.disk).len(), 0);
@@ -206,17 +207,20 @@ fn time_makes_a_snapshot_of_the_little_there_is() {
     let mut rig = rig.restart(false);
     assert_eq!(topics(&mut rig).len(), 2);
 
-    let mut never = Rig::with(Durability::Os, &[(interval, "0")]);
+    let mut never = TestBroker::with(Durability::Os, &[(interval, "0")]);
     never.create("a", 1, &[]);
     never.pass_ms(10_000_000);
     assert_eq!(snapshots(&mut never.disk).len(), 0);
 }
 
 #[test]
-fn a_picture_names_the_newest_snapshot_and_dump_says_whether_it_is_whole() {
-    let mut rig = worn(Durability::Os);
+fn the_brokers_state_names_the_newest_snapshot_and_dump_verifies_it() {
+    let mut rig = with_snapshots(Durability::Os);
     let newest = snapshots(&mut rig.disk).pop().unwrap();
-    let quorum = rig.broker.picture(rig.now, &Focus::default()).quorum;
+    let quorum = rig
+        .broker
+        .build_snapshot(rig.now, &SnapshotFocus::default())
+        .quorum;
     let shown = quorum.snapshot.unwrap();
     assert_eq!(
         newest,
@@ -242,7 +246,7 @@ fn a_picture_names_the_newest_snapshot_and_dump_says_whether_it_is_whole() {
     };
     let whole = said(&bytes);
     let title = format!(
-        "metadata snapshot of all in front of offset {}, epoch {}, {len} bytes",
+        "metadata snapshot of everything before offset {}, epoch {}, {len} bytes",
         shown.end_offset, shown.epoch
     );
     assert!(whole.starts_with(&title), "{whole}");
@@ -256,18 +260,18 @@ fn a_picture_names_the_newest_snapshot_and_dump_says_whether_it_is_whole() {
 
 #[test]
 #[should_panic(expected = "is damaged")]
-fn a_broker_without_any_sound_snapshot_does_not_guess() {
-    let mut rig = worn(Durability::Os);
+fn a_broker_without_a_valid_snapshot_does_not_start() {
+    let mut rig = with_snapshots(Durability::Os);
     for name in snapshots(&mut rig.disk) {
         damage(&mut rig.disk, &Path::new(DIR).join(name));
     }
     rig.restart(true);
 }
 
-/// The log behind a snapshot was lost with the power; the snapshot was not.
+/// The power loss removed the log after a snapshot, but not the snapshot.
 #[test]
-fn a_log_that_ends_in_front_of_its_snapshot_goes_on_behind_it() {
-    let mut rig = worn(Durability::Os);
+fn a_log_that_ends_before_its_snapshot_continues_after_it() {
+    let mut rig = with_snapshots(Durability::Os);
     let before = topics(&mut rig);
     let newest = snapshots(&mut rig.disk).pop().unwrap();
     let end: i64 = newest[..20].parse().unwrap();

@@ -5,22 +5,22 @@ use klar_inspect::{Durability, EventKind};
 use klar_wire::ApiKey;
 use klar_wire::messages::init_producer_id::InitProducerIdRequest;
 
-use crate::cluster::Cluster;
+use crate::cluster::TestCluster;
 
 /// Three brokers with the topic `orders`, its leader, and no events so far.
-fn healthy() -> (Cluster, BrokerId) {
-    let mut cluster = Cluster::new(3, Durability::Os);
-    cluster.wait_until_whole();
+fn healthy() -> (TestCluster, BrokerId) {
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    cluster.wait_until_all_live();
     cluster.create(BrokerId(1), "orders", 3);
     cluster.pass_ms(1_000);
     let leader = cluster.leader(BrokerId(1), "orders").unwrap();
-    cluster.notes.clear();
+    cluster.emitted.clear();
     (cluster, leader)
 }
 
-fn failover_events(cluster: &Cluster) -> Vec<&EventKind> {
+fn failover_events(cluster: &TestCluster) -> Vec<&EventKind> {
     use EventKind::{BrokerFenced, ControllerChanged, IsrChanged, LeaderElected};
-    let events = cluster.notes.iter().map(|(_, kind)| kind);
+    let events = cluster.emitted.iter().map(|(_, kind)| kind);
     let is_failover = |kind: &&EventKind| {
         matches!(
             kind,

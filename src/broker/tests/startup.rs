@@ -2,15 +2,15 @@
 
 use klar_base::ids::BrokerId;
 
-use crate::cluster::Cluster;
+use crate::cluster::TestCluster;
 
 const BROKERS: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
 const TOPICS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
-/// Ends all brokers, starts them together, and waits until none of them is starting any more.
-fn restarted(settings: &[(&str, &str)], end: fn(&mut Cluster, BrokerId)) -> Cluster {
-    let mut cluster = Cluster::set(settings);
-    cluster.wait_until_whole();
+/// Stops all brokers, starts them together, and waits until none of them is starting any more.
+fn restarted(settings: &[(&str, &str)], end: fn(&mut TestCluster, BrokerId)) -> TestCluster {
+    let mut cluster = TestCluster::with_settings(settings);
+    cluster.wait_until_all_live();
     for topic in TOPICS {
         cluster.create(BrokerId(1), topic, 3);
     }
@@ -36,7 +36,7 @@ fn restarted(settings: &[(&str, &str)], end: fn(&mut Cluster, BrokerId)) -> Clus
     cluster
 }
 
-fn topics_led_by_others(cluster: &mut Cluster, seen_from: BrokerId) -> usize {
+fn topics_led_by_others(cluster: &mut TestCluster, seen_from: BrokerId) -> usize {
     let partitions = TOPICS.map(|topic| cluster.partition(seen_from, topic).unwrap());
     let others = partitions
         .iter()
@@ -46,7 +46,7 @@ fn topics_led_by_others(cluster: &mut Cluster, seen_from: BrokerId) -> usize {
 
 #[test]
 fn preferred_leaders_lead_when_the_start_is_over() {
-    for end in [Cluster::stop, Cluster::kill] {
+    for end in [TestCluster::stop, TestCluster::kill] {
         let mut cluster = restarted(&[], end);
         for id in BROKERS {
             assert_eq!(topics_led_by_others(&mut cluster, id), 0);
@@ -57,14 +57,14 @@ fn preferred_leaders_lead_when_the_start_is_over() {
 #[test]
 fn leaders_stay_where_automatic_rebalancing_is_off() {
     let off = [("auto.leader.rebalance.enable", "false")];
-    let mut cluster = restarted(&off, Cluster::kill);
+    let mut cluster = restarted(&off, TestCluster::kill);
     cluster.pass_ms(5_000);
     assert!(topics_led_by_others(&mut cluster, BrokerId(1)) > 0);
 }
 
 #[test]
 fn a_single_broker_that_comes_back_later_waits_for_the_regular_check() {
-    let mut cluster = restarted(&[], Cluster::kill);
+    let mut cluster = restarted(&[], TestCluster::kill);
     let leader = cluster.leader(BrokerId(1), "a").unwrap();
     cluster.kill(leader);
     cluster.pass_ms(1_000);

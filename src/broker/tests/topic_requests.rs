@@ -1,4 +1,4 @@
-//! Requests about topics that Apache Kafka 4.4 refuses or answers in full, with its codes and sentences.
+//! Requests about topics, checked against the error codes, messages and full responses of Apache Kafka 4.4.
 
 use klar_base::ids::TopicId;
 use klar_wire::messages::create_topics::{
@@ -11,11 +11,11 @@ use klar_wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, TopicRequest,
 };
 
-use crate::rig::{Rig, ask};
+use crate::rig::{TestBroker, ask};
 
 type Deleted = (Option<String>, TopicId, i16, Option<String>);
 
-fn delete(rig: &mut Rig, topics: &[(Option<&str>, TopicId)]) -> Vec<Deleted> {
+fn delete(rig: &mut TestBroker, topics: &[(Option<&str>, TopicId)]) -> Vec<Deleted> {
     let connection = rig.connect();
     let topics = topics.iter().map(|(name, topic_id)| DeleteTopicState {
         name: name.map(str::to_owned),
@@ -41,7 +41,7 @@ fn delete(rig: &mut Rig, topics: &[(Option<&str>, TopicId)]) -> Vec<Deleted> {
 
 #[test]
 fn a_topic_named_twice_is_not_deleted() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let id = rig.create("t", 1, &[]);
     let other = rig.create("other", 1, &[]);
     let none = TopicId::ZERO;
@@ -71,8 +71,8 @@ fn a_topic_named_twice_is_not_deleted() {
 }
 
 #[test]
-fn described_partitions_come_with_what_may_be_done_with_their_topic() {
-    let mut rig = Rig::new();
+fn described_partitions_come_with_their_topics_authorized_operations() {
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let connection = rig.connect();
     let topics = ["t", "unknown", "not a name", "__consumer_offsets"].map(|name| TopicRequest {
@@ -106,8 +106,8 @@ fn described_partitions_come_with_what_may_be_done_with_their_topic() {
 }
 
 #[test]
-fn a_topic_that_was_made_comes_without_an_error_message() {
-    let mut rig = Rig::new();
+fn a_created_topic_comes_without_an_error_message() {
+    let mut rig = TestBroker::new();
     let connection = rig.connect();
     let request = CreateTopicsRequest {
         topics: vec![CreatableTopic {

@@ -1,4 +1,4 @@
-//! Topics and configurations: made, described, altered, grown, emptied, deleted, and all of it again after a
+//! Topics and configurations: created, described, altered, extended, emptied, deleted, and all of it again after a
 //! restart.
 
 use klar_inspect::{Durability, EventKind};
@@ -28,12 +28,12 @@ use klar_wire::messages::offset_for_leader_epoch::{
     OffsetForLeaderTopic,
 };
 
-use crate::rig::{Rig, ask};
+use crate::rig::{TestBroker, ask};
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 
-fn alter(rig: &mut Rig, kind: i8, resource: &str, name: &str, value: Option<&str>) -> i16 {
+fn alter(rig: &mut TestBroker, kind: i8, resource: &str, name: &str, value: Option<&str>) -> i16 {
     let connection = rig.connect();
     let request = IncrementalAlterConfigsRequest {
         resources: vec![AlterConfigsResource {
@@ -59,7 +59,7 @@ fn alter(rig: &mut Rig, kind: i8, resource: &str, name: &str, value: Option<&str
 }
 
 /// Value and source of one configuration.
-fn config(rig: &mut Rig, kind: i8, resource: &str, name: &str) -> Option<(String, i8)> {
+fn config(rig: &mut TestBroker, kind: i8, resource: &str, name: &str) -> Option<(String, i8)> {
     let connection = rig.connect();
     let request = DescribeConfigsRequest {
         resources: vec![DescribeConfigsResource {
@@ -85,7 +85,7 @@ fn config(rig: &mut Rig, kind: i8, resource: &str, name: &str) -> Option<(String
 
 #[test]
 fn configurations_are_altered_described_and_survive() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[("segment.ms", "5000")]);
     let seen = |value: &str, source| Some((value.to_owned(), source));
     assert_eq!(config(&mut rig, TOPIC, "t", "segment.ms"), seen("5000", 1));
@@ -131,9 +131,9 @@ fn configurations_are_altered_described_and_survive() {
 }
 
 #[test]
-fn retention_deletes_what_is_old_and_says_so() {
+fn retention_deletes_old_records_and_reports_it() {
     let settings = [("log.retention.check.interval.ms", "10000")];
-    let mut rig = Rig::with(Durability::Os, &settings);
+    let mut rig = TestBroker::with(Durability::Os, &settings);
     rig.create("t", 1, &[("retention.ms", "60000"), ("segment.ms", "1000")]);
     rig.produce("t", 0, &["old"]);
     rig.pass_ms(30_000);
@@ -147,7 +147,7 @@ fn retention_deletes_what_is_old_and_says_so() {
 
 #[test]
 fn a_topic_grows_and_keeps_its_records() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     rig.produce("t", 0, &["a"]);
     let connection = rig.connect();
@@ -182,13 +182,13 @@ fn a_topic_grows_and_keeps_its_records() {
 
 #[test]
 fn records_are_deleted_up_to_an_offset() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     for value in ["a", "b", "c"] {
         rig.produce("t", 0, &[value]);
     }
     let connection = rig.connect();
-    let delete = |rig: &mut Rig, offset| {
+    let delete = |rig: &mut TestBroker, offset| {
         let request = DeleteRecordsRequest {
             topics: vec![DeleteRecordsTopic {
                 name: "t".to_owned(),
@@ -226,8 +226,8 @@ fn records_are_deleted_up_to_an_offset() {
 }
 
 #[test]
-fn topics_of_one_request_stand_alone_and_twice_is_an_error() {
-    let mut rig = Rig::new();
+fn topics_of_one_request_are_independent_and_a_duplicate_is_an_error() {
+    let mut rig = TestBroker::new();
     let connection = rig.connect();
     let topic = |name: &str, num_partitions| CreatableTopic {
         name: name.to_owned(),
@@ -282,7 +282,7 @@ fn topics_of_one_request_stand_alone_and_twice_is_an_error() {
 
 #[test]
 fn topics_are_described_page_by_page() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     for (name, partitions) in [("a", 2), ("b", 3), ("c", 1)] {
         rig.create(name, partitions, &[]);
     }
@@ -329,7 +329,7 @@ fn topics_are_described_page_by_page() {
 
 #[test]
 fn epochs_end_where_the_log_does() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     rig.produce("t", 0, &["a", "b"]);
     let connection = rig.connect();
@@ -365,8 +365,8 @@ fn epochs_end_where_the_log_does() {
 }
 
 #[test]
-fn the_cluster_is_described_with_who_coordinates() {
-    let mut rig = Rig::new();
+fn the_cluster_and_its_coordinators_are_described() {
+    let mut rig = TestBroker::new();
     let connection = rig.connect();
     let request = DescribeClusterRequest::default();
     let response = ask!(

@@ -16,32 +16,32 @@ use klar_wire::messages::txn_offset_commit::{
 };
 
 use super::ask;
-use super::cluster::Cluster;
+use super::cluster::TestCluster;
 
-/// What FindCoordinator calls groups and transactional ids.
+/// The key types of FindCoordinator.
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const UNSTABLE: i16 = 88;
 
-/// A producer with a transactional id, and whom it is taken for.
+/// The producer id and epoch of a transactional producer.
 #[derive(Debug, Clone, Copy)]
 struct Producer {
     id: i64,
     epoch: i16,
 }
 
-impl Cluster {
+impl TestCluster {
     /// A broker that is up.
-    fn any(&self) -> BrokerId {
+    fn any_live_broker(&self) -> BrokerId {
         let mut ids = (1..=3).map(BrokerId);
         ids.find(|id| self.is_up(*id)).unwrap()
     }
 
-    /// The coordinator of what is called `x`, once it can be asked.
-    fn coordinates(&mut self, what: i8) -> BrokerId {
+    /// The coordinator of the key `x`, once it is available.
+    fn coordinator_of_x(&mut self, what: i8) -> BrokerId {
         let mut found = BrokerId(0);
         self.wait_for("a coordinator", |cluster| {
-            let client = cluster.connect(cluster.any());
+            let client = cluster.connect(cluster.any_live_broker());
             let request = FindCoordinatorRequest {
                 key_type: what,
                 coordinator_keys: vec!["x".to_owned()],
@@ -65,7 +65,7 @@ impl Cluster {
     fn begin_producer(&mut self) -> Producer {
         let mut producer = Producer { id: -1, epoch: -1 };
         self.wait_for("a producer id", |cluster| {
-            let at = cluster.coordinates(TRANSACTION);
+            let at = cluster.coordinator_of_x(TRANSACTION);
             let client = cluster.connect(at);
             let request = InitProducerIdRequest {
                 transactional_id: Some("x".to_owned()),
@@ -86,9 +86,9 @@ impl Cluster {
         producer
     }
 
-    /// Has the transaction commit an offset for the group; the error.
+    /// Commits an offset for the group in the transaction, and returns the error code.
     fn commit_offset(&mut self, producer: Producer, version: i16, offset: i64) -> i16 {
-        let at = self.coordinates(GROUP);
+        let at = self.coordinator_of_x(GROUP);
         let client = self.connect(at);
         let request = TxnOffsetCommitRequest {
             transactional_id: "x".to_owned(),
@@ -116,11 +116,11 @@ impl Cluster {
         answer.topics[0].partitions[0].error_code
     }
 
-    /// Ends the transaction, and returns whom its producer is from then on.
+    /// Ends the transaction, and returns the producer's id and epoch from then on.
     fn end_offsets(&mut self, producer: Producer, version: i16, committed: bool) -> Producer {
         let mut next = producer;
         self.wait_for("the end of the transaction", |cluster| {
-            let at = cluster.coordinates(TRANSACTION);
+            let at = cluster.coordinator_of_x(TRANSACTION);
             let client = cluster.connect(at);
             let request = EndTxnRequest {
                 transactional_id: "x".to_owned(),
@@ -138,7 +138,7 @@ impl Cluster {
 
     /// What the group has committed, asked for with `require_stable` or without: error and offset.
     fn offset(&mut self, require_stable: bool) -> (i16, i64) {
-        let at = self.coordinates(GROUP);
+        let at = self.coordinator_of_x(GROUP);
         let client = self.connect(at);
         let request = OffsetFetchRequest {
             require_stable,
@@ -177,15 +177,15 @@ impl Cluster {
     }
 
     fn pending_offsets(&mut self) -> usize {
-        let at = self.coordinates(GROUP);
-        let groups = self.picture(at).groups;
+        let at = self.coordinator_of_x(GROUP);
+        let groups = self.snapshot(at).groups;
         groups.iter().map(|group| group.pending.len()).sum()
     }
 }
 
-fn with_orders(count: i32) -> Cluster {
-    let mut cluster = Cluster::new(count, Durability::Os);
-    cluster.wait_until_whole();
+fn with_orders(count: i32) -> TestCluster {
+    let mut cluster = TestCluster::new(count, Durability::Os);
+    cluster.wait_until_all_live();
     cluster.create(BrokerId(1), "orders", i16::try_from(count).unwrap());
     cluster
 }
@@ -214,7 +214,7 @@ fn older_clients_add_the_group_first() {
     let mut cluster = with_orders(1);
     let producer = cluster.begin_producer();
     assert_ne!(cluster.commit_offset(producer, 4, 5), 0);
-    let at = cluster.coordinates(TRANSACTION);
+    let at = cluster.coordinator_of_x(TRANSACTION);
     let client = cluster.connect(at);
     let request = AddOffsetsToTxnRequest {
         transactional_id: "x".to_owned(),
@@ -244,10 +244,10 @@ fn t3_another_coordinator_of_the_group_knows_what_is_pending() {
         let mut cluster = with_orders(3);
         let producer = cluster.begin_producer();
         assert_eq!(cluster.commit_offset(producer, 5, 5), 0);
-        let before = cluster.coordinates(GROUP);
+        let before = cluster.coordinator_of_x(GROUP);
         cluster.kill(before);
         cluster.wait_for("another coordinates", |cluster| {
-            cluster.coordinates(GROUP) != before
+            cluster.coordinator_of_x(GROUP) != before
         });
         cluster.wait_for("it has read its groups", |cluster| {
             cluster.offset(false).0 == 0

@@ -1,4 +1,4 @@
-//! Transactions on whole brokers: who coordinates them, the answers to clients of each version, and what another
+//! Transactions on whole brokers: who coordinates them, the responses to clients of each version, and what another
 //! coordinator finishes.
 
 use klar_base::ids::{BrokerId, ProducerEpoch, ProducerId};
@@ -21,19 +21,19 @@ use klar_wire::messages::produce::{ProduceRequest, ProduceResponse};
 use klar_wire::records::BatchBuilder;
 
 use super::ask;
-use super::cluster::{Client, Cluster};
+use super::cluster::{Client, TestCluster};
 use super::rig::{fetch_request, produce_request};
 
 const TRANSACTION: i8 = 1;
 const TIMEOUT_MS: i32 = 60_000;
-/// The newest version clients ask, and the one leaders of partitions ask.
-pub const CLIENTS: i16 = 3;
-const LEADERS: i16 = 5;
+/// The newest AddPartitionsToTxn version that clients send. Partition leaders send `LEADER_VERSION`.
+pub const CLIENT_VERSION: i16 = 3;
+const LEADER_VERSION: i16 = 5;
 
 /// Producer id and epoch.
 pub type Producer = (i64, i16);
 
-impl Cluster {
+impl TestCluster {
     pub fn transaction_coordinator(&mut self, at: BrokerId) -> BrokerId {
         let (error, found) = self.look_for_coordinator(at);
         assert_eq!(error, 0);
@@ -135,7 +135,7 @@ impl Cluster {
             name: topic.to_owned(),
             partitions: vec![0],
         }];
-        let request = if version > CLIENTS {
+        let request = if version > CLIENT_VERSION {
             verify(by, topics, false)
         } else {
             AddPartitionsToTxnRequest {
@@ -225,22 +225,22 @@ fn verify(
     }
 }
 
-/// A broker alone with a topic, and a client of it.
-fn alone() -> (Cluster, Client) {
-    let mut cluster = Cluster::alone();
-    cluster.wait_until_whole();
+/// A standalone broker with a topic, and a client of it.
+fn standalone() -> (TestCluster, Client) {
+    let mut cluster = TestCluster::standalone();
+    cluster.wait_until_all_live();
     cluster.create(BrokerId(1), "orders", 1);
     assert_eq!(cluster.transaction_coordinator(BrokerId(1)), BrokerId(1));
     let client = cluster.connect(BrokerId(1));
     (cluster, client)
 }
 
-pub const NOBODY: Producer = (-1, -1);
+pub const NO_PRODUCER: Producer = (-1, -1);
 
 #[test]
-fn the_first_one_to_ask_has_the_topic_made_and_everybody_finds_the_same_coordinator() {
-    let mut cluster = Cluster::new(3, Durability::Os);
-    cluster.wait_until_whole();
+fn the_first_request_creates_the_topic_and_every_broker_names_the_same_coordinator() {
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    cluster.wait_until_all_live();
     let found: Vec<BrokerId> = (1..=3)
         .map(|at| cluster.transaction_coordinator(BrokerId(at)))
         .collect();
@@ -250,29 +250,35 @@ fn the_first_one_to_ask_has_the_topic_made_and_everybody_finds_the_same_coordina
     let other = (1..=3).map(BrokerId).find(|id| *id != found[0]).unwrap();
     let client = cluster.connect(other);
     let not_here = ErrorCode::NotCoordinator.code();
-    assert_eq!(cluster.begin(client, NOBODY), (not_here, NOBODY));
+    assert_eq!(cluster.begin(client, NO_PRODUCER), (not_here, NO_PRODUCER));
 }
 
 /// What coordinators write is not held to the limit of clients.
 #[test]
 fn transactions_begin_however_small_a_clients_batches_must_be() {
-    let mut cluster = Cluster::set(&[("message.max.bytes", "100")]);
-    cluster.wait_until_whole();
+    let mut cluster = TestCluster::with_settings(&[("message.max.bytes", "100")]);
+    cluster.wait_until_all_live();
     let coordinator = cluster.transaction_coordinator(BrokerId(1));
     let client = cluster.connect(coordinator);
     cluster.wait_for("a producer id", |cluster| {
-        cluster.begin(client, NOBODY).0 == 0
+        cluster.begin(client, NO_PRODUCER).0 == 0
     });
 }
 
 #[test]
 fn a_transaction_is_described_listed_and_shown_while_it_is_open() {
-    let (mut cluster, client) = alone();
-    let (code, by) = cluster.begin(client, NOBODY);
+    let (mut cluster, client) = standalone();
+    let (code, by) = cluster.begin(client, NO_PRODUCER);
     assert_eq!((code, by.1), (0, 0));
     let unknown = ErrorCode::UnknownTopicOrPartition.code();
-    assert_eq!(cluster.add_partition(client, by, "none", CLIENTS), unknown);
-    assert_eq!(cluster.add_partition(client, by, "orders", CLIENTS), 0);
+    assert_eq!(
+        cluster.add_partition(client, by, "none", CLIENT_VERSION),
+        unknown
+    );
+    assert_eq!(
+        cluster.add_partition(client, by, "orders", CLIENT_VERSION),
+        0
+    );
     let described = cluster.described(client);
     assert_eq!(described.transaction_state, "Ongoing");
     assert_eq!((described.producer_id, described.producer_epoch), by);
@@ -292,7 +298,7 @@ fn a_transaction_is_described_listed_and_shown_while_it_is_open() {
         let found = cluster.listed(client, filters(state, pattern, duration_ms));
         assert_eq!(found.len(), listed, "{state} {pattern} {duration_ms}");
     }
-    let shown = cluster.picture(BrokerId(1)).transactions;
+    let shown = cluster.snapshot(BrokerId(1)).transactions;
     assert_eq!(shown.len(), 1);
     assert_eq!(shown[0].1.state, TransactionState::Ongoing);
     assert_eq!(shown[0].1.client_id, "test");
@@ -301,10 +307,13 @@ fn a_transaction_is_described_listed_and_shown_while_it_is_open() {
 
 #[test]
 fn leaders_add_a_partition_or_only_verify_that_it_belongs_to_the_transaction() {
-    let (mut cluster, client) = alone();
+    let (mut cluster, client) = standalone();
     cluster.create(BrokerId(1), "other", 1);
-    let (_, by) = cluster.begin(client, NOBODY);
-    assert_eq!(cluster.add_partition(client, by, "orders", LEADERS), 0);
+    let (_, by) = cluster.begin(client, NO_PRODUCER);
+    assert_eq!(
+        cluster.add_partition(client, by, "orders", LEADER_VERSION),
+        0
+    );
     let topics = ["orders", "other"].map(|name| AddPartitionsToTxnTopic {
         name: name.to_owned(),
         partitions: vec![0],
@@ -314,7 +323,7 @@ fn leaders_add_a_partition_or_only_verify_that_it_belongs_to_the_transaction() {
         cluster,
         client,
         AddPartitionsToTxn,
-        LEADERS,
+        LEADER_VERSION,
         request,
         AddPartitionsToTxnResponse
     );
@@ -326,19 +335,19 @@ fn leaders_add_a_partition_or_only_verify_that_it_belongs_to_the_transaction() {
 }
 
 #[test]
-fn a_fenced_producer_is_told_so_in_the_words_its_version_knows() {
-    let (mut cluster, client) = alone();
-    let (_, old) = cluster.begin(client, NOBODY);
-    let (code, new) = cluster.begin(client, NOBODY);
+fn a_fenced_producer_gets_the_error_code_of_its_version() {
+    let (mut cluster, client) = standalone();
+    let (_, old) = cluster.begin(client, NO_PRODUCER);
+    let (code, new) = cluster.begin(client, NO_PRODUCER);
     assert_eq!((code, new), (0, (old.0, old.1 + 1)));
     let fenced = |(_, kind): &(BrokerId, EventKind)| {
         matches!(kind, EventKind::ProducerFenced { partitions: 0, .. })
     };
-    assert!(cluster.notes.iter().any(fenced));
+    assert!(cluster.emitted.iter().any(fenced));
     for (version, code) in [
         (1, ErrorCode::InvalidProducerEpoch),
-        (CLIENTS, ErrorCode::ProducerFenced),
-        (LEADERS, ErrorCode::ProducerFenced),
+        (CLIENT_VERSION, ErrorCode::ProducerFenced),
+        (LEADER_VERSION, ErrorCode::ProducerFenced),
     ] {
         let refused = cluster.add_partition(client, old, "orders", version);
         assert_eq!(refused, code.code(), "version {version}");
@@ -350,8 +359,8 @@ fn a_fenced_producer_is_told_so_in_the_words_its_version_knows() {
 
 #[test]
 fn offsets_of_a_group_join_a_transaction_before_anybody_looked_for_the_groups_coordinator() {
-    let (mut cluster, client) = alone();
-    let (_, by) = cluster.begin(client, NOBODY);
+    let (mut cluster, client) = standalone();
+    let (_, by) = cluster.begin(client, NO_PRODUCER);
     let request = AddOffsetsToTxnRequest {
         transactional_id: "x".to_owned(),
         producer_id: by.0,
@@ -362,7 +371,7 @@ fn offsets_of_a_group_join_a_transaction_before_anybody_looked_for_the_groups_co
         cluster,
         client,
         AddOffsetsToTxn,
-        CLIENTS,
+        CLIENT_VERSION,
         request,
         AddOffsetsToTxnResponse
     );
@@ -373,13 +382,16 @@ fn offsets_of_a_group_join_a_transaction_before_anybody_looked_for_the_groups_co
 
 #[test]
 fn an_open_transaction_survives_its_coordinator() {
-    let mut cluster = Cluster::new(3, Durability::Os);
-    cluster.wait_until_whole();
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    cluster.wait_until_all_live();
     cluster.create(BrokerId(1), "orders", 3);
     let first = cluster.transaction_coordinator(BrokerId(1));
     let client = cluster.connect(first);
-    let (_, by) = cluster.begin(client, NOBODY);
-    assert_eq!(cluster.add_partition(client, by, "orders", CLIENTS), 0);
+    let (_, by) = cluster.begin(client, NO_PRODUCER);
+    assert_eq!(
+        cluster.add_partition(client, by, "orders", CLIENT_VERSION),
+        0
+    );
     cluster.kill(first);
     let other = (1..=3).map(BrokerId).find(|id| *id != first).unwrap();
     cluster.wait_for("another coordinates", |cluster| {
@@ -397,8 +409,8 @@ fn an_open_transaction_survives_its_coordinator() {
 
 #[test]
 fn bad_requests_are_refused_before_anybody_coordinates() {
-    let mut cluster = Cluster::alone();
-    cluster.wait_until_whole();
+    let mut cluster = TestCluster::standalone();
+    cluster.wait_until_all_live();
     let client = cluster.connect(BrokerId(1));
     for (id, timeout_ms, code) in [
         ("", TIMEOUT_MS, ErrorCode::InvalidRequest),
@@ -423,9 +435,9 @@ fn bad_requests_are_refused_before_anybody_coordinates() {
 }
 
 /// Three brokers, who coordinates the transaction, and a topic of one replica that another broker has.
-fn with_a_topic_elsewhere() -> (Cluster, BrokerId, String) {
-    let mut cluster = Cluster::new(3, Durability::Os);
-    cluster.wait_until_whole();
+fn with_a_topic_elsewhere() -> (TestCluster, BrokerId, String) {
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    cluster.wait_until_all_live();
     let coordinator = cluster.transaction_coordinator(BrokerId(1));
     for number in 0..9 {
         let topic = format!("t{number}");
@@ -444,25 +456,28 @@ fn with_a_topic_elsewhere() -> (Cluster, BrokerId, String) {
 fn a_commit_reaches_the_partition_of_another_broker() {
     let (mut cluster, coordinator, topic) = with_a_topic_elsewhere();
     let client = cluster.connect(coordinator);
-    let (_, by) = cluster.begin(client, NOBODY);
-    assert_eq!(cluster.add_partition(client, by, &topic, CLIENTS), 0);
+    let (_, by) = cluster.begin(client, NO_PRODUCER);
+    assert_eq!(cluster.add_partition(client, by, &topic, CLIENT_VERSION), 0);
     assert_eq!(cluster.write_in_transaction(by, &topic), 0);
     assert_eq!(cluster.read_committed(&topic), (0, 0));
     let (code, next) = cluster.end_transaction(client, by, true);
     assert_eq!((code, next), (0, (by.0, by.1 + 1)));
     // What comes before the markers are written waits for them.
-    assert_eq!(cluster.add_partition(client, next, &topic, CLIENTS), 0);
+    assert_eq!(
+        cluster.add_partition(client, next, &topic, CLIENT_VERSION),
+        0
+    );
     let (bytes, last_stable) = cluster.read_committed(&topic);
     assert!(bytes > 0);
     assert_eq!(last_stable, 2, "the record and the marker");
 }
 
 #[test]
-fn the_next_coordinator_marks_what_the_one_before_decided() {
+fn the_next_coordinator_writes_the_markers_of_a_decided_transaction() {
     let (mut cluster, coordinator, topic) = with_a_topic_elsewhere();
     let client = cluster.connect(coordinator);
-    let (_, by) = cluster.begin(client, NOBODY);
-    assert_eq!(cluster.add_partition(client, by, &topic, CLIENTS), 0);
+    let (_, by) = cluster.begin(client, NO_PRODUCER);
+    assert_eq!(cluster.add_partition(client, by, &topic, CLIENT_VERSION), 0);
     assert_eq!(cluster.write_in_transaction(by, &topic), 0);
     let leader = cluster.leader(BrokerId(1), &topic).unwrap();
     cluster.kill(leader);
@@ -484,18 +499,18 @@ fn the_next_coordinator_marks_what_the_one_before_decided() {
 }
 
 #[test]
-fn a_transaction_nobody_ends_is_aborted_when_its_time_is_over() {
+fn an_open_transaction_is_aborted_after_its_timeout() {
     let (mut cluster, coordinator, topic) = with_a_topic_elsewhere();
     let client = cluster.connect(coordinator);
-    let (_, by) = cluster.begin(client, NOBODY);
-    assert_eq!(cluster.add_partition(client, by, &topic, CLIENTS), 0);
+    let (_, by) = cluster.begin(client, NO_PRODUCER);
+    assert_eq!(cluster.add_partition(client, by, &topic, CLIENT_VERSION), 0);
     assert_eq!(cluster.write_in_transaction(by, &topic), 0);
     cluster.pass_ms(i64::from(TIMEOUT_MS) + 1_000);
     assert_eq!(cluster.state_seen_from(coordinator), "CompleteAbort");
     let aborted = |(_, kind): &(BrokerId, EventKind)| {
         matches!(kind, EventKind::TransactionAborted { partitions: 1, .. })
     };
-    assert!(cluster.notes.iter().any(aborted));
+    assert!(cluster.emitted.iter().any(aborted));
     let late = cluster.end_transaction(client, by, true).0;
     assert_eq!(late, ErrorCode::InvalidTxnState.code());
 }

@@ -7,9 +7,9 @@ use klar_wire::messages::fetch::{FetchResponse, ForgottenTopic};
 use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use klar_wire::messages::produce::ProduceResponse;
 use klar_wire::records::{BatchBuilder, BatchView};
-use klar_wire::{ApiKey, Reader, Writer};
+use klar_wire::{ApiKey, WireReader, WireWriter};
 
-use crate::rig::{Outcome, Rig, ask, batch, fetch_request, produce_request};
+use crate::rig::{RequestOutcome, TestBroker, ask, batch, fetch_request, produce_request};
 
 /// A request with any key and version, with a header as old clients write it.
 fn raw_frame(key: i16, version: i16, body: &[u8]) -> Bytes {
@@ -24,13 +24,13 @@ fn raw_frame(key: i16, version: i16, body: &[u8]) -> Bytes {
 
 #[test]
 fn trap_01_an_unknown_version_of_api_versions_is_answered_in_version_0() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let connection = rig.connect();
     rig.send_frame(connection, raw_frame(18, 99, &[0, 2, b'a', 2, b'1', 0]));
-    let Some(Outcome::Reply(frame)) = rig.outcome(connection) else {
+    let Some(RequestOutcome::Reply(frame)) = rig.outcome(connection) else {
         panic!("it is answered");
     };
-    let mut reader = Reader::new(frame);
+    let mut reader = WireReader::new(frame);
     assert_eq!(
         reader.i32().unwrap(),
         77,
@@ -45,7 +45,7 @@ fn trap_01_an_unknown_version_of_api_versions_is_answered_in_version_0() {
 
 #[test]
 fn trap_01_other_unknown_keys_and_versions_close_the_connection() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     for (key, version) in [
         (999, 0),
         (-1, 0),
@@ -64,7 +64,7 @@ fn trap_01_other_unknown_keys_and_versions_close_the_connection() {
 
 #[test]
 fn trap_02_ranges_are_advertised_as_old_clients_need_them() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let connection = rig.connect();
     for version in 0..=4 {
         let request = ApiVersionsRequest {
@@ -109,29 +109,35 @@ fn trap_02_ranges_are_advertised_as_old_clients_need_them() {
 
 #[test]
 fn trap_03_acks_0_gets_no_bytes_and_loses_its_connection_on_an_error() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let connection = rig.connect();
     let records = batch(rig.now, &["a"]);
-    let send = |rig: &mut Rig, topic: &str, acks: i16| {
+    let send = |rig: &mut TestBroker, topic: &str, acks: i16| {
         let request = produce_request(topic, 0, Some(records.clone()), acks);
         rig.send(connection, ApiKey::Produce, 9, |w| {
             request.encode(w, 9).unwrap()
         });
         rig.outcome(connection)
     };
-    assert!(matches!(send(&mut rig, "t", 0), Some(Outcome::Silent)));
-    assert!(matches!(send(&mut rig, "t", 1), Some(Outcome::Reply(_))));
+    assert!(matches!(
+        send(&mut rig, "t", 0),
+        Some(RequestOutcome::Silent)
+    ));
+    assert!(matches!(
+        send(&mut rig, "t", 1),
+        Some(RequestOutcome::Reply(_))
+    ));
     assert!(matches!(
         send(&mut rig, "unknown", 0),
-        Some(Outcome::Closed(_))
+        Some(RequestOutcome::Closed(_))
     ));
     assert_eq!(rig.fetch("t", 0, 0).1.len(), 2);
 }
 
 #[test]
 fn trap_03_other_acks_are_invalid_required_acks() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let connection = rig.connect();
     for acks in [7, 2, -2, i16::MIN] {
@@ -142,7 +148,7 @@ fn trap_03_other_acks_are_invalid_required_acks() {
     assert_eq!(rig.fetch("t", 0, 0).1.len(), 0);
 }
 
-fn metadata(rig: &mut Rig, name: &str, auto: bool) -> (i16, TopicId) {
+fn metadata(rig: &mut TestBroker, name: &str, auto: bool) -> (i16, TopicId) {
     let connection = rig.connect();
     let request = MetadataRequest {
         topics: Some(vec![MetadataRequestTopic {
@@ -157,8 +163,8 @@ fn metadata(rig: &mut Rig, name: &str, auto: bool) -> (i16, TopicId) {
 }
 
 #[test]
-fn trap_04_metadata_makes_topics_and_produce_does_not() {
-    let mut rig = Rig::with(klar_inspect::Durability::Os, &[("num.partitions", "4")]);
+fn trap_04_metadata_creates_topics_and_produce_does_not() {
+    let mut rig = TestBroker::with(klar_inspect::Durability::Os, &[("num.partitions", "4")]);
     assert_eq!(rig.produce("t", 0, &["a"]).0, 3);
     assert_eq!(metadata(&mut rig, "t", false).0, 3);
     assert_eq!(metadata(&mut rig, "not/legal", true).0, 17);
@@ -167,7 +173,7 @@ fn trap_04_metadata_makes_topics_and_produce_does_not() {
     assert_ne!(id, TopicId::ZERO);
     assert_eq!(rig.produce("t", 3, &["a"]), (0, 0));
     assert_eq!(rig.produce("t", 4, &["a"]).0, 3);
-    let mut rig = Rig::with(
+    let mut rig = TestBroker::with(
         klar_inspect::Durability::Os,
         &[("auto.create.topics.enable", "false")],
     );
@@ -175,11 +181,11 @@ fn trap_04_metadata_makes_topics_and_produce_does_not() {
 }
 
 #[test]
-fn trap_04_a_topic_made_again_has_a_new_id_and_the_old_one_fails() {
+fn trap_04_a_recreated_topic_has_a_new_id_and_the_old_one_fails() {
     use klar_wire::messages::delete_topics::{
         DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
     };
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let old = rig.create("t", 1, &[]);
     rig.produce("t", 0, &["old"]);
     let connection = rig.connect();
@@ -242,7 +248,7 @@ fn trap_04_a_topic_made_again_has_a_new_id_and_the_old_one_fails() {
 
 #[test]
 fn trap_05_whole_batches_from_the_one_that_holds_the_offset() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 2, &[]);
     rig.produce("t", 0, &["a", "b", "c"]);
     rig.produce("t", 0, &["d", "e"]);
@@ -279,7 +285,7 @@ fn trap_05_whole_batches_from_the_one_that_holds_the_offset() {
 
 #[test]
 fn trap_05_fetch_sessions_by_epoch() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 2, &[]);
     let connection = rig.connect();
     let mut request = fetch_request("t", 0, 0);
@@ -329,7 +335,7 @@ fn trap_05_fetch_sessions_by_epoch() {
 
 #[test]
 fn trap_11_offset_and_epoch_are_written_in_and_the_crc_still_holds() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     rig.produce("t", 0, &["a"]);
     rig.produce("t", 0, &["b", "c"]);
@@ -342,7 +348,7 @@ fn trap_11_offset_and_epoch_are_written_in_and_the_crc_still_holds() {
 
 #[test]
 fn trap_11_log_append_time_rewrites_timestamps_and_crc() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[("message.timestamp.type", "LogAppendTime")]);
     let connection = rig.connect();
     let records = batch(rig.now.plus_ms(-99_000), &["a"]);
@@ -370,7 +376,7 @@ fn trap_11_log_append_time_rewrites_timestamps_and_crc() {
 
 #[test]
 fn trap_11_magic_0_and_1_and_broken_batches_are_refused() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let connection = rig.connect();
     let good = batch(rig.now, &["a"]);
@@ -402,7 +408,7 @@ fn trap_11_magic_0_and_1_and_broken_batches_are_refused() {
 
 #[test]
 fn trap_12_a_keyless_record_on_a_compacted_topic_refuses_the_whole_batch() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[("cleanup.policy", "compact")]);
     let connection = rig.connect();
     let mut builder = BatchBuilder::new();
@@ -424,8 +430,8 @@ fn trap_12_a_keyless_record_on_a_compacted_topic_refuses_the_whole_batch() {
 }
 
 #[test]
-fn trap_13_the_address_told_is_the_one_the_client_connected_to() {
-    let mut rig = Rig::new();
+fn trap_13_the_advertised_address_is_the_one_the_client_connected_to() {
+    let mut rig = TestBroker::new();
     for (local, host, port) in [
         ("127.0.0.1:9092", "127.0.0.1", 9092),
         ("[::1]:9093", "::1", 9093),
@@ -443,7 +449,7 @@ fn trap_13_the_address_told_is_the_one_the_client_connected_to() {
 
 #[test]
 fn trap_13_a_batch_over_max_message_bytes_is_error_10() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[("max.message.bytes", "200")]);
     assert_eq!(rig.produce("t", 0, &["small"]).0, 0);
     assert_eq!(rig.produce("t", 0, &[&"x".repeat(200)]).0, 10);
@@ -452,13 +458,13 @@ fn trap_13_a_batch_over_max_message_bytes_is_error_10() {
 
 #[test]
 fn trap_14_nothing_is_throttled_and_telemetry_is_not_advertised() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let connection = rig.connect();
     let request = produce_request("t", 0, Some(batch(rig.now, &["a"])), 1);
     let response = ask!(rig, connection, Produce, 9, request, ProduceResponse);
     assert_eq!(response.throttle_time_ms, 0);
-    let mut writer = Writer::new();
+    let mut writer = WireWriter::new();
     writer.i16(71);
     for telemetry in [71, 72] {
         let connection = rig.connect();

@@ -1,17 +1,17 @@
-//! Every API in every version: a good request gets an answer its client can read to the end.
+//! Every API in every version: a valid request gets a response that its client can read to the end.
 
 use klar_wire::ApiKey;
-use klar_wire::Writer;
+use klar_wire::WireWriter;
 use klar_wire::messages as m;
 
-use crate::rig::{Outcome, Rig, batch, fetch_request, produce_request};
+use crate::rig::{RequestOutcome, TestBroker, batch, fetch_request, produce_request};
 
-/// Sends `body` in every version of an API and has `read` decode each answer.
+/// Sends `body` in every version of an API and decodes each response with `read`.
 fn every_version(
-    rig: &mut Rig,
+    rig: &mut TestBroker,
     api: ApiKey,
-    body: impl Fn(&Rig, i16, &mut Writer),
-    read: impl Fn(&mut klar_wire::Reader, i16),
+    body: impl Fn(&TestBroker, i16, &mut WireWriter),
+    read: impl Fn(&mut klar_wire::WireReader, i16),
 ) {
     let row = klar_wire::apis::api(api);
     for version in row.min..=row.max {
@@ -19,8 +19,8 @@ fn every_version(
         let frame = rig.frame(api, version, |writer| body(rig, version, writer));
         rig.send_frame(connection, frame);
         match rig.outcome(connection) {
-            Some(Outcome::Reply(frame)) => {
-                let mut reader = klar_wire::Reader::new(frame);
+            Some(RequestOutcome::Reply(frame)) => {
+                let mut reader = klar_wire::WireReader::new(frame);
                 klar_wire::response::decode_header(&mut reader, api, version).unwrap();
                 read(&mut reader, version);
                 assert_eq!(reader.remaining(), 0, "{api:?} v{version}");
@@ -30,7 +30,7 @@ fn every_version(
     }
 }
 
-/// One line per API: the request, changed to fit the version, and the type of the answer.
+/// One line per API: the request, changed to fit the version, and the type of the response.
 macro_rules! walk {
     ($rig:expr, $api:ident, $response:ty, |$r:ident, $version:ident| $request:expr) => {
         every_version(
@@ -51,7 +51,7 @@ macro_rules! walk {
 
 #[test]
 fn records_are_written_and_read_in_every_version() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let id = rig.create("t", 2, &[]);
     let rig = &mut rig;
     // A partition that works and one that does not: errors carry other fields.
@@ -85,7 +85,7 @@ fn records_are_written_and_read_in_every_version() {
 
 #[test]
 fn offsets_are_listed_in_every_version() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 2, &[]);
     let rig = &mut rig;
     walk!(
@@ -130,7 +130,7 @@ fn offsets_are_listed_in_every_version() {
 
 #[test]
 fn epochs_and_deletions_are_answered_in_every_version() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 2, &[]);
     let rig = &mut rig;
     walk!(
@@ -162,8 +162,8 @@ fn epochs_and_deletions_are_answered_in_every_version() {
 }
 
 #[test]
-fn the_cluster_is_told_in_every_version() {
-    let mut rig = Rig::new();
+fn the_cluster_is_described_in_every_version() {
+    let mut rig = TestBroker::new();
     rig.create("t", 2, &[("retention.ms", "5000")]);
     let rig = &mut rig;
     walk!(
@@ -211,7 +211,7 @@ fn the_cluster_is_told_in_every_version() {
 
 #[test]
 fn coordinators_and_producer_ids_are_answered_in_every_version() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 2, &[]);
     let rig = &mut rig;
     walk!(
@@ -251,7 +251,7 @@ fn coordinators_and_producer_ids_are_answered_in_every_version() {
 
 #[test]
 fn descriptions_are_answered_in_every_version() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t", 2, &[]);
     let rig = &mut rig;
     walk!(
@@ -292,7 +292,7 @@ fn descriptions_are_answered_in_every_version() {
 
 #[test]
 fn topics_are_changed_in_every_version() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     let rig = &mut rig;
     for bad in ["", " bad"] {
         walk!(
@@ -360,7 +360,7 @@ fn topics_are_changed_in_every_version() {
 
 #[test]
 fn configurations_are_altered_in_every_version() {
-    let mut rig = Rig::new();
+    let mut rig = TestBroker::new();
     rig.create("t2", 1, &[]);
     let rig = &mut rig;
     for value in ["5000", "soon"] {

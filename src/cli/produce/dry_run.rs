@@ -9,42 +9,42 @@ use std::time::Instant;
 
 use klar_base::ids::Time;
 use klar_cluster::{FileCheck, TopicLimits};
-use klar_formats::{FileRecord, Sample};
+use klar_formats::{FileRecord, FormatSample};
 use klar_inspect::{ColumnUse, Failure, FileFormat, ImportPlan, one_line};
-use klar_runtime::Clock;
+use klar_runtime::ClusterClock;
 
-use crate::cli::control::{CtlError, snapshot};
+use crate::cli::control::{CtlError, fetch_snapshot};
 use crate::cli::interrupt;
 use crate::cli::print::print_line;
-use crate::cli::transfer::{SHOWN_EVERY, clear_progress, show_progress};
+use crate::cli::transfer::{PROGRESS_INTERVAL, clear_progress, show_progress};
 
 /// Records that a dry run prints.
-const PREVIEWED: usize = 5;
+const PREVIEW_RECORDS: usize = 5;
 /// Fields of a column that a dry run prints.
-const EXAMPLES: usize = 3;
+const EXAMPLES_PER_COLUMN: usize = 3;
 /// Characters of a field, a key, a value or a header that a dry run prints.
-const SHOWN_CHARS: usize = 200;
+const MAX_PREVIEW_CHARS: usize = 200;
 
 /// Fails as the import would fail before it sends anything.
-pub fn run(dir: &Path, plan: &ImportPlan, sample: &Sample) -> Result<(), CtlError> {
+pub fn run(dir: &Path, plan: &ImportPlan, sample: &FormatSample) -> Result<(), CtlError> {
     preview(&plan.file, sample)?;
-    let limits = match snapshot(dir) {
-        Ok(snapshot) => TopicLimits::of(&snapshot, &plan.topic),
-        Err(CtlError::NobodyThere { .. }) => {
+    let limits = match fetch_snapshot(dir) {
+        Ok(snapshot) => TopicLimits::from_snapshot(&snapshot, &plan.topic),
+        Err(CtlError::NotRunning { .. }) => {
             print_line(
                 "No klar is running: the file is checked against a new topic with Kafka's defaults.",
             )?;
-            TopicLimits::by_default(&plan.topic, Clock::new().now())
+            TopicLimits::with_defaults(&plan.topic, ClusterClock::new().now())
         }
         Err(error) => return Err(error),
     };
-    let interrupted = interrupt::listen().map_err(CtlError::Silent)?;
+    let interrupted = interrupt::listen().map_err(CtlError::NoResponse)?;
     let bytes = std::fs::metadata(&plan.file).map_or(0, |file| file.len());
     let (is_terminal, mut shown) = (std::io::stderr().is_terminal(), Instant::now());
     let checked = FileCheck::run(plan, &limits, |check| {
-        if is_terminal && shown.elapsed() >= SHOWN_EVERY {
+        if is_terminal && shown.elapsed() >= PROGRESS_INTERVAL {
             shown = Instant::now();
-            show_progress(check.read, bytes, check.records);
+            show_progress(check.bytes_read, bytes, check.records);
         }
         if interrupted.load(Ordering::Relaxed) {
             return Err(Failure {
@@ -63,7 +63,7 @@ pub fn run(dir: &Path, plan: &ImportPlan, sample: &Sample) -> Result<(), CtlErro
 }
 
 /// Prints how a file is read and what its first records are.
-fn preview(file: &Path, sample: &Sample) -> Result<(), CtlError> {
+fn preview(file: &Path, sample: &FormatSample) -> Result<(), CtlError> {
     let reading = &sample.reading;
     let form = match reading.format {
         Some(FileFormat::Table) => "a table",
@@ -88,25 +88,25 @@ fn preview(file: &Path, sample: &Sample) -> Result<(), CtlError> {
     }
     let columns = reading.columns.iter().flatten();
     for (column, examples) in columns.zip(&sample.examples) {
-        let examples = examples.iter().take(EXAMPLES);
+        let examples = examples.iter().take(EXAMPLES_PER_COLUMN);
         let examples: Vec<_> = examples.map(|example| shortened(example)).collect();
-        let (name, is) = (shortened(&column.name), word_of(column.is));
+        let (name, is) = (shortened(&column.name), column_use_label(column.is));
         print_line(&format!("column {name}\t{is}\t{}", examples.join(", ")))?;
     }
-    for record in sample.records.iter().take(PREVIEWED) {
+    for record in sample.records.iter().take(PREVIEW_RECORDS) {
         print_line(&record_line(record))?;
     }
     Ok(())
 }
 
 fn shortened(text: &str) -> String {
-    match text.char_indices().nth(SHOWN_CHARS) {
+    match text.char_indices().nth(MAX_PREVIEW_CHARS) {
         Some((end, _)) => format!("{}…", one_line(&text[..end])),
         None => one_line(text).into_owned(),
     }
 }
 
-fn word_of(is: ColumnUse) -> &'static str {
+fn column_use_label(is: ColumnUse) -> &'static str {
     match is {
         ColumnUse::Key => "key",
         ColumnUse::Value => "value",

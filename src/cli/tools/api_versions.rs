@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use klar_base::ids::BrokerId;
-use klar_client::{Address, Call};
+use klar_client::{BrokerAddress, RawRequest};
 use klar_inspect::one_line;
 use klar_wire::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use klar_wire::{ApiKey, apis};
@@ -41,13 +41,13 @@ async fn print_brokers(arguments: ApiVersionsArguments) -> Result<(), ToolError>
     for broker in connection.admin.metadata(Some(&[])).await?.brokers {
         let id = broker.node_id;
         let request = ApiVersionsRequest::default();
-        let call = Call::new(ApiKey::ApiVersions, move |w, v| request.encode(w, v));
+        let call = RawRequest::new(ApiKey::ApiVersions, move |w, v| request.encode(w, v));
         let call = call.to(BrokerId(id)).up_to_version(0);
         let response = connection
             .admin
             .call(call, ApiVersionsResponse::decode)
             .await?;
-        let address = Address {
+        let address = BrokerAddress {
             host: one_line(&broker.host).into_owned(),
             port: u16::try_from(broker.port).unwrap_or_default(),
         };

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use klar_access::Access;
+use klar_access::ClusterAccess;
 use klar_cluster::{AdminConnection, CallTimeout};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -17,7 +17,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const CLIENT_ID: &str = "klar-tools";
 
 pub struct ToolConnection {
-    access: Access,
+    access: ClusterAccess,
     pub admin: AdminConnection,
     timeout: Duration,
     deadline: Instant,
@@ -39,7 +39,7 @@ impl ToolConnection {
         config: Option<&Path>,
         timeout: Duration,
     ) -> Result<ToolConnection, ToolError> {
-        let access = Access::open(Some(bootstrap), config)?;
+        let access = ClusterAccess::open(Some(bootstrap), config)?;
         let now = Instant::now();
         let call_timeout = CallTimeout {
             duration: timeout,
@@ -92,5 +92,5 @@ impl ToolConnection {
 }
 
 fn is_temporary(error: &io::Error) -> bool {
-    !klar_access::failure(error).is_some_and(|trouble| trouble.is_final)
+    !klar_access::dial_error(error).is_some_and(|trouble| trouble.is_final)
 }

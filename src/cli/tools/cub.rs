@@ -22,7 +22,7 @@ enum CubCommand {
 
 #[derive(Debug, Args)]
 struct KafkaReadyArguments {
-    /// The least number of brokers
+    /// The minimum number of brokers
     expected_brokers: usize,
     /// How long to wait, in seconds
     timeout: u32,

@@ -1,8 +1,8 @@
-//! The commands that health checks and init containers call in Kafka's images. klar is one of them when it is started
-//! under that name, and its image has links with these names.
+//! The commands that health checks and init containers call in Kafka's images. klar acts as one of them when it is
+//! started under that name, and its image has links with these names.
 //!
-//! Each has the few options that compose files use, with the output and the exit codes of the original. Any other option is
-//! refused.
+//! Each supports the few options that compose files use, with the output and the exit codes of the original. Any other
+//! option is rejected.
 
 mod api_versions;
 mod connection;
@@ -15,8 +15,8 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser;
-use klar_access::ConfigError;
-use klar_client::CallError;
+use klar_access::ClientConfigError;
+use klar_client::ClientError;
 use klar_inspect::one_line;
 
 use super::control::CtlError;
@@ -25,9 +25,9 @@ use super::control::CtlError;
 #[derive(Debug, thiserror::Error)]
 enum ToolError {
     #[error(transparent)]
-    Config(#[from] ConfigError),
+    Config(#[from] ClientConfigError),
     #[error(transparent)]
-    Call(#[from] CallError),
+    Call(#[from] ClientError),
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error(transparent)]

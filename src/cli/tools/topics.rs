@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use clap::{ArgGroup, Parser};
 use klar_client::admin_requests::{self, DEFAULT_CONFIG, TOPIC_RESOURCE};
-use klar_client::{AdminRequest, Call, CallError};
+use klar_client::{AdminRequest, ClientError, RawRequest};
 use klar_inspect::one_line;
 use klar_wire::messages::describe_configs::DescribeConfigsResponse;
 use klar_wire::messages::describe_topic_partitions::{
@@ -21,10 +21,10 @@ use regex_automata::meta::Regex;
 
 use super::connection::{API_TIMEOUT, ToolConnection, block_on};
 use super::{ToolError, parse_or_exit};
-use crate::cli::options::setting;
+use crate::cli::options::parse_setting;
 use crate::cli::print::print_line;
 
-/// Partitions of one topic that are described.
+/// The maximum number of partitions described for one topic.
 const MAX_PARTITIONS: usize = 1_000_000;
 const COLLISION_WARNING: &str = "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore \
     ('_') could collide. To avoid issues it is best to use either, but not both.";
@@ -59,7 +59,7 @@ struct TopicsArguments {
     #[arg(long, value_name = "N", conflicts_with_all = ["list", "describe"], allow_negative_numbers = true)]
     replication_factor: Option<i16>,
     /// A configuration of the new topic; may be repeated
-    #[arg(long, value_name = "KEY=VALUE", conflicts_with_all = ["list", "describe"], value_parser = setting)]
+    #[arg(long, value_name = "KEY=VALUE", conflicts_with_all = ["list", "describe"], value_parser = parse_setting)]
     config: Vec<(String, String)>,
     /// Succeed if the topic to create exists
     #[arg(long, conflicts_with_all = ["list", "describe"])]
@@ -67,7 +67,7 @@ struct TopicsArguments {
     /// Succeed if the topic to describe does not exist
     #[arg(long, conflicts_with_all = ["list", "create"])]
     if_exists: bool,
-    /// Leave out Kafka's own topics
+    /// Exclude internal topics
     #[arg(long, conflicts_with = "create")]
     exclude_internal: bool,
 }
@@ -138,7 +138,9 @@ async fn create(
     let exists = ErrorCode::TopicAlreadyExists.code();
     match connection.admin.request(request).await {
         Ok(_) => Ok(print_line(&format!("Created topic {name}."))?),
-        Err(CallError::Broker { code, .. }) if code == exists && arguments.if_not_exists => Ok(()),
+        Err(ClientError::Broker { code, .. }) if code == exists && arguments.if_not_exists => {
+            Ok(())
+        }
         Err(error) => Err(error.into()),
     }
 }
@@ -166,8 +168,8 @@ fn topic_pattern(text: &str) -> Result<Regex, ToolError> {
 }
 
 async fn describe(connection: &mut ToolConnection, name: &str) -> Result<(), ToolError> {
-    let topic = partitions_of(connection, name).await?;
-    let configs = configs_of(connection, name).await?.join(",");
+    let topic = fetch_partitions(connection, name).await?;
+    let configs = fetch_configs(connection, name).await?.join(",");
     let (name, configs) = (one_line(name), one_line(&configs));
     let (id, count) = (topic.topic_id, topic.partitions.len());
     let first = topic.partitions.first();
@@ -182,10 +184,10 @@ async fn describe(connection: &mut ToolConnection, name: &str) -> Result<(), Too
 }
 
 /// Joins the pages of DescribeTopicPartitions.
-async fn partitions_of(
+async fn fetch_partitions(
     connection: &mut ToolConnection,
     name: &str,
-) -> Result<DescribedTopic, CallError> {
+) -> Result<DescribedTopic, ClientError> {
     let mut whole = DescribedTopic::default();
     let mut cursor = None;
     while whole.partitions.len() < MAX_PARTITIONS {
@@ -195,14 +197,14 @@ async fn partitions_of(
             ..DescribeTopicPartitionsRequest::default()
         };
         let key = ApiKey::DescribeTopicPartitions;
-        let call = Call::new(key, move |w, v| request.encode(w, v));
+        let call = RawRequest::new(key, move |w, v| request.encode(w, v));
         let page = connection
             .admin
             .call(call, DescribeTopicPartitionsResponse::decode);
         let page = page.await?;
         for topic in page.topics {
             if topic.error_code != 0 {
-                return Err(CallError::broker(topic.error_code, None));
+                return Err(ClientError::broker(topic.error_code, None));
             }
             whole.topic_id = topic.topic_id;
             whole.partitions.extend(topic.partitions);
@@ -214,18 +216,21 @@ async fn partitions_of(
         }
     }
     let why = format!("{name} has more than {MAX_PARTITIONS} partitions");
-    Err(CallError::Malformed(why))
+    Err(ClientError::Malformed(why))
 }
 
 /// `key=value` for each configuration that is set for the topic or for its broker.
-async fn configs_of(connection: &mut ToolConnection, name: &str) -> Result<Vec<String>, CallError> {
+async fn fetch_configs(
+    connection: &mut ToolConnection,
+    name: &str,
+) -> Result<Vec<String>, ClientError> {
     let request = admin_requests::describe_configs(TOPIC_RESOURCE, [name.to_owned()]);
-    let call = Call::new(ApiKey::DescribeConfigs, move |w, v| request.encode(w, v));
+    let call = RawRequest::new(ApiKey::DescribeConfigs, move |w, v| request.encode(w, v));
     let response = connection.admin.call(call, DescribeConfigsResponse::decode);
     let mut configs = Vec::new();
     for result in response.await?.results {
         if result.error_code != 0 {
-            return Err(CallError::broker(result.error_code, result.error_message));
+            return Err(ClientError::broker(result.error_code, result.error_message));
         }
         for config in result.configs {
             if config.config_source != DEFAULT_CONFIG {

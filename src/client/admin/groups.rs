@@ -15,12 +15,12 @@ use klar_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
     OffsetDeleteResponse,
 };
-use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer};
+use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
 
-use super::{Admin, AdminAnswer, AdminTask, Operation, OperationId};
-use crate::finding::{self, Coordinated};
-use crate::links::{Answer, Lane};
-use crate::{Address, CallError};
+use super::{AdminClient, AdminOperation, AdminResponse, AdminTask, OperationId};
+use crate::connections::{ClientResponse, LinkChannel};
+use crate::find_coordinator::{self, CoordinatorKeyType};
+use crate::{BrokerAddress, ClientError};
 
 /// The generation of a commit that does not come from a member.
 const NO_GENERATION: i32 = -1;
@@ -41,11 +41,11 @@ pub(super) struct GroupTask {
 /// The request that an attempt sends next, and the broker that gets it.
 #[derive(Clone)]
 pub(super) enum GroupStep {
-    FindCoordinator(Address),
-    SendChange(Address),
+    FindCoordinator(BrokerAddress),
+    SendChange(BrokerAddress),
 }
 
-impl Admin {
+impl AdminClient {
     pub(super) fn send_group_change(&mut self, now: Time, id: OperationId, task: &GroupTask) {
         let Some(operation) = self.operations.get_mut(&id) else {
             return;
@@ -60,22 +60,22 @@ impl Admin {
             return;
         };
         let (GroupStep::FindCoordinator(address) | GroupStep::SendChange(address)) = &step;
-        let Some(link) = self.links.link_at(now, address, Lane::Main) else {
-            if self.links.is_unreachable(now, address, Lane::Main) {
-                self.try_again(now, id, &format!("no connection to {address}"));
+        let Some(link) = self.links.link_at(now, address, LinkChannel::Main) else {
+            if self.links.is_unreachable(now, address, LinkChannel::Main) {
+                self.schedule_retry(now, id, &format!("no connection to {address}"));
             }
             return;
         };
         match step {
             GroupStep::FindCoordinator(_) => {
-                let write = |writer: &mut Writer, version| {
-                    finding::question(Coordinated::Group, &task.group, version)
+                let write = |writer: &mut WireWriter, version| {
+                    find_coordinator::build_request(CoordinatorKeyType::Group, &task.group, version)
                         .encode(writer, version)
                 };
                 self.submit(now, id, link, (ApiKey::FindCoordinator, i16::MAX), write);
             }
             GroupStep::SendChange(_) => {
-                let write = |writer: &mut Writer, version| task.encode(writer, version);
+                let write = |writer: &mut WireWriter, version| task.encode(writer, version);
                 self.submit(now, id, link, task.change.api(), write);
             }
         }
@@ -83,7 +83,8 @@ impl Admin {
 
     /// Whether this is a group change that waits for an earlier one.
     pub(super) fn is_queued(&self, id: OperationId) -> bool {
-        let changes_group = |operation: &Operation| matches!(operation.task, AdminTask::Group(_));
+        let changes_group =
+            |operation: &AdminOperation| matches!(operation.task, AdminTask::Group(_));
         let mut earlier = self.operations.range(..id).map(|(_, operation)| operation);
         self.operations.get(&id).is_some_and(changes_group) && earlier.any(changes_group)
     }
@@ -93,13 +94,13 @@ impl Admin {
         now: Time,
         id: OperationId,
         task: &GroupTask,
-        mut answer: Answer,
+        mut answer: ClientResponse,
     ) {
         let Some(operation) = self.operations.get_mut(&id) else {
             return;
         };
         let (code, message) = if let Some(GroupStep::FindCoordinator(_)) = operation.group_step {
-            match finding::read(&mut answer, &task.group) {
+            match find_coordinator::parse_response(&mut answer, &task.group) {
                 Some(Ok((_, address))) => {
                     operation.group_step = Some(GroupStep::SendChange(address));
                     return;
@@ -107,19 +108,21 @@ impl Admin {
                 Some(Err(refusal)) => refusal,
                 None => {
                     let why = "the FindCoordinator response cannot be read".to_owned();
-                    return self.finish(id, Err(CallError::Malformed(why)));
+                    return self.finish(id, Err(ClientError::Malformed(why)));
                 }
             }
         } else {
             match task.change.first_error(answer) {
-                Ok(None) => return self.finish(id, Ok(AdminAnswer::Done)),
+                Ok(None) => return self.finish(id, Ok(AdminResponse::Done)),
                 Ok(Some(code)) => (code, None),
-                Err(error) => return self.finish(id, Err(CallError::Malformed(error.to_string()))),
+                Err(error) => {
+                    return self.finish(id, Err(ClientError::Malformed(error.to_string())));
+                }
             }
         };
         match ErrorCode::from_code(code) {
-            Some(error) if task.change.retries(error) => self.try_again(now, id, error.name()),
-            _ => self.finish(id, Err(CallError::broker(code, message))),
+            Some(error) if task.change.retries(error) => self.schedule_retry(now, id, error.name()),
+            _ => self.finish(id, Err(ClientError::broker(code, message))),
         }
     }
 }
@@ -140,7 +143,7 @@ impl GroupChange {
         error.retriable() && !(is_deletion && error == ErrorCode::UnknownTopicOrPartition)
     }
 
-    fn first_error(&self, answer: Answer) -> Result<Option<i16>, DecodeError> {
+    fn first_error(&self, answer: ClientResponse) -> Result<Option<i16>, DecodeError> {
         let (reader, version) = (&mut { answer.reader }, answer.version);
         let codes: Vec<i16> = match self {
             GroupChange::CommitOffsets(_) => {
@@ -164,7 +167,7 @@ impl GroupChange {
 }
 
 impl GroupTask {
-    fn encode(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError> {
+    fn encode(&self, writer: &mut WireWriter, version: i16) -> Result<(), EncodeError> {
         let group_id = self.group.clone();
         match &self.change {
             GroupChange::CommitOffsets(offsets) => {
@@ -226,22 +229,22 @@ fn group_by_topic<'a, P, T>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::PATIENCE_MS;
-    use crate::tests::{FIRST_PORT, Rig, START_MS, Scripted, links};
+    use crate::admin::OPERATION_TIMEOUT_MS;
+    use crate::tests::{ClientRig, FIRST_PORT, MockCluster, START_MS, client_config};
 
     fn commit(offset: i64) -> GroupChange {
         GroupChange::CommitOffsets(vec![("orders".into(), PartitionIndex(1), Offset(offset))])
     }
 
     /// Three brokers, and an admin that was asked for a change of the group "billing".
-    fn start(change: GroupChange) -> (Rig, Admin, OperationId) {
-        let rig = Rig::new(Scripted::new(3, "orders", 2));
-        let mut admin = Admin::new(links());
+    fn start(change: GroupChange) -> (ClientRig, AdminClient, OperationId) {
+        let rig = ClientRig::new(MockCluster::new(3, "orders", 2));
+        let mut admin = AdminClient::new(client_config());
         let id = admin.change_group(rig.now, "billing".into(), change);
         (rig, admin, id)
     }
 
-    fn fail_next(rig: &mut Rig, api: ApiKey, error: ErrorCode) {
+    fn fail_next(rig: &mut ClientRig, api: ApiKey, error: ErrorCode) {
         rig.cluster
             .group
             .errors
@@ -250,7 +253,7 @@ mod tests {
             .push_back(error);
     }
 
-    fn committed(rig: &Rig) -> Option<i64> {
+    fn committed(rig: &ClientRig) -> Option<i64> {
         rig.cluster
             .group
             .committed
@@ -259,16 +262,16 @@ mod tests {
     }
 
     #[test]
-    fn the_coordinator_is_asked_where_it_is_said_to_be_and_again_where_it_moved() {
+    fn change_goes_to_the_coordinator_and_is_retried_when_it_moves() {
         let (mut rig, mut admin, id) = start(commit(7));
         rig.cluster.group.broker = 2;
         fail_next(&mut rig, ApiKey::OffsetCommit, ErrorCode::NotCoordinator);
-        rig.carry_all_out(&mut admin);
+        rig.execute_all(&mut admin);
         assert_eq!(admin.poll_answer(), None);
         rig.cluster.group.broker = 3;
         assert_eq!(
-            rig.run(&mut admin, Admin::poll_answer),
-            (id, Ok(AdminAnswer::Done))
+            rig.run(&mut admin, AdminClient::poll_answer),
+            (id, Ok(AdminResponse::Done))
         );
         let attempt = [ApiKey::FindCoordinator, ApiKey::OffsetCommit];
         rig.cluster.seen.retain(|api| attempt.contains(api));
@@ -284,11 +287,11 @@ mod tests {
         let (mut rig, mut admin, _) = start(commit(7));
         rig.cluster.group.broker = 2;
         rig.cluster.dead.insert(FIRST_PORT + 1);
-        rig.carry_all_out(&mut admin);
+        rig.execute_all(&mut admin);
         rig.cluster.group.broker = 3;
         assert_eq!(
-            rig.run(&mut admin, Admin::poll_answer).1,
-            Ok(AdminAnswer::Done)
+            rig.run(&mut admin, AdminClient::poll_answer).1,
+            Ok(AdminResponse::Done)
         );
     }
 
@@ -303,8 +306,8 @@ mod tests {
         );
         for id in [first, second] {
             assert_eq!(
-                rig.run(&mut admin, Admin::poll_answer),
-                (id, Ok(AdminAnswer::Done))
+                rig.run(&mut admin, AdminClient::poll_answer),
+                (id, Ok(AdminResponse::Done))
             );
         }
         assert_eq!(committed(&rig), Some(8));
@@ -314,26 +317,29 @@ mod tests {
     fn a_group_with_members_refuses() {
         let (mut rig, mut admin, _) = start(commit(7));
         fail_next(&mut rig, ApiKey::OffsetCommit, ErrorCode::UnknownMemberId);
-        let (_, answer) = rig.run(&mut admin, Admin::poll_answer);
+        let (_, answer) = rig.run(&mut admin, AdminClient::poll_answer);
         assert_eq!(answer.unwrap_err().name(), "UNKNOWN_MEMBER_ID (25)");
     }
 
     #[test]
-    fn a_partition_that_is_not_there_is_not_waited_for() {
+    fn unknown_partition_is_not_retried() {
         let partitions = vec![("orders".into(), PartitionIndex(77))];
         let (mut rig, mut admin, _) = start(GroupChange::DeleteOffsets(partitions));
-        let (_, answer) = rig.run(&mut admin, Admin::poll_answer);
+        let (_, answer) = rig.run(&mut admin, AdminClient::poll_answer);
         assert_eq!(answer.unwrap_err().name(), "UNKNOWN_TOPIC_OR_PARTITION (3)");
         assert_eq!(rig.now, Time::from_ms(START_MS));
     }
 
     #[test]
-    fn nobody_there_ends_with_what_was_wrong() {
+    fn unreachable_broker_times_out_with_the_last_error() {
         let (mut rig, mut admin, _) = start(commit(7));
         rig.cluster.dead.insert(FIRST_PORT);
-        let (_, answer) = rig.run(&mut admin, Admin::poll_answer);
+        let (_, answer) = rig.run(&mut admin, AdminClient::poll_answer);
         let last = format!("no connection to fake:{FIRST_PORT}");
-        assert_eq!(answer, Err(CallError::timed_out(PATIENCE_MS, &last)));
-        assert_eq!(rig.now, Time::from_ms(START_MS + PATIENCE_MS));
+        assert_eq!(
+            answer,
+            Err(ClientError::timed_out(OPERATION_TIMEOUT_MS, &last))
+        );
+        assert_eq!(rig.now, Time::from_ms(START_MS + OPERATION_TIMEOUT_MS));
     }
 }

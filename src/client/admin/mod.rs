@@ -5,31 +5,31 @@
 //! request whose answer was lost, so a topic that the first attempt created is reported as existing, as in Kafka's own
 //! admin client.
 
-mod caller;
 mod groups;
 mod placement;
+mod raw_client;
 mod requests;
 mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};
 
-pub use caller::{Call, Caller};
 pub use groups::GroupChange;
 use klar_base::ids::{Offset, PartitionIndex, Time};
-pub use placement::{Placed, Placement};
-pub use transactions::{AbortAnswer, AbortRequest, TransactionAdmin};
+pub use placement::{PartitionPlacement, PlacementRequest};
+pub use raw_client::{RawClient, RawRequest};
+pub use transactions::{AbortRequest, AbortResponse, TransactionAdmin};
 
 use self::groups::{GroupStep, GroupTask};
-use super::links::{Answer, Links, Ticket};
-use super::machine::OverLinks;
-use super::{Address, CallError, ClusterView, LinksConfig};
+use super::connections::{ClientRequestId, ClientResponse, ConnectionPool};
+use super::machine::PooledClient;
+use super::{BrokerAddress, ClientConfig, ClientError, ClusterView};
 
-/// How long a request is tried, milliseconds.
-const PATIENCE_MS: i64 = 15_000;
+/// How long an operation is retried, in milliseconds.
+const OPERATION_TIMEOUT_MS: i64 = 15_000;
 /// A topic that does not exist is waited for this long, milliseconds.
-const UNKNOWN_TOPIC_PATIENCE_MS: i64 = 2_000;
+const UNKNOWN_TOPIC_TIMEOUT_MS: i64 = 2_000;
 
-/// One thing to have done.
+/// An admin operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AdminRequest {
     /// −1 partitions or replicas leave the choice to the broker.
@@ -46,12 +46,12 @@ pub enum AdminRequest {
         topic: String,
         total: i32,
     },
-    /// `None` returns a configuration to its default.
+    /// Changes topic configurations; `None` resets one to its default.
     AlterTopic {
         topic: String,
         configs: Vec<(String, Option<String>)>,
     },
-    /// The same for all brokers; `None` returns a configuration to what they were started with.
+    /// Changes configurations of all brokers; `None` resets one to the value they were started with.
     AlterBrokers {
         configs: Vec<(String, Option<String>)>,
     },
@@ -68,20 +68,20 @@ pub enum AdminRequest {
     DescribeConfigs {
         topic: String,
     },
-    Placement(Placement),
+    Placement(PlacementRequest),
 }
 
-/// Error code and message of a broker's answer.
-type Verdict = (i16, Option<String>);
+/// The error code and message of a response.
+type ResponseStatus = (i16, Option<String>);
 
-/// What was done.
+/// The result of a successful admin operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum AdminAnswer {
+pub enum AdminResponse {
     Done,
-    /// The log starts after deleting records.
+    /// The log start offsets after deleting records.
     LogStarts(Vec<(PartitionIndex, Offset)>),
     Configs(Vec<ConfigEntry>),
-    Placed(Vec<Placed>),
+    Placed(Vec<PartitionPlacement>),
 }
 
 /// One configuration of a topic.
@@ -97,12 +97,12 @@ pub struct ConfigEntry {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OperationId(pub u64);
 
-/// An admin as a state machine.
-pub struct Admin {
-    links: Links,
-    operations: BTreeMap<OperationId, Operation>,
-    sent: BTreeMap<Ticket, OperationId>,
-    answers: VecDeque<(OperationId, Result<AdminAnswer, CallError>)>,
+/// An admin client as a state machine.
+pub struct AdminClient {
+    links: ConnectionPool,
+    operations: BTreeMap<OperationId, AdminOperation>,
+    sent: BTreeMap<ClientRequestId, OperationId>,
+    results: VecDeque<(OperationId, Result<AdminResponse, ClientError>)>,
     next_number: u64,
     last_step: Time,
 }
@@ -114,33 +114,33 @@ enum AdminTask {
     Group(GroupTask),
 }
 
-struct Operation {
+struct AdminOperation {
     task: AdminTask,
     /// How far the current attempt of a group change has come; `None` before an attempt.
     group_step: Option<GroupStep>,
     since: Time,
     not_before: Option<Time>,
     last_error: String,
-    /// Answers that must still come.
+    /// The number of outstanding responses.
     in_flight: u32,
-    /// Partitions whose records are to be deleted; known once the topic is.
+    /// The partitions and offsets to delete records before. Set once the topic's metadata is known.
     before: Option<Vec<(PartitionIndex, Offset)>>,
     log_starts: Vec<(PartitionIndex, Offset)>,
 }
 
-impl Admin {
-    pub fn new(config: LinksConfig) -> Admin {
-        Admin {
-            links: Links::new(config),
+impl AdminClient {
+    pub fn new(config: ClientConfig) -> AdminClient {
+        AdminClient {
+            links: ConnectionPool::new(config),
             operations: BTreeMap::new(),
             sent: BTreeMap::new(),
-            answers: VecDeque::new(),
+            results: VecDeque::new(),
             next_number: 0,
             last_step: Time(i64::MIN),
         }
     }
 
-    /// Has something done; the answer comes with [`poll_answer`](Self::poll_answer).
+    /// Starts an operation. Its result comes from [`poll_answer`](Self::poll_answer).
     pub fn request(&mut self, now: Time, request: AdminRequest) -> OperationId {
         let before = match &request {
             AdminRequest::DeleteRecords { topic, before } => {
@@ -148,7 +148,7 @@ impl Admin {
                 Some(before.clone())
             }
             AdminRequest::EmptyTopic { topic } => {
-                // What was known of it may be older than its newest partitions.
+                // The cached metadata may lack the topic's newest partitions.
                 self.links.forget_topic(topic);
                 self.links.want_topic(now, topic);
                 None
@@ -166,7 +166,7 @@ impl Admin {
 
     /// Replaces the addresses that new connections fall back on.
     #[doc(hidden)]
-    pub fn set_bootstrap(&mut self, bootstrap: Vec<Address>) {
+    pub fn set_bootstrap(&mut self, bootstrap: Vec<BrokerAddress>) {
         self.links.set_bootstrap(bootstrap);
     }
 
@@ -176,8 +176,8 @@ impl Admin {
         task: AdminTask,
         before: Option<Vec<(PartitionIndex, Offset)>>,
     ) -> OperationId {
-        let id = OperationId(self.number());
-        let operation = Operation {
+        let id = OperationId(self.next_id());
+        let operation = AdminOperation {
             task,
             group_step: None,
             since: now,
@@ -191,9 +191,9 @@ impl Admin {
         id
     }
 
-    /// The next answer.
-    pub fn poll_answer(&mut self) -> Option<(OperationId, Result<AdminAnswer, CallError>)> {
-        self.answers.pop_front()
+    /// Takes the next result.
+    pub fn poll_answer(&mut self) -> Option<(OperationId, Result<AdminResponse, ClientError>)> {
+        self.results.pop_front()
     }
 
     /// What is known of the cluster.
@@ -201,55 +201,58 @@ impl Admin {
         &self.links.cluster
     }
 
-    fn number(&mut self) -> u64 {
+    fn next_id(&mut self) -> u64 {
         self.next_number += 1;
         self.next_number
     }
 
-    fn finish(&mut self, id: OperationId, answer: Result<AdminAnswer, CallError>) {
+    fn finish(&mut self, id: OperationId, response: Result<AdminResponse, ClientError>) {
         let Some(operation) = self.operations.remove(&id) else {
             return;
         };
         if let Some(topic) = operation.task.leaders_topic() {
-            let still = |o: &Operation| o.task.leaders_topic() == Some(topic);
+            let still = |o: &AdminOperation| o.task.leaders_topic() == Some(topic);
             if !self.operations.values().any(still) {
                 self.links.forget_topic(topic);
             }
         }
-        self.answers.push_back((id, answer));
+        self.results.push_back((id, response));
     }
 
-    fn try_again(&mut self, now: Time, id: OperationId, why: &str) {
+    fn schedule_retry(&mut self, now: Time, id: OperationId, why: &str) {
         if let Some(operation) = self.operations.get_mut(&id) {
             why.clone_into(&mut operation.last_error);
             operation.group_step = None;
-            operation.not_before = Some(now.plus_ms(requests::RETRY_PAUSE_MS));
+            operation.not_before = Some(now.plus_ms(requests::RETRY_BACKOFF_MS));
         }
         self.links.refresh_soon(now);
     }
 
-    /// One answer of an operation came or was lost.
-    fn settle(&mut self, id: OperationId) {
+    /// Notes that one of an operation's requests was answered or lost.
+    fn complete_request(&mut self, id: OperationId) {
         if let Some(operation) = self.operations.get_mut(&id) {
             operation.in_flight -= 1;
         }
     }
 
-    fn give_up(&mut self, now: Time) {
-        let mut over = Vec::new();
+    fn expire_operations(&mut self, now: Time) {
+        let mut expired = Vec::new();
         for (id, operation) in &self.operations {
             let waited_ms = (now.since_us(operation.since) / 1000) as i64;
-            if waited_ms >= PATIENCE_MS {
-                over.push((*id, CallError::timed_out(waited_ms, &operation.last_error)));
+            if waited_ms >= OPERATION_TIMEOUT_MS {
+                expired.push((
+                    *id,
+                    ClientError::timed_out(waited_ms, &operation.last_error),
+                ));
             } else if let Some(topic) = operation.task.leaders_topic()
                 && let Some(topic) = self.links.cluster.topics.get(topic)
                 && topic.error != 0
-                && waited_ms >= UNKNOWN_TOPIC_PATIENCE_MS
+                && waited_ms >= UNKNOWN_TOPIC_TIMEOUT_MS
             {
-                over.push((*id, CallError::broker(topic.error, None)));
+                expired.push((*id, ClientError::broker(topic.error, None)));
             }
         }
-        for (id, error) in over {
+        for (id, error) in expired {
             self.finish(id, Err(error));
         }
     }
@@ -267,31 +270,31 @@ impl AdminTask {
     }
 }
 
-impl OverLinks for Admin {
-    fn links(&mut self) -> &mut Links {
+impl PooledClient for AdminClient {
+    fn links(&mut self) -> &mut ConnectionPool {
         &mut self.links
     }
 
-    fn take_answer(&mut self, now: Time, answer: Answer) {
-        if let Some(id) = self.sent.remove(&answer.ticket) {
-            self.settle(id);
-            self.on_answer(now, id, answer);
+    fn on_response(&mut self, now: Time, response: ClientResponse) {
+        if let Some(id) = self.sent.remove(&response.request_id) {
+            self.complete_request(id);
+            self.handle_response(now, id, response);
         }
     }
 
-    fn on_lost(&mut self, now: Time, ticket: Ticket, why: &str) {
+    fn on_lost(&mut self, now: Time, ticket: ClientRequestId, why: &str) {
         if let Some(id) = self.sent.remove(&ticket) {
-            self.settle(id);
-            self.try_again(now, id, why);
+            self.complete_request(id);
+            self.schedule_retry(now, id, why);
         }
     }
 
     fn step(&mut self, now: Time) {
         self.last_step = now;
-        self.give_up(now);
-        let ready = |(id, operation): (&OperationId, &Operation)| {
-            let pausing = operation.not_before.is_some_and(|at| at > now);
-            (operation.in_flight == 0 && !pausing).then_some(*id)
+        self.expire_operations(now);
+        let ready = |(id, operation): (&OperationId, &AdminOperation)| {
+            let backing_off = operation.not_before.is_some_and(|at| at > now);
+            (operation.in_flight == 0 && !backing_off).then_some(*id)
         };
         let ready: Vec<OperationId> = self.operations.iter().filter_map(ready).collect();
         for id in ready {
@@ -305,11 +308,11 @@ impl OverLinks for Admin {
         let times = self.operations.values().flat_map(|operation| {
             [
                 operation.not_before,
-                Some(operation.since.plus_ms(UNKNOWN_TOPIC_PATIENCE_MS)),
-                Some(operation.since.plus_ms(PATIENCE_MS)),
+                Some(operation.since.plus_ms(UNKNOWN_TOPIC_TIMEOUT_MS)),
+                Some(operation.since.plus_ms(OPERATION_TIMEOUT_MS)),
             ]
         });
-        // What was due at the last step was done then, or waits for something else in this list.
+        // Deadlines up to the last step were handled then, or wait for a later one in this list.
         times
             .flatten()
             .filter(|at| *at > self.last_step)

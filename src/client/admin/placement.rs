@@ -1,4 +1,4 @@
-//! The admin client's requests about replica placement and leaders, and how it reads the answers.
+//! Encodes and decodes the admin client's requests about replica placement and leader elections.
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_wire::messages::alter_partition_reassignments::{
@@ -13,74 +13,74 @@ use klar_wire::messages::list_partition_reassignments::{
 };
 use klar_wire::messages::metadata::MetadataResponse;
 use klar_wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
-use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer};
+use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
 
-use super::{AdminAnswer, Verdict};
+use super::{AdminResponse, ResponseStatus};
 use crate::admin_requests::metadata;
-use crate::links::Answer;
+use crate::connections::ClientResponse;
 
 /// Milliseconds the controller may take to answer.
-const TIMEOUT_MS: i32 = super::PATIENCE_MS as i32;
+const TIMEOUT_MS: i32 = super::OPERATION_TIMEOUT_MS as i32;
 /// Kafka's number for a preferred election.
 const PREFERRED: i8 = 0;
 /// Kafka's number for an unclean election.
 const UNCLEAN: i8 = 1;
 
-/// One thing to ask about where replicas are.
+/// An operation on replica placement or leadership.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Placement {
-    /// Where the partitions of one topic, or of all, are.
+pub enum PlacementRequest {
+    /// Describes the partitions of one topic, or of all topics.
     Describe { topic: Option<String> },
-    /// Moves a partition's replicas, the preferred leader first; `None` takes a move back.
+    /// Reassigns a partition's replicas, the preferred leader first; `None` cancels a reassignment.
     Reassign {
         topic: String,
         partition: PartitionIndex,
         to: Option<Vec<BrokerId>>,
     },
-    /// Partitions whose replicas are on their way.
+    /// Lists the reassignments in progress.
     Moves,
-    /// Has the preferred replica lead, or any live one where records may be lost.
+    /// Elects the preferred replica or, if `unclean`, any live replica, which may lose records.
     Elect {
         topic: String,
         partition: PartitionIndex,
         unclean: bool,
     },
-    /// Forgets a broker for good.
+    /// Unregisters a broker permanently.
     Unregister { broker: BrokerId },
 }
 
-/// Where a partition is.
+/// A partition's leader, replicas and ISR.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Placed {
+pub struct PartitionPlacement {
     pub topic: String,
     pub partition: PartitionIndex,
     pub leader: Option<BrokerId>,
     pub replicas: Vec<BrokerId>,
     pub isr: Vec<BrokerId>,
-    /// Known of moves only.
+    /// Set only when listing reassignments.
     pub adding: Vec<BrokerId>,
-    /// Known of moves only.
+    /// Set only when listing reassignments.
     pub removing: Vec<BrokerId>,
 }
 
-impl Placement {
+impl PlacementRequest {
     pub(super) fn api(&self) -> ApiKey {
         match self {
-            Placement::Describe { .. } => ApiKey::Metadata,
-            Placement::Reassign { .. } => ApiKey::AlterPartitionReassignments,
-            Placement::Moves => ApiKey::ListPartitionReassignments,
-            Placement::Elect { .. } => ApiKey::ElectLeaders,
-            Placement::Unregister { .. } => ApiKey::UnregisterBroker,
+            PlacementRequest::Describe { .. } => ApiKey::Metadata,
+            PlacementRequest::Reassign { .. } => ApiKey::AlterPartitionReassignments,
+            PlacementRequest::Moves => ApiKey::ListPartitionReassignments,
+            PlacementRequest::Elect { .. } => ApiKey::ElectLeaders,
+            PlacementRequest::Unregister { .. } => ApiKey::UnregisterBroker,
         }
     }
 
-    pub(super) fn encode(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError> {
+    pub(super) fn encode(&self, writer: &mut WireWriter, version: i16) -> Result<(), EncodeError> {
         match self {
-            Placement::Describe { topic } => {
+            PlacementRequest::Describe { topic } => {
                 let topics = topic.as_deref().map(|name| [name]);
                 metadata(topics.as_ref().map(|topics| &topics[..])).encode(writer, version)
             }
-            Placement::Reassign {
+            PlacementRequest::Reassign {
                 topic,
                 partition,
                 to,
@@ -96,12 +96,12 @@ impl Placement {
                 ..AlterPartitionReassignmentsRequest::default()
             }
             .encode(writer, version),
-            Placement::Moves => ListPartitionReassignmentsRequest {
+            PlacementRequest::Moves => ListPartitionReassignmentsRequest {
                 timeout_ms: TIMEOUT_MS,
                 topics: None,
             }
             .encode(writer, version),
-            Placement::Elect {
+            PlacementRequest::Elect {
                 topic,
                 partition,
                 unclean,
@@ -114,61 +114,73 @@ impl Placement {
                 timeout_ms: TIMEOUT_MS,
             }
             .encode(writer, version),
-            Placement::Unregister { broker } => UnregisterBrokerRequest {
+            PlacementRequest::Unregister { broker } => UnregisterBrokerRequest {
                 broker_id: broker.0,
             }
             .encode(writer, version),
         }
     }
 
-    /// Reads the verdict, and what there is to report if it is good. An answer that names nothing gives none.
+    /// Decodes the status and the result to report on success. The status is `None` if the response lists no partition.
     pub(super) fn decode(
         &self,
-        answer: Answer,
-    ) -> Result<(Option<Verdict>, AdminAnswer), DecodeError> {
-        let version = answer.version;
-        let reader = &mut { answer.reader };
+        raw: ClientResponse,
+    ) -> Result<(Option<ResponseStatus>, AdminResponse), DecodeError> {
+        let version = raw.version;
+        let reader = &mut { raw.reader };
         let good = (ErrorCode::None.code(), None);
         Ok(match self {
-            Placement::Describe { .. } => {
+            PlacementRequest::Describe { .. } => {
                 let response = MetadataResponse::decode(reader, version)?;
                 let failed = response.topics.iter().find(|topic| topic.error_code != 0);
-                let verdict = failed.map_or(good, |topic| (topic.error_code, None));
-                (Some(verdict), AdminAnswer::Placed(described(response)))
+                let status = failed.map_or(good, |topic| (topic.error_code, None));
+                (
+                    Some(status),
+                    AdminResponse::Placed(placements_from_metadata(response)),
+                )
             }
-            Placement::Reassign { .. } => {
+            PlacementRequest::Reassign { .. } => {
                 let response = AlterPartitionReassignmentsResponse::decode(reader, version)?;
-                let whole = (response.error_code, response.error_message);
+                let top_level = (response.error_code, response.error_message);
                 let mut all = response.responses.into_iter().flat_map(|t| t.partitions);
                 let one = all.next().map(|p| (p.error_code, p.error_message));
-                (worse(whole, one), AdminAnswer::Done)
+                (overall_status(top_level, one), AdminResponse::Done)
             }
-            Placement::Moves => {
+            PlacementRequest::Moves => {
                 let response = ListPartitionReassignmentsResponse::decode(reader, version)?;
-                let verdict = (response.error_code, response.error_message.clone());
-                (Some(verdict), AdminAnswer::Placed(moving(response)))
+                let status = (response.error_code, response.error_message.clone());
+                (
+                    Some(status),
+                    AdminResponse::Placed(placements_from_reassignments(response)),
+                )
             }
-            Placement::Elect { .. } => {
+            PlacementRequest::Elect { .. } => {
                 let response = ElectLeadersResponse::decode(reader, version)?;
                 let results = response.replica_election_results.into_iter();
                 let mut all = results.flat_map(|topic| topic.partition_result);
                 let one = all.next().map(|p| (p.error_code, p.error_message));
-                (worse((response.error_code, None), one), AdminAnswer::Done)
+                (
+                    overall_status((response.error_code, None), one),
+                    AdminResponse::Done,
+                )
             }
-            Placement::Unregister { .. } => {
+            PlacementRequest::Unregister { .. } => {
                 let response = UnregisterBrokerResponse::decode(reader, version)?;
-                let verdict = (response.error_code, response.error_message);
-                (Some(verdict), AdminAnswer::Done)
+                let status = (response.error_code, response.error_message);
+                (Some(status), AdminResponse::Done)
             }
         })
     }
 }
 
-/// The error of the whole request, or else of the one thing it named.
-fn worse(whole: Verdict, one: Option<Verdict>) -> Option<Verdict> {
-    match whole.0 {
+/// The top-level error if there is one, or else the status of the single partition.
+fn overall_status(
+    top_level: ResponseStatus,
+    one: Option<ResponseStatus>,
+) -> Option<ResponseStatus> {
+    match top_level.0 {
         0 => one,
-        _ => Some(whole),
+        _ => Some(top_level),
     }
 }
 
@@ -176,35 +188,37 @@ fn brokers(ids: Vec<i32>) -> Vec<BrokerId> {
     ids.into_iter().map(BrokerId).collect()
 }
 
-fn described(response: MetadataResponse) -> Vec<Placed> {
+fn placements_from_metadata(response: MetadataResponse) -> Vec<PartitionPlacement> {
     let mut all = Vec::new();
     for topic in response.topics {
         let name = topic.name.unwrap_or_default();
         for partition in topic.partitions {
-            all.push(Placed {
+            all.push(PartitionPlacement {
                 topic: name.clone(),
                 partition: PartitionIndex(partition.partition_index),
                 leader: (partition.leader_id >= 0).then_some(BrokerId(partition.leader_id)),
                 replicas: brokers(partition.replica_nodes),
                 isr: brokers(partition.isr_nodes),
-                ..Placed::default()
+                ..PartitionPlacement::default()
             });
         }
     }
     all
 }
 
-fn moving(response: ListPartitionReassignmentsResponse) -> Vec<Placed> {
+fn placements_from_reassignments(
+    response: ListPartitionReassignmentsResponse,
+) -> Vec<PartitionPlacement> {
     let mut all = Vec::new();
     for topic in response.topics {
         for partition in topic.partitions {
-            all.push(Placed {
+            all.push(PartitionPlacement {
                 topic: topic.name.clone(),
                 partition: PartitionIndex(partition.partition_index),
                 replicas: brokers(partition.replicas),
                 adding: brokers(partition.adding_replicas),
                 removing: brokers(partition.removing_replicas),
-                ..Placed::default()
+                ..PartitionPlacement::default()
             });
         }
     }

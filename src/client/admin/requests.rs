@@ -1,4 +1,4 @@
-//! The admin client's requests, and how it reads the answers.
+//! Encodes the admin client's requests and handles their responses.
 
 use std::collections::BTreeMap;
 
@@ -18,27 +18,29 @@ use klar_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 };
-use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer};
+use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
 
-use super::{Admin, AdminAnswer, AdminRequest, AdminTask, ConfigEntry, OperationId, Verdict};
-use crate::admin_requests::{
-    BROKER_RESOURCE, SET_FOR_TOPIC, TOPIC_RESOURCE, create_topic, describe_configs,
+use super::{
+    AdminClient, AdminRequest, AdminResponse, AdminTask, ConfigEntry, OperationId, ResponseStatus,
 };
-use crate::links::{Answer, Ticket};
-use crate::{CallError, LinkId};
+use crate::admin_requests::{
+    BROKER_RESOURCE, SOURCE_TOPIC, TOPIC_RESOURCE, create_topic, describe_configs,
+};
+use crate::connections::{ClientRequestId, ClientResponse};
+use crate::{ClientError, LinkId};
 
-/// Pause before something is asked again, milliseconds.
-pub(super) const RETRY_PAUSE_MS: i64 = 100;
+/// The wait before a retry, in milliseconds.
+pub(super) const RETRY_BACKOFF_MS: i64 = 100;
 /// First version of DeleteTopics that may name topics by id.
 const FIRST_VERSION_WITH_IDS: i16 = 6;
-/// What Kafka calls the configuration of every broker.
+/// The config resource that stands for all brokers.
 const ALL_BROKERS: (i8, &str) = (BROKER_RESOURCE, "");
 /// Kafka's number for "set this configuration".
 const SET: i8 = 0;
 /// Kafka's number for "return this configuration to its default".
 const DELETE: i8 = 1;
 
-impl Admin {
+impl AdminClient {
     /// Sends what an operation needs now, if there is a link for it.
     pub(super) fn send(&mut self, now: Time, id: OperationId) {
         let task = self.operations[&id].task.clone();
@@ -49,7 +51,8 @@ impl Admin {
             AdminTask::Group(task) => self.send_group_change(now, id, &task),
             AdminTask::Request(request) => {
                 if let Some(link) = self.links.any_link(now) {
-                    let write = |writer: &mut Writer, version| encode(&request, writer, version);
+                    let write =
+                        |writer: &mut WireWriter, version| encode(&request, writer, version);
                     self.submit(now, id, link, (api_of(&request), i16::MAX), write);
                 }
             }
@@ -62,13 +65,13 @@ impl Admin {
         id: OperationId,
         link: LinkId,
         (key, max_version): (ApiKey, i16),
-        write: impl FnOnce(&mut Writer, i16) -> Result<(), EncodeError>,
+        write: impl FnOnce(&mut WireWriter, i16) -> Result<(), EncodeError>,
     ) {
         let Some(version) = self.links.version(link, key, max_version) else {
-            self.finish(id, Err(CallError::Unsupported { api: key.name() }));
+            self.finish(id, Err(ClientError::Unsupported { api: key.name() }));
             return;
         };
-        let ticket = Ticket(self.number());
+        let ticket = ClientRequestId(self.next_id());
         match self
             .links
             .send(now, link, (key, version), Some(ticket), write)
@@ -79,11 +82,11 @@ impl Admin {
                     operation.in_flight += 1;
                 }
             }
-            Err(error) => self.finish(id, Err(CallError::Malformed(error.to_string()))),
+            Err(error) => self.finish(id, Err(ClientError::Malformed(error.to_string()))),
         }
     }
 
-    /// Deleting records is the business of each partition's leader.
+    /// Sends DeleteRecords to the leader of each partition.
     fn send_to_leaders(&mut self, now: Time, id: OperationId, name: &str) {
         let Some(topic) = self.links.cluster.topics.get(name) else {
             return;
@@ -92,7 +95,10 @@ impl Admin {
             return;
         }
         let count = topic.partitions.len() as i32;
-        let operation = self.operations.get_mut(&id).expect("the caller has it");
+        let operation = self
+            .operations
+            .get_mut(&id)
+            .expect("the caller checked that the operation exists");
         let all = || (0..count).map(|p| (PartitionIndex(p), Offset::NONE));
         let before = operation.before.get_or_insert_with(|| all().collect());
         let mut by_leader: BTreeMap<BrokerId, Vec<DeleteRecordsPartition>> = BTreeMap::new();
@@ -110,7 +116,7 @@ impl Admin {
             }
         }
         if leaderless {
-            self.try_again(now, id, "a partition has no leader");
+            self.schedule_retry(now, id, "a partition has no leader");
         }
         for (leader, partitions) in by_leader {
             let Some(link) = self.links.link_to(now, leader) else {
@@ -123,12 +129,12 @@ impl Admin {
                 }],
                 timeout_ms: self.links.request_timeout_ms() as i32,
             };
-            let write = |writer: &mut Writer, version| request.encode(writer, version);
+            let write = |writer: &mut WireWriter, version| request.encode(writer, version);
             self.submit(now, id, link, (ApiKey::DeleteRecords, i16::MAX), write);
         }
     }
 
-    pub(super) fn on_answer(&mut self, now: Time, id: OperationId, answer: Answer) {
+    pub(super) fn handle_response(&mut self, now: Time, id: OperationId, answer: ClientResponse) {
         let Some(operation) = self.operations.get(&id) else {
             return;
         };
@@ -141,26 +147,26 @@ impl Admin {
                 return self.on_group_response(now, id, &task.clone(), answer);
             }
         };
-        let (verdict, done) = match decode(request, answer) {
+        let (status, done) = match decode(request, answer) {
             Ok(read) => read,
             Err(error) => {
-                self.finish(id, Err(CallError::Malformed(error.to_string())));
+                self.finish(id, Err(ClientError::Malformed(error.to_string())));
                 return;
             }
         };
-        match (ErrorCode::from_code(verdict.0), verdict) {
+        match (ErrorCode::from_code(status.0), status) {
             (Some(ErrorCode::None), _) => self.finish(id, Ok(done)),
-            (Some(error), _) if worth_retrying(error) => self.try_again(now, id, error.name()),
-            (_, (code, message)) => self.finish(id, Err(CallError::broker(code, message))),
+            (Some(error), _) if should_retry(error) => self.schedule_retry(now, id, error.name()),
+            (_, (code, message)) => self.finish(id, Err(ClientError::broker(code, message))),
         }
     }
 
-    fn on_records_deleted(&mut self, now: Time, id: OperationId, answer: Answer) {
+    fn on_records_deleted(&mut self, now: Time, id: OperationId, answer: ClientResponse) {
         let mut reader = answer.reader;
         let response = match DeleteRecordsResponse::decode(&mut reader, answer.version) {
             Ok(response) => response,
             Err(error) => {
-                self.finish(id, Err(CallError::Malformed(error.to_string())));
+                self.finish(id, Err(ClientError::Malformed(error.to_string())));
                 return;
             }
         };
@@ -175,9 +181,9 @@ impl Admin {
                         before.retain(|(p, _)| *p != partition);
                     }
                 }
-                Some(error) if worth_retrying(error) => self.try_again(now, id, error.name()),
+                Some(error) if should_retry(error) => self.schedule_retry(now, id, error.name()),
                 _ => {
-                    self.finish(id, Err(CallError::broker(answer.error_code, None)));
+                    self.finish(id, Err(ClientError::broker(answer.error_code, None)));
                     return;
                 }
             }
@@ -188,14 +194,14 @@ impl Admin {
         if operation.before.as_ref().is_some_and(Vec::is_empty) {
             let mut log_starts = std::mem::take(&mut operation.log_starts);
             log_starts.sort_unstable();
-            self.finish(id, Ok(AdminAnswer::LogStarts(log_starts)));
+            self.finish(id, Ok(AdminResponse::LogStarts(log_starts)));
         }
     }
 }
 
-/// A topic that does not exist does not come into being by asking again, and whoever asks for a leader wants to
-/// know why there is no other.
-fn worth_retrying(error: ErrorCode) -> bool {
+/// Whether to retry after this error. Retrying does not create a missing topic, and the caller of an election wants to
+/// know why it failed.
+fn should_retry(error: ErrorCode) -> bool {
     let final_here = matches!(
         error,
         ErrorCode::UnknownTopicOrPartition
@@ -222,9 +228,13 @@ fn api_of(request: &AdminRequest) -> ApiKey {
     }
 }
 
-/// Writes a request that any broker takes.
-fn encode(request: &AdminRequest, writer: &mut Writer, version: i16) -> Result<(), EncodeError> {
-    let timeout_ms = super::PATIENCE_MS as i32;
+/// Encodes a request that any broker can handle.
+fn encode(
+    request: &AdminRequest,
+    writer: &mut WireWriter,
+    version: i16,
+) -> Result<(), EncodeError> {
+    let timeout_ms = super::OPERATION_TIMEOUT_MS as i32;
     match request {
         AdminRequest::CreateTopic {
             name,
@@ -262,10 +272,10 @@ fn encode(request: &AdminRequest, writer: &mut Writer, version: i16) -> Result<(
         }
         .encode(writer, version),
         AdminRequest::AlterTopic { topic, configs } => {
-            alter((TOPIC_RESOURCE, topic), configs).encode(writer, version)
+            alter_configs_request((TOPIC_RESOURCE, topic), configs).encode(writer, version)
         }
         AdminRequest::AlterBrokers { configs } => {
-            alter(ALL_BROKERS, configs).encode(writer, version)
+            alter_configs_request(ALL_BROKERS, configs).encode(writer, version)
         }
         AdminRequest::DescribeConfigs { topic } => {
             describe_configs(TOPIC_RESOURCE, [topic.clone()]).encode(writer, version)
@@ -277,7 +287,7 @@ fn encode(request: &AdminRequest, writer: &mut Writer, version: i16) -> Result<(
     }
 }
 
-fn alter(
+fn alter_configs_request(
     (resource_type, name): (i8, &str),
     configs: &[(String, Option<String>)],
 ) -> IncrementalAlterConfigsRequest {
@@ -296,17 +306,20 @@ fn alter(
     }
 }
 
-/// Reads the verdict, and what there is to report if it is good.
-fn decode(request: &AdminRequest, answer: Answer) -> Result<(Verdict, AdminAnswer), DecodeError> {
-    // An answer that names nothing says nothing.
-    let silent = (ErrorCode::UnknownServerError.code(), None);
+/// Decodes the status and the result to report on success.
+fn decode(
+    request: &AdminRequest,
+    answer: ClientResponse,
+) -> Result<(ResponseStatus, AdminResponse), DecodeError> {
+    // A response without any entry counts as an unknown server error.
+    let empty_status = (ErrorCode::UnknownServerError.code(), None);
     if let AdminRequest::Placement(placement) = request {
-        let (verdict, done) = placement.decode(answer)?;
-        return Ok((verdict.unwrap_or(silent), done));
+        let (status, done) = placement.decode(answer)?;
+        return Ok((status.unwrap_or(empty_status), done));
     }
     let version = answer.version;
     let reader = &mut { answer.reader };
-    let verdict = match request {
+    let status = match request {
         AdminRequest::CreateTopic { .. } => {
             let mut topics = CreateTopicsResponse::decode(reader, version)?.topics;
             topics.pop().map(|t| (t.error_code, t.error_message))
@@ -326,23 +339,23 @@ fn decode(request: &AdminRequest, answer: Answer) -> Result<(Verdict, AdminAnswe
         AdminRequest::DescribeConfigs { .. } => {
             let mut results = DescribeConfigsResponse::decode(reader, version)?.results;
             let Some(result) = results.pop() else {
-                return Ok((silent, AdminAnswer::Done));
+                return Ok((empty_status, AdminResponse::Done));
             };
             let entry =
                 |config: klar_wire::messages::describe_configs::DescribeConfigsResourceResult| {
                     ConfigEntry {
                         name: config.name,
                         value: config.value,
-                        is_default: config.config_source != SET_FOR_TOPIC,
+                        is_default: config.config_source != SOURCE_TOPIC,
                     }
                 };
             let configs = result.configs.into_iter().map(entry).collect();
-            let verdict = (result.error_code, result.error_message);
-            return Ok((verdict, AdminAnswer::Configs(configs)));
+            let status = (result.error_code, result.error_message);
+            return Ok((status, AdminResponse::Configs(configs)));
         }
         AdminRequest::DeleteRecords { .. }
         | AdminRequest::EmptyTopic { .. }
         | AdminRequest::Placement(_) => None,
     };
-    Ok((verdict.unwrap_or(silent), AdminAnswer::Done))
+    Ok((status.unwrap_or(empty_status), AdminResponse::Done))
 }

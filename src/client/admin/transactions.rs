@@ -1,8 +1,8 @@
-//! The admin client for transactions: aborts the transaction of a `transactional.id`, or one that no coordinator knows any
-//! more.
+//! The admin client for transactions: aborts the transaction of a `transactional.id`, or a hanging one that no
+//! coordinator knows.
 //!
-//! It works on one request at a time, in steps. It looks up the target first, so that a wrong name changes nothing. Every
-//! request ends in exactly one answer.
+//! It works on one request at a time, in steps. It looks up the target first, so that a wrong name changes nothing.
+//! Every request yields exactly one result.
 
 use std::collections::VecDeque;
 
@@ -15,24 +15,26 @@ use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerI
 use klar_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer};
+use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
 
-use super::{OperationId, PATIENCE_MS, UNKNOWN_TOPIC_PATIENCE_MS, requests::RETRY_PAUSE_MS};
+use super::{
+    OPERATION_TIMEOUT_MS, OperationId, UNKNOWN_TOPIC_TIMEOUT_MS, requests::RETRY_BACKOFF_MS,
+};
 use crate::admin_requests::describe_producers;
-use crate::finding::{self, Coordinated};
-use crate::links::{Answer, Lane, Links, Ticket};
-use crate::machine::OverLinks;
-use crate::{Address, CallError, LinksConfig};
+use crate::connections::{ClientRequestId, ClientResponse, ConnectionPool, LinkChannel};
+use crate::find_coordinator::{self, CoordinatorKeyType};
+use crate::machine::PooledClient;
+use crate::{BrokerAddress, ClientConfig, ClientError};
 
-/// The timeout that the transactional id gets with its new epoch, milliseconds: nobody writes with that.
+/// The transaction timeout sent with the fencing InitProducerId, in milliseconds. No producer uses that epoch.
 const TIMEOUT_MS: i32 = 1;
 
 /// One transaction to abort.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AbortRequest {
-    /// The one of this `transactional.id`, by fencing its producer.
+    /// Aborts the transaction of this `transactional.id` by fencing its producer.
     OfId(String),
-    /// The one that begins at this offset of a partition, by a marker in that partition alone.
+    /// Aborts the transaction that begins at this offset by writing a marker to that partition only.
     Hanging {
         topic: String,
         partition: PartitionIndex,
@@ -40,97 +42,97 @@ pub enum AbortRequest {
     },
 }
 
-/// What an aborted transaction was.
+/// The result of an abort.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AbortAnswer {
+pub struct AbortResponse {
     pub producer_id: ProducerId,
-    /// There was one to abort. If not, the producer is fenced all the same.
+    /// Whether a transaction was open. The producer is fenced either way.
     pub was_open: bool,
 }
 
-/// An admin of transactions as a state machine.
+/// An admin client for transactions, as a state machine.
 pub struct TransactionAdmin {
-    links: Links,
-    tasks: VecDeque<Task>,
-    asked: Option<Ticket>,
+    links: ConnectionPool,
+    tasks: VecDeque<AbortTask>,
+    in_flight: Option<ClientRequestId>,
     not_before: Option<Time>,
-    answers: VecDeque<(OperationId, Result<AbortAnswer, CallError>)>,
+    results: VecDeque<(OperationId, Result<AbortResponse, ClientError>)>,
     next_number: u64,
     last_step: Time,
 }
 
-struct Task {
+struct AbortTask {
     id: OperationId,
     request: AbortRequest,
-    step: Step,
-    /// It was when the coordinator was asked first.
+    step: AbortStep,
+    /// Whether the transaction was open when the coordinator was first queried.
     was_open: bool,
     since: Time,
     last_error: String,
 }
 
-/// What is asked next.
+/// The next request to send.
 #[derive(Debug, Clone, PartialEq)]
-enum Step {
-    /// Who coordinates the transactional id.
+enum AbortStep {
+    /// Finds the coordinator of the transactional id.
     Find,
-    /// Whether the coordinator knows it.
-    Describe(Address),
-    /// Its next epoch.
-    Fence(Address),
-    /// The producers of the partition.
+    /// Checks that the coordinator knows the id.
+    Describe(BrokerAddress),
+    /// Bumps the producer epoch.
+    Fence(BrokerAddress),
+    /// Lists the partition's producers.
     Producers,
-    /// A marker for this one.
+    /// Writes an abort marker for this producer.
     Marker(ProducerState),
 }
 
-impl Step {
+impl AbortStep {
     fn api(&self) -> ApiKey {
         match self {
-            Step::Find => ApiKey::FindCoordinator,
-            Step::Describe(_) => ApiKey::DescribeTransactions,
-            Step::Fence(_) => ApiKey::InitProducerId,
-            Step::Producers => ApiKey::DescribeProducers,
-            Step::Marker(_) => ApiKey::WriteTxnMarkers,
+            AbortStep::Find => ApiKey::FindCoordinator,
+            AbortStep::Describe(_) => ApiKey::DescribeTransactions,
+            AbortStep::Fence(_) => ApiKey::InitProducerId,
+            AbortStep::Producers => ApiKey::DescribeProducers,
+            AbortStep::Marker(_) => ApiKey::WriteTxnMarkers,
         }
     }
 }
 
-/// What an answer leads to.
-enum Next {
-    Step(Step),
-    /// Fences the producer of a transactional id, which has an open transaction or not.
-    Fence(Address, bool),
+/// What to do after a response.
+enum AbortTransition {
+    Step(AbortStep),
+    /// Fences the producer. The flag says whether its transaction is open.
+    Fence(BrokerAddress, bool),
     Done(ProducerId),
-    Refused(i16, Option<String>),
+    Failed(i16, Option<String>),
 }
 
 impl TransactionAdmin {
-    pub fn new(config: LinksConfig) -> TransactionAdmin {
+    pub fn new(config: ClientConfig) -> TransactionAdmin {
         TransactionAdmin {
-            links: Links::new(config),
+            links: ConnectionPool::new(config),
             tasks: VecDeque::new(),
-            asked: None,
+            in_flight: None,
             not_before: None,
-            answers: VecDeque::new(),
+            results: VecDeque::new(),
             next_number: 0,
             last_step: Time(i64::MIN),
         }
     }
 
-    /// Has a transaction aborted; the answer comes with [`poll_answer`](Self::poll_answer).
+    /// Starts an abort. Its result comes from [`poll_answer`](Self::poll_answer).
     pub fn request(&mut self, now: Time, request: AbortRequest) -> OperationId {
-        let id = OperationId(self.number());
+        let id = OperationId(self.next_id());
         let step = match &request {
-            AbortRequest::OfId(_) => Step::Find,
+            AbortRequest::OfId(_) => AbortStep::Find,
             AbortRequest::Hanging { topic, .. } => {
                 self.links.want_topic(now, topic);
-                Step::Producers
+                AbortStep::Producers
             }
         };
-        // A hanging one that is found is open.
+        // A hanging transaction is open by definition.
         let was_open = matches!(request, AbortRequest::Hanging { .. });
-        self.tasks.push_back(Task {
+        self.tasks.push_back(AbortTask {
             id,
             request,
             step,
@@ -141,17 +143,17 @@ impl TransactionAdmin {
         id
     }
 
-    /// The next answer.
-    pub fn poll_answer(&mut self) -> Option<(OperationId, Result<AbortAnswer, CallError>)> {
-        self.answers.pop_front()
+    /// Takes the next result.
+    pub fn poll_answer(&mut self) -> Option<(OperationId, Result<AbortResponse, ClientError>)> {
+        self.results.pop_front()
     }
 
-    fn number(&mut self) -> u64 {
+    fn next_id(&mut self) -> u64 {
         self.next_number += 1;
         self.next_number
     }
 
-    fn finish(&mut self, answer: Result<AbortAnswer, CallError>) {
+    fn finish(&mut self, answer: Result<AbortResponse, ClientError>) {
         let Some(task) = self.tasks.pop_front() else {
             return;
         };
@@ -165,37 +167,37 @@ impl TransactionAdmin {
                 self.links.forget_topic(topic);
             }
         }
-        self.asked = None;
+        self.in_flight = None;
         self.not_before = None;
-        self.answers.push_back((task.id, answer));
+        self.results.push_back((task.id, answer));
     }
 
-    /// Begins the request anew after a pause: coordinators and leaders may have changed.
-    fn try_again(&mut self, now: Time, why: &str) {
-        self.asked = None;
-        self.not_before = Some(now.plus_ms(RETRY_PAUSE_MS));
+    /// Restarts the task after a backoff, because coordinators and leaders may have changed.
+    fn retry(&mut self, now: Time, why: &str) {
+        self.in_flight = None;
+        self.not_before = Some(now.plus_ms(RETRY_BACKOFF_MS));
         self.links.refresh_soon(now);
         if let Some(task) = self.tasks.front_mut() {
             why.clone_into(&mut task.last_error);
             task.step = match (&task.step, &task.request) {
-                (Step::Fence(_), _) => return,
-                (_, AbortRequest::OfId(_)) => Step::Find,
-                (_, AbortRequest::Hanging { .. }) => Step::Producers,
+                (AbortStep::Fence(_), _) => return,
+                (_, AbortRequest::OfId(_)) => AbortStep::Find,
+                (_, AbortRequest::Hanging { .. }) => AbortStep::Producers,
             };
         }
     }
 
-    /// Ends the first request if it has waited too long; whether it did.
-    fn give_up(&mut self, now: Time) -> bool {
+    /// Fails the first task if it has timed out. Returns whether it did.
+    fn expire_first_task(&mut self, now: Time) -> bool {
         let Some(task) = self.tasks.front() else {
             return false;
         };
         let waited_ms = (now.since_us(task.since) / 1000) as i64;
-        let missing = self.missing(&task.request);
-        if waited_ms >= PATIENCE_MS {
-            let error = CallError::timed_out(waited_ms, &task.last_error);
+        let missing = self.missing_partition_error(&task.request);
+        if waited_ms >= OPERATION_TIMEOUT_MS {
+            let error = ClientError::timed_out(waited_ms, &task.last_error);
             self.finish(Err(error));
-        } else if let Some(error) = missing.filter(|_| waited_ms >= UNKNOWN_TOPIC_PATIENCE_MS) {
+        } else if let Some(error) = missing.filter(|_| waited_ms >= UNKNOWN_TOPIC_TIMEOUT_MS) {
             self.finish(Err(error));
         } else {
             return false;
@@ -203,8 +205,8 @@ impl TransactionAdmin {
         true
     }
 
-    /// Why the partition that a request is about cannot be found, by the newest Metadata answer.
-    fn missing(&self, request: &AbortRequest) -> Option<CallError> {
+    /// The error to report if the newest metadata lacks the request's partition.
+    fn missing_partition_error(&self, request: &AbortRequest) -> Option<ClientError> {
         let AbortRequest::Hanging {
             topic, partition, ..
         } = request
@@ -217,9 +219,9 @@ impl TransactionAdmin {
             0 => {
                 let why = format!("topic {topic} has no partition {partition}");
                 let code = ErrorCode::UnknownTopicOrPartition.code();
-                Some(CallError::broker(code, Some(why)))
+                Some(ClientError::broker(code, Some(why)))
             }
-            code => Some(CallError::broker(code, None)),
+            code => Some(ClientError::broker(code, None)),
         }
     }
 
@@ -229,10 +231,10 @@ impl TransactionAdmin {
             return;
         };
         let link = match (&task.step, &task.request) {
-            (Step::Describe(at) | Step::Fence(at), _) => {
-                let link = self.links.link_at(now, at, Lane::Main);
-                if link.is_none() && self.links.is_unreachable(now, at, Lane::Main) {
-                    return self.look_elsewhere(now);
+            (AbortStep::Describe(at) | AbortStep::Fence(at), _) => {
+                let link = self.links.link_at(now, at, LinkChannel::Main);
+                if link.is_none() && self.links.is_unreachable(now, at, LinkChannel::Main) {
+                    return self.rediscover_coordinator(now);
                 }
                 link
             }
@@ -252,87 +254,88 @@ impl TransactionAdmin {
         };
         let key = task.step.api();
         let Some(version) = self.links.version(link, key, i16::MAX) else {
-            return self.finish(Err(CallError::Unsupported { api: key.name() }));
+            return self.finish(Err(ClientError::Unsupported { api: key.name() }));
         };
         self.next_number += 1;
-        let ticket = Ticket(self.next_number);
-        let write = |writer: &mut Writer, version| task.write(writer, version);
+        let ticket = ClientRequestId(self.next_number);
+        let write = |writer: &mut WireWriter, version| task.encode_request(writer, version);
         let sent = self
             .links
             .send(now, link, (key, version), Some(ticket), write);
         match sent {
-            Ok(()) => self.asked = Some(ticket),
-            Err(error) => self.finish(Err(CallError::Malformed(error.to_string()))),
+            Ok(()) => self.in_flight = Some(ticket),
+            Err(error) => self.finish(Err(ClientError::Malformed(error.to_string()))),
         }
     }
 
-    /// The coordinator is not there any more.
-    fn look_elsewhere(&mut self, now: Time) {
-        self.try_again(now, "no connection to the coordinator");
+    /// Looks up the coordinator again, because it has moved or is unreachable.
+    fn rediscover_coordinator(&mut self, now: Time) {
+        self.retry(now, "no connection to the coordinator");
         // A hanging transaction has no coordinator to look for: `try_again` has sent it back to the partition's leader.
         if let Some(task) = self.tasks.front_mut()
             && matches!(task.request, AbortRequest::OfId(_))
         {
-            task.step = Step::Find;
+            task.step = AbortStep::Find;
         }
     }
 
-    fn on_next(&mut self, now: Time, next: Next) {
+    fn advance(&mut self, now: Time, next: AbortTransition) {
         match next {
-            Next::Step(step) => {
+            AbortTransition::Step(step) => {
                 if let Some(task) = self.tasks.front_mut() {
                     task.step = step;
                 }
             }
-            Next::Fence(at, is_open) => {
+            AbortTransition::Fence(at, is_open) => {
                 if let Some(task) = self.tasks.front_mut() {
-                    task.step = Step::Fence(at);
+                    task.step = AbortStep::Fence(at);
                     task.was_open |= is_open;
                 }
             }
-            Next::Done(producer_id) => {
+            AbortTransition::Done(producer_id) => {
                 let was_open = self.tasks.front().is_some_and(|task| task.was_open);
-                self.finish(Ok(AbortAnswer {
+                self.finish(Ok(AbortResponse {
                     producer_id,
                     was_open,
                 }));
             }
-            Next::Refused(code, message) => {
-                let error = ErrorCode::answered(code);
+            AbortTransition::Failed(code, message) => {
+                let error = ErrorCode::from_code_or_unknown(code);
                 let moved = matches!(
                     error,
                     ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable
                 );
                 if moved {
-                    self.look_elsewhere(now);
+                    self.rediscover_coordinator(now);
                 } else if error.retriable() {
-                    self.try_again(now, error.name());
+                    self.retry(now, error.name());
                 } else {
-                    self.finish(Err(CallError::broker(code, message)));
+                    self.finish(Err(ClientError::broker(code, message)));
                 }
             }
         }
     }
 }
 
-impl Task {
-    fn write(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError> {
+impl AbortTask {
+    fn encode_request(&self, writer: &mut WireWriter, version: i16) -> Result<(), EncodeError> {
         match (&self.step, &self.request) {
-            (Step::Find, AbortRequest::OfId(id)) => {
-                finding::question(Coordinated::TransactionalId, id, version).encode(writer, version)
+            (AbortStep::Find, AbortRequest::OfId(id)) => {
+                find_coordinator::build_request(CoordinatorKeyType::TransactionalId, id, version)
+                    .encode(writer, version)
             }
-            (Step::Describe(_), AbortRequest::OfId(id)) => DescribeTransactionsRequest {
+            (AbortStep::Describe(_), AbortRequest::OfId(id)) => DescribeTransactionsRequest {
                 transactional_ids: vec![id.clone()],
             }
             .encode(writer, version),
-            (Step::Fence(_), AbortRequest::OfId(id)) => InitProducerIdRequest {
+            (AbortStep::Fence(_), AbortRequest::OfId(id)) => InitProducerIdRequest {
                 transactional_id: Some(id.clone()),
                 transaction_timeout_ms: TIMEOUT_MS,
                 ..InitProducerIdRequest::default()
             }
             .encode(writer, version),
             (
-                Step::Producers,
+                AbortStep::Producers,
                 AbortRequest::Hanging {
                     topic, partition, ..
                 },
@@ -340,7 +343,7 @@ impl Task {
                 describe_producers(vec![(topic.clone(), vec![partition.0])]).encode(writer, version)
             }
             (
-                Step::Marker(producer),
+                AbortStep::Marker(producer),
                 AbortRequest::Hanging {
                     topic, partition, ..
                 },
@@ -353,7 +356,7 @@ impl Task {
                         name: topic.clone(),
                         partition_indexes: vec![partition.0],
                     }],
-                    // No coordinator wrote to the partition yet: 0 is older than none.
+                    // If no coordinator has written to the partition yet, epoch 0 cannot be stale.
                     coordinator_epoch: producer.coordinator_epoch.max(0),
                     ..WritableTxnMarker::default()
                 }],
@@ -363,79 +366,81 @@ impl Task {
         }
     }
 
-    fn read(&self, mut answer: Answer) -> Result<Next, DecodeError> {
+    fn decode_response(&self, mut answer: ClientResponse) -> Result<AbortTransition, DecodeError> {
         let version = answer.version;
         let reader = &mut answer.reader;
-        let silent = Next::Refused(ErrorCode::UnknownServerError.code(), None);
+        let empty_response = AbortTransition::Failed(ErrorCode::UnknownServerError.code(), None);
         Ok(match (&self.step, &self.request) {
-            (Step::Find, AbortRequest::OfId(id)) => match finding::read(&mut answer, id) {
-                Some(Ok((_, at))) => Next::Step(Step::Describe(at)),
-                Some(Err((code, message))) => Next::Refused(code, message),
-                None => silent,
-            },
-            (Step::Describe(at), _) => {
+            (AbortStep::Find, AbortRequest::OfId(id)) => {
+                match find_coordinator::parse_response(&mut answer, id) {
+                    Some(Ok((_, at))) => AbortTransition::Step(AbortStep::Describe(at)),
+                    Some(Err((code, message))) => AbortTransition::Failed(code, message),
+                    None => empty_response,
+                }
+            }
+            (AbortStep::Describe(at), _) => {
                 let response = DescribeTransactionsResponse::decode(reader, version)?;
                 let Some(found) = response.transaction_states.into_iter().next() else {
-                    return Ok(silent);
+                    return Ok(empty_response);
                 };
                 let is_idle = ["Empty", "CompleteCommit", "CompleteAbort"];
                 match found.error_code {
                     0 => {
                         let is_open = !is_idle.contains(&found.transaction_state.as_str());
-                        Next::Fence(at.clone(), is_open)
+                        AbortTransition::Fence(at.clone(), is_open)
                     }
-                    code => Next::Refused(code, None),
+                    code => AbortTransition::Failed(code, None),
                 }
             }
-            (Step::Fence(_), _) => {
+            (AbortStep::Fence(_), _) => {
                 let response = InitProducerIdResponse::decode(reader, version)?;
                 match response.error_code {
-                    0 => Next::Done(ProducerId(response.producer_id)),
-                    code => Next::Refused(code, None),
+                    0 => AbortTransition::Done(ProducerId(response.producer_id)),
+                    code => AbortTransition::Failed(code, None),
                 }
             }
-            (Step::Producers, AbortRequest::Hanging { first, .. }) => {
+            (AbortStep::Producers, AbortRequest::Hanging { first, .. }) => {
                 let response = DescribeProducersResponse::decode(reader, version)?;
                 let mut all = response.topics.into_iter().flat_map(|t| t.partitions);
                 let Some(partition) = all.next() else {
-                    return Ok(silent);
+                    return Ok(empty_response);
                 };
                 let mut producers = partition.active_producers.into_iter();
                 let begins = |one: &ProducerState| one.current_txn_start_offset == first.0;
                 match (partition.error_code, producers.find(begins)) {
-                    (0, Some(producer)) => Next::Step(Step::Marker(producer)),
+                    (0, Some(producer)) => AbortTransition::Step(AbortStep::Marker(producer)),
                     (0, None) => {
                         let why = format!("no open transaction begins at offset {first}");
-                        Next::Refused(ErrorCode::InvalidTxnState.code(), Some(why))
+                        AbortTransition::Failed(ErrorCode::InvalidTxnState.code(), Some(why))
                     }
-                    (code, _) => Next::Refused(code, partition.error_message),
+                    (code, _) => AbortTransition::Failed(code, partition.error_message),
                 }
             }
-            (Step::Marker(producer), _) => {
+            (AbortStep::Marker(producer), _) => {
                 let response = WriteTxnMarkersResponse::decode(reader, version)?;
                 let topics = response.markers.into_iter().flat_map(|m| m.topics);
                 match topics.flat_map(|t| t.partitions).next() {
                     Some(partition) if partition.error_code == 0 => {
-                        Next::Done(ProducerId(producer.producer_id))
+                        AbortTransition::Done(ProducerId(producer.producer_id))
                     }
-                    Some(partition) => Next::Refused(partition.error_code, None),
-                    None => silent,
+                    Some(partition) => AbortTransition::Failed(partition.error_code, None),
+                    None => empty_response,
                 }
             }
-            _ => silent,
+            _ => empty_response,
         })
     }
 }
 
-impl OverLinks for TransactionAdmin {
-    fn links(&mut self) -> &mut Links {
+impl PooledClient for TransactionAdmin {
+    fn links(&mut self) -> &mut ConnectionPool {
         &mut self.links
     }
 
-    fn take_answer(&mut self, now: Time, answer: Answer) {
+    fn on_response(&mut self, now: Time, answer: ClientResponse) {
         if self
-            .asked
-            .take_if(|asked| *asked == answer.ticket)
+            .in_flight
+            .take_if(|asked| *asked == answer.request_id)
             .is_none()
         {
             return;
@@ -443,23 +448,23 @@ impl OverLinks for TransactionAdmin {
         let Some(task) = self.tasks.front() else {
             return;
         };
-        match task.read(answer) {
-            Ok(next) => self.on_next(now, next),
-            Err(error) => self.finish(Err(CallError::Malformed(error.to_string()))),
+        match task.decode_response(answer) {
+            Ok(next) => self.advance(now, next),
+            Err(error) => self.finish(Err(ClientError::Malformed(error.to_string()))),
         }
     }
 
-    fn on_lost(&mut self, now: Time, ticket: Ticket, why: &str) {
-        if self.asked.take_if(|asked| *asked == ticket).is_some() {
-            self.try_again(now, why);
+    fn on_lost(&mut self, now: Time, ticket: ClientRequestId, why: &str) {
+        if self.in_flight.take_if(|asked| *asked == ticket).is_some() {
+            self.retry(now, why);
         }
     }
 
     fn step(&mut self, now: Time) {
         self.last_step = now;
-        while self.give_up(now) {}
-        let pausing = self.not_before.is_some_and(|at| at > now);
-        if self.asked.is_none() && !pausing {
+        while self.expire_first_task(now) {}
+        let backing_off = self.not_before.is_some_and(|at| at > now);
+        if self.in_flight.is_none() && !backing_off {
             self.send(now);
         }
     }
@@ -467,11 +472,11 @@ impl OverLinks for TransactionAdmin {
     fn next_step(&self) -> Option<Time> {
         let times = self.tasks.front().into_iter().flat_map(|task| {
             [
-                task.since.plus_ms(UNKNOWN_TOPIC_PATIENCE_MS),
-                task.since.plus_ms(PATIENCE_MS),
+                task.since.plus_ms(UNKNOWN_TOPIC_TIMEOUT_MS),
+                task.since.plus_ms(OPERATION_TIMEOUT_MS),
             ]
         });
-        // What was due at the last step was done then, or waits for something else in this list.
+        // Deadlines up to the last step were handled then, or wait for a later one in this list.
         times
             .chain(self.not_before)
             .filter(|at| *at > self.last_step)

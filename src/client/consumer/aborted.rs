@@ -1,4 +1,4 @@
-//! Which batches belong to aborted transactions, by the list in a Fetch answer (KIP-98).
+//! Identifies the batches of aborted transactions, using the list in a Fetch response (KIP-98).
 
 use std::collections::BTreeSet;
 
@@ -8,17 +8,17 @@ use klar_wire::records::BatchHeader;
 
 /// An aborted transaction with records at or after the offset that was fetched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Aborted {
+pub struct FetchedAbortedTxn {
     producer: ProducerId,
     /// Its first record in the partition.
     first: Offset,
 }
 
-/// The list in the order in which the transactions begin.
-pub fn in_order(listed: Vec<AbortedTransaction>) -> Vec<Aborted> {
-    let mut all: Vec<Aborted> = listed
+/// Converts the response's list and sorts it by first offset.
+pub fn sort_by_first_offset(listed: Vec<AbortedTransaction>) -> Vec<FetchedAbortedTxn> {
+    let mut all: Vec<FetchedAbortedTxn> = listed
         .into_iter()
-        .map(|one| Aborted {
+        .map(|one| FetchedAbortedTxn {
             producer: ProducerId(one.producer_id),
             first: Offset(one.first_offset),
         })
@@ -27,34 +27,34 @@ pub fn in_order(listed: Vec<AbortedTransaction>) -> Vec<Aborted> {
     all
 }
 
-/// Looks at the batches of one answer in turn.
-pub struct Sieve<'a> {
-    /// Those that begin later.
-    later: &'a [Aborted],
+/// Classifies the batches of one response, which must be passed in order.
+pub struct AbortedBatchFilter<'a> {
+    /// The aborted transactions that begin after the current batch.
+    upcoming: &'a [FetchedAbortedTxn],
     /// Producers whose aborted transaction has begun and not ended.
-    within: BTreeSet<ProducerId>,
+    aborted_producers: BTreeSet<ProducerId>,
 }
 
-impl<'a> Sieve<'a> {
-    pub fn new(aborted: &'a [Aborted]) -> Sieve<'a> {
-        Sieve {
-            later: aborted,
-            within: BTreeSet::new(),
+impl<'a> AbortedBatchFilter<'a> {
+    pub fn new(aborted: &'a [FetchedAbortedTxn]) -> AbortedBatchFilter<'a> {
+        AbortedBatchFilter {
+            upcoming: aborted,
+            aborted_producers: BTreeSet::new(),
         }
     }
 
     /// Whether the next batch was aborted. Its producer's marker ends the transaction.
-    pub fn holds_back(&mut self, batch: &BatchHeader) -> bool {
-        while let Some((next, rest)) = self.later.split_first()
+    pub fn is_aborted(&mut self, batch: &BatchHeader) -> bool {
+        while let Some((next, rest)) = self.upcoming.split_first()
             && next.first <= batch.last_offset()
         {
-            self.within.insert(next.producer);
-            self.later = rest;
+            self.aborted_producers.insert(next.producer);
+            self.upcoming = rest;
         }
         if batch.is_control() {
-            self.within.remove(&batch.producer_id);
+            self.aborted_producers.remove(&batch.producer_id);
             return false;
         }
-        batch.is_transactional() && self.within.contains(&batch.producer_id)
+        batch.is_transactional() && self.aborted_producers.contains(&batch.producer_id)
     }
 }

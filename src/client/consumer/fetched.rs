@@ -1,43 +1,43 @@
-//! A piece of a partition's log as it was fetched: whole batches, not yet decoded.
+//! A fetched chunk of a partition's log: whole batches, not yet decoded.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_wire::records::{BatchError, MAX_DECOMPRESSED_BYTES, Record, batches};
+use klar_wire::records::{BatchError, MAX_DECOMPRESSED_BYTES, RecordView, batches};
 
-use super::aborted::{Aborted, Sieve};
+use super::aborted::{AbortedBatchFilter, FetchedAbortedTxn};
 
-/// Batches of one partition. They may begin before the offset asked for.
+/// Fetched batches of one partition. They may begin before the requested offset.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Fetched {
+pub struct FetchedRecords {
     pub topic: String,
     pub partition: PartitionIndex,
-    /// The offset asked for.
+    /// The requested offset.
     pub from: Offset,
-    /// The offset to go on from.
+    /// The offset to continue from.
     pub next: Offset,
     pub high_watermark: Offset,
     pub log_start: Offset,
     pub batches: Bytes,
-    /// The transactions whose records are not shown; none for who reads uncommitted records, too.
-    pub(super) aborted: Arc<[Aborted]>,
+    /// The aborted transactions to filter out; empty with read_uncommitted.
+    pub(super) aborted: Arc<[FetchedAbortedTxn]>,
 }
 
-/// What a visit saw.
+/// How many records [`FetchedRecords::visit`] saw.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Visited {
+pub struct VisitCounts {
     pub records: u64,
     /// Records of control batches, which are not shown to the visitor.
     pub control: u64,
 }
 
-impl Fetched {
-    /// Takes the first `most` records off, control records included: what is taken, and how many records that are
-    /// at most. What remains is empty when `from` has reached `next`.
-    pub(crate) fn split_off_first(&mut self, most: usize) -> (Fetched, usize) {
-        let (end, records) = self.end_of(most);
-        let first = Fetched {
+impl FetchedRecords {
+    /// Splits off the first `max` records, counting control records. Returns them with an upper bound of their number.
+    /// The remainder is empty when `from` has reached `next`.
+    pub(crate) fn split_off_first(&mut self, max: usize) -> (FetchedRecords, usize) {
+        let (end, records) = self.end_of(max);
+        let first = FetchedRecords {
             next: end,
             ..self.clone()
         };
@@ -45,37 +45,36 @@ impl Fetched {
         (first, records)
     }
 
-    /// The offset after the first `most` records, and how many there are up to it.
-    fn end_of(&self, most: usize) -> (Offset, usize) {
+    /// The offset after the first `max` records, and the number of records before it.
+    fn end_of(&self, max: usize) -> (Offset, usize) {
         let span = usize::try_from(self.next - self.from).unwrap_or(0);
-        if span <= most {
+        if span <= max {
             return (self.next, span);
         }
         let (mut seen, mut end) = (0, None);
         let counted = self.visit_all(MAX_DECOMPRESSED_BYTES, u64::MAX, |record, _| {
-            if seen < most {
+            if seen < max {
                 end = Some(record.offset + 1);
             }
             seen += 1;
         });
         match (counted, end) {
-            (Ok(_), Some(end)) if seen > most => (end, most),
-            _ => (self.next, seen.min(most)),
+            (Ok(_), Some(end)) if seen > max => (end, max),
+            _ => (self.next, seen.min(max)),
         }
     }
 
-    /// Shows each record from the offset asked for on to `visit`. Control records are only counted, and who reads
-    /// committed records is shown nothing of aborted transactions.
-    /// A batch that expands to more than `limit` bytes is an error.
+    /// Calls `visit` for each record from the requested offset on. Control records are only counted, and with
+    /// read_committed the records of aborted transactions are skipped.
     ///
     /// # Errors
-    /// Bytes that are no batches; the records before them have been visited.
+    /// A batch is malformed or decompresses to more than `limit` bytes. The records before it have been visited.
     pub fn visit(
         &self,
         limit: usize,
-        mut visit: impl FnMut(&Record<'_>),
-    ) -> Result<Visited, BatchError> {
-        let mut visited = Visited::default();
+        mut visit: impl FnMut(&RecordView<'_>),
+    ) -> Result<VisitCounts, BatchError> {
+        let mut visited = VisitCounts::default();
         self.visit_all(limit, u64::MAX, |record, control| {
             if control {
                 visited.control += 1;
@@ -87,13 +86,13 @@ impl Fetched {
         Ok(visited)
     }
 
-    /// As [`Fetched::visit`], but stops after the batch with which the records reach `enough_bytes`. `from` moves past
+    /// As [`FetchedRecords::visit`], but stops after the batch with which the records reach `enough_bytes`. `from` moves past
     /// what was visited, so the next call continues there.
     #[doc(hidden)]
     pub fn visit_next(
         &mut self,
         enough_bytes: u64,
-        mut visit: impl FnMut(&Record<'_>),
+        mut visit: impl FnMut(&RecordView<'_>),
     ) -> Result<(), BatchError> {
         self.from = self.visit_all(MAX_DECOMPRESSED_BYTES, enough_bytes, |record, control| {
             if !control {
@@ -103,27 +102,27 @@ impl Fetched {
         Ok(())
     }
 
-    /// Shows each record but aborted ones, and whether it is a control record. Returns the offset where it stopped.
+    /// Visits every record that is not aborted, with a flag for control records. Returns the offset where it stopped.
     fn visit_all(
         &self,
         limit: usize,
         enough_bytes: u64,
-        mut visit: impl FnMut(&Record<'_>, bool),
+        mut visit: impl FnMut(&RecordView<'_>, bool),
     ) -> Result<Offset, BatchError> {
         let mut bytes = 0;
-        let mut aborted = Sieve::new(&self.aborted);
+        let mut aborted = AbortedBatchFilter::new(&self.aborted);
         for batch in batches(&self.batches) {
             let batch = match batch {
                 Ok(batch) => batch,
-                // Brokers may cut the last batch at the size asked for.
+                // Brokers may truncate the last batch at the requested size.
                 Err(BatchError::Cut { .. }) => break,
                 Err(error) => return Err(error),
             };
             if batch.header().base_offset >= self.next {
                 break;
             }
-            let is_held_back = aborted.holds_back(batch.header());
-            if is_held_back || batch.header().last_offset() < self.from {
+            let is_aborted = aborted.is_aborted(batch.header());
+            if is_aborted || batch.header().last_offset() < self.from {
                 continue;
             }
             if !batch.crc_ok() {

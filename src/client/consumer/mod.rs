@@ -1,9 +1,10 @@
-//! The consumer: reads assigned partitions starting at an offset, a time or either end. No groups.
+//! The consumer: reads manually assigned partitions from an offset, a timestamp or either end of the log. It does not
+//! use groups.
 //!
-//! Each partition has at most one piece of records fetched and not yet taken, so a reader that is slow costs bounded
-//! memory. Pieces of a partition arrive in order and without gaps but those of the log. Records of open and aborted
-//! transactions are returned like any other. With read_committed, the consumer returns nothing aborted, and nothing at or
-//! after the last stable offset.
+//! Each partition has at most one fetched chunk waiting to be taken, so a slow caller costs bounded memory. A
+//! partition's chunks arrive in order, with no gaps except those in the log. By default, records of open and aborted
+//! transactions are returned like any other. With read_committed, the consumer returns nothing aborted and nothing at
+//! or after the last stable offset.
 
 pub mod aborted;
 mod fetched;
@@ -14,74 +15,74 @@ use std::collections::{BTreeMap, VecDeque};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar_inspect::Isolation;
 
-pub use self::fetched::{Fetched, Visited};
-use super::links::{Answer, Links, Ticket};
-use super::machine::OverLinks;
-use super::throttle::Throttles;
-use super::{CallError, ClusterView, LinksConfig};
+pub use self::fetched::{FetchedRecords, VisitCounts};
+use super::connections::{ClientRequestId, ClientResponse, ConnectionPool};
+use super::machine::PooledClient;
+use super::throttle::BrokerThrottles;
+use super::{ClientConfig, ClientError, ClusterView};
 
-/// How a consumer reads.
+/// The settings of a consumer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerConfig {
-    pub links: LinksConfig,
+    pub links: ClientConfig,
     /// How long the broker may wait for new records, milliseconds.
     pub max_wait_ms: i32,
-    /// What one answer carries at most, bytes; the first batch comes whole whatever its size.
+    /// The most bytes in one fetch response. The first batch is returned whole, whatever its size.
     pub max_bytes: i32,
     /// The same for one partition.
     pub partition_max_bytes: i32,
-    /// What is not answered after this time has failed, milliseconds.
+    /// The time after which an offset lookup fails, in milliseconds.
     pub patience_ms: i64,
-    /// Where to go on when the position is not in the log; `None` fails the partition.
-    pub out_of_range: Option<Start>,
+    /// Where to continue when the position is out of range; `None` fails the partition.
+    pub out_of_range: Option<OffsetSpec>,
 }
 
 impl ConsumerConfig {
-    /// Sizes fit for a window that shows records as they come.
-    pub fn new(links: LinksConfig) -> ConsumerConfig {
+    /// Defaults that suit a window showing records as they arrive.
+    pub fn new(links: ClientConfig) -> ConsumerConfig {
         ConsumerConfig {
             links,
             max_wait_ms: 250,
             max_bytes: 8 * 1024 * 1024,
             partition_max_bytes: 1024 * 1024,
             patience_ms: 30_000,
-            out_of_range: Some(Start::Earliest),
+            out_of_range: Some(OffsetSpec::Earliest),
         }
     }
 }
 
 /// A topic that does not exist is waited for this long, milliseconds.
-const UNKNOWN_TOPIC_PATIENCE_MS: i64 = 2_000;
+const UNKNOWN_TOPIC_TIMEOUT_MS: i64 = 2_000;
 
-/// Where reading begins, or which offset is asked for.
+/// A position in a partition: where to start reading, or which offset to look up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Start {
+pub enum OffsetSpec {
     Offset(Offset),
     /// The log start.
     Earliest,
-    /// The high watermark; the last stable offset for who reads committed records.
+    /// The high watermark, or the last stable offset with read_committed.
     Latest,
     /// The first record with this timestamp or a later one (milliseconds since the Unix epoch); as `Latest` if
     /// there is none.
     TimeMs(i64),
 }
 
-/// Identifies a question for an offset.
+/// Identifies an offset lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OffsetQuery(pub u64);
 
 /// What a consumer reports.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ConsumerEvent {
-    Records(Fetched),
-    /// Answer to [`Consumer::ask_offset`].
+    Records(FetchedRecords),
+    /// The result of [`Consumer::lookup_offset`].
     Offset {
         query: OffsetQuery,
         topic: String,
         partition: PartitionIndex,
-        answer: Result<Offset, CallError>,
+        answer: Result<Offset, ClientError>,
     },
-    /// The position was outside the log (its records were deleted); reading goes on elsewhere.
+    /// The position was out of range because its records were deleted. Reading continues at `to`.
     Moved {
         topic: String,
         partition: PartitionIndex,
@@ -92,89 +93,89 @@ pub enum ConsumerEvent {
     Failed {
         topic: String,
         partition: PartitionIndex,
-        error: CallError,
+        error: ClientError,
     },
 }
 
-/// How far reading has come.
+/// The consumer's position in a partition, and the partition's bounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Progress {
+pub struct FetchProgress {
     /// The next offset to be fetched.
     pub position: Offset,
-    /// As of the newest answer; [`Offset::NONE`] before the first.
+    /// From the newest fetch response; [`Offset::NONE`] before the first.
     pub high_watermark: Offset,
     pub log_start: Offset,
 }
 
-/// A partition by its topic's name.
-pub(super) type Place = (String, PartitionIndex);
+/// A topic name and a partition index.
+pub(super) type PartitionKey = (String, PartitionIndex);
 
 /// A consumer as a state machine.
 pub struct Consumer {
     config: ConsumerConfig,
     isolation: Isolation,
-    links: Links,
-    assigned: BTreeMap<Place, Assigned>,
-    questions: Vec<Question>,
-    sent: BTreeMap<Ticket, Sent>,
-    throttles: Throttles,
+    links: ConnectionPool,
+    assigned: BTreeMap<PartitionKey, AssignedPartition>,
+    lookups: Vec<OffsetLookup>,
+    sent: BTreeMap<ClientRequestId, ConsumerRequest>,
+    throttles: BrokerThrottles,
     events: VecDeque<ConsumerEvent>,
     next_number: u64,
     last_step: Time,
 }
 
-struct Assigned {
+struct AssignedPartition {
     /// `None` until the start is known.
     position: Option<Offset>,
     high_watermark: Offset,
     log_start: Offset,
     paused: bool,
     /// Its newest records wait in the event queue.
-    untaken: bool,
+    has_queued_records: bool,
     in_flight: bool,
     not_before: Option<Time>,
-    /// Tells answers for an earlier position from those for this one.
-    seek: u64,
+    /// Distinguishes responses for an earlier position from those for this one.
+    seek_id: u64,
 }
 
-/// An offset asked for, by the caller or to find where an assignment starts.
-struct Question {
-    place: Place,
-    at: Start,
-    asker: Asker,
+/// A pending offset lookup, for the caller or to find where an assignment starts.
+struct OffsetLookup {
+    partition: PartitionKey,
+    at: OffsetSpec,
+    origin: LookupOrigin,
     since: Time,
     not_before: Option<Time>,
     last_error: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Asker {
+enum LookupOrigin {
     Caller(OffsetQuery),
-    /// The assignment with this seek number; from where it had to move, if it had to.
+    /// The assignment with this seek id. `moved_from` is the position that was out of range, if any.
     Assignment {
         seek: u64,
         moved_from: Option<Offset>,
     },
 }
 
-enum Sent {
+enum ConsumerRequest {
     Fetch {
         leader: BrokerId,
-        places: Vec<(Place, u64)>,
+        partitions: Vec<(PartitionKey, u64)>,
     },
-    Offsets(Vec<Question>),
+    Offsets(Vec<OffsetLookup>),
 }
 
 impl Consumer {
     pub fn new(config: ConsumerConfig) -> Consumer {
         Consumer {
-            links: Links::new(config.links.clone()),
+            links: ConnectionPool::new(config.links.clone()),
             config,
             isolation: Isolation::default(),
             assigned: BTreeMap::new(),
-            questions: Vec::new(),
+            lookups: Vec::new(),
             sent: BTreeMap::new(),
-            throttles: Throttles::default(),
+            throttles: BrokerThrottles::default(),
             events: VecDeque::new(),
             next_number: 0,
             last_step: Time(i64::MIN),
@@ -188,40 +189,40 @@ impl Consumer {
         self
     }
 
-    /// Starts reading a partition, or moves it. Records fetched before and not yet taken are dropped.
-    pub fn assign(&mut self, now: Time, topic: &str, partition: PartitionIndex, start: Start) {
+    /// Starts reading a partition, or seeks in it. Fetched records that have not been taken are dropped.
+    pub fn assign(&mut self, now: Time, topic: &str, partition: PartitionIndex, start: OffsetSpec) {
         self.unassign(topic, partition);
         self.links.want_topic(now, topic);
-        let place = (topic.to_owned(), partition);
-        let seek = self.number();
+        let key = (topic.to_owned(), partition);
+        let seek_id = self.next_id();
         let position = match start {
-            Start::Offset(offset) => Some(offset),
+            OffsetSpec::Offset(offset) => Some(offset),
             at => {
-                self.ask(now, place.clone(), at, seek, None);
+                self.lookup_start(now, key.clone(), at, seek_id, None);
                 None
             }
         };
         self.assigned.insert(
-            place,
-            Assigned {
+            key,
+            AssignedPartition {
                 position,
                 high_watermark: Offset::NONE,
                 log_start: Offset::NONE,
                 paused: false,
-                untaken: false,
+                has_queued_records: false,
                 in_flight: false,
                 not_before: None,
-                seek,
+                seek_id,
             },
         );
     }
 
     /// Stops reading a partition.
     pub fn unassign(&mut self, topic: &str, partition: PartitionIndex) {
-        let place = (topic.to_owned(), partition);
-        self.assigned.remove(&place);
-        self.questions
-            .retain(|q| q.place != place || matches!(q.asker, Asker::Caller(_)));
+        let key = (topic.to_owned(), partition);
+        self.assigned.remove(&key);
+        self.lookups
+            .retain(|q| q.partition != key || matches!(q.origin, LookupOrigin::Caller(_)));
         self.events.retain(|event| match event {
             ConsumerEvent::Records(records) => {
                 (records.topic.as_str(), records.partition) != (topic, partition)
@@ -230,27 +231,27 @@ impl Consumer {
         });
     }
 
-    /// Stops fetching a partition for a while, or goes on.
+    /// Pauses or resumes fetching from a partition.
     pub fn pause(&mut self, topic: &str, partition: PartitionIndex, paused: bool) {
         if let Some(assigned) = self.assigned.get_mut(&(topic.to_owned(), partition)) {
             assigned.paused = paused;
         }
     }
 
-    /// Asks a partition's leader for an offset; the answer comes as an event.
-    pub fn ask_offset(
+    /// Looks up an offset on the partition's leader. The result arrives as an event.
+    pub fn lookup_offset(
         &mut self,
         now: Time,
         topic: &str,
         partition: PartitionIndex,
-        at: Start,
+        at: OffsetSpec,
     ) -> OffsetQuery {
         self.links.want_topic(now, topic);
-        let query = OffsetQuery(self.number());
-        self.questions.push(Question {
-            place: (topic.to_owned(), partition),
+        let query = OffsetQuery(self.next_id());
+        self.lookups.push(OffsetLookup {
+            partition: (topic.to_owned(), partition),
             at,
-            asker: Asker::Caller(query),
+            origin: LookupOrigin::Caller(query),
             since: now,
             not_before: None,
             last_error: String::new(),
@@ -258,22 +259,22 @@ impl Consumer {
         query
     }
 
-    /// The next thing to report. Taking a partition's records lets more of them be fetched.
+    /// Takes the next event. Taking a partition's records allows the next fetch from it.
     pub fn poll_event(&mut self) -> Option<ConsumerEvent> {
         let event = self.events.pop_front()?;
         if let ConsumerEvent::Records(records) = &event {
-            let place = (records.topic.clone(), records.partition);
-            if let Some(assigned) = self.assigned.get_mut(&place) {
-                assigned.untaken = false;
+            let key = (records.topic.clone(), records.partition);
+            if let Some(assigned) = self.assigned.get_mut(&key) {
+                assigned.has_queued_records = false;
             }
         }
         Some(event)
     }
 
     /// How far a partition has been read; `None` if it is not assigned or its start is not known yet.
-    pub fn progress(&self, topic: &str, partition: PartitionIndex) -> Option<Progress> {
+    pub fn progress(&self, topic: &str, partition: PartitionIndex) -> Option<FetchProgress> {
         let assigned = self.assigned.get(&(topic.to_owned(), partition))?;
-        Some(Progress {
+        Some(FetchProgress {
             position: assigned.position?,
             high_watermark: assigned.high_watermark,
             log_start: assigned.log_start,
@@ -301,37 +302,44 @@ impl Consumer {
         self.throttles.ends().any(|end| end > now)
     }
 
-    fn ask(&mut self, now: Time, place: Place, at: Start, seek: u64, moved_from: Option<Offset>) {
-        self.questions.push(Question {
-            place,
+    fn lookup_start(
+        &mut self,
+        now: Time,
+        key: PartitionKey,
+        at: OffsetSpec,
+        seek: u64,
+        moved_from: Option<Offset>,
+    ) {
+        self.lookups.push(OffsetLookup {
+            partition: key,
             at,
-            asker: Asker::Assignment { seek, moved_from },
+            origin: LookupOrigin::Assignment { seek, moved_from },
             since: now,
             not_before: None,
             last_error: String::new(),
         });
     }
 
-    /// A ticket for a request of somebody who uses the same links.
-    pub(super) fn ticket(&mut self) -> Ticket {
-        Ticket(self.number())
+    /// Allocates a request id for another client that shares these connections.
+    pub(super) fn next_request_id(&mut self) -> ClientRequestId {
+        ClientRequestId(self.next_id())
     }
 
-    fn number(&mut self) -> u64 {
+    fn next_id(&mut self) -> u64 {
         self.next_number += 1;
         self.next_number
     }
 
-    fn fail(&mut self, place: Place, asker: Option<Asker>, error: CallError) {
-        let (topic, partition) = place.clone();
-        match asker {
-            Some(Asker::Caller(query)) => self.events.push_back(ConsumerEvent::Offset {
+    fn fail(&mut self, key: PartitionKey, origin: Option<LookupOrigin>, error: ClientError) {
+        let (topic, partition) = key.clone();
+        match origin {
+            Some(LookupOrigin::Caller(query)) => self.events.push_back(ConsumerEvent::Offset {
                 query,
                 topic,
                 partition,
                 answer: Err(error),
             }),
-            Some(Asker::Assignment { .. }) | None => {
+            Some(LookupOrigin::Assignment { .. }) | None => {
                 self.unassign(&topic, partition);
                 self.events.push_back(ConsumerEvent::Failed {
                     topic,
@@ -342,67 +350,69 @@ impl Consumer {
         }
     }
 
-    /// Ends questions that waited too long, and everything about topics that cannot be read.
-    fn give_up(&mut self, now: Time) {
+    /// Fails the lookups that have timed out or whose topic cannot be read.
+    fn expire_lookups(&mut self, now: Time) {
         let mut failed = Vec::new();
-        let (cluster, patience_ms) = (&self.links.cluster, self.config.patience_ms);
-        self.questions.retain(|question| {
-            let waited_ms = (now.since_us(question.since) / 1000) as i64;
-            let error = if waited_ms >= patience_ms {
-                let (topic, partition) = &question.place;
+        let (cluster, timeout_ms) = (&self.links.cluster, self.config.patience_ms);
+        self.lookups.retain(|lookup| {
+            let waited_ms = (now.since_us(lookup.since) / 1000) as i64;
+            let error = if waited_ms >= timeout_ms {
+                let (topic, partition) = &lookup.partition;
                 let last = match cluster.partition(topic, *partition) {
                     Some(known) if known.leader.is_none() => {
                         format!("{topic}-{partition} has no leader")
                     }
-                    _ => question.last_error.clone(),
+                    _ => lookup.last_error.clone(),
                 };
-                Some(CallError::timed_out(waited_ms, &last))
+                Some(ClientError::timed_out(waited_ms, &last))
             } else {
-                let topic = cluster.topics.get(&question.place.0);
-                topic.and_then(|topic| requests::unreadable(topic, question.place.1, waited_ms))
+                let topic = cluster.topics.get(&lookup.partition.0);
+                topic.and_then(|topic| {
+                    requests::fatal_metadata_error(topic, lookup.partition.1, waited_ms)
+                })
             };
             let keep = error.is_none();
             if let Some(error) = error {
-                failed.push((question.place.clone(), question.asker, error));
+                failed.push((lookup.partition.clone(), lookup.origin, error));
             }
             keep
         });
-        for (place, asker, error) in failed {
-            self.fail(place, Some(asker), error);
+        for (key, origin, error) in failed {
+            self.fail(key, Some(origin), error);
         }
     }
 }
 
-impl OverLinks for Consumer {
-    fn links(&mut self) -> &mut Links {
+impl PooledClient for Consumer {
+    fn links(&mut self) -> &mut ConnectionPool {
         &mut self.links
     }
 
-    fn take_answer(&mut self, now: Time, answer: Answer) {
-        self.on_answer(now, answer);
+    fn on_response(&mut self, now: Time, response: ClientResponse) {
+        self.dispatch_response(now, response);
     }
 
-    fn on_lost(&mut self, now: Time, ticket: Ticket, why: &str) {
-        self.take_loss(now, ticket, why);
+    fn on_lost(&mut self, now: Time, ticket: ClientRequestId, why: &str) {
+        self.on_request_lost(now, ticket, why);
     }
 
     fn step(&mut self, now: Time) {
         self.last_step = now;
-        self.give_up(now);
-        self.send_questions(now);
+        self.expire_lookups(now);
+        self.send_lookups(now);
         self.send_fetches(now);
     }
 
     fn next_step(&self) -> Option<Time> {
-        let pauses = self.assigned.values().filter_map(|a| a.not_before);
-        let questions = self.questions.iter().flat_map(|question| {
-            let limit = question.since.plus_ms(self.config.patience_ms);
-            let unknown = question.since.plus_ms(UNKNOWN_TOPIC_PATIENCE_MS);
-            [question.not_before, Some(limit), Some(unknown)]
+        let backoffs = self.assigned.values().filter_map(|a| a.not_before);
+        let lookups = self.lookups.iter().flat_map(|lookup| {
+            let limit = lookup.since.plus_ms(self.config.patience_ms);
+            let unknown = lookup.since.plus_ms(UNKNOWN_TOPIC_TIMEOUT_MS);
+            [lookup.not_before, Some(limit), Some(unknown)]
         });
-        // What was due at the last step was done then, or waits for something else in this list.
-        pauses
-            .chain(questions.flatten())
+        // Deadlines up to the last step were handled then, or wait for a later one in this list.
+        backoffs
+            .chain(lookups.flatten())
             .chain(self.throttles.ends())
             .filter(|at| *at > self.last_step)
             .chain(self.links.next_wakeup())

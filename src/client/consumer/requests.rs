@@ -1,4 +1,4 @@
-//! The consumer's requests, ListOffsets and Fetch, and how it reads the answers.
+//! Sends the consumer's ListOffsets and Fetch requests and handles their responses.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,14 @@ use klar_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 use klar_wire::records::{BatchError, batches};
-use klar_wire::{ApiKey, ErrorCode, Writer};
+use klar_wire::{ApiKey, ErrorCode, WireWriter};
 
 use super::{
-    Asker, Consumer, ConsumerEvent, Fetched, Place, Question, Sent, Start,
-    UNKNOWN_TOPIC_PATIENCE_MS, aborted,
+    Consumer, ConsumerEvent, ConsumerRequest, FetchedRecords, LookupOrigin, OffsetLookup,
+    OffsetSpec, PartitionKey, UNKNOWN_TOPIC_TIMEOUT_MS, aborted,
 };
-use crate::links::{Answer, Ticket};
-use crate::{CallError, TopicView};
+use crate::connections::{ClientRequestId, ClientResponse};
+use crate::{ClientError, TopicView};
 
 /// Last version of Fetch that names topics by name.
 const LAST_VERSION_WITH_NAMES: i16 = 12;
@@ -27,133 +27,137 @@ const LAST_VERSION_WITH_NAMES: i16 = 12;
 const EARLIEST: i64 = -2;
 /// ListOffsets' timestamp for the high watermark.
 const LATEST: i64 = -1;
-/// Pause before something is asked again, milliseconds.
-const RETRY_PAUSE_MS: i64 = 100;
+/// The wait before a retry, in milliseconds.
+const RETRY_BACKOFF_MS: i64 = 100;
 
 /// Why a partition cannot be read at all, if Metadata says so.
-pub(super) fn unreadable(
+pub(super) fn fatal_metadata_error(
     topic: &TopicView,
     partition: PartitionIndex,
     waited_ms: i64,
-) -> Option<CallError> {
+) -> Option<ClientError> {
     let unknown = ErrorCode::UnknownTopicOrPartition;
-    let patience_over = waited_ms >= UNKNOWN_TOPIC_PATIENCE_MS;
+    let timed_out = waited_ms >= UNKNOWN_TOPIC_TIMEOUT_MS;
     match ErrorCode::from_code(topic.error) {
         Some(ErrorCode::None) => {
             let exists = (0..topic.partitions.len() as i32).contains(&partition.0);
             let why = || format!("there is no partition {partition}");
-            (!exists && patience_over).then(|| CallError::broker(unknown.code(), Some(why())))
+            (!exists && timed_out).then(|| ClientError::broker(unknown.code(), Some(why())))
         }
-        Some(error) if error == unknown && !patience_over => None,
+        Some(error) if error == unknown && !timed_out => None,
         Some(error) if error != unknown && error.retriable() => None,
-        _ => Some(CallError::broker(topic.error, None)),
+        _ => Some(ClientError::broker(topic.error, None)),
     }
 }
 
 impl Consumer {
-    /// Asks each leader the questions that wait for it, one per partition at a time.
-    pub(super) fn send_questions(&mut self, now: Time) {
-        let mut by_leader: BTreeMap<BrokerId, Vec<Question>> = BTreeMap::new();
+    /// Sends each leader its pending offset lookups, one per partition at a time.
+    pub(super) fn send_lookups(&mut self, now: Time) {
+        let mut by_leader: BTreeMap<BrokerId, Vec<OffsetLookup>> = BTreeMap::new();
         let mut waiting = Vec::new();
         let mut leaderless = false;
-        for question in std::mem::take(&mut self.questions) {
-            let (topic, partition) = &question.place;
+        for lookup in std::mem::take(&mut self.lookups) {
+            let (topic, partition) = &lookup.partition;
             let leader = self.links.cluster.leader(topic, *partition);
             leaderless |= leader.is_none();
-            let ready = question.not_before.is_none_or(|at| at <= now);
+            let ready = lookup.not_before.is_none_or(|at| at <= now);
             match leader.filter(|_| ready) {
                 Some(leader) => {
                     let batch = by_leader.entry(leader).or_default();
-                    if batch.iter().any(|other| other.place == question.place) {
-                        waiting.push(question);
+                    if batch
+                        .iter()
+                        .any(|other| other.partition == lookup.partition)
+                    {
+                        waiting.push(lookup);
                     } else {
-                        batch.push(question);
+                        batch.push(lookup);
                     }
                 }
-                None => waiting.push(question),
+                None => waiting.push(lookup),
             }
         }
-        self.questions = waiting;
+        self.lookups = waiting;
         if leaderless {
             self.links.refresh_soon(now);
         }
-        for (leader, questions) in by_leader {
-            self.ask_leader(now, leader, questions);
+        for (leader, lookups) in by_leader {
+            self.send_list_offsets(now, leader, lookups);
         }
     }
 
-    fn ask_leader(&mut self, now: Time, leader: BrokerId, questions: Vec<Question>) {
+    fn send_list_offsets(&mut self, now: Time, leader: BrokerId, lookups: Vec<OffsetLookup>) {
         let Some(link) = self.links.link_to(now, leader) else {
-            self.questions.extend(questions);
+            self.lookups.extend(lookups);
             return;
         };
         let version = self.links.version(link, ApiKey::ListOffsets, i16::MAX);
         let Some(version) = version else {
             let api = ApiKey::ListOffsets.name();
-            for question in questions {
-                let error = CallError::Unsupported { api };
-                self.fail(question.place, Some(question.asker), error);
+            for lookup in lookups {
+                let error = ClientError::Unsupported { api };
+                self.fail(lookup.partition, Some(lookup.origin), error);
             }
             return;
         };
         let mut request = ListOffsetsRequest {
             replica_id: -1,
-            isolation_level: level(self.isolation),
+            isolation_level: isolation_level_code(self.isolation),
             timeout_ms: self.links.request_timeout_ms() as i32,
             ..ListOffsetsRequest::default()
         };
-        for question in &questions {
-            let (name, partition) = &question.place;
-            let asked = ListOffsetsPartition {
+        for lookup in &lookups {
+            let (name, partition) = &lookup.partition;
+            let requested = ListOffsetsPartition {
                 partition_index: partition.0,
-                timestamp: match question.at {
-                    Start::Earliest => EARLIEST,
-                    Start::Latest | Start::Offset(_) => LATEST,
-                    Start::TimeMs(ms) => ms.max(0),
+                timestamp: match lookup.at {
+                    OffsetSpec::Earliest => EARLIEST,
+                    OffsetSpec::Latest | OffsetSpec::Offset(_) => LATEST,
+                    OffsetSpec::TimeMs(ms) => ms.max(0),
                 },
                 ..ListOffsetsPartition::default()
             };
             match request.topics.iter_mut().find(|t| t.name == *name) {
-                Some(topic) => topic.partitions.push(asked),
+                Some(topic) => topic.partitions.push(requested),
                 None => request.topics.push(ListOffsetsTopic {
                     name: name.clone(),
-                    partitions: vec![asked],
+                    partitions: vec![requested],
                 }),
             }
         }
-        let ticket = Ticket(self.number());
-        let write = |writer: &mut Writer, version| request.encode(writer, version);
+        let request_id = ClientRequestId(self.next_id());
+        let write = |writer: &mut WireWriter, version| request.encode(writer, version);
         let api = (ApiKey::ListOffsets, version);
-        match self.links.send(now, link, api, Some(ticket), write) {
+        match self.links.send(now, link, api, Some(request_id), write) {
             Ok(()) => {
-                self.sent.insert(ticket, Sent::Offsets(questions));
+                self.sent
+                    .insert(request_id, ConsumerRequest::Offsets(lookups));
             }
             Err(error) => {
-                for question in questions {
-                    let error = CallError::Malformed(error.to_string());
-                    self.fail(question.place, Some(question.asker), error);
+                for lookup in lookups {
+                    let error = ClientError::Malformed(error.to_string());
+                    self.fail(lookup.partition, Some(lookup.origin), error);
                 }
             }
         }
     }
 
-    /// Fetches from each leader what is wanted of it, one request per leader at a time.
+    /// Sends a fetch to each leader that has fetchable partitions, one request per leader at a time.
     pub(super) fn send_fetches(&mut self, now: Time) {
-        let mut by_leader: BTreeMap<BrokerId, Vec<(Place, u64, Offset)>> = BTreeMap::new();
+        let mut by_leader: BTreeMap<BrokerId, Vec<(PartitionKey, u64, Offset)>> = BTreeMap::new();
         let mut leaderless = false;
-        for (place, assigned) in &self.assigned {
-            let pausing = assigned.not_before.is_some_and(|at| at > now);
-            if assigned.paused || assigned.untaken || assigned.in_flight || pausing {
+        for (key, assigned) in &self.assigned {
+            let backing_off = assigned.not_before.is_some_and(|at| at > now);
+            if assigned.paused || assigned.has_queued_records || assigned.in_flight || backing_off {
                 continue;
             }
             let Some(position) = assigned.position else {
                 continue;
             };
-            match self.links.cluster.leader(&place.0, place.1) {
+            match self.links.cluster.leader(&key.0, key.1) {
                 Some(leader) => {
                     by_leader.entry(leader).or_default().push((
-                        place.clone(),
-                        assigned.seek,
+                        key.clone(),
+                        assigned.seek_id,
                         position,
                     ));
                 }
@@ -163,22 +167,22 @@ impl Consumer {
         if leaderless {
             self.links.refresh_soon(now);
         }
-        for (leader, places) in by_leader {
-            let busy = |sent: &Sent| matches!(sent, Sent::Fetch { leader: l, .. } if *l == leader);
-            if !self.sent.values().any(busy) && !self.throttles.holds(now, leader) {
-                self.fetch(now, leader, places);
+        for (leader, keys) in by_leader {
+            let busy = |sent: &ConsumerRequest| matches!(sent, ConsumerRequest::Fetch { leader: l, .. } if *l == leader);
+            if !self.sent.values().any(busy) && !self.throttles.is_throttled(now, leader) {
+                self.fetch(now, leader, keys);
             }
         }
     }
 
-    fn fetch(&mut self, now: Time, leader: BrokerId, places: Vec<(Place, u64, Offset)>) {
+    fn fetch(&mut self, now: Time, leader: BrokerId, keys: Vec<(PartitionKey, u64, Offset)>) {
         let Some(link) = self.links.link_to(now, leader) else {
             return;
         };
         let Some(mut version) = self.links.version(link, ApiKey::Fetch, i16::MAX) else {
             let api = ApiKey::Fetch.name();
-            for (place, ..) in places {
-                self.fail(place, None, CallError::Unsupported { api });
+            for (key, ..) in keys {
+                self.fail(key, None, ClientError::Unsupported { api });
             }
             return;
         };
@@ -186,139 +190,150 @@ impl Consumer {
             max_wait_ms: self.config.max_wait_ms,
             min_bytes: 1,
             max_bytes: self.config.max_bytes,
-            isolation_level: level(self.isolation),
+            isolation_level: isolation_level_code(self.isolation),
             ..FetchRequest::default()
         };
-        for (place, _, position) in &places {
-            let topic_id = self.links.cluster.topic_id(&place.0);
+        for (key, _, position) in &keys {
+            let topic_id = self.links.cluster.topic_id(&key.0);
             if topic_id == TopicId::ZERO {
                 version = version.min(LAST_VERSION_WITH_NAMES);
             }
             let partition = FetchPartition {
-                partition: place.1.0,
+                partition: key.1.0,
                 fetch_offset: position.0,
                 partition_max_bytes: self.config.partition_max_bytes,
                 ..FetchPartition::default()
             };
-            match request.topics.iter_mut().find(|t| t.topic == place.0) {
+            match request.topics.iter_mut().find(|t| t.topic == key.0) {
                 Some(topic) => topic.partitions.push(partition),
                 None => request.topics.push(FetchTopic {
-                    topic: place.0.clone(),
+                    topic: key.0.clone(),
                     topic_id,
                     partitions: vec![partition],
                 }),
             }
         }
-        let ticket = Ticket(self.number());
-        let write = |writer: &mut Writer, version| request.encode(writer, version);
+        let request_id = ClientRequestId(self.next_id());
+        let write = |writer: &mut WireWriter, version| request.encode(writer, version);
         let api = (ApiKey::Fetch, version);
-        let sent = self.links.send(now, link, api, Some(ticket), write);
-        let mut asked = Vec::new();
-        for (place, seek, _) in places {
+        let sent = self.links.send(now, link, api, Some(request_id), write);
+        let mut requested = Vec::new();
+        for (key, seek, _) in keys {
             if let Err(error) = &sent {
-                self.fail(place, None, CallError::Malformed(error.to_string()));
-            } else if let Some(assigned) = self.assigned.get_mut(&place) {
+                self.fail(key, None, ClientError::Malformed(error.to_string()));
+            } else if let Some(assigned) = self.assigned.get_mut(&key) {
                 assigned.in_flight = true;
-                asked.push((place, seek));
+                requested.push((key, seek));
             }
         }
         if sent.is_ok() {
-            let places = asked;
-            self.sent.insert(ticket, Sent::Fetch { leader, places });
+            let keys = requested;
+            self.sent.insert(
+                request_id,
+                ConsumerRequest::Fetch {
+                    leader,
+                    partitions: keys,
+                },
+            );
         }
     }
 
-    pub(super) fn on_answer(&mut self, now: Time, answer: Answer) {
-        match self.sent.remove(&answer.ticket) {
-            Some(Sent::Offsets(questions)) => self.on_offsets(now, answer, questions),
-            Some(Sent::Fetch { leader, places }) => self.on_fetched(now, leader, answer, places),
+    pub(super) fn dispatch_response(&mut self, now: Time, answer: ClientResponse) {
+        match self.sent.remove(&answer.request_id) {
+            Some(ConsumerRequest::Offsets(lookups)) => self.on_offsets(now, answer, lookups),
+            Some(ConsumerRequest::Fetch {
+                leader,
+                partitions: keys,
+            }) => self.on_fetched(now, leader, answer, keys),
             None => {}
         }
     }
 
-    pub(super) fn take_loss(&mut self, now: Time, ticket: Ticket, why: &str) {
-        match self.sent.remove(&ticket) {
-            Some(Sent::Offsets(questions)) => {
-                for question in questions {
-                    self.ask_again(now, question, why);
+    pub(super) fn on_request_lost(&mut self, now: Time, request_id: ClientRequestId, why: &str) {
+        match self.sent.remove(&request_id) {
+            Some(ConsumerRequest::Offsets(lookups)) => {
+                for lookup in lookups {
+                    self.retry_lookup(now, lookup, why);
                 }
             }
-            Some(Sent::Fetch { places, .. }) => {
-                for (place, seek) in places {
-                    self.fetch_again(now, &place, seek);
+            Some(ConsumerRequest::Fetch {
+                partitions: keys, ..
+            }) => {
+                for (key, seek) in keys {
+                    self.retry_fetch(now, &key, seek);
                 }
             }
             None => {}
         }
     }
 
-    fn ask_again(&mut self, now: Time, mut question: Question, why: &str) {
-        why.clone_into(&mut question.last_error);
-        question.not_before = Some(now.plus_ms(RETRY_PAUSE_MS));
-        self.questions.push(question);
+    fn retry_lookup(&mut self, now: Time, mut lookup: OffsetLookup, why: &str) {
+        why.clone_into(&mut lookup.last_error);
+        lookup.not_before = Some(now.plus_ms(RETRY_BACKOFF_MS));
+        self.lookups.push(lookup);
         self.links.refresh_soon(now);
     }
 
-    fn fetch_again(&mut self, now: Time, place: &Place, seek: u64) {
-        if let Some(assigned) = self.assigned.get_mut(place)
-            && assigned.seek == seek
+    fn retry_fetch(&mut self, now: Time, key: &PartitionKey, seek: u64) {
+        if let Some(assigned) = self.assigned.get_mut(key)
+            && assigned.seek_id == seek
         {
             assigned.in_flight = false;
-            assigned.not_before = Some(now.plus_ms(RETRY_PAUSE_MS));
+            assigned.not_before = Some(now.plus_ms(RETRY_BACKOFF_MS));
         }
         self.links.refresh_soon(now);
     }
 
-    fn on_offsets(&mut self, now: Time, answer: Answer, questions: Vec<Question>) {
+    fn on_offsets(&mut self, now: Time, answer: ClientResponse, lookups: Vec<OffsetLookup>) {
         let mut reader = answer.reader;
         let Ok(response) = ListOffsetsResponse::decode(&mut reader, answer.version) else {
-            for question in questions {
-                self.ask_again(now, question, "an unreadable answer");
+            for lookup in lookups {
+                self.retry_lookup(now, lookup, "an unreadable answer");
             }
             return;
         };
-        let mut answers = BTreeMap::new();
+        let mut results = BTreeMap::new();
         for topic in response.topics {
             for partition in topic.partitions {
                 let index = PartitionIndex(partition.partition_index);
-                answers.insert((topic.name.clone(), index), partition);
+                results.insert((topic.name.clone(), index), partition);
             }
         }
-        for question in questions {
-            let Some(answer) = answers.remove(&question.place) else {
-                self.ask_again(now, question, "the broker did not answer for the partition");
+        for lookup in lookups {
+            let Some(answer) = results.remove(&lookup.partition) else {
+                self.retry_lookup(now, lookup, "the broker did not answer for the partition");
                 continue;
             };
             match ErrorCode::from_code(answer.error_code) {
-                Some(ErrorCode::None) => self.on_offset(now, question, Offset(answer.offset)),
-                Some(error) if error.retriable() => self.ask_again(now, question, error.name()),
+                Some(ErrorCode::None) => self.on_offset(now, lookup, Offset(answer.offset)),
+                Some(error) if error.retriable() => self.retry_lookup(now, lookup, error.name()),
                 _ => {
-                    let error = CallError::broker(answer.error_code, None);
-                    self.fail(question.place, Some(question.asker), error);
+                    let error = ClientError::broker(answer.error_code, None);
+                    self.fail(lookup.partition, Some(lookup.origin), error);
                 }
             }
         }
     }
 
-    fn on_offset(&mut self, now: Time, mut question: Question, offset: Offset) {
+    fn on_offset(&mut self, now: Time, mut lookup: OffsetLookup, offset: Offset) {
         if offset.0 < 0 {
-            // No record is as late as the time asked for.
-            question.at = Start::Latest;
-            question.since = now;
-            self.questions.push(question);
+            // No record has a timestamp at or after the requested one.
+            lookup.at = OffsetSpec::Latest;
+            lookup.since = now;
+            self.lookups.push(lookup);
             return;
         }
-        let (topic, partition) = question.place.clone();
-        match question.asker {
-            Asker::Caller(query) => self.events.push_back(ConsumerEvent::Offset {
+        let (topic, partition) = lookup.partition.clone();
+        match lookup.origin {
+            LookupOrigin::Caller(query) => self.events.push_back(ConsumerEvent::Offset {
                 query,
                 topic,
                 partition,
                 answer: Ok(offset),
             }),
-            Asker::Assignment { seek, moved_from } => {
-                let assigned = self.assigned.get_mut(&question.place);
-                let Some(assigned) = assigned.filter(|a| a.seek == seek) else {
+            LookupOrigin::Assignment { seek, moved_from } => {
+                let assigned = self.assigned.get_mut(&lookup.partition);
+                let Some(assigned) = assigned.filter(|a| a.seek_id == seek) else {
                     return;
                 };
                 assigned.position = Some(offset);
@@ -338,21 +353,22 @@ impl Consumer {
         &mut self,
         now: Time,
         leader: BrokerId,
-        answer: Answer,
-        places: Vec<(Place, u64)>,
+        answer: ClientResponse,
+        keys: Vec<(PartitionKey, u64)>,
     ) {
         let mut reader = answer.reader;
         let decoded = FetchResponse::decode(&mut reader, answer.version);
         if let Ok(response) = &decoded {
-            self.throttles.note(now, leader, response.throttle_time_ms);
+            self.throttles
+                .record(now, leader, response.throttle_time_ms);
         }
         let Some(response) = decoded.ok().filter(|response| response.error_code == 0) else {
-            for (place, seek) in places {
-                self.fetch_again(now, &place, seek);
+            for (key, seek) in keys {
+                self.retry_fetch(now, &key, seek);
             }
             return;
         };
-        let mut answers = BTreeMap::new();
+        let mut results = BTreeMap::new();
         for topic in response.responses {
             let name = if answer.version > LAST_VERSION_WITH_NAMES {
                 let name = self.links.cluster.topic_name(topic.topic_id);
@@ -362,33 +378,33 @@ impl Consumer {
             };
             for partition in topic.partitions {
                 let index = PartitionIndex(partition.partition_index);
-                answers.insert((name.clone(), index), partition);
+                results.insert((name.clone(), index), partition);
             }
         }
-        for (place, seek) in places {
-            let current = self.assigned.get(&place).is_some_and(|a| a.seek == seek);
-            match answers.remove(&place).filter(|_| current) {
-                Some(answer) => self.on_partition(now, place, seek, answer),
-                None => self.fetch_again(now, &place, seek),
+        for (key, seek) in keys {
+            let current = self.assigned.get(&key).is_some_and(|a| a.seek_id == seek);
+            match results.remove(&key).filter(|_| current) {
+                Some(answer) => self.on_partition(now, key, seek, answer),
+                None => self.retry_fetch(now, &key, seek),
             }
         }
     }
 
-    fn on_partition(&mut self, now: Time, place: Place, seek: u64, answer: PartitionData) {
+    fn on_partition(&mut self, now: Time, key: PartitionKey, seek: u64, answer: PartitionData) {
         let error = ErrorCode::from_code(answer.error_code);
         match error {
-            Some(ErrorCode::None) => self.on_records(now, place, answer),
-            Some(ErrorCode::OffsetOutOfRange) => self.find_position(now, place, seek),
-            // A damaged place in the log does not heal by asking again.
+            Some(ErrorCode::None) => self.on_records(now, key, answer),
+            Some(ErrorCode::OffsetOutOfRange) => self.reset_position(now, key, seek),
+            // Retrying does not fix a corrupt record.
             Some(error) if error.retriable() && error != ErrorCode::CorruptMessage => {
-                self.fetch_again(now, &place, seek);
+                self.retry_fetch(now, &key, seek);
             }
-            _ => self.fail(place, None, CallError::broker(answer.error_code, None)),
+            _ => self.fail(key, None, ClientError::broker(answer.error_code, None)),
         }
     }
 
-    fn on_records(&mut self, now: Time, place: Place, answer: PartitionData) {
-        let Some(assigned) = self.assigned.get_mut(&place) else {
+    fn on_records(&mut self, now: Time, key: PartitionKey, answer: PartitionData) {
+        let Some(assigned) = self.assigned.get_mut(&key) else {
             return;
         };
         assigned.in_flight = false;
@@ -404,66 +420,67 @@ impl Consumer {
         match offset_after(&records, from) {
             Ok(next) if next <= from => {
                 let why = "the broker answered with records before those asked for";
-                self.fail(place, None, CallError::Malformed(why.to_owned()));
+                self.fail(key, None, ClientError::Malformed(why.to_owned()));
             }
             Ok(next) => {
                 let stable = Offset(answer.last_stable_offset);
                 let limited = self.isolation == Isolation::ReadCommitted && stable.0 >= 0;
                 let next = if limited { next.min(stable) } else { next };
                 if next <= from {
-                    // Nothing of what was sent is settled yet.
-                    assigned.not_before = Some(now.plus_ms(RETRY_PAUSE_MS));
+                    // Everything in the response is at or beyond the last stable offset.
+                    assigned.not_before = Some(now.plus_ms(RETRY_BACKOFF_MS));
                     return;
                 }
                 let listed = answer.aborted_transactions.unwrap_or_default();
                 let listed = match self.isolation {
-                    Isolation::ReadCommitted => aborted::in_order(listed),
+                    Isolation::ReadCommitted => aborted::sort_by_first_offset(listed),
                     Isolation::ReadUncommitted => Vec::new(),
                 };
                 assigned.position = Some(next);
-                assigned.untaken = true;
-                let (topic, partition) = place;
-                self.events.push_back(ConsumerEvent::Records(Fetched {
-                    topic,
-                    partition,
-                    from,
-                    next,
-                    high_watermark: assigned.high_watermark,
-                    log_start: assigned.log_start,
-                    batches: records,
-                    aborted: listed.into(),
-                }));
+                assigned.has_queued_records = true;
+                let (topic, partition) = key;
+                self.events
+                    .push_back(ConsumerEvent::Records(FetchedRecords {
+                        topic,
+                        partition,
+                        from,
+                        next,
+                        high_watermark: assigned.high_watermark,
+                        log_start: assigned.log_start,
+                        batches: records,
+                        aborted: listed.into(),
+                    }));
             }
             Err(BatchError::Magic(format @ (0 | 1))) => {
-                let (topic, partition) = &place;
+                let (topic, partition) = &key;
                 let why = format!(
                     "{topic}-{partition} has records in format {format} (Kafka 0.10 or older) at or after offset \
                      {from}, and klar reads only format 2"
                 );
                 let code = ErrorCode::UnsupportedForMessageFormat.code();
-                self.fail(place, None, CallError::broker(code, Some(why)));
+                self.fail(key, None, ClientError::broker(code, Some(why)));
             }
-            Err(error) => self.fail(place, None, CallError::Malformed(error.to_string())),
+            Err(error) => self.fail(key, None, ClientError::Malformed(error.to_string())),
         }
     }
 
-    /// The position is not in the log: goes on where it is told to.
-    fn find_position(&mut self, now: Time, place: Place, seek: u64) {
+    /// Handles an out-of-range position as `out_of_range` specifies.
+    fn reset_position(&mut self, now: Time, key: PartitionKey, seek: u64) {
         let Some(start) = self.config.out_of_range else {
             let code = ErrorCode::OffsetOutOfRange.code();
-            self.fail(place, None, CallError::broker(code, None));
+            self.fail(key, None, ClientError::broker(code, None));
             return;
         };
-        if let Some(assigned) = self.assigned.get_mut(&place) {
+        if let Some(assigned) = self.assigned.get_mut(&key) {
             assigned.in_flight = false;
             let from = assigned.position.take();
-            self.ask(now, place, start, seek, from);
+            self.lookup_start(now, key, start, seek, from);
         }
     }
 }
 
 /// Kafka's number for an isolation level.
-fn level(isolation: Isolation) -> i8 {
+fn isolation_level_code(isolation: Isolation) -> i8 {
     match isolation {
         Isolation::ReadUncommitted => 0,
         Isolation::ReadCommitted => 1,
@@ -476,7 +493,7 @@ fn offset_after(records: &Bytes, from: Offset) -> Result<Offset, BatchError> {
     for batch in batches(records) {
         match batch {
             Ok(batch) => next = Some(batch.header().next_offset()),
-            // Brokers may cut the last batch at the size asked for, but not the first.
+            // Brokers may truncate the last batch at the requested size, but never the first.
             Err(BatchError::Cut { .. }) if next.is_some() => break,
             Err(error) => return Err(error),
         }

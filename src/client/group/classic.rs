@@ -11,62 +11,61 @@ use klar_wire::messages::join_group::{
 use klar_wire::messages::sync_group::{
     SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
 };
-use klar_wire::{ApiKey, ErrorCode, Writer};
+use klar_wire::{ApiKey, ErrorCode, WireWriter};
 
-use super::assignors::{Assignor, Subscriber};
-use super::coordinator::{Ask, Sent, pause_ms};
+use super::assignors::{MemberSubscription, PartitionAssignor};
+use super::coordinator::{CoordinatorRequestOptions, GroupRequest, backoff_ms};
 use super::events::GroupEvent;
-use super::kip848::Modern;
+use super::kip848::Kip848State;
 use super::subscription::{
-    Holding, decode_assignment, decode_subscriber, encode_assignment, encode_subscription,
+    MemberOwnership, decode_assignment, decode_subscriber, encode_assignment, encode_subscription,
 };
 use super::{GroupConsumer, GroupProtocol, MemberState, NO_GENERATION};
-use crate::consumer::Place;
-use crate::links::{Answer, Lane};
-use crate::{CallError, ClusterView};
+use crate::connections::{ClientResponse, LinkChannel};
+use crate::consumer::PartitionKey;
+use crate::{ClientError, ClusterView};
 
 /// The protocol type of groups of consumers.
 const PROTOCOL_TYPE: &str = "consumer";
-/// A rebalance may take this much longer than members are given, as Kafka's consumer has it, milliseconds.
+/// The margin added to the rebalance timeout of a JoinGroup, as in Kafka's consumer, in milliseconds.
 const JOIN_LAPSE_MS: i64 = 5_000;
-/// How long a leader waits to hear of a topic it does not know, milliseconds.
-const METADATA_PATIENCE_MS: i64 = 3_000;
-/// Members one leader shares partitions out to.
+/// How long the leader waits for the metadata of an unknown topic, in milliseconds.
+const METADATA_TIMEOUT_MS: i64 = 3_000;
+/// The most members that the leader assigns partitions to.
 const MAX_MEMBERS: usize = 10_000;
-/// Topics one leader shares out.
+/// The most topics that the leader assigns.
 const MAX_GROUP_TOPICS: usize = 10_000;
 
-/// What a member of a classic group remembers beside its generation.
+/// The state that only the classic protocol needs.
 #[derive(Default)]
-pub(super) struct Classic {
-    /// Why it has to join again.
-    rejoin: Option<String>,
-    pub chosen: Option<Assignor>,
-    /// A leader's: topics and how many partitions they had when it shared them out.
-    pub leads: Option<BTreeMap<String, i32>>,
-    planning: Option<Planning>,
+pub(super) struct ClassicProtocolState {
+    rejoin_reason: Option<String>,
+    pub chosen: Option<PartitionAssignor>,
+    /// Set on the leader: the topics and their partition counts at the time of the assignment.
+    pub assigned_topics: Option<BTreeMap<String, i32>>,
+    pending_assignment: Option<PendingAssignment>,
     to_sync: Option<Vec<SyncGroupRequestAssignment>>,
     pub heartbeat_in_flight: bool,
 }
 
-/// A leader's, while it waits for metadata.
-struct Planning {
-    members: Vec<Subscriber>,
-    /// KIP-814: a static leader that came back is told to leave the assignment as it is. It looks at the topics all the
-    /// same, to see later whether they grow.
-    keeps: bool,
+/// An assignment that the leader computes once it has the metadata.
+struct PendingAssignment {
+    members: Vec<MemberSubscription>,
+    /// KIP-814: a returning static leader must leave the assignment as it is. It still looks up the topics, to notice
+    /// later if they grow.
+    skip_assignment: bool,
     until: Time,
 }
 
 impl GroupProtocol {
-    fn assignors(&self) -> &[Assignor] {
+    fn assignors(&self) -> &[PartitionAssignor] {
         match self {
             GroupProtocol::Classic { assignors } => assignors,
             GroupProtocol::Consumer { .. } => &[],
         }
     }
 
-    /// Whether the member reads on while the group rebalances (KIP-429).
+    /// Whether the member keeps reading during a rebalance (KIP-429).
     fn is_cooperative(&self) -> bool {
         self.assignors().iter().all(|a| a.is_cooperative())
     }
@@ -79,9 +78,9 @@ impl GroupConsumer {
         }
         if self.member.state == MemberState::Stable {
             self.watch_topics(now);
-            self.mind_session(now);
+            self.check_session_timeout(now);
             self.send_heartbeat(now);
-            if self.is_released(now) && self.classic.rejoin.is_some() {
+            if self.try_finish_revocation(now) && self.classic.rejoin_reason.is_some() {
                 self.member.state = MemberState::Unjoined;
             }
         }
@@ -103,72 +102,72 @@ impl GroupConsumer {
             Some(self.member.next_heartbeat).filter(|_| stable),
             Some(self.member.session_end(&self.config)).filter(|_| stable),
             self.classic
-                .planning
+                .pending_assignment
                 .as_ref()
-                .map(|planning| planning.until),
+                .map(|pending| pending.until),
         ]
     }
 
-    /// The member must join again, and gives up first what the protocol has it give up.
+    /// Requests a rejoin. In the eager protocol, this starts revoking all partitions.
     pub(super) fn rejoin(&mut self, now: Time, why: &str) {
-        if self.classic.rejoin.is_some() {
+        if self.classic.rejoin_reason.is_some() {
             return;
         }
         let why = why.to_owned();
-        self.classic.rejoin = Some(why.clone());
+        self.classic.rejoin_reason = Some(why.clone());
         self.events.add(GroupEvent::RebalanceBegan { why });
         if !self.config.protocol.is_cooperative() {
-            let all: BTreeSet<Place> = self.partitions.owned.keys().cloned().collect();
-            self.partitions.begin_release(now, all);
+            let all: BTreeSet<PartitionKey> = self.partitions.owned.keys().cloned().collect();
+            self.partitions.begin_revocation(now, all);
         }
     }
 
     fn join(&mut self, now: Time) {
-        let pausing = self.member.not_before.is_some_and(|at| at > now);
+        let backing_off = self.member.not_before.is_some_and(|at| at > now);
         let ready = self.coordinator.known.is_some() && self.subscribed.is_known();
-        if pausing || !ready || !self.is_released(now) {
+        if backing_off || !ready || !self.try_finish_revocation(now) {
             return;
         }
-        if self.classic.rejoin.is_none() {
+        if self.classic.rejoin_reason.is_none() {
             let why = "the member is in no generation".to_owned();
-            self.classic.rejoin = Some(why.clone());
+            self.classic.rejoin_reason = Some(why.clone());
             self.events.add(GroupEvent::RebalanceBegan { why });
         }
         let request = match self.join_request() {
             Ok(request) => request,
             Err(error) => {
-                self.fail(CallError::Malformed(error.to_string()));
+                self.fail(ClientError::Malformed(error.to_string()));
                 return;
             }
         };
-        let ask = self.ask_patiently(ApiKey::JoinGroup);
-        let write = |writer: &mut Writer, version| request.encode(writer, version);
-        if self.ask_coordinator(now, ask, Sent::Join, write) {
+        let options = self.rebalance_request(ApiKey::JoinGroup);
+        let write = |writer: &mut WireWriter, version| request.encode(writer, version);
+        if self.send_to_coordinator(now, options, GroupRequest::Join, write) {
             self.member.state = MemberState::Joining;
         }
     }
 
-    fn ask_patiently(&mut self, key: ApiKey) -> Ask {
+    fn rebalance_request(&mut self, key: ApiKey) -> CoordinatorRequestOptions {
         let usual_ms = self.links_mut().request_timeout_ms();
         let all_ms = i64::from(self.config.max_poll_interval_ms) + JOIN_LAPSE_MS;
-        Ask {
-            more_ms: all_ms - usual_ms,
-            ..Ask::of(key, Lane::Group)
+        CoordinatorRequestOptions {
+            extra_timeout_ms: all_ms - usual_ms,
+            ..CoordinatorRequestOptions::new(key, LinkChannel::Group)
         }
     }
 
     fn join_request(&self) -> Result<JoinGroupRequest, klar_wire::EncodeError> {
-        let remembered = self.member.remembered.as_ref();
-        let holding = Holding {
+        let last_assignment = self.member.last_assignment.as_ref();
+        let ownership = MemberOwnership {
             owned: self.partitions.owned.keys().cloned().collect(),
             generation: self.member.generation,
-            remembered,
+            last_assignment,
         };
-        let protocol = |assignor: &Assignor| {
+        let protocol = |assignor: &PartitionAssignor| {
             let topics = &self.subscribed.topics;
             Ok(JoinGroupRequestProtocol {
                 name: assignor.name().to_owned(),
-                metadata: encode_subscription(*assignor, topics, &holding)?,
+                metadata: encode_subscription(*assignor, topics, &ownership)?,
             })
         };
         Ok(JoinGroupRequest {
@@ -185,50 +184,50 @@ impl GroupConsumer {
                 .iter()
                 .map(protocol)
                 .collect::<Result<_, _>>()?,
-            reason: self.classic.rejoin.clone(),
+            reason: self.classic.rejoin_reason.clone(),
         })
     }
 
-    /// Joins again after a pause, as what it was.
-    pub(super) fn join_again(&mut self, now: Time) {
+    /// Retries the join after a backoff, keeping the member id.
+    pub(super) fn retry_join(&mut self, now: Time) {
         if matches!(
             self.member.state,
             MemberState::Joining | MemberState::Syncing | MemberState::Assigning
         ) {
             self.member.state = MemberState::Unjoined;
         }
-        self.classic.planning = None;
+        self.classic.pending_assignment = None;
         self.classic.to_sync = None;
-        self.member.not_before = Some(now.plus_ms(pause_ms(self.member.failures)));
+        self.member.not_before = Some(now.plus_ms(backoff_ms(self.member.failures)));
         self.member.failures = self.member.failures.saturating_add(1);
     }
 
-    /// The coordinator does not know the member or its generation: what it owned is lost.
+    /// Handles an unknown member id or generation: all owned partitions are lost.
     fn reset(&mut self, error: ErrorCode) {
         self.partitions.lose_all(&mut self.events);
         let id = std::mem::take(&mut self.member.id);
-        self.forget_membership();
+        self.reset_membership();
         if error == ErrorCode::IllegalGeneration {
             self.member.id = id;
         }
         let why = error.name().to_owned();
-        self.classic.rejoin = Some(why.clone());
+        self.classic.rejoin_reason = Some(why.clone());
         self.events.add(GroupEvent::RebalanceBegan { why });
     }
 
-    /// The member is in no group any more, and Unjoined.
-    pub(super) fn forget_membership(&mut self) {
-        self.forget_requests_of_membership();
+    /// Resets the member to the `Unjoined` state.
+    pub(super) fn reset_membership(&mut self) {
+        self.drop_membership_requests();
         self.member.state = MemberState::Unjoined;
         self.member.id = self.config.first_member_id();
         self.member.generation = NO_GENERATION;
-        self.classic = Classic::default();
-        self.modern = Modern::default();
+        self.classic = ClassicProtocolState::default();
+        self.kip848 = Kip848State::default();
     }
 
-    pub(super) fn on_joined(&mut self, now: Time, mut answer: Answer) {
-        let Ok(response) = JoinGroupResponse::decode(&mut answer.reader, answer.version) else {
-            self.join_again(now);
+    pub(super) fn on_joined(&mut self, now: Time, mut raw: ClientResponse) {
+        let Ok(response) = JoinGroupResponse::decode(&mut raw.reader, raw.version) else {
+            self.retry_join(now);
             return;
         };
         let error = ErrorCode::from_code(response.error_code);
@@ -240,31 +239,31 @@ impl GroupConsumer {
             }
             Some(error @ (ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration)) => {
                 self.reset(error);
-                self.join_again(now);
+                self.retry_join(now);
             }
-            Some(ErrorCode::RebalanceInProgress) => self.join_again(now),
-            _ if self.is_coordinators(now, error) => self.join_again(now),
-            _ => self.fail(CallError::broker(response.error_code, None)),
+            Some(ErrorCode::RebalanceInProgress) => self.retry_join(now),
+            _ if self.handle_coordinator_error(now, error) => self.retry_join(now),
+            _ => self.fail(ClientError::broker(response.error_code, None)),
         }
     }
 
     fn enter_generation(&mut self, now: Time, response: JoinGroupResponse) {
         let name = response.protocol_name.clone().unwrap_or_default();
-        let named = |assignor: &Assignor| assignor.name() == name;
+        let named = |assignor: &PartitionAssignor| assignor.name() == name;
         let chosen = self.config.protocol.assignors().iter().copied().find(named);
         let ours = response.protocol_type.as_deref().unwrap_or(PROTOCOL_TYPE) == PROTOCOL_TYPE;
         if chosen.is_none() || !ours {
             let code = ErrorCode::InconsistentGroupProtocol.code();
-            self.fail(CallError::broker(code, None));
+            self.fail(ClientError::broker(code, None));
             return;
         }
         self.member.failures = 0;
         self.member.not_before = None;
         self.member.id = response.member_id;
         self.member.generation = response.generation_id;
-        self.classic.rejoin = None;
+        self.classic.rejoin_reason = None;
         self.classic.chosen = chosen;
-        self.classic.leads = None;
+        self.classic.assigned_topics = None;
         let leader = response.leader == self.member.id;
         self.events.add(GroupEvent::Joined {
             generation: self.member.generation,
@@ -277,69 +276,79 @@ impl GroupConsumer {
             self.classic.to_sync = Some(Vec::new());
             return;
         }
-        self.classic.leads = Some(BTreeMap::new());
+        self.classic.assigned_topics = Some(BTreeMap::new());
         if response.members.len() > MAX_MEMBERS {
             let why = format!("a group of more than {MAX_MEMBERS} members");
-            self.fail(CallError::Malformed(why));
+            self.fail(ClientError::Malformed(why));
             return;
         }
-        let assignor = self.classic.chosen.unwrap_or(Assignor::Range);
+        let assignor = self.classic.chosen.unwrap_or(PartitionAssignor::Range);
         let members = response.members.into_iter();
         let members = members.map(|member| decode_subscriber(assignor, member));
         match members.collect::<Result<Vec<_>, _>>() {
-            Ok(members) => self.plan(now, members, response.skip_assignment),
-            Err(error) => self.fail(CallError::Malformed(error.to_string())),
+            Ok(members) => self.begin_assignment(now, members, response.skip_assignment),
+            Err(error) => self.fail(ClientError::Malformed(error.to_string())),
         }
     }
 
-    fn plan(&mut self, now: Time, members: Vec<Subscriber>, keeps: bool) {
-        let topics = subscribed(&members);
+    fn begin_assignment(
+        &mut self,
+        now: Time,
+        members: Vec<MemberSubscription>,
+        skip_assignment: bool,
+    ) {
+        let topics = subscribed_topics(&members);
         if topics.len() > MAX_GROUP_TOPICS {
             let why = format!("a group that reads more than {MAX_GROUP_TOPICS} topics");
-            self.fail(CallError::Malformed(why));
+            self.fail(ClientError::Malformed(why));
             return;
         }
         for topic in topics {
             self.links_mut().want_topic(now, &topic);
         }
         self.member.state = MemberState::Assigning;
-        let until = now.plus_ms(METADATA_PATIENCE_MS);
-        self.classic.planning = Some(Planning {
+        let until = now.plus_ms(METADATA_TIMEOUT_MS);
+        self.classic.pending_assignment = Some(PendingAssignment {
             members,
-            keeps,
+            skip_assignment,
             until,
         });
     }
 
-    /// Shares the partitions out once every topic is known, or known not to be.
+    /// Computes the assignment once the metadata of every topic has arrived or timed out.
     fn assign(&mut self, now: Time) {
-        let Some(planning) = &self.classic.planning else {
+        let Some(pending) = &self.classic.pending_assignment else {
             return;
         };
         let topics = &self.cluster().topics;
-        let known = subscribed(&planning.members)
+        let known = subscribed_topics(&pending.members)
             .iter()
             .all(|t| topics.contains_key(t));
-        if !known && now < planning.until {
+        if !known && now < pending.until {
             return;
         }
-        let Some(Planning { members, keeps, .. }) = self.classic.planning.take() else {
+        let Some(PendingAssignment {
+            members,
+            skip_assignment,
+            ..
+        }) = self.classic.pending_assignment.take()
+        else {
             return;
         };
         let counts = counts(self.cluster(), &members);
-        if keeps {
-            self.classic.leads = Some(counts);
+        if skip_assignment {
+            self.classic.assigned_topics = Some(counts);
             self.classic.to_sync = Some(Vec::new());
             self.member.state = MemberState::Syncing;
             return;
         }
-        let assignor = self.classic.chosen.unwrap_or(Assignor::Range);
+        let assignor = self.classic.chosen.unwrap_or(PartitionAssignor::Range);
         let plan = assignor.assign(&counts, &members);
-        self.classic.leads = Some(counts);
-        let one = |(member_id, places): (String, Vec<Place>)| {
+        self.classic.assigned_topics = Some(counts);
+        let one = |(member_id, partitions): (String, Vec<PartitionKey>)| {
             Ok(SyncGroupRequestAssignment {
                 member_id,
-                assignment: encode_assignment(&places)?,
+                assignment: encode_assignment(&partitions)?,
             })
         };
         let assignments: Result<Vec<_>, klar_wire::EncodeError> =
@@ -347,7 +356,7 @@ impl GroupConsumer {
         self.member.state = MemberState::Syncing;
         match assignments {
             Ok(assignments) => self.classic.to_sync = Some(assignments),
-            Err(error) => self.fail(CallError::Malformed(error.to_string())),
+            Err(error) => self.fail(ClientError::Malformed(error.to_string())),
         }
     }
 
@@ -364,59 +373,60 @@ impl GroupConsumer {
             protocol_name: self.classic.chosen.map(|a| a.name().to_owned()),
             assignments,
         };
-        let ask = self.ask_patiently(ApiKey::SyncGroup);
-        let write = |writer: &mut Writer, version| request.encode(writer, version);
-        let asked = self.ask_coordinator(now, ask, Sent::Sync, write);
-        if !asked && self.member.state == MemberState::Syncing {
+        let options = self.rebalance_request(ApiKey::SyncGroup);
+        let write = |writer: &mut WireWriter, version| request.encode(writer, version);
+        let was_sent = self.send_to_coordinator(now, options, GroupRequest::Sync, write);
+        if !was_sent && self.member.state == MemberState::Syncing {
             self.classic.to_sync = Some(request.assignments);
         }
     }
 
-    pub(super) fn on_synced(&mut self, now: Time, mut answer: Answer) {
-        let Ok(response) = SyncGroupResponse::decode(&mut answer.reader, answer.version) else {
-            self.join_again(now);
+    pub(super) fn on_synced(&mut self, now: Time, mut raw: ClientResponse) {
+        let Ok(response) = SyncGroupResponse::decode(&mut raw.reader, raw.version) else {
+            self.retry_join(now);
             return;
         };
         let error = ErrorCode::from_code(response.error_code);
         match error {
-            Some(ErrorCode::None) => self.take_assignment(now, response.assignment),
+            Some(ErrorCode::None) => self.apply_assignment(now, response.assignment),
             Some(error @ (ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration)) => {
                 self.reset(error);
-                self.join_again(now);
+                self.retry_join(now);
             }
             Some(ErrorCode::RebalanceInProgress) => {
                 self.member.state = MemberState::Unjoined;
             }
-            _ if self.is_coordinators(now, error) => self.join_again(now),
-            _ => self.fail(CallError::broker(response.error_code, None)),
+            _ if self.handle_coordinator_error(now, error) => self.retry_join(now),
+            _ => self.fail(ClientError::broker(response.error_code, None)),
         }
     }
 
-    fn take_assignment(&mut self, now: Time, assignment: Bytes) {
-        let target: BTreeSet<Place> = match decode_assignment(assignment) {
-            Ok(places) => places.into_iter().collect(),
+    fn apply_assignment(&mut self, now: Time, assignment: Bytes) {
+        let target: BTreeSet<PartitionKey> = match decode_assignment(assignment) {
+            Ok(partitions) => partitions.into_iter().collect(),
             Err(error) => {
-                self.fail(CallError::Malformed(error.to_string()));
+                self.fail(ClientError::Malformed(error.to_string()));
                 return;
             }
         };
         self.member.state = MemberState::Stable;
-        self.member.last_heard = now;
+        self.member.last_heartbeat_ack = now;
         self.member.next_heartbeat = now.plus_ms(self.config.heartbeat_interval_ms.into());
-        self.member.remembered = Some((target.iter().cloned().collect(), self.member.generation));
-        let owned: BTreeSet<Place> = self.partitions.owned.keys().cloned().collect();
-        let gone: BTreeSet<Place> = owned.difference(&target).cloned().collect();
-        self.take_over(now, target.difference(&owned).cloned().collect());
-        if !gone.is_empty() && self.member.state == MemberState::Stable {
-            self.partitions.begin_release(now, gone);
+        self.member.last_assignment =
+            Some((target.iter().cloned().collect(), self.member.generation));
+        let owned: BTreeSet<PartitionKey> = self.partitions.owned.keys().cloned().collect();
+        let revoked: BTreeSet<PartitionKey> = owned.difference(&target).cloned().collect();
+        self.add_partitions(now, target.difference(&owned).cloned().collect());
+        if !revoked.is_empty() && self.member.state == MemberState::Stable {
+            self.partitions.begin_revocation(now, revoked);
             self.rejoin(now, "others wait for partitions that were given up");
         }
     }
 
-    /// A coordinator that answered no heartbeat for a session is as good as gone.
-    fn mind_session(&mut self, now: Time) {
+    /// Marks the coordinator as lost if it has acknowledged no heartbeat for a session timeout.
+    fn check_session_timeout(&mut self, now: Time) {
         if self.member.session_end(&self.config) <= now {
-            self.member.last_heard = now;
+            self.member.last_heartbeat_ack = now;
             self.lose_coordinator(now, "no heartbeat was answered within session.timeout.ms");
         }
     }
@@ -431,18 +441,18 @@ impl GroupConsumer {
             member_id: self.member.id.clone(),
             group_instance_id: self.config.instance_id.clone(),
         };
-        let ask = Ask::of(ApiKey::Heartbeat, Lane::Group);
-        let write = |writer: &mut Writer, version| request.encode(writer, version);
-        if self.ask_coordinator(now, ask, Sent::Heartbeat, write) {
+        let options = CoordinatorRequestOptions::new(ApiKey::Heartbeat, LinkChannel::Group);
+        let write = |writer: &mut WireWriter, version| request.encode(writer, version);
+        if self.send_to_coordinator(now, options, GroupRequest::Heartbeat, write) {
             self.classic.heartbeat_in_flight = true;
             let interval_ms = self.config.heartbeat_interval_ms.into();
             self.member.next_heartbeat = now.plus_ms(interval_ms);
         }
     }
 
-    pub(super) fn on_heartbeat(&mut self, now: Time, mut answer: Answer) {
+    pub(super) fn on_heartbeat(&mut self, now: Time, mut raw: ClientResponse) {
         self.classic.heartbeat_in_flight = false;
-        let decoded = HeartbeatResponse::decode(&mut answer.reader, answer.version);
+        let decoded = HeartbeatResponse::decode(&mut raw.reader, raw.version);
         let Ok(response) = decoded.map(|r| r.error_code) else {
             return;
         };
@@ -451,21 +461,21 @@ impl GroupConsumer {
             return;
         }
         match error {
-            Some(ErrorCode::None) => self.member.last_heard = now,
+            Some(ErrorCode::None) => self.member.last_heartbeat_ack = now,
             Some(error @ ErrorCode::RebalanceInProgress) => {
-                self.member.last_heard = now;
+                self.member.last_heartbeat_ack = now;
                 self.rejoin(now, error.name());
             }
             Some(error @ (ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration)) => {
                 self.reset(error);
             }
-            _ if self.is_coordinators(now, error) => {}
-            _ => self.fail(CallError::broker(response, None)),
+            _ if self.handle_coordinator_error(now, error) => {}
+            _ => self.fail(ClientError::broker(response, None)),
         }
     }
 
-    /// A commit was refused because the group is elsewhere: it is time to join again.
-    pub(super) fn on_refused_generation(&mut self, now: Time, error: ErrorCode) {
+    /// Rejoins after a commit was rejected because of a rebalance or a stale generation.
+    pub(super) fn on_stale_generation(&mut self, now: Time, error: ErrorCode) {
         match error {
             _ if self.config.protocol.assignors().is_empty() => {}
             ErrorCode::RebalanceInProgress if self.member.state == MemberState::Stable => {
@@ -478,9 +488,9 @@ impl GroupConsumer {
         }
     }
 
-    /// The leader has the group rebalance when there is more, or less, to share out.
+    /// Makes the leader trigger a rebalance when a topic's partition count changes.
     fn watch_topics(&mut self, now: Time) {
-        let Some(shared) = self.classic.leads.as_ref() else {
+        let Some(shared) = self.classic.assigned_topics.as_ref() else {
             return;
         };
         let changed = shared.iter().any(|(topic, count)| {
@@ -493,21 +503,21 @@ impl GroupConsumer {
     }
 }
 
-/// Every topic anybody reads.
-fn subscribed(members: &[Subscriber]) -> BTreeSet<String> {
+/// The topics that any member subscribes to.
+fn subscribed_topics(members: &[MemberSubscription]) -> BTreeSet<String> {
     members
         .iter()
         .flat_map(|m| m.topics.iter().cloned())
         .collect()
 }
 
-/// How many partitions each topic of the group has; none if it does not exist.
-fn counts(cluster: &ClusterView, members: &[Subscriber]) -> BTreeMap<String, i32> {
+/// The partition count of each subscribed topic; 0 if it does not exist.
+fn counts(cluster: &ClusterView, members: &[MemberSubscription]) -> BTreeMap<String, i32> {
     let count = |topic: String| {
         let count = partition_count(cluster, &topic).unwrap_or(0);
         (topic, count)
     };
-    subscribed(members).into_iter().map(count).collect()
+    subscribed_topics(members).into_iter().map(count).collect()
 }
 
 /// `None` if Metadata does not say.

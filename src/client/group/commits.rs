@@ -7,128 +7,129 @@ use klar_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     OffsetCommitResponse,
 };
-use klar_wire::{ApiKey, ErrorCode, Writer};
+use klar_wire::{ApiKey, ErrorCode, WireWriter};
 
-use super::coordinator::{Ask, Sent, pause_ms};
+use super::coordinator::{CoordinatorRequestOptions, GroupRequest, backoff_ms};
 use super::events::{GroupEvent, offsets_of};
-use super::owned::{Owned, OwnedPartitions};
+use super::owned::{OwnedPartition, OwnedPartitions};
 use super::subscription::by_topic;
 use super::{CommitPolicy, GroupConsumer};
-use crate::CallError;
-use crate::consumer::{Fetched, Place};
-use crate::links::Answer;
+use crate::ClientError;
+use crate::connections::ClientResponse;
+use crate::consumer::{FetchedRecords, PartitionKey};
 
 /// Last version that names topics by name.
 const LAST_WITH_NAMES: i16 = 9;
 
 #[derive(Default)]
-pub(super) struct Commits {
+pub(super) struct CommitState {
     pub in_flight: bool,
-    /// The caller asked for a commit of what is processed.
-    pub asked: bool,
+    /// Whether the caller has requested a commit.
+    pub requested: bool,
     not_before: Option<Time>,
     failures: u32,
     /// When the interval is over (`CommitPolicy::Interval`).
     next_interval: Option<Time>,
-    /// For the offsets asked for in `offsets.rs`.
+    /// The backoff for OffsetFetch, which `offsets.rs` sends.
     pub fetch_not_before: Option<Time>,
     pub fetch_failures: u32,
 }
 
-/// Records that are given out once their offsets are committed.
-pub(super) struct Staged {
-    pieces: Vec<Fetched>,
+/// Records that are returned to the caller once their offsets are committed.
+pub(super) struct StagedRecords {
+    chunks: Vec<FetchedRecords>,
 }
 
-impl Staged {
-    pub fn holds(&self, place: &Place) -> bool {
-        self.end(place).is_some()
+impl StagedRecords {
+    pub fn holds(&self, key: &PartitionKey) -> bool {
+        self.end(key).is_some()
     }
 
-    fn end(&self, (topic, partition): &Place) -> Option<Offset> {
-        let same = |piece: &&Fetched| piece.topic == *topic && piece.partition == *partition;
-        self.pieces.iter().find(same).map(|piece| piece.next)
+    fn end(&self, (topic, partition): &PartitionKey) -> Option<Offset> {
+        let same = |chunk: &&FetchedRecords| chunk.topic == *topic && chunk.partition == *partition;
+        self.chunks.iter().find(same).map(|chunk| chunk.next)
     }
 }
 
 impl OwnedPartitions {
-    /// Records whose offsets are committed; stages the next ones otherwise.
-    pub(super) fn take_staged(&mut self) -> Vec<Fetched> {
+    /// Returns the staged records if their offsets are committed. Stages new records if there are none.
+    pub(super) fn take_staged(&mut self) -> Vec<FetchedRecords> {
         if self.staged.is_none() {
-            let pieces = self.take_records();
-            self.staged = (!pieces.is_empty()).then_some(Staged { pieces });
+            let chunks = self.take_records();
+            self.staged = (!chunks.is_empty()).then_some(StagedRecords { chunks });
         }
-        let committed = |piece: &Fetched| {
-            let owned = self.owned.get(&(piece.topic.clone(), piece.partition));
-            owned.is_some_and(|owned| owned.committed == Some(piece.next))
+        let committed = |chunk: &FetchedRecords| {
+            let owned = self.owned.get(&(chunk.topic.clone(), chunk.partition));
+            owned.is_some_and(|owned| owned.committed == Some(chunk.next))
         };
         match &self.staged {
-            Some(staged) if staged.pieces.iter().all(committed) => {
-                self.staged.take().map(|s| s.pieces).unwrap_or_default()
+            Some(staged) if staged.chunks.iter().all(committed) => {
+                self.staged.take().map(|s| s.chunks).unwrap_or_default()
             }
             _ => Vec::new(),
         }
     }
 
-    /// What was staged is not given out any more, so its offsets are not to be committed either.
-    pub(super) fn take_back_staged(&mut self) {
-        let pieces = self.staged.iter().flat_map(|staged| &staged.pieces);
-        let places: Vec<Place> = pieces.map(|p| (p.topic.clone(), p.partition)).collect();
-        places.iter().for_each(|place| self.take_back(place));
+    /// Discards the staged records and rewinds their partitions, so that their offsets are not committed.
+    pub(super) fn rewind_all_staged(&mut self) {
+        let chunks = self.staged.iter().flat_map(|staged| &staged.chunks);
+        let keys: Vec<PartitionKey> = chunks.map(|p| (p.topic.clone(), p.partition)).collect();
+        keys.iter().for_each(|key| self.rewind_staged(key));
     }
 
-    /// The same for one partition.
-    fn take_back(&mut self, place: &Place) {
-        let of_place = |p: &&Fetched| p.topic == place.0 && p.partition == place.1;
-        let pieces = self.staged.iter().flat_map(|staged| &staged.pieces);
-        let Some(from) = pieces.filter(of_place).map(|piece| piece.from).min() else {
+    /// Discards the staged records of one partition and rewinds it.
+    fn rewind_staged(&mut self, key: &PartitionKey) {
+        let of_partition = |p: &&FetchedRecords| p.topic == key.0 && p.partition == key.1;
+        let chunks = self.staged.iter().flat_map(|staged| &staged.chunks);
+        let Some(from) = chunks.filter(of_partition).map(|chunk| chunk.from).min() else {
             return;
         };
-        if let Some(owned) = self.owned.get_mut(place) {
+        if let Some(owned) = self.owned.get_mut(key) {
             owned.position = Some(from);
         }
-        self.unstage(place);
+        self.unstage(key);
     }
 
     /// Forgets the staged records of a partition.
-    pub(super) fn unstage(&mut self, (topic, partition): &Place) {
+    pub(super) fn unstage(&mut self, (topic, partition): &PartitionKey) {
         if let Some(staged) = &mut self.staged {
             staged
-                .pieces
+                .chunks
                 .retain(|p| p.topic != *topic || p.partition != *partition);
-            if staged.pieces.is_empty() {
+            if staged.chunks.is_empty() {
                 self.staged = None;
             }
         }
     }
 
-    /// The offset to commit for a partition: before processing the end of what is staged, else what is processed.
-    fn target(&self, place: &Place, owned: &Owned) -> Option<Offset> {
+    /// The offset to commit for a partition: the end of the staged records with `BeforeProcessing`, otherwise the
+    /// processed offset.
+    fn target(&self, key: &PartitionKey, owned: &OwnedPartition) -> Option<Offset> {
         if self.policy == CommitPolicy::BeforeProcessing {
-            let staged = self.staged.as_ref().and_then(|staged| staged.end(place));
+            let staged = self.staged.as_ref().and_then(|staged| staged.end(key));
             return staged.or(owned.position);
         }
         owned.processed
     }
 
-    pub(super) fn is_uncommitted(&self, place: &Place, owned: &Owned) -> bool {
-        let target = self.target(place, owned);
+    pub(super) fn is_uncommitted(&self, key: &PartitionKey, owned: &OwnedPartition) -> bool {
+        let target = self.target(key, owned);
         target.is_some() && target != owned.committed && target != owned.refused
     }
 
     /// What is to be committed.
-    pub(super) fn uncommitted(&self) -> impl Iterator<Item = (Place, Offset)> + '_ {
+    pub(super) fn uncommitted(&self) -> impl Iterator<Item = (PartitionKey, Offset)> + '_ {
         self.owned
             .iter()
-            .filter(|(place, owned)| self.is_uncommitted(place, owned))
-            .filter_map(|(place, owned)| Some((place.clone(), self.target(place, owned)?)))
+            .filter(|(key, owned)| self.is_uncommitted(key, owned))
+            .filter_map(|(key, owned)| Some((key.clone(), self.target(key, owned)?)))
     }
 }
 
-impl Commits {
-    /// Whether the policy, the caller or an end has it commit now.
+impl CommitState {
+    /// Whether a commit is due because of the policy, the caller, a revocation or leaving.
     fn is_commit_due(&mut self, now: Time, policy: CommitPolicy, ending: bool) -> bool {
-        self.asked
+        self.requested
             || match policy {
                 CommitPolicy::BeforeProcessing | CommitPolicy::AfterProcessing => true,
                 CommitPolicy::Never => false,
@@ -139,12 +140,12 @@ impl Commits {
             }
     }
 
-    /// Tries the commit again after a pause.
-    fn commit_again(&mut self, now: Time) {
+    /// Retries the commit after a backoff.
+    fn retry_commit(&mut self, now: Time) {
         self.in_flight = false;
-        self.not_before = Some(now.plus_ms(pause_ms(self.failures)));
+        self.not_before = Some(now.plus_ms(backoff_ms(self.failures)));
         self.failures = self.failures.saturating_add(1);
-        // An interval that failed is not waited for again.
+        // A failed interval commit does not wait for another interval.
         self.next_interval = self.next_interval.map(|_| now);
     }
 
@@ -156,45 +157,46 @@ impl Commits {
 
 impl GroupConsumer {
     pub(super) fn send_commit(&mut self, now: Time) {
-        let pausing = self.commits.not_before.is_some_and(|at| at > now);
-        if self.commits.in_flight || pausing || !self.member.is_in_group() {
+        let backing_off = self.commits.not_before.is_some_and(|at| at > now);
+        if self.commits.in_flight || backing_off || !self.member.is_in_group() {
             return;
         }
-        let ending = self.partitions.release.is_some() || self.leaving.is_some();
+        let ending = self.partitions.revocation.is_some() || self.leaving.is_some();
         if !self.commits.is_commit_due(now, self.config.commit, ending) {
             return;
         }
         if let CommitPolicy::Interval { ms } = self.config.commit {
             self.commits.next_interval = Some(now.plus_ms(ms));
         }
-        let offsets: Vec<(Place, Offset)> = self.partitions.uncommitted().collect();
+        let offsets: Vec<(PartitionKey, Offset)> = self.partitions.uncommitted().collect();
         if offsets.is_empty() {
-            self.commits.asked = false;
+            self.commits.requested = false;
             return;
         }
         let request = self.commit_request(&offsets);
-        let mut ask = Ask::of(ApiKey::OffsetCommit, self.free_lane());
+        let mut options =
+            CoordinatorRequestOptions::new(ApiKey::OffsetCommit, self.unblocked_channel());
         if request.topics.iter().any(|t| t.topic_id == TopicId::ZERO) {
-            ask.cap = LAST_WITH_NAMES;
+            options.max_version = LAST_WITH_NAMES;
         }
-        let write = |writer: &mut Writer, version| request.encode(writer, version);
+        let write = |writer: &mut WireWriter, version| request.encode(writer, version);
         let generation = self.member.generation;
-        let sent = Sent::Commit {
+        let sent = GroupRequest::Commit {
             offsets,
             generation,
         };
-        self.commits.in_flight = self.ask_coordinator(now, ask, sent, write);
+        self.commits.in_flight = self.send_to_coordinator(now, options, sent, write);
     }
 
-    fn commit_request(&self, offsets: &[(Place, Offset)]) -> OffsetCommitRequest {
-        let at: BTreeMap<&Place, Offset> = offsets.iter().map(|(p, o)| (p, *o)).collect();
+    fn commit_request(&self, offsets: &[(PartitionKey, Offset)]) -> OffsetCommitRequest {
+        let at: BTreeMap<&PartitionKey, Offset> = offsets.iter().map(|(p, o)| (p, *o)).collect();
         let partition = |topic: &String, index: i32| OffsetCommitRequestPartition {
             partition_index: index,
             committed_offset: at[&(topic.clone(), PartitionIndex(index))].0,
             committed_metadata: Some(String::new()),
             ..OffsetCommitRequestPartition::default()
         };
-        let topics = by_topic(offsets.iter().map(|(place, _)| place));
+        let topics = by_topic(offsets.iter().map(|(key, _)| key));
         let topic = |(name, indexes): (String, Vec<i32>)| OffsetCommitRequestTopic {
             topic_id: self.cluster().topic_id(&name),
             partitions: indexes.into_iter().map(|i| partition(&name, i)).collect(),
@@ -210,84 +212,86 @@ impl GroupConsumer {
         }
     }
 
-    pub(super) fn on_commit_lost(&mut self, now: Time, offsets: Vec<(Place, Offset)>) {
+    pub(super) fn on_commit_lost(&mut self, now: Time, offsets: Vec<(PartitionKey, Offset)>) {
         let offsets = offsets_of(offsets);
         self.events.add(GroupEvent::CommitLost { offsets });
-        self.commits.commit_again(now);
+        self.commits.retry_commit(now);
     }
 
     pub(super) fn on_committed(
         &mut self,
         now: Time,
-        mut answer: Answer,
-        offsets: Vec<(Place, Offset)>,
+        mut raw: ClientResponse,
+        offsets: Vec<(PartitionKey, Offset)>,
         generation: i32,
     ) {
         self.commits.in_flight = false;
-        let decoded = OffsetCommitResponse::decode(&mut answer.reader, answer.version);
+        let decoded = OffsetCommitResponse::decode(&mut raw.reader, raw.version);
         let Ok(response) = decoded else {
-            self.commits.commit_again(now);
+            self.commits.retry_commit(now);
             return;
         };
         let mut codes = BTreeMap::new();
         for topic in response.topics {
-            let name = if answer.version > LAST_WITH_NAMES {
+            let name = if raw.version > LAST_WITH_NAMES {
                 let name = self.cluster().topic_name(topic.topic_id);
                 name.map(str::to_owned).unwrap_or_default()
             } else {
                 topic.name
             };
             for p in topic.partitions {
-                let place = (name.clone(), PartitionIndex(p.partition_index));
-                codes.insert(place, p.error_code);
+                let key = (name.clone(), PartitionIndex(p.partition_index));
+                codes.insert(key, p.error_code);
             }
         }
-        let mut by_code: BTreeMap<Option<i16>, Vec<(Place, Offset)>> = BTreeMap::new();
-        for (place, offset) in offsets {
-            let code = codes.get(&place).copied();
-            by_code.entry(code).or_default().push((place, offset));
+        let mut by_code: BTreeMap<Option<i16>, Vec<(PartitionKey, Offset)>> = BTreeMap::new();
+        for (key, offset) in offsets {
+            let code = codes.get(&key).copied();
+            by_code.entry(code).or_default().push((key, offset));
         }
         for (code, offsets) in by_code {
             self.on_commit_code(now, code, offsets, generation);
         }
     }
 
-    /// Partitions of one commit that got the same answer; `None` is none.
+    /// Handles the partitions of one commit that have the same error code; `None` means that the response omitted them.
     fn on_commit_code(
         &mut self,
         now: Time,
         code: Option<i16>,
-        offsets: Vec<(Place, Offset)>,
+        offsets: Vec<(PartitionKey, Offset)>,
         generation: i32,
     ) {
         use ErrorCode as E;
         let error = code.and_then(E::from_code);
         match error {
             Some(E::None) => self.on_commit_done(offsets),
-            None if code.is_none() => self.commits.commit_again(now),
+            None if code.is_none() => self.commits.retry_commit(now),
             Some(E::RequestTimedOut) => {
                 self.lose_coordinator(now, E::RequestTimedOut.name());
-                self.commits.commit_again(now);
+                self.commits.retry_commit(now);
             }
             // KIP-848: the next heartbeat brings the epoch to commit in.
-            Some(E::StaleMemberEpoch) => self.commits.commit_again(now),
-            _ if self.is_coordinators(now, error) => self.commits.commit_again(now),
+            Some(E::StaleMemberEpoch) => self.commits.retry_commit(now),
+            _ if self.handle_coordinator_error(now, error) => self.commits.retry_commit(now),
             Some(error @ (E::UnknownTopicOrPartition | E::UnknownTopicId)) => {
-                // Of a topic that was deleted nobody will know again: what is being given up need not wait for it.
-                let is_going = |(place, _): &(Place, Offset)| self.partitions.is_releasing(place);
-                let (going, staying): (Vec<_>, Vec<_>) = offsets.into_iter().partition(is_going);
-                if !going.is_empty() {
-                    let places: Vec<Place> = going.iter().map(|(place, _)| place.clone()).collect();
-                    self.on_commit_refused(now, error, error.code(), going, generation);
-                    places
-                        .iter()
-                        .for_each(|place| self.partitions.take_back(place));
+                // A deleted topic will not come back, so a revocation need not wait for its commit.
+                let is_revoked =
+                    |(key, _): &(PartitionKey, Offset)| self.partitions.is_revoking(key);
+                let (revoked, retained): (Vec<_>, Vec<_>) =
+                    offsets.into_iter().partition(is_revoked);
+                if !revoked.is_empty() {
+                    let keys: Vec<PartitionKey> =
+                        revoked.iter().map(|(key, _)| key.clone()).collect();
+                    self.on_commit_refused(now, error, error.code(), revoked, generation);
+                    keys.iter()
+                        .for_each(|key| self.partitions.rewind_staged(key));
                 }
-                if !staying.is_empty() {
-                    self.commits.commit_again(now);
+                if !retained.is_empty() {
+                    self.commits.retry_commit(now);
                 }
             }
-            Some(error) if error.retriable() => self.commits.commit_again(now),
+            Some(error) if error.retriable() => self.commits.retry_commit(now),
             _ => {
                 let error = error.unwrap_or(E::UnknownServerError);
                 self.on_commit_refused(now, error, code.unwrap_or_default(), offsets, generation);
@@ -295,11 +299,11 @@ impl GroupConsumer {
         }
     }
 
-    fn on_commit_done(&mut self, offsets: Vec<(Place, Offset)>) {
+    fn on_commit_done(&mut self, offsets: Vec<(PartitionKey, Offset)>) {
         self.commits.failures = 0;
         self.commits.not_before = None;
-        for (place, offset) in &offsets {
-            if let Some(owned) = self.partitions.owned.get_mut(place) {
+        for (key, offset) in &offsets {
+            if let Some(owned) = self.partitions.owned.get_mut(key) {
                 owned.committed = Some(*offset);
             }
         }
@@ -312,40 +316,35 @@ impl GroupConsumer {
         now: Time,
         error: ErrorCode,
         code: i16,
-        offsets: Vec<(Place, Offset)>,
+        offsets: Vec<(PartitionKey, Offset)>,
         generation: i32,
     ) {
-        // Asked in a generation that is over: what the member kept it commits in the one it is in.
+        // If the commit was sent in an old generation, retained partitions are committed again in the current one.
         let late = generation != self.member.generation;
         let rebalancing = error == ErrorCode::RebalanceInProgress || late;
-        for (place, offset) in &offsets {
-            // What stays with the member through a rebalance is committed after it.
-            if let Some(owned) = self
-                .partitions
-                .owned
-                .get_mut(place)
-                .filter(|_| !rebalancing)
-            {
+        for (key, offset) in &offsets {
+            // Partitions that the member keeps through a rebalance are committed after it.
+            if let Some(owned) = self.partitions.owned.get_mut(key).filter(|_| !rebalancing) {
                 owned.refused = Some(*offset);
             }
         }
-        self.commits.asked = false;
+        self.commits.requested = false;
         self.events.add(GroupEvent::CommitFailed {
             offsets: offsets_of(offsets),
-            error: CallError::broker(code, None),
+            error: ClientError::broker(code, None),
         });
         let fatal = [
             ErrorCode::FencedInstanceId,
             ErrorCode::GroupAuthorizationFailed,
         ];
         if rebalancing {
-            self.commits.commit_again(now);
+            self.commits.retry_commit(now);
         }
         if generation == self.member.generation {
             if fatal.contains(&error) {
-                self.fail(CallError::broker(code, None));
+                self.fail(ClientError::broker(code, None));
             } else {
-                self.on_refused_generation(now, error);
+                self.on_stale_generation(now, error);
             }
         }
     }

@@ -1,18 +1,18 @@
-//! How a member of a group is set up: Kafka's consumer configurations spelled differently, with Kafka's defaults.
+//! The configuration of a group member. It mirrors Kafka's consumer settings and their defaults.
 
-use super::assignors::Assignor;
-use crate::{CallError, LinksConfig};
+use super::assignors::PartitionAssignor;
+use crate::{ClientConfig, ClientError};
 
-/// Topics one member may subscribe to.
+/// The most topics that one member may subscribe to.
 pub const MAX_TOPICS: usize = 1_000;
 
-/// What a member of a consumer group does.
+/// The settings of a [`GroupConsumer`](super::GroupConsumer).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GroupConfig {
-    pub links: LinksConfig,
+pub struct GroupConsumerConfig {
+    pub links: ClientConfig,
     /// `group.id`.
     pub group_id: String,
-    pub subscription: Subscription,
+    pub subscription: GroupSubscription,
     pub protocol: GroupProtocol,
     /// `group.instance.id` (KIP-345): makes the member static.
     pub instance_id: Option<String>,
@@ -32,65 +32,65 @@ pub struct GroupConfig {
     pub metadata_max_age_ms: i64,
 }
 
-/// How the members of a group agree who reads what: `group.protocol`.
+/// The rebalance protocol: `group.protocol`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GroupProtocol {
-    /// A member computes the assignment. The assignors stand in order of preference. Cooperative is the group only
-    /// if all of them are.
-    Classic { assignors: Vec<Assignor> },
+    /// A member computes the assignment. The assignors are listed in order of preference. Rebalances are cooperative
+    /// only if all of them are.
+    Classic { assignors: Vec<PartitionAssignor> },
     /// The coordinator computes it (KIP-848).
     Consumer {
-        /// Made by whoever makes the member, never used for another: 16 random bytes as Kafka prints ids.
+        /// A unique id that the caller generates: 16 random bytes, formatted like Kafka's ids.
         member_id: String,
         /// `group.remote.assignor`; `None` leaves it to the coordinator.
         assignor: Option<String>,
     },
 }
 
-/// What a member wants to read.
+/// The topics that a member subscribes to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Subscription {
+pub enum GroupSubscription {
     Topics(Vec<String>),
-    /// Every topic whose whole name matches, but internal ones. The member matches in the classic protocol, the
-    /// coordinator in KIP-848's.
+    /// Every non-internal topic whose whole name matches. The member does the matching in the classic protocol, and the
+    /// coordinator under KIP-848.
     Pattern(String),
 }
 
-/// Where reading starts where nothing is committed.
+/// Where to start when there is no committed offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OffsetReset {
     Earliest,
     #[default]
     Latest,
-    /// The partition is not read, and says so.
+    /// The partition is not read, and an event reports that.
     None,
 }
 
 /// When offsets are committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommitPolicy {
-    /// Records are given out once their offsets are committed: at most once.
+    /// Records are returned only after their offsets are committed (at most once).
     BeforeProcessing,
-    /// As soon as records are processed: at least once. Where reading began counts as processed, as it does for
-    /// Kafka's own consumer.
+    /// Commits as soon as records are processed (at least once). The start position counts as processed, as in Kafka's
+    /// own consumer.
     AfterProcessing,
-    /// What is processed, after each interval (`auto.commit.interval.ms`) and before partitions are given up.
+    /// Commits the processed offsets at each interval (`auto.commit.interval.ms`) and before partitions are revoked.
     Interval { ms: i64 },
-    /// Only when [`commit`](super::GroupConsumer::commit) says so.
+    /// Commits only when [`commit`](super::GroupConsumer::commit) is called.
     Never,
 }
 
-impl GroupConfig {
+impl GroupConsumerConfig {
     /// A dynamic member with Kafka's defaults, but committing after processing.
-    pub fn new(links: LinksConfig, group_id: &str, topics: &[&str]) -> GroupConfig {
-        GroupConfig {
+    pub fn new(links: ClientConfig, group_id: &str, topics: &[&str]) -> GroupConsumerConfig {
+        GroupConsumerConfig {
             links,
             group_id: group_id.to_owned(),
-            subscription: Subscription::Topics(
+            subscription: GroupSubscription::Topics(
                 topics.iter().map(|topic| (*topic).to_owned()).collect(),
             ),
             protocol: GroupProtocol::Classic {
-                assignors: vec![Assignor::Range],
+                assignors: vec![PartitionAssignor::Range],
             },
             instance_id: None,
             session_timeout_ms: 45_000,
@@ -103,10 +103,10 @@ impl GroupConfig {
         }
     }
 
-    pub(super) fn check(&self) -> Result<(), CallError> {
+    pub(super) fn validate(&self) -> Result<(), ClientError> {
         let topics = match &self.subscription {
-            Subscription::Topics(topics) => topics.len(),
-            Subscription::Pattern(pattern) => pattern.len().min(1),
+            GroupSubscription::Topics(topics) => topics.len(),
+            GroupSubscription::Pattern(pattern) => pattern.len().min(1),
         };
         let (no_assignor, no_id) = match &self.protocol {
             GroupProtocol::Classic { assignors } => (assignors.is_empty(), false),
@@ -131,6 +131,6 @@ impl GroupConfig {
         } else {
             return Ok(());
         };
-        Err(CallError::Settings(wrong))
+        Err(ClientError::Settings(wrong))
     }
 }

@@ -1,84 +1,82 @@
-//! The broker that coordinates the group: finding it, asking it, losing it.
+//! Finds the group coordinator, sends requests to it and handles losing it.
 
 use klar_base::ids::{BrokerId, Offset, Time};
-use klar_wire::{ApiKey, EncodeError, ErrorCode, Writer};
+use klar_wire::{ApiKey, EncodeError, ErrorCode, WireWriter};
 
 use super::events::GroupEvent;
 use super::{GroupConsumer, MemberState};
-use crate::consumer::Place;
-use crate::finding::{self, Coordinated};
-use crate::links::{Answer, Lane, Links, Ticket};
-use crate::{Address, CallError};
+use crate::connections::{ClientRequestId, ClientResponse, ConnectionPool, LinkChannel};
+use crate::consumer::PartitionKey;
+use crate::find_coordinator::{self, CoordinatorKeyType};
+use crate::{BrokerAddress, ClientError};
 
-/// First pause before something is asked of a coordinator again, milliseconds (`retry.backoff.ms`).
-const FIRST_PAUSE_MS: i64 = 100;
-/// Longest such pause, milliseconds (`retry.backoff.max.ms`).
-const MAX_PAUSE_MS: i64 = 1_000;
+/// The first wait before a retry, in milliseconds (`retry.backoff.ms`).
+const INITIAL_BACKOFF_MS: i64 = 100;
+/// The longest wait before a retry, in milliseconds (`retry.backoff.max.ms`).
+const MAX_BACKOFF_MS: i64 = 1_000;
 
 #[derive(Default)]
-pub(super) struct Coordinator {
-    pub known: Option<(BrokerId, Address)>,
+pub(super) struct CoordinatorDiscovery {
+    pub known: Option<(BrokerId, BrokerAddress)>,
     pub not_before: Option<Time>,
-    asking: bool,
+    in_flight: bool,
     failures: u32,
 }
 
-/// A request under way.
-pub(super) enum Sent {
+/// An in-flight request of a group member.
+pub(super) enum GroupRequest {
     FindCoordinator,
     Join,
     Sync,
     Heartbeat,
-    /// ConsumerGroupHeartbeat.
-    ModernHeartbeat,
+    ConsumerGroupHeartbeat,
     Leave,
-    /// With the stamps of the partitions.
-    OffsetFetch(Vec<(Place, u64)>),
+    /// The partitions, each with its assignment id.
+    OffsetFetch(Vec<(PartitionKey, u64)>),
     Commit {
-        offsets: Vec<(Place, Offset)>,
+        offsets: Vec<(PartitionKey, Offset)>,
         generation: i32,
     },
 }
 
-/// A request to the coordinator.
-pub(super) struct Ask {
+/// How to send a request to the coordinator.
+pub(super) struct CoordinatorRequestOptions {
     pub key: ApiKey,
-    /// Highest version to use.
-    pub cap: i16,
-    pub lane: Lane,
-    /// How much longer than others its answer may take, milliseconds.
-    pub more_ms: i64,
+    pub max_version: i16,
+    pub channel: LinkChannel,
+    /// The time allowed on top of the request timeout, in milliseconds.
+    pub extra_timeout_ms: i64,
 }
 
-impl Ask {
-    pub fn of(key: ApiKey, lane: Lane) -> Ask {
-        Ask {
+impl CoordinatorRequestOptions {
+    pub fn new(key: ApiKey, channel: LinkChannel) -> CoordinatorRequestOptions {
+        CoordinatorRequestOptions {
             key,
-            cap: i16::MAX,
-            lane,
-            more_ms: 0,
+            max_version: i16::MAX,
+            channel,
+            extra_timeout_ms: 0,
         }
     }
 }
 
-impl Coordinator {
-    fn find_again(&mut self, now: Time) {
-        self.asking = false;
-        self.not_before = Some(now.plus_ms(pause_ms(self.failures)));
+impl CoordinatorDiscovery {
+    fn retry_discovery(&mut self, now: Time) {
+        self.in_flight = false;
+        self.not_before = Some(now.plus_ms(backoff_ms(self.failures)));
         self.failures = self.failures.saturating_add(1);
     }
 }
 
 impl GroupConsumer {
-    /// Asks who coordinates the group, if that is not known.
+    /// Sends FindCoordinator if the coordinator is unknown.
     pub(super) fn find_coordinator(&mut self, now: Time) {
         let over = matches!(
             self.member.state,
             MemberState::Closed | MemberState::Failed | MemberState::Away
         );
-        let known = self.coordinator.known.is_some() || self.coordinator.asking;
-        let pausing = self.coordinator.not_before.is_some_and(|at| at > now);
-        if over || known || pausing {
+        let known = self.coordinator.known.is_some() || self.coordinator.in_flight;
+        let backing_off = self.coordinator.not_before.is_some_and(|at| at > now);
+        if over || known || backing_off {
             return;
         }
         let Some(link) = self.links_mut().bootstrap_link(now) else {
@@ -86,135 +84,150 @@ impl GroupConsumer {
         };
         let key = ApiKey::FindCoordinator;
         let Some(version) = self.links_mut().version(link, key, i16::MAX) else {
-            self.fail(CallError::Unsupported { api: key.name() });
+            self.fail(ClientError::Unsupported { api: key.name() });
             return;
         };
         let group = &self.config.group_id;
-        let request = finding::question(Coordinated::Group, group, version);
-        let ticket = self.partitions.reader.ticket();
-        let write = |writer: &mut Writer, version| request.encode(writer, version);
+        let request = find_coordinator::build_request(CoordinatorKeyType::Group, group, version);
+        let request_id = self.partitions.fetcher.next_request_id();
+        let write = |writer: &mut WireWriter, version| request.encode(writer, version);
         let api = (key, version);
-        match self.links_mut().send(now, link, api, Some(ticket), write) {
+        match self
+            .links_mut()
+            .send(now, link, api, Some(request_id), write)
+        {
             Ok(()) => {
-                self.coordinator.asking = true;
-                self.sent.insert(ticket, Sent::FindCoordinator);
+                self.coordinator.in_flight = true;
+                self.sent.insert(request_id, GroupRequest::FindCoordinator);
             }
-            Err(error) => self.fail(CallError::Malformed(error.to_string())),
+            Err(error) => self.fail(ClientError::Malformed(error.to_string())),
         }
     }
 
-    fn on_coordinator(&mut self, now: Time, mut answer: Answer) {
-        self.coordinator.asking = false;
-        match finding::read(&mut answer, &self.config.group_id) {
+    fn on_coordinator(&mut self, now: Time, mut response: ClientResponse) {
+        self.coordinator.in_flight = false;
+        match find_coordinator::parse_response(&mut response, &self.config.group_id) {
             Some(Ok((broker, address))) => {
                 self.coordinator.known = Some((broker, address));
                 self.events.add(GroupEvent::Coordinator { broker });
             }
-            None => self.coordinator.find_again(now),
+            None => self.coordinator.retry_discovery(now),
             Some(Err((code, message))) => match ErrorCode::from_code(code) {
-                Some(error) if error.retriable() => self.coordinator.find_again(now),
-                _ => self.fail(CallError::broker(code, message)),
+                Some(error) if error.retriable() => self.coordinator.retry_discovery(now),
+                _ => self.fail(ClientError::broker(code, message)),
             },
         }
     }
 
-    /// The coordinator is to be looked for again.
+    /// Marks the coordinator as unknown, so that it is looked up again.
     pub(super) fn lose_coordinator(&mut self, now: Time, why: &str) {
         if self.coordinator.known.take().is_some() {
-            // The next one may know less of the member: send it everything; it answers with what it knows.
-            self.modern.told = None;
+            // The next coordinator may know less about the member, so send it the full state.
+            self.kip848.reported = None;
             let why = why.to_owned();
             self.events.add(GroupEvent::CoordinatorLost { why });
-            self.coordinator.find_again(now);
+            self.coordinator.retry_discovery(now);
         }
     }
 
-    /// Sends a request to the coordinator; false if no link to it takes one now.
-    pub(super) fn ask_coordinator(
+    /// Sends a request to the coordinator. Returns false if no connection can take it now.
+    pub(super) fn send_to_coordinator(
         &mut self,
         now: Time,
-        ask: Ask,
-        sent: Sent,
-        write: impl FnOnce(&mut Writer, i16) -> Result<(), EncodeError>,
+        options: CoordinatorRequestOptions,
+        sent: GroupRequest,
+        write: impl FnOnce(&mut WireWriter, i16) -> Result<(), EncodeError>,
     ) -> bool {
         let Some((_, address)) = self.coordinator.known.clone() else {
             return false;
         };
-        let Some(link) = self.links_mut().link_at(now, &address, ask.lane) else {
-            if self.links_mut().is_unreachable(now, &address, ask.lane) {
+        let Some(link) = self.links_mut().link_at(now, &address, options.channel) else {
+            if self
+                .links_mut()
+                .is_unreachable(now, &address, options.channel)
+            {
                 self.lose_coordinator(now, "no connection to it");
             }
             return false;
         };
-        let Some(version) = self.links_mut().version(link, ask.key, ask.cap) else {
-            let api = ask.key.name();
-            self.fail(CallError::Unsupported { api });
+        let Some(version) = self
+            .links_mut()
+            .version(link, options.key, options.max_version)
+        else {
+            let api = options.key.name();
+            self.fail(ClientError::Unsupported { api });
             return false;
         };
-        let ticket = self.partitions.reader.ticket();
-        let api = (ask.key, version);
-        let links: &mut Links = self.links_mut();
-        if let Err(error) = links.send(now, link, api, Some(ticket), write) {
-            self.fail(CallError::Malformed(error.to_string()));
+        let request_id = self.partitions.fetcher.next_request_id();
+        let api = (options.key, version);
+        let links: &mut ConnectionPool = self.links_mut();
+        if let Err(error) = links.send(now, link, api, Some(request_id), write) {
+            self.fail(ClientError::Malformed(error.to_string()));
             return false;
         }
-        links.allow_more(link, ask.more_ms);
-        self.sent.insert(ticket, sent);
+        links.extend_timeout(link, options.extra_timeout_ms);
+        self.sent.insert(request_id, sent);
         true
     }
 
-    /// The lane where a request does not wait behind a JoinGroup that waits for others.
-    pub(super) fn free_lane(&mut self) -> Lane {
+    /// The channel on which a request is not blocked by a pending JoinGroup.
+    pub(super) fn unblocked_channel(&mut self) -> LinkChannel {
         let address = self.coordinator.known.as_ref().map(|(_, at)| at.clone());
         let parked = matches!(
             self.member.state,
             MemberState::Joining | MemberState::Syncing
         );
-        let busy = |links: &mut Links, at| links.is_busy(&at, Lane::Group);
+        let busy = |links: &mut ConnectionPool, at| links.is_busy(&at, LinkChannel::Group);
         match address {
-            Some(at) if parked && busy(self.links_mut(), at.clone()) => Lane::Main,
-            _ => Lane::Group,
+            Some(at) if parked && busy(self.links_mut(), at.clone()) => LinkChannel::Main,
+            _ => LinkChannel::Group,
         }
     }
 
-    pub(super) fn on_answer(&mut self, now: Time, answer: Answer, sent: Sent) {
-        if !matches!(sent, Sent::FindCoordinator) {
+    pub(super) fn dispatch_response(
+        &mut self,
+        now: Time,
+        response: ClientResponse,
+        sent: GroupRequest,
+    ) {
+        if !matches!(sent, GroupRequest::FindCoordinator) {
             self.coordinator.failures = 0;
         }
         match sent {
-            Sent::FindCoordinator => self.on_coordinator(now, answer),
-            Sent::Join => self.on_joined(now, answer),
-            Sent::Sync => self.on_synced(now, answer),
-            Sent::Heartbeat => self.on_heartbeat(now, answer),
-            Sent::ModernHeartbeat => self.on_modern_heartbeat(now, answer),
-            Sent::Leave => self.on_left(),
-            Sent::OffsetFetch(places) => self.on_offsets(now, answer, places),
-            Sent::Commit {
+            GroupRequest::FindCoordinator => self.on_coordinator(now, response),
+            GroupRequest::Join => self.on_joined(now, response),
+            GroupRequest::Sync => self.on_synced(now, response),
+            GroupRequest::Heartbeat => self.on_heartbeat(now, response),
+            GroupRequest::ConsumerGroupHeartbeat => self.on_kip848_heartbeat(now, response),
+            GroupRequest::Leave => self.on_left(),
+            GroupRequest::OffsetFetch(partitions) => self.on_offsets(now, response, partitions),
+            GroupRequest::Commit {
                 offsets,
                 generation,
-            } => self.on_committed(now, answer, offsets, generation),
+            } => self.on_committed(now, response, offsets, generation),
         }
     }
 
-    pub(super) fn on_loss(&mut self, now: Time, sent: Sent, why: &str) {
-        if let Sent::FindCoordinator = sent {
-            self.coordinator.find_again(now);
+    pub(super) fn on_request_lost(&mut self, now: Time, sent: GroupRequest, why: &str) {
+        if let GroupRequest::FindCoordinator = sent {
+            self.coordinator.retry_discovery(now);
             return;
         }
         self.lose_coordinator(now, why);
         match sent {
-            Sent::FindCoordinator => {}
-            Sent::Join | Sent::Sync => self.join_again(now),
-            Sent::Heartbeat => self.classic.heartbeat_in_flight = false,
-            Sent::ModernHeartbeat => self.beat_again(now),
-            Sent::Leave => self.on_left(),
-            Sent::OffsetFetch(places) => self.ask_offsets_again(now, &places),
-            Sent::Commit { offsets, .. } => self.on_commit_lost(now, offsets),
+            GroupRequest::FindCoordinator => {}
+            GroupRequest::Join | GroupRequest::Sync => self.retry_join(now),
+            GroupRequest::Heartbeat => self.classic.heartbeat_in_flight = false,
+            GroupRequest::ConsumerGroupHeartbeat => self.retry_heartbeat(now),
+            GroupRequest::Leave => self.on_left(),
+            GroupRequest::OffsetFetch(partitions) => self.retry_offset_fetch(now, &partitions),
+            GroupRequest::Commit { offsets, .. } => self.on_commit_lost(now, offsets),
         }
     }
 
-    /// Takes in an error that says something of the coordinator rather than of the request, and may be over soon.
-    pub(super) fn is_coordinators(&mut self, now: Time, error: Option<ErrorCode>) -> bool {
+    /// Handles a transient error that concerns the coordinator rather than the request. Returns whether the error was
+    /// one.
+    pub(super) fn handle_coordinator_error(&mut self, now: Time, error: Option<ErrorCode>) -> bool {
         match error {
             Some(error @ (ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable)) => {
                 self.lose_coordinator(now, error.name());
@@ -225,18 +238,21 @@ impl GroupConsumer {
         }
     }
 
-    /// Requests about a membership that is over are not waited for any more.
-    pub(super) fn forget_requests_of_membership(&mut self) {
-        self.sent.retain(|_: &Ticket, sent| {
+    /// Drops the in-flight requests of a membership that has ended.
+    pub(super) fn drop_membership_requests(&mut self) {
+        self.sent.retain(|_: &ClientRequestId, sent| {
             !matches!(
                 sent,
-                Sent::Join | Sent::Sync | Sent::Heartbeat | Sent::ModernHeartbeat
+                GroupRequest::Join
+                    | GroupRequest::Sync
+                    | GroupRequest::Heartbeat
+                    | GroupRequest::ConsumerGroupHeartbeat
             )
         });
     }
 }
 
-/// The pause after so many failures in a row.
-pub(super) fn pause_ms(failures: u32) -> i64 {
-    (FIRST_PAUSE_MS << failures.min(10)).min(MAX_PAUSE_MS)
+/// The exponential backoff after this many consecutive failures.
+pub(super) fn backoff_ms(failures: u32) -> i64 {
+    (INITIAL_BACKOFF_MS << failures.min(10)).min(MAX_BACKOFF_MS)
 }

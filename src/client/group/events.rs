@@ -1,13 +1,13 @@
-//! What a member reports.
+//! The events that a group member reports to its caller.
 
 use std::collections::VecDeque;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 
-use crate::CallError;
-use crate::consumer::Place;
+use crate::ClientError;
+use crate::consumer::PartitionKey;
 
-/// Events kept for a caller that does not take them; then the oldest go.
+/// The most events that are queued. Beyond that, the oldest are dropped.
 const MAX_EVENTS: usize = 10_000;
 
 /// A partition and an offset in it.
@@ -25,7 +25,7 @@ pub enum GroupEvent {
     Coordinator {
         broker: BrokerId,
     },
-    /// The coordinator cannot be reached or is none any more; another is looked for.
+    /// The coordinator is unreachable or has moved. The member looks it up again.
     CoordinatorLost {
         why: String,
     },
@@ -37,22 +37,22 @@ pub enum GroupEvent {
     Joined {
         generation: i32,
         member_id: String,
-        /// It computes the assignment; never so with KIP-848.
+        /// Whether this member is the group leader; always false with KIP-848.
         leader: bool,
         /// The assignor all members share; `None` with KIP-848.
         assignor: Option<String>,
     },
-    /// Partitions the member reads from now on, beside those it had.
+    /// Partitions that were added to the member's assignment.
     Assigned {
-        partitions: Vec<Place>,
+        partitions: Vec<PartitionKey>,
     },
-    /// Partitions the member gave up in order.
+    /// Partitions that the member revoked in an orderly way.
     Revoked {
-        partitions: Vec<Place>,
+        partitions: Vec<PartitionKey>,
     },
     /// Partitions that were taken from the member; others may read them already.
     Lost {
-        partitions: Vec<Place>,
+        partitions: Vec<PartitionKey>,
     },
     Committed {
         offsets: Vec<PartitionOffset>,
@@ -60,14 +60,15 @@ pub enum GroupEvent {
     /// These offsets are not committed, and will not be tried again as they are.
     CommitFailed {
         offsets: Vec<PartitionOffset>,
-        error: CallError,
+        error: ClientError,
     },
-    /// A commit was not answered before its connection was lost, and is made again. Until the generation is over the
-    /// first may still come into force, even after a later one: requests of two connections have no order.
+    /// A commit's connection was lost before its response arrived, so the commit is retried. Until the generation ends,
+    /// the first attempt may still take effect, even after a later commit, because requests on different connections
+    /// are not ordered.
     CommitLost {
         offsets: Vec<PartitionOffset>,
     },
-    /// The position was outside the log; reading goes on elsewhere.
+    /// The position was out of range. Reading continues at `to`.
     Moved {
         topic: String,
         partition: PartitionIndex,
@@ -78,32 +79,32 @@ pub enum GroupEvent {
     PartitionFailed {
         topic: String,
         partition: PartitionIndex,
-        error: CallError,
+        error: ClientError,
     },
     /// The member left because its caller was busy too long; the next poll joins again.
     Left {
         why: String,
     },
-    /// The member is out of the group for good.
+    /// The member has failed permanently.
     Failed {
-        error: CallError,
+        error: ClientError,
     },
-    /// The member has left as it was told to.
+    /// The member has left after [`close`](super::GroupConsumer::close).
     Closed,
-    /// So many older events were dropped because nobody took them.
+    /// This many older events were dropped because the caller did not take them.
     Missed {
         events: u64,
     },
 }
 
-/// Events in order, as many as are kept.
+/// A bounded queue of events.
 #[derive(Default)]
-pub(super) struct Events {
+pub(super) struct GroupEventQueue {
     queue: VecDeque<GroupEvent>,
     missed: u64,
 }
 
-impl Events {
+impl GroupEventQueue {
     pub fn add(&mut self, event: GroupEvent) {
         if self.queue.len() == MAX_EVENTS {
             self.queue.pop_front();
@@ -121,9 +122,9 @@ impl Events {
     }
 }
 
-/// Offsets as events name them.
+/// Converts offsets to the form used in events.
 pub(super) fn offsets_of(
-    offsets: impl IntoIterator<Item = (Place, Offset)>,
+    offsets: impl IntoIterator<Item = (PartitionKey, Offset)>,
 ) -> Vec<PartitionOffset> {
     let one = |((topic, partition), offset)| PartitionOffset {
         topic,

@@ -9,18 +9,19 @@ use klar_base::ids::{PartitionIndex, Time, TopicId};
 use klar_wire::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
-use klar_wire::{ApiKey, ErrorCode, Writer};
+use klar_wire::{ApiKey, ErrorCode, WireWriter};
 
-use super::coordinator::{Ask, Sent, pause_ms};
+use super::coordinator::{CoordinatorRequestOptions, GroupRequest, backoff_ms};
 use super::events::GroupEvent;
 use super::owned::OwnedPartitions;
 use super::subscription::by_topic;
 use super::{
-    GroupConfig, GroupConsumer, GroupProtocol, MAX_OWNED, Member, MemberState, Subscription,
+    GroupConsumer, GroupConsumerConfig, GroupProtocol, GroupSubscription, MAX_OWNED, MemberState,
+    MembershipState,
 };
-use crate::CallError;
-use crate::consumer::Place;
-use crate::links::{Answer, Lane};
+use crate::ClientError;
+use crate::connections::{ClientResponse, LinkChannel};
+use crate::consumer::PartitionKey;
 
 /// The epoch of a member that joins.
 const JOINING: i32 = 0;
@@ -28,35 +29,35 @@ const JOINING: i32 = 0;
 const LEAVING: i32 = -1;
 /// The epoch of a static member that leaves and may come back.
 const LEAVING_STATIC: i32 = -2;
-/// What a heartbeat says when nothing changed: no rebalance timeout.
+/// The rebalance timeout value that means "unchanged".
 const UNCHANGED_MS: i32 = -1;
-/// No coordinator makes members beat faster, milliseconds …
+/// The shortest heartbeat interval accepted from a coordinator, in milliseconds.
 const MIN_INTERVAL_MS: i32 = 50;
-/// … or slower.
+/// The longest heartbeat interval accepted from a coordinator, in milliseconds.
 const MAX_INTERVAL_MS: i32 = 60_000;
-/// Between two heartbeats of which the second tells of a change, milliseconds: also a coordinator that always wants
-/// something else does not make a member beat at the network's speed.
-const MIN_PAUSE_MS: i64 = 10;
+/// The minimum time before a heartbeat that reports a change, in milliseconds. It keeps a coordinator that always
+/// changes the assignment from causing a busy loop.
+const MIN_REPORT_GAP_MS: i64 = 10;
 
 /// Partition numbers by topic id.
 type ByTopicId = BTreeMap<TopicId, BTreeSet<i32>>;
 
-/// What a member of KIP-848's protocol remembers beside its epoch.
+/// The state that only the KIP-848 protocol needs.
 #[derive(Default)]
-pub(super) struct Modern {
+pub(super) struct Kip848State {
     in_flight: bool,
-    /// What the coordinator was told last that the member has; `None` if it must be told everything.
-    pub told: Option<ByTopicId>,
-    /// What the coordinator wants it to have, until it has it.
+    /// The partitions last reported to the coordinator; `None` if the next heartbeat must carry the full state.
+    pub reported: Option<ByTopicId>,
+    /// The target assignment, until it is reached.
     target: Option<ByTopicId>,
     interval_ms: i32,
-    /// An assignment came that the coordinator has not heard back of.
+    /// Whether an assignment has arrived that the member has not acknowledged yet.
     unacknowledged: bool,
-    /// No heartbeat tells of a change before.
-    next_told: Time,
+    /// The earliest time for a heartbeat that reports a change.
+    next_report: Time,
 }
 
-impl GroupConfig {
+impl GroupConsumerConfig {
     /// The id a member begins with.
     pub(super) fn first_member_id(&self) -> String {
         match &self.protocol {
@@ -66,9 +67,12 @@ impl GroupConfig {
     }
 }
 
-impl Member {
-    /// The epoch with which the member says that it goes.
-    pub(super) fn leave_request(&self, config: &GroupConfig) -> ConsumerGroupHeartbeatRequest {
+impl MembershipState {
+    /// The heartbeat with which the member leaves.
+    pub(super) fn leave_request(
+        &self,
+        config: &GroupConsumerConfig,
+    ) -> ConsumerGroupHeartbeatRequest {
         let is_static = config.instance_id.is_some();
         ConsumerGroupHeartbeatRequest {
             group_id: config.group_id.clone(),
@@ -81,20 +85,20 @@ impl Member {
     }
 }
 
-impl Modern {
-    /// Whether the member has what it was told to have and has not said so yet: also where it had that already, because
-    /// the coordinator may wait to hear that what it never took is given up.
-    fn acknowledges(&self) -> bool {
+impl Kip848State {
+    /// Whether the member has reached its target and not yet acknowledged it. This applies even if its partitions did
+    /// not change, because the coordinator may be waiting for the revocation of a partition that the member never took.
+    fn needs_acknowledgement(&self) -> bool {
         self.unacknowledged && self.target.is_none()
     }
 
-    /// What does not change is told when joining, and when the coordinator may have missed it.
+    /// Builds a heartbeat. Unchanged fields are sent only when joining, or when the coordinator may have missed them.
     fn heartbeat_request(
         &self,
-        config: &GroupConfig,
-        member: &Member,
+        config: &GroupConsumerConfig,
+        member: &MembershipState,
         joining: bool,
-        has: &ByTopicId,
+        current: &ByTopicId,
     ) -> ConsumerGroupHeartbeatRequest {
         let mut request = ConsumerGroupHeartbeatRequest {
             group_id: config.group_id.clone(),
@@ -104,14 +108,14 @@ impl Modern {
             rebalance_timeout_ms: UNCHANGED_MS,
             ..ConsumerGroupHeartbeatRequest::default()
         };
-        let all = joining || self.told.is_none();
+        let all = joining || self.reported.is_none();
         if all {
             request.rebalance_timeout_ms = config.max_poll_interval_ms;
             match &config.subscription {
-                Subscription::Topics(topics) => {
+                GroupSubscription::Topics(topics) => {
                     request.subscribed_topic_names = Some(topics.clone());
                 }
-                Subscription::Pattern(pattern) => {
+                GroupSubscription::Pattern(pattern) => {
                     request.subscribed_topic_names = Some(Vec::new());
                     request.subscribed_topic_regex = Some(pattern.clone());
                 }
@@ -120,23 +124,23 @@ impl Modern {
                 request.server_assignor = assignor.clone();
             }
         }
-        if all || self.told.as_ref() != Some(has) || self.acknowledges() {
+        if all || self.reported.as_ref() != Some(current) || self.needs_acknowledgement() {
             let one = |(id, partitions): (&TopicId, &BTreeSet<i32>)| TopicPartitions {
                 topic_id: *id,
                 partitions: partitions.iter().copied().collect(),
             };
-            request.topic_partitions = Some(has.iter().map(one).collect());
+            request.topic_partitions = Some(current.iter().map(one).collect());
         }
         request
     }
 }
 
 impl OwnedPartitions {
-    /// What the member has, by topic id.
-    fn has(&self) -> ByTopicId {
+    /// The owned partitions by topic id.
+    fn owned_by_topic_id(&self) -> ByTopicId {
         let topics = by_topic(self.owned.keys()).into_iter();
         let by_id = |(topic, partitions): (String, Vec<i32>)| {
-            let id = self.reader.cluster().topic_id(&topic);
+            let id = self.fetcher.cluster().topic_id(&topic);
             (id, partitions.into_iter().collect())
         };
         topics.map(by_id).collect()
@@ -144,7 +148,7 @@ impl OwnedPartitions {
 }
 
 impl GroupConsumer {
-    pub(super) fn step_modern(&mut self, now: Time) {
+    pub(super) fn step_kip848(&mut self, now: Time) {
         let member = matches!(
             self.member.state,
             MemberState::Unjoined | MemberState::Joining | MemberState::Stable
@@ -155,50 +159,56 @@ impl GroupConsumer {
         if self.member.state == MemberState::Stable {
             self.reconcile(now);
         }
-        let pausing = self.member.not_before.is_some_and(|at| at > now);
+        let backing_off = self.member.not_before.is_some_and(|at| at > now);
         let joins = self.member.state == MemberState::Unjoined;
-        let told = self.modern.told.as_ref();
-        let tells = told.is_none_or(|told| *told != self.partitions.has());
-        let may_tell = self.modern.next_told <= now;
-        let due = joins || (tells && may_tell) || self.member.next_heartbeat <= now;
-        if due && !pausing && !self.modern.in_flight && self.member.state != MemberState::Joining {
-            self.send_modern_heartbeat(now);
+        let reported = self.kip848.reported.as_ref();
+        let has_change =
+            reported.is_none_or(|reported| *reported != self.partitions.owned_by_topic_id());
+        let may_report = self.kip848.next_report <= now;
+        let due = joins || (has_change && may_report) || self.member.next_heartbeat <= now;
+        if due
+            && !backing_off
+            && !self.kip848.in_flight
+            && self.member.state != MemberState::Joining
+        {
+            self.send_kip848_heartbeat(now);
         }
     }
 
     /// When the next heartbeat is due.
-    pub(super) fn modern_wakeup(&self) -> Option<Time> {
-        let modern = matches!(self.config.protocol, GroupProtocol::Consumer { .. });
+    pub(super) fn kip848_wakeup(&self) -> Option<Time> {
+        let is_kip848 = matches!(self.config.protocol, GroupProtocol::Consumer { .. });
         let stable = self.member.state == MemberState::Stable;
-        let next = if self.modern.next_told > self.last_step {
-            self.member.next_heartbeat.min(self.modern.next_told)
+        let next = if self.kip848.next_report > self.last_step {
+            self.member.next_heartbeat.min(self.kip848.next_report)
         } else {
             self.member.next_heartbeat
         };
-        Some(next).filter(|_| modern && stable)
+        Some(next).filter(|_| is_kip848 && stable)
     }
 
-    fn send_modern_heartbeat(&mut self, now: Time) {
+    fn send_kip848_heartbeat(&mut self, now: Time) {
         let joining = self.member.state == MemberState::Unjoined;
         if joining && self.coordinator.known.is_none() {
             return;
         }
-        let has = self.partitions.has();
+        let current = self.partitions.owned_by_topic_id();
         let request = self
-            .modern
-            .heartbeat_request(&self.config, &self.member, joining, &has);
-        let ask = Ask::of(ApiKey::ConsumerGroupHeartbeat, Lane::Group);
-        let write = |writer: &mut Writer, version| request.encode(writer, version);
-        if !self.ask_coordinator(now, ask, Sent::ModernHeartbeat, write) {
+            .kip848
+            .heartbeat_request(&self.config, &self.member, joining, &current);
+        let options =
+            CoordinatorRequestOptions::new(ApiKey::ConsumerGroupHeartbeat, LinkChannel::Group);
+        let write = |writer: &mut WireWriter, version| request.encode(writer, version);
+        if !self.send_to_coordinator(now, options, GroupRequest::ConsumerGroupHeartbeat, write) {
             return;
         }
-        self.modern.in_flight = true;
-        self.modern.next_told = now.plus_ms(MIN_PAUSE_MS);
-        self.modern.told = Some(has);
-        if self.modern.target.is_none() {
-            self.modern.unacknowledged = false;
+        self.kip848.in_flight = true;
+        self.kip848.next_report = now.plus_ms(MIN_REPORT_GAP_MS);
+        self.kip848.reported = Some(current);
+        if self.kip848.target.is_none() {
+            self.kip848.unacknowledged = false;
         }
-        let interval_ms = self.modern.interval_ms.max(MIN_INTERVAL_MS);
+        let interval_ms = self.kip848.interval_ms.max(MIN_INTERVAL_MS);
         self.member.next_heartbeat = now.plus_ms(interval_ms.into());
         if joining {
             self.member.state = MemberState::Joining;
@@ -207,61 +217,61 @@ impl GroupConsumer {
         }
     }
 
-    pub(super) fn on_modern_heartbeat(&mut self, now: Time, mut answer: Answer) {
-        self.modern.in_flight = false;
-        let decoded = ConsumerGroupHeartbeatResponse::decode(&mut answer.reader, answer.version);
+    pub(super) fn on_kip848_heartbeat(&mut self, now: Time, mut raw: ClientResponse) {
+        self.kip848.in_flight = false;
+        let decoded = ConsumerGroupHeartbeatResponse::decode(&mut raw.reader, raw.version);
         let Ok(response) = decoded else {
-            self.beat_again(now);
+            self.retry_heartbeat(now);
             return;
         };
         let error = ErrorCode::from_code(response.error_code);
         match error {
             Some(ErrorCode::None) => self.on_epoch(now, response),
             Some(error @ (ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId)) => {
-                self.fence(now, error);
+                self.on_fenced(now, error);
             }
-            _ if self.is_coordinators(now, error) => self.beat_again(now),
-            _ => self.fail(CallError::broker(
+            _ if self.handle_coordinator_error(now, error) => self.retry_heartbeat(now),
+            _ => self.fail(ClientError::broker(
                 response.error_code,
                 response.error_message,
             )),
         }
     }
 
-    /// The heartbeat may not have been heard: the next tells everything again.
-    pub(super) fn beat_again(&mut self, now: Time) {
-        self.modern.in_flight = false;
-        self.modern.told = None;
+    /// Schedules a full heartbeat after a backoff, because the last one may have been lost.
+    pub(super) fn retry_heartbeat(&mut self, now: Time) {
+        self.kip848.in_flight = false;
+        self.kip848.reported = None;
         if self.member.state == MemberState::Joining {
             self.member.state = MemberState::Unjoined;
         }
-        self.member.not_before = Some(now.plus_ms(pause_ms(self.member.failures)));
+        self.member.not_before = Some(now.plus_ms(backoff_ms(self.member.failures)));
         self.member.failures = self.member.failures.saturating_add(1);
     }
 
-    /// The coordinator goes on without the member: what it had is lost, and it joins as at first.
-    fn fence(&mut self, now: Time, error: ErrorCode) {
+    /// Handles being fenced: all partitions are lost, and the member joins from scratch.
+    fn on_fenced(&mut self, now: Time, error: ErrorCode) {
         self.partitions.lose_all(&mut self.events);
-        self.forget_membership();
+        self.reset_membership();
         let why = error.name().to_owned();
         self.events.add(GroupEvent::RebalanceBegan { why });
-        self.beat_again(now);
+        self.retry_heartbeat(now);
     }
 
     fn on_epoch(&mut self, now: Time, response: ConsumerGroupHeartbeatResponse) {
-        // A member that has joined is never in the epoch of one that joins.
+        // A successful response never carries the joining epoch.
         if response.member_epoch <= JOINING {
-            self.beat_again(now);
+            self.retry_heartbeat(now);
             return;
         }
         self.member.failures = 0;
         self.member.not_before = None;
-        self.member.last_heard = now;
+        self.member.last_heartbeat_ack = now;
         let interval_ms = response.heartbeat_interval_ms;
-        self.modern.interval_ms = interval_ms.clamp(MIN_INTERVAL_MS, MAX_INTERVAL_MS);
-        let next = now.plus_ms(self.modern.interval_ms.into());
+        self.kip848.interval_ms = interval_ms.clamp(MIN_INTERVAL_MS, MAX_INTERVAL_MS);
+        let next = now.plus_ms(self.kip848.interval_ms.into());
         self.member.next_heartbeat = next;
-        // Brokers before version 1 made the id.
+        // Before version 1, the broker generated the member id.
         if let Some(id) = response.member_id.filter(|id| !id.is_empty()) {
             self.member.id = id;
         }
@@ -277,11 +287,11 @@ impl GroupConsumer {
             });
         }
         if let Some(assignment) = response.assignment {
-            self.take_target(assignment);
+            self.set_target(assignment);
         }
     }
 
-    fn take_target(&mut self, assignment: Assignment) {
+    fn set_target(&mut self, assignment: Assignment) {
         let mut target = ByTopicId::new();
         for topic in assignment.topic_partitions {
             let partitions = target.entry(topic.topic_id).or_default();
@@ -289,27 +299,27 @@ impl GroupConsumer {
         }
         if target.values().map(BTreeSet::len).sum::<usize>() > MAX_OWNED {
             let why = format!("an assignment of more than {MAX_OWNED} partitions");
-            self.fail(CallError::Malformed(why));
+            self.fail(ClientError::Malformed(why));
             return;
         }
         target.retain(|_, partitions| !partitions.is_empty());
-        if target != self.partitions.has() {
+        if target != self.partitions.owned_by_topic_id() {
             let why = "the coordinator wants the member to have other partitions".to_owned();
             self.events.add(GroupEvent::RebalanceBegan { why });
-            // A release that is under way was for another assignment.
-            self.partitions.cancel_release();
+            // A revocation in progress belongs to the previous target.
+            self.partitions.cancel_revocation();
         }
         self.links_mut().forget_topic_ids();
-        self.modern.target = Some(target);
-        self.modern.unacknowledged = true;
+        self.kip848.target = Some(target);
+        self.kip848.unacknowledged = true;
     }
 
-    /// Gives up what went; once that is done, takes what is new.
+    /// Revokes the removed partitions, and then takes the added ones.
     fn reconcile(&mut self, now: Time) {
-        let Some(target) = self.modern.target.take() else {
+        let Some(target) = self.kip848.target.take() else {
             return;
         };
-        let mut wanted: BTreeSet<Place> = BTreeSet::new();
+        let mut wanted: BTreeSet<PartitionKey> = BTreeSet::new();
         let mut unknown = false;
         for (id, partitions) in &target {
             let Some(name) = self.cluster().topic_name(*id).map(str::to_owned) else {
@@ -317,21 +327,21 @@ impl GroupConsumer {
                 self.links_mut().want_topic_id(now, *id);
                 continue;
             };
-            let place = |index: &i32| (name.clone(), PartitionIndex(*index));
-            wanted.extend(partitions.iter().map(place));
+            let to_key = |index: &i32| (name.clone(), PartitionIndex(*index));
+            wanted.extend(partitions.iter().map(to_key));
         }
-        let owned: BTreeSet<Place> = self.partitions.owned.keys().cloned().collect();
+        let owned: BTreeSet<PartitionKey> = self.partitions.owned.keys().cloned().collect();
         self.partitions
-            .begin_release(now, owned.difference(&wanted).cloned().collect());
-        if !self.is_released(now) {
-            self.modern.target = Some(target);
+            .begin_revocation(now, owned.difference(&wanted).cloned().collect());
+        if !self.try_finish_revocation(now) {
+            self.kip848.target = Some(target);
             return;
         }
-        let new: Vec<Place> = wanted.difference(&owned).cloned().collect();
+        let new: Vec<PartitionKey> = wanted.difference(&owned).cloned().collect();
         if !new.is_empty() {
-            self.take_over(now, new);
+            self.add_partitions(now, new);
         }
-        // What is not known by name yet is taken once it is.
-        self.modern.target = Some(target).filter(|_| unknown);
+        // Partitions whose topic name is unknown are taken once it is resolved.
+        self.kip848.target = Some(target).filter(|_| unknown);
     }
 }

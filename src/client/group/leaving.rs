@@ -1,29 +1,31 @@
-//! The end of a membership, and the member's wakeups until then.
+//! Leaving the group, and the list of the member's timers.
 
 use klar_base::ids::Time;
 use klar_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
-use klar_wire::{ApiKey, Writer};
+use klar_wire::{ApiKey, WireWriter};
 
-use super::coordinator::{Ask, Sent};
+use super::coordinator::{CoordinatorRequestOptions, GroupRequest};
 use super::events::GroupEvent;
-use super::owned::Phase;
-use super::{CommitPolicy, GroupConfig, GroupConsumer, GroupProtocol, Member, MemberState};
-use crate::consumer::Place;
+use super::owned::ReadPhase;
+use super::{
+    CommitPolicy, GroupConsumer, GroupConsumerConfig, GroupProtocol, MemberState, MembershipState,
+};
+use crate::consumer::PartitionKey;
 
 /// How long leaving may take, commit included, milliseconds.
-const LEAVE_PATIENCE_MS: i64 = 5_000;
+const LEAVE_TIMEOUT_MS: i64 = 5_000;
 /// First version of LeaveGroup that names several members.
-const FIRST_BATCHED: i16 = 3;
+const FIRST_BATCHED_VERSION: i16 = 3;
 
-/// A member on its way out.
-pub(super) struct Leaving {
+/// The state of a member that is leaving.
+pub(super) struct LeaveState {
     until: Time,
-    told: bool,
+    request_sent: bool,
 }
 
-impl Member {
-    /// Whether the coordinator is to hear that the member goes.
-    fn must_tell(&self, config: &GroupConfig) -> bool {
+impl MembershipState {
+    /// Whether the member must send a leave request.
+    fn needs_leave_request(&self, config: &GroupConsumerConfig) -> bool {
         match config.protocol {
             GroupProtocol::Classic { .. } => !self.id.is_empty() && config.instance_id.is_none(),
             GroupProtocol::Consumer { .. } => self.state != MemberState::Unjoined,
@@ -32,20 +34,23 @@ impl Member {
 }
 
 impl GroupConsumer {
-    /// Leaves the group, committing first what is processed unless the policy is never to. A static member is not
-    /// taken out of a classic group (KIP-345). Ends in [`MemberState::Closed`].
+    /// Leaves the group, first committing the processed offsets unless the policy is `Never`. A static member stays in
+    /// a classic group (KIP-345). The final state is [`MemberState::Closed`].
     pub fn close(&mut self, now: Time) {
         let over = matches!(self.member.state, MemberState::Closed | MemberState::Failed);
         if over || self.leaving.is_some() {
             return;
         }
-        self.partitions.take_back_staged();
+        self.partitions.rewind_all_staged();
         self.partitions.busy_since = None;
-        let until = now.plus_ms(LEAVE_PATIENCE_MS);
-        self.leaving = Some(Leaving { until, told: false });
-        let all: Vec<Place> = self.partitions.owned.keys().cloned().collect();
-        for place in &all {
-            self.partitions.reader.pause(&place.0, place.1, true);
+        let until = now.plus_ms(LEAVE_TIMEOUT_MS);
+        self.leaving = Some(LeaveState {
+            until,
+            request_sent: false,
+        });
+        let all: Vec<PartitionKey> = self.partitions.owned.keys().cloned().collect();
+        for key in &all {
+            self.partitions.fetcher.pause(&key.0, key.1, true);
         }
     }
 
@@ -53,7 +58,7 @@ impl GroupConsumer {
         let Some(leaving) = &self.leaving else {
             return;
         };
-        let (late, told) = (leaving.until <= now, leaving.told);
+        let (late, request_sent) = (leaving.until <= now, leaving.request_sent);
         if late {
             self.on_left();
             return;
@@ -61,39 +66,39 @@ impl GroupConsumer {
         let commits = self.config.commit != CommitPolicy::Never && self.member.is_in_group();
         let open =
             self.commits.in_flight || (commits && self.partitions.uncommitted().next().is_some());
-        if told || open {
+        if request_sent || open {
             return;
         }
-        if !self.member.must_tell(&self.config) {
+        if !self.member.needs_leave_request(&self.config) {
             self.on_left();
         } else if self.send_leave(now, "the consumer was closed")
             && let Some(leaving) = &mut self.leaving
         {
-            leaving.told = true;
+            leaving.request_sent = true;
         }
     }
 
-    /// Tells the coordinator that the member goes; false if it cannot be told now, or need not be.
+    /// Sends the leave request. Returns false if none is needed or it cannot be sent now.
     pub(super) fn send_leave(&mut self, now: Time, why: &str) -> bool {
-        if !self.member.must_tell(&self.config) {
+        if !self.member.needs_leave_request(&self.config) {
             return false;
         }
-        let lane = self.free_lane();
+        let channel = self.unblocked_channel();
         if let GroupProtocol::Consumer { .. } = self.config.protocol {
             let request = self.member.leave_request(&self.config);
-            let write = |writer: &mut Writer, version| request.encode(writer, version);
-            let ask = Ask::of(ApiKey::ConsumerGroupHeartbeat, lane);
-            return self.ask_coordinator(now, ask, Sent::Leave, write);
+            let write = |writer: &mut WireWriter, version| request.encode(writer, version);
+            let options = CoordinatorRequestOptions::new(ApiKey::ConsumerGroupHeartbeat, channel);
+            return self.send_to_coordinator(now, options, GroupRequest::Leave, write);
         }
         let group_id = self.config.group_id.clone();
         let member_id = self.member.id.clone();
         let why = why.to_owned();
-        let write = |writer: &mut Writer, version| {
+        let write = |writer: &mut WireWriter, version| {
             let mut request = LeaveGroupRequest {
                 group_id,
                 ..LeaveGroupRequest::default()
             };
-            if version < FIRST_BATCHED {
+            if version < FIRST_BATCHED_VERSION {
                 request.member_id = member_id;
             } else {
                 request.members.push(MemberIdentity {
@@ -104,48 +109,48 @@ impl GroupConsumer {
             }
             request.encode(writer, version)
         };
-        let ask = Ask::of(ApiKey::LeaveGroup, lane);
-        self.ask_coordinator(now, ask, Sent::Leave, write)
+        let options = CoordinatorRequestOptions::new(ApiKey::LeaveGroup, channel);
+        self.send_to_coordinator(now, options, GroupRequest::Leave, write)
     }
 
-    /// The coordinator has heard, or will find out.
+    /// Completes leaving, whether or not the coordinator has acknowledged it.
     pub(super) fn on_left(&mut self) {
         if self.leaving.take().is_none() {
             return;
         }
-        self.partitions.release = None;
-        let partitions: Vec<Place> = self.partitions.owned.keys().cloned().collect();
-        self.partitions.drop_places(&partitions);
+        self.partitions.revocation = None;
+        let partitions: Vec<PartitionKey> = self.partitions.owned.keys().cloned().collect();
+        self.partitions.remove_partitions(&partitions);
         if !partitions.is_empty() {
             self.events.add(GroupEvent::Revoked { partitions });
         }
-        self.forget_membership();
+        self.reset_membership();
         self.member.state = MemberState::Closed;
         self.events.add(GroupEvent::Closed);
     }
 
-    /// Every moment there may be something to do.
+    /// All times at which there may be work to do.
     pub(super) fn wakeups(&self) -> impl Iterator<Item = Time> + '_ {
         let failed = self
             .partitions
             .owned
             .values()
             .filter_map(|owned| match &owned.phase {
-                Phase::Failed { again, .. } => *again,
+                ReadPhase::Failed { again, .. } => *again,
                 _ => None,
             });
-        let patience_ms = i64::from(self.config.max_poll_interval_ms);
-        let release = self.partitions.release.as_ref();
+        let timeout_ms = i64::from(self.config.max_poll_interval_ms);
+        let revocation = self.partitions.revocation.as_ref();
         [
             self.coordinator.not_before,
             self.member.not_before,
             self.poll_deadline(),
-            release.map(|release| release.since.plus_ms(patience_ms)),
+            revocation.map(|revocation| revocation.since.plus_ms(timeout_ms)),
             self.leaving.as_ref().map(|leaving| leaving.until),
         ]
         .into_iter()
         .chain(self.classic_wakeups())
-        .chain([self.modern_wakeup()])
+        .chain([self.kip848_wakeup()])
         .chain(self.commits.commit_wakeups())
         .flatten()
         .chain(failed)

@@ -1,12 +1,13 @@
-//! The group consumer: a member of a consumer group that reads what the group gives it.
+//! The group consumer: a member of a consumer group that reads its assigned partitions.
 //!
-//! Its membership runs by itself; the caller takes records with [`poll`](GroupConsumer::poll), says with
-//! [`processed`](GroupConsumer::processed) which are done, and reads events. A caller that holds records longer than
-//! `max.poll.interval.ms` is taken out of the group, and a rebalance waits for records that are being processed, both as in
-//! Kafka's own consumer. [`close`](GroupConsumer::close) leaves the group; a dropped member is a crashed one, which the
-//! coordinator notices when its session expires.
+//! Membership runs by itself. The caller takes records with [`poll`](GroupConsumer::poll), reports finished ones with
+//! [`processed`](GroupConsumer::processed), and reads events. As in Kafka's own consumer, a caller that holds records
+//! longer than `max.poll.interval.ms` is removed from the group, and a rebalance waits for records that are being
+//! processed. [`close`](GroupConsumer::close) leaves the group. Dropping a member simulates a crash, which the
+//! coordinator notices when the session expires.
 //!
-//! The [`Consumer`] does the reading. Membership uses a separate link, because a JoinGroup waits for all members.
+//! An inner [`Consumer`] does the fetching. Membership uses a separate connection, because a JoinGroup blocks until all
+//! members have joined.
 
 mod assignors;
 mod classic;
@@ -27,61 +28,63 @@ use std::collections::BTreeMap;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_inspect::Isolation;
 
-pub use self::assignors::Assignor;
-use self::classic::Classic;
-use self::commits::Commits;
-pub use self::config::{CommitPolicy, GroupConfig, GroupProtocol, OffsetReset, Subscription};
-use self::coordinator::{Coordinator, Sent};
-use self::events::Events;
+pub use self::assignors::PartitionAssignor;
+use self::classic::ClassicProtocolState;
+use self::commits::CommitState;
+pub use self::config::{
+    CommitPolicy, GroupConsumerConfig, GroupProtocol, GroupSubscription, OffsetReset,
+};
+use self::coordinator::{CoordinatorDiscovery, GroupRequest};
+use self::events::GroupEventQueue;
 pub use self::events::{GroupEvent, PartitionOffset};
-use self::kip848::Modern;
-use self::leaving::Leaving;
-use self::owned::{Owned, OwnedPartitions};
-use self::topics::Subscribed;
-pub use self::view::{MemberState, OwnedView};
-use super::consumer::{Fetched, Place, Start};
-use super::links::{Answer, Links, Ticket};
-use super::machine::OverLinks;
-use super::{CallError, ClusterView, Consumer, ConsumerConfig};
+use self::kip848::Kip848State;
+use self::leaving::LeaveState;
+use self::owned::{OwnedPartition, OwnedPartitions};
+use self::topics::ResolvedSubscription;
+pub use self::view::{MemberState, OwnedPartitionView};
+use super::connections::{ClientRequestId, ClientResponse, ConnectionPool};
+use super::consumer::{FetchedRecords, OffsetSpec, PartitionKey};
+use super::machine::PooledClient;
+use super::{ClientError, ClusterView, Consumer, ConsumerConfig};
 
-/// Partitions one member may be given; an assignment of more is refused.
+/// The most partitions that one member accepts in an assignment.
 pub const MAX_OWNED: usize = 10_000;
 
 /// A member of a consumer group as a state machine.
 pub struct GroupConsumer {
-    config: GroupConfig,
+    config: GroupConsumerConfig,
     partitions: OwnedPartitions,
-    coordinator: Coordinator,
-    member: Member,
-    classic: Classic,
-    modern: Modern,
-    subscribed: Subscribed,
-    commits: Commits,
-    leaving: Option<Leaving>,
-    sent: BTreeMap<Ticket, Sent>,
-    events: Events,
+    coordinator: CoordinatorDiscovery,
+    member: MembershipState,
+    classic: ClassicProtocolState,
+    kip848: Kip848State,
+    subscribed: ResolvedSubscription,
+    commits: CommitState,
+    leaving: Option<LeaveState>,
+    sent: BTreeMap<ClientRequestId, GroupRequest>,
+    events: GroupEventQueue,
     last_step: Time,
 }
 
-/// What the coordinator knows the member by.
-struct Member {
+/// The member's identity, state and heartbeat timing.
+struct MembershipState {
     state: MemberState,
-    /// Empty until it has one.
+    /// Empty until the coordinator assigns one.
     id: String,
     /// The group's generation, or the member's epoch; [`NO_GENERATION`] outside of the group.
     generation: i32,
-    /// What it was given last, and in which generation, for the sticky assignor.
-    remembered: Option<(Vec<Place>, i32)>,
+    /// The last assignment and its generation, for the sticky assignor.
+    last_assignment: Option<(Vec<PartitionKey>, i32)>,
     not_before: Option<Time>,
     failures: u32,
     next_heartbeat: Time,
-    last_heard: Time,
+    last_heartbeat_ack: Time,
 }
 
-/// The generation of a member that is in none.
+/// The generation of a member that has not joined.
 const NO_GENERATION: i32 = -1;
 
-impl Member {
+impl MembershipState {
     /// Whether the member may commit: it is, or was until the rebalance under way, in a generation.
     fn is_in_group(&self) -> bool {
         let out = matches!(
@@ -91,51 +94,52 @@ impl Member {
         !out && self.generation >= 0
     }
 
-    fn session_end(&self, config: &GroupConfig) -> Time {
-        self.last_heard.plus_ms(config.session_timeout_ms.into())
+    fn session_end(&self, config: &GroupConsumerConfig) -> Time {
+        self.last_heartbeat_ack
+            .plus_ms(config.session_timeout_ms.into())
     }
 }
 
 impl GroupConsumer {
-    /// A member that joins as soon as it is driven.
+    /// Creates a member, which joins as soon as it is driven.
     ///
     /// # Errors
-    /// [`CallError::Settings`]: a configuration that contradicts itself.
-    pub fn new(config: GroupConfig) -> Result<GroupConsumer, CallError> {
-        config.check()?;
-        let subscribed = Subscribed::new(&config)?;
-        let mut reading = ConsumerConfig::new(config.links.clone());
-        reading.out_of_range = match config.reset {
-            OffsetReset::Earliest => Some(Start::Earliest),
-            OffsetReset::Latest => Some(Start::Latest),
+    /// [`ClientError::Settings`] if the configuration is invalid.
+    pub fn new(config: GroupConsumerConfig) -> Result<GroupConsumer, ClientError> {
+        config.validate()?;
+        let subscribed = ResolvedSubscription::new(&config)?;
+        let mut fetcher_config = ConsumerConfig::new(config.links.clone());
+        fetcher_config.out_of_range = match config.reset {
+            OffsetReset::Earliest => Some(OffsetSpec::Earliest),
+            OffsetReset::Latest => Some(OffsetSpec::Latest),
             OffsetReset::None => None,
         };
-        let mut reader = Consumer::new(reading);
-        let links = OverLinks::links(&mut reader);
+        let mut fetcher = Consumer::new(fetcher_config);
+        let links = PooledClient::links(&mut fetcher);
         links.refresh_every(config.metadata_max_age_ms);
         if subscribed.needs_all_topics() {
             links.want_all_topics();
         }
         Ok(GroupConsumer {
-            partitions: OwnedPartitions::new(reader, &config),
-            coordinator: Coordinator::default(),
-            member: Member {
+            partitions: OwnedPartitions::new(fetcher, &config),
+            coordinator: CoordinatorDiscovery::default(),
+            member: MembershipState {
                 state: MemberState::Unjoined,
                 id: config.first_member_id(),
                 generation: NO_GENERATION,
-                remembered: None,
+                last_assignment: None,
                 not_before: None,
                 failures: 0,
                 next_heartbeat: Time(i64::MIN),
-                last_heard: Time(i64::MIN),
+                last_heartbeat_ack: Time(i64::MIN),
             },
-            classic: Classic::default(),
-            modern: Modern::default(),
+            classic: ClassicProtocolState::default(),
+            kip848: Kip848State::default(),
             subscribed,
-            commits: Commits::default(),
+            commits: CommitState::default(),
             leaving: None,
             sent: BTreeMap::new(),
-            events: Events::default(),
+            events: GroupEventQueue::default(),
             last_step: Time(i64::MIN),
             config,
         })
@@ -144,17 +148,17 @@ impl GroupConsumer {
     /// Reads with this `isolation.level`. Call it before the member is driven.
     #[must_use]
     pub fn with_isolation(mut self, isolation: Isolation) -> GroupConsumer {
-        self.partitions.reader = self.partitions.reader.with_isolation(isolation);
+        self.partitions.fetcher = self.partitions.fetcher.with_isolation(isolation);
         self
     }
 
     /// Takes the next records, at most `max.poll.records`; empty if there are none now. A member that left because
     /// its caller was busy too long joins again.
-    pub fn poll(&mut self, now: Time) -> Vec<Fetched> {
+    pub fn poll(&mut self, now: Time) -> Vec<FetchedRecords> {
         if self.member.state == MemberState::Away {
             self.member.state = MemberState::Unjoined;
         }
-        if !self.may_give_out() {
+        if !self.can_return_records() {
             return Vec::new();
         }
         let taken = if self.config.commit == CommitPolicy::BeforeProcessing {
@@ -166,8 +170,8 @@ impl GroupConsumer {
         taken
     }
 
-    /// Says that the records of a partition before `next` are processed. False if the partition is not the
-    /// member's (any more): then whoever has it now may process them again.
+    /// Marks the records of a partition before `next` as processed. Returns false if the member does not own the
+    /// partition; its new owner may then process them again.
     pub fn processed(&mut self, topic: &str, partition: PartitionIndex, next: Offset) -> bool {
         let Some(owned) = self
             .partitions
@@ -183,23 +187,30 @@ impl GroupConsumer {
         true
     }
 
-    /// Commits what is processed, whatever the policy; the outcome comes as an event. Nothing to commit is no event.
+    /// Commits the processed offsets, whatever the policy. The result arrives as an event, unless there is nothing to
+    /// commit.
     pub fn commit(&mut self) {
-        self.commits.asked = true;
+        self.commits.requested = true;
     }
 
-    /// Goes on elsewhere in a partition. False if the partition is not the member's.
-    pub fn seek(&mut self, now: Time, topic: &str, partition: PartitionIndex, to: Start) -> bool {
-        let place = (topic.to_owned(), partition);
-        let known = self.partitions.owned.contains_key(&place);
+    /// Moves the position in a partition. Returns false if the member does not own it.
+    pub fn seek(
+        &mut self,
+        now: Time,
+        topic: &str,
+        partition: PartitionIndex,
+        to: OffsetSpec,
+    ) -> bool {
+        let key = (topic.to_owned(), partition);
+        let known = self.partitions.owned.contains_key(&key);
         if known {
-            self.partitions.unstage(&place);
-            self.partitions.read_from(now, &place, to);
+            self.partitions.unstage(&key);
+            self.partitions.read_from(now, &key, to);
         }
         known
     }
 
-    /// Stops giving out a partition's records for a while. False if the partition is not the member's.
+    /// Stops returning a partition's records. Returns false if the member does not own it.
     pub fn pause(&mut self, topic: &str, partition: PartitionIndex) -> bool {
         self.partitions.set_paused(topic, partition, true)
     }
@@ -209,78 +220,78 @@ impl GroupConsumer {
         self.partitions.set_paused(topic, partition, false)
     }
 
-    /// The next thing to report.
+    /// Takes the next event.
     pub fn poll_event(&mut self) -> Option<GroupEvent> {
         self.events.take()
     }
 
     /// What is known of the cluster.
     pub fn cluster(&self) -> &ClusterView {
-        self.partitions.reader.cluster()
+        self.partitions.fetcher.cluster()
     }
 
-    fn links_mut(&mut self) -> &mut Links {
-        OverLinks::links(&mut self.partitions.reader)
+    fn links_mut(&mut self) -> &mut ConnectionPool {
+        PooledClient::links(&mut self.partitions.fetcher)
     }
 
-    /// Whether records may be given out at all.
-    fn may_give_out(&self) -> bool {
+    /// Whether `poll` may return records at all.
+    fn can_return_records(&self) -> bool {
         self.leaving.is_none()
             && !matches!(self.member.state, MemberState::Closed | MemberState::Failed)
     }
 
-    /// The end of a member whose coordinator will not have it.
-    fn fail(&mut self, error: CallError) {
+    /// Ends the membership after a fatal error.
+    fn fail(&mut self, error: ClientError) {
         self.partitions.lose_all(&mut self.events);
-        self.forget_membership();
+        self.reset_membership();
         self.member.state = MemberState::Failed;
         self.events.add(GroupEvent::Failed { error });
     }
 }
 
-impl OverLinks for GroupConsumer {
-    fn links(&mut self) -> &mut Links {
+impl PooledClient for GroupConsumer {
+    fn links(&mut self) -> &mut ConnectionPool {
         self.links_mut()
     }
 
-    fn take_answer(&mut self, now: Time, answer: Answer) {
-        match self.sent.remove(&answer.ticket) {
-            Some(sent) => self.on_answer(now, answer, sent),
-            None => OverLinks::take_answer(&mut self.partitions.reader, now, answer),
+    fn on_response(&mut self, now: Time, response: ClientResponse) {
+        match self.sent.remove(&response.request_id) {
+            Some(sent) => self.dispatch_response(now, response, sent),
+            None => PooledClient::on_response(&mut self.partitions.fetcher, now, response),
         }
     }
 
-    fn on_lost(&mut self, now: Time, ticket: Ticket, why: &str) {
-        match self.sent.remove(&ticket) {
-            Some(sent) => self.on_loss(now, sent, why),
-            None => OverLinks::on_lost(&mut self.partitions.reader, now, ticket, why),
+    fn on_lost(&mut self, now: Time, request_id: ClientRequestId, why: &str) {
+        match self.sent.remove(&request_id) {
+            Some(sent) => self.on_request_lost(now, sent, why),
+            None => PooledClient::on_lost(&mut self.partitions.fetcher, now, request_id, why),
         }
     }
 
     fn step(&mut self, now: Time) {
         self.last_step = now;
-        self.partitions.take_fetched(now, &mut self.events);
-        self.mind_poll_interval(now);
+        self.partitions.drain_fetcher(now, &mut self.events);
+        self.check_poll_interval(now);
         self.find_coordinator(now);
         self.match_pattern(now);
         match self.config.protocol {
             GroupProtocol::Classic { .. } => self.step_classic(now),
-            GroupProtocol::Consumer { .. } => self.step_modern(now),
+            GroupProtocol::Consumer { .. } => self.step_kip848(now),
         }
         self.fetch_offsets(now);
         self.send_commit(now);
         self.step_leaving(now);
-        OverLinks::step(&mut self.partitions.reader, now);
+        PooledClient::step(&mut self.partitions.fetcher, now);
     }
 
     fn next_step(&self) -> Option<Time> {
         if matches!(self.member.state, MemberState::Closed | MemberState::Failed) {
             return None;
         }
-        // What was due at the last step was done then, or waits for something else in this list.
+        // Deadlines up to the last step were handled then, or wait for a later one in this list.
         self.wakeups()
             .filter(|at| *at > self.last_step)
-            .chain(OverLinks::next_step(&self.partitions.reader))
+            .chain(PooledClient::next_step(&self.partitions.fetcher))
             .min()
     }
 }

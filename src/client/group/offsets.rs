@@ -7,138 +7,138 @@ use klar_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
     OffsetFetchResponse, OffsetFetchResponsePartitions,
 };
-use klar_wire::{ApiKey, ErrorCode, Writer};
+use klar_wire::{ApiKey, ErrorCode, WireWriter};
 
-use super::coordinator::{Ask, Sent, pause_ms};
-use super::owned::Phase;
+use super::coordinator::{CoordinatorRequestOptions, GroupRequest, backoff_ms};
+use super::owned::ReadPhase;
 use super::subscription::by_topic;
 use super::{GroupConsumer, OffsetReset};
-use crate::consumer::{Place, Start};
-use crate::links::Answer;
-use crate::{CallError, ClusterView};
+use crate::connections::ClientResponse;
+use crate::consumer::{OffsetSpec, PartitionKey};
+use crate::{ClientError, ClusterView};
 
 /// First version that asks for several groups.
-const FIRST_OF_GROUPS: i16 = 8;
+const FIRST_BATCHED_VERSION: i16 = 8;
 /// First version that names topics by id.
 const FIRST_WITH_IDS: i16 = 10;
 /// First version that can wait for open transactions to end (KIP-447).
 const FIRST_STABLE: i16 = 7;
 
-/// Committed offsets and errors by partition, or the error of the whole answer.
-type Found = Result<BTreeMap<Place, (i16, i64)>, i16>;
+/// Error code and committed offset by partition, or the top-level error code.
+type OffsetFetchResults = Result<BTreeMap<PartitionKey, (i16, i64)>, i16>;
 
 impl GroupConsumer {
     /// Asks for the committed offsets of partitions that are not read yet.
     pub(super) fn fetch_offsets(&mut self, now: Time) {
-        let pausing = self.commits.fetch_not_before.is_some_and(|at| at > now);
-        if pausing || self.coordinator.known.is_none() || self.leaving.is_some() {
+        let backing_off = self.commits.fetch_not_before.is_some_and(|at| at > now);
+        if backing_off || self.coordinator.known.is_none() || self.leaving.is_some() {
             return;
         }
-        let places: Vec<(Place, u64)> = self
+        let keys: Vec<(PartitionKey, u64)> = self
             .partitions
             .owned
             .iter()
-            .filter(|(_, owned)| owned.phase == Phase::Unknown)
-            .map(|(place, owned)| (place.clone(), owned.stamp))
+            .filter(|(_, owned)| owned.phase == ReadPhase::NeedsOffset)
+            .map(|(key, owned)| (key.clone(), owned.assignment_id))
             .collect();
-        if places.is_empty() {
+        if keys.is_empty() {
             return;
         }
-        let topics = by_topic(places.iter().map(|(place, _)| place));
+        let topics = by_topic(keys.iter().map(|(key, _)| key));
         let ids: BTreeMap<String, TopicId> = topics
             .keys()
             .map(|topic| (topic.clone(), self.cluster().topic_id(topic)))
             .collect();
-        let lane = self.free_lane();
-        let mut ask = Ask::of(ApiKey::OffsetFetch, lane);
+        let channel = self.unblocked_channel();
+        let mut options = CoordinatorRequestOptions::new(ApiKey::OffsetFetch, channel);
         if ids.values().any(|id| *id == TopicId::ZERO) {
-            ask.cap = FIRST_WITH_IDS - 1;
+            options.max_version = FIRST_WITH_IDS - 1;
         }
         let group_id = self.config.group_id.clone();
-        let write = |writer: &mut Writer, version| {
-            request(version, group_id, topics, &ids).encode(writer, version)
+        let write = |writer: &mut WireWriter, version| {
+            build_request(version, group_id, topics, &ids).encode(writer, version)
         };
-        let sent = Sent::OffsetFetch(places.clone());
-        if self.ask_coordinator(now, ask, sent, write) {
-            for (place, _) in places {
-                if let Some(owned) = self.partitions.owned.get_mut(&place) {
-                    owned.phase = Phase::Asked;
+        let sent = GroupRequest::OffsetFetch(keys.clone());
+        if self.send_to_coordinator(now, options, sent, write) {
+            for (key, _) in keys {
+                if let Some(owned) = self.partitions.owned.get_mut(&key) {
+                    owned.phase = ReadPhase::FetchingOffset;
                 }
             }
         }
     }
 
-    pub(super) fn ask_offsets_again(&mut self, now: Time, places: &[(Place, u64)]) {
-        for (place, stamp) in places {
+    pub(super) fn retry_offset_fetch(&mut self, now: Time, keys: &[(PartitionKey, u64)]) {
+        for (key, assignment_id) in keys {
             if let Some(owned) = self
                 .partitions
                 .owned
-                .get_mut(place)
-                .filter(|o| o.stamp == *stamp)
+                .get_mut(key)
+                .filter(|o| o.assignment_id == *assignment_id)
             {
-                owned.phase = Phase::Unknown;
+                owned.phase = ReadPhase::NeedsOffset;
             }
         }
-        self.commits.fetch_not_before = Some(now.plus_ms(pause_ms(self.commits.fetch_failures)));
+        self.commits.fetch_not_before = Some(now.plus_ms(backoff_ms(self.commits.fetch_failures)));
         self.commits.fetch_failures = self.commits.fetch_failures.saturating_add(1);
     }
 
-    pub(super) fn on_offsets(&mut self, now: Time, mut answer: Answer, places: Vec<(Place, u64)>) {
-        let decoded = OffsetFetchResponse::decode(&mut answer.reader, answer.version);
+    pub(super) fn on_offsets(
+        &mut self,
+        now: Time,
+        mut raw: ClientResponse,
+        keys: Vec<(PartitionKey, u64)>,
+    ) {
+        let decoded = OffsetFetchResponse::decode(&mut raw.reader, raw.version);
         let Ok(response) = decoded else {
-            self.ask_offsets_again(now, &places);
+            self.retry_offset_fetch(now, &keys);
             return;
         };
-        match found(
-            self.cluster(),
-            &self.config.group_id,
-            answer.version,
-            response,
-        ) {
+        match collect_offsets(self.cluster(), &self.config.group_id, raw.version, response) {
             Ok(mut found) => {
                 self.commits.fetch_failures = 0;
                 let mut again = Vec::new();
-                for (place, stamp) in places {
+                for (key, assignment_id) in keys {
                     let current = self
                         .partitions
                         .owned
-                        .get(&place)
-                        .is_some_and(|o| o.stamp == stamp);
-                    match found.remove(&place).filter(|_| current) {
+                        .get(&key)
+                        .is_some_and(|o| o.assignment_id == assignment_id);
+                    match found.remove(&key).filter(|_| current) {
                         Some((error, offset)) => {
-                            if !self.on_offset(now, &place, error, offset) {
-                                again.push((place, stamp));
+                            if !self.on_offset(now, &key, error, offset) {
+                                again.push((key, assignment_id));
                             }
                         }
-                        None => again.push((place, stamp)),
+                        None => again.push((key, assignment_id)),
                     }
                 }
                 if !again.is_empty() {
-                    self.ask_offsets_again(now, &again);
+                    self.retry_offset_fetch(now, &again);
                 }
             }
             Err(code) => {
                 let error = ErrorCode::from_code(code);
-                let known = self.is_coordinators(now, error);
-                let soon = error.is_some_and(|e| e.retriable() || is_of_membership(e));
-                if known || soon {
-                    self.ask_offsets_again(now, &places);
+                let known = self.handle_coordinator_error(now, error);
+                let retriable = error.is_some_and(|e| e.retriable() || is_membership_error(e));
+                if known || retriable {
+                    self.retry_offset_fetch(now, &keys);
                 } else {
-                    self.fail(CallError::broker(code, None));
+                    self.fail(ClientError::broker(code, None));
                 }
             }
         }
     }
 
-    /// False if the partition must be asked for again.
-    fn on_offset(&mut self, now: Time, place: &Place, code: i16, offset: i64) -> bool {
+    /// Applies one partition's result. Returns false if it must be fetched again.
+    fn on_offset(&mut self, now: Time, key: &PartitionKey, code: i16, offset: i64) -> bool {
         match ErrorCode::from_code(code) {
             Some(ErrorCode::None) => {}
             Some(error) if error.retriable() => return false,
             _ => {
                 self.partitions.fail_partition(
-                    place,
-                    CallError::broker(code, None),
+                    key,
+                    ClientError::broker(code, None),
                     None,
                     &mut self.events,
                 );
@@ -146,18 +146,18 @@ impl GroupConsumer {
             }
         }
         let start = if offset >= 0 {
-            if let Some(owned) = self.partitions.owned.get_mut(place) {
+            if let Some(owned) = self.partitions.owned.get_mut(key) {
                 owned.committed = Some(Offset(offset));
             }
-            Start::Offset(Offset(offset))
+            OffsetSpec::Offset(Offset(offset))
         } else {
             match self.config.reset {
-                OffsetReset::Earliest => Start::Earliest,
-                OffsetReset::Latest => Start::Latest,
+                OffsetReset::Earliest => OffsetSpec::Earliest,
+                OffsetReset::Latest => OffsetSpec::Latest,
                 OffsetReset::None => {
                     self.partitions.fail_partition(
-                        place,
-                        CallError::NoOffset,
+                        key,
+                        ClientError::NoOffset,
                         None,
                         &mut self.events,
                     );
@@ -165,25 +165,25 @@ impl GroupConsumer {
                 }
             }
         };
-        self.partitions.read_from(now, place, start);
+        self.partitions.read_from(now, key, start);
         true
     }
 }
 
-fn found(
+fn collect_offsets(
     cluster: &ClusterView,
     group_id: &str,
     version: i16,
     response: OffsetFetchResponse,
-) -> Found {
+) -> OffsetFetchResults {
     let mut found = BTreeMap::new();
     let mut error = response.error_code;
     let groups = response.groups;
     let ours = groups.into_iter().find(|g| g.group_id == group_id);
     for topic in response.topics {
         for p in topic.partitions {
-            let place = (topic.name.clone(), PartitionIndex(p.partition_index));
-            found.insert(place, (p.error_code, p.committed_offset));
+            let key = (topic.name.clone(), PartitionIndex(p.partition_index));
+            found.insert(key, (p.error_code, p.committed_offset));
         }
     }
     if let Some(group) = ours {
@@ -196,8 +196,8 @@ fn found(
                 topic.name
             };
             let one = |p: OffsetFetchResponsePartitions| {
-                let place = (name.clone(), PartitionIndex(p.partition_index));
-                (place, (p.error_code, p.committed_offset))
+                let key = (name.clone(), PartitionIndex(p.partition_index));
+                (key, (p.error_code, p.committed_offset))
             };
             found.extend(topic.partitions.into_iter().map(one));
         }
@@ -209,21 +209,21 @@ fn found(
     }
 }
 
-fn is_of_membership(error: ErrorCode) -> bool {
+fn is_membership_error(error: ErrorCode) -> bool {
     matches!(
         error,
         ErrorCode::UnknownMemberId | ErrorCode::StaleMemberEpoch
     )
 }
 
-fn request(
+fn build_request(
     version: i16,
     group_id: String,
     topics: BTreeMap<String, Vec<i32>>,
     ids: &BTreeMap<String, TopicId>,
 ) -> OffsetFetchRequest {
     let require_stable = version >= FIRST_STABLE;
-    if version < FIRST_OF_GROUPS {
+    if version < FIRST_BATCHED_VERSION {
         let topic = |(name, partition_indexes)| OffsetFetchRequestTopic {
             name,
             partition_indexes,

@@ -1,93 +1,91 @@
-//! The partitions a member owns: reading them, returning their records, revoking them.
+//! The partitions that a member owns: fetching them, returning their records and revoking them.
 //!
-//! At most one piece of each partition's records is kept here, and none is fetched meanwhile, so a slow caller costs
-//! bounded memory.
+//! At most one chunk of records is buffered per partition, and nothing more is fetched meanwhile, so a slow caller
+//! costs bounded memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_wire::ErrorCode;
 
-use super::commits::Staged;
-use super::events::{Events, GroupEvent};
-use super::{CommitPolicy, GroupConfig, GroupConsumer, MAX_OWNED, MemberState};
-use crate::consumer::{Fetched, Place, Start};
-use crate::links::Ticket;
-use crate::{CallError, Consumer, ConsumerEvent};
+use super::commits::StagedRecords;
+use super::events::{GroupEvent, GroupEventQueue};
+use super::{CommitPolicy, GroupConsumer, GroupConsumerConfig, MAX_OWNED, MemberState};
+use crate::connections::ClientRequestId;
+use crate::consumer::{FetchedRecords, OffsetSpec, PartitionKey};
+use crate::{ClientError, Consumer, ConsumerEvent};
 
 /// A partition that could not be read is tried again after this pause, milliseconds.
-const READ_AGAIN_MS: i64 = 1_000;
+const READ_RETRY_BACKOFF_MS: i64 = 1_000;
 
 /// The member's partitions and how far each is read, processed and committed. It knows nothing of the group protocol.
 pub(super) struct OwnedPartitions {
-    pub reader: Consumer,
+    pub fetcher: Consumer,
     pub policy: CommitPolicy,
     max_poll_records: usize,
-    pub owned: BTreeMap<Place, Owned>,
-    pub release: Option<Release>,
+    pub owned: BTreeMap<PartitionKey, OwnedPartition>,
+    pub revocation: Option<PendingRevocation>,
     /// Records that wait for their offsets to be committed (`CommitPolicy::BeforeProcessing`).
-    pub staged: Option<Staged>,
+    pub staged: Option<StagedRecords>,
     /// Whom [`poll`](GroupConsumer::poll) serves first.
-    turn: Option<Place>,
-    /// Since when the caller has had something to do: records to take, or to process.
+    last_polled: Option<PartitionKey>,
+    /// Since when the caller has had records to take or to process.
     pub busy_since: Option<Time>,
 }
 
-/// One partition of the member.
-pub(super) struct Owned {
-    pub phase: Phase,
-    /// Tells it from what it was in an earlier assignment.
-    pub stamp: u64,
+/// The state of one assigned partition.
+pub(super) struct OwnedPartition {
+    pub phase: ReadPhase,
+    /// Distinguishes this assignment of the partition from earlier ones.
+    pub assignment_id: u64,
     pub paused: bool,
-    /// Fetched and not given out.
-    pub buffered: Option<Fetched>,
-    /// The next offset to be given out; `None` until reading starts.
+    /// Records that were fetched and not yet returned.
+    pub buffered: Option<FetchedRecords>,
+    /// The next offset to return; `None` until reading starts.
     pub position: Option<Offset>,
-    /// Everything given out before it is processed.
+    /// All returned records before this offset are processed.
     pub processed: Option<Offset>,
-    /// Reading moved on while records were being processed.
-    pub moved: Option<MovedOn>,
-    /// As far as this member knows.
+    /// Set if the position jumped while records were being processed.
+    pub moved: Option<PositionJump>,
+    /// The committed offset, as far as this member knows.
     pub committed: Option<Offset>,
     /// The offset whose commit was refused for good.
     pub refused: Option<Offset>,
 }
 
-/// Reading went on elsewhere: what lies between is not there to be processed.
+/// A jump of the position. The skipped offsets will never be processed.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct MovedOn {
-    /// End of what was given out before.
+pub(super) struct PositionJump {
+    /// The end of the records returned before the jump.
     left_at: Offset,
     to: Offset,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Phase {
-    /// Its committed offset must be asked for.
-    Unknown,
-    /// Its committed offset is asked for.
-    Asked,
+pub(super) enum ReadPhase {
+    NeedsOffset,
+    FetchingOffset,
     Reading,
-    /// Not read, and read again at `again` if that can help.
+    /// Reading failed. It is retried at `again` if the error is retriable.
     Failed {
-        error: CallError,
+        error: ClientError,
         again: Option<Time>,
     },
 }
 
-/// Partitions being given up: each once what was given out of it is processed and committed.
-pub(super) struct Release {
-    pub places: BTreeSet<Place>,
+/// Partitions that are revoked once their returned records are processed and committed.
+pub(super) struct PendingRevocation {
+    pub partitions: BTreeSet<PartitionKey>,
     pub since: Time,
 }
 
-impl Owned {
-    /// Given out and not processed.
+impl OwnedPartition {
+    /// Whether records were returned and are not processed yet.
     pub fn is_processing(&self) -> bool {
         self.moved.is_some() || self.processed < self.position
     }
 
-    /// Everything given out before `next` is processed.
+    /// Marks the returned records before `next` as processed.
     pub fn process_to(&mut self, next: Offset) {
         let Some(position) = self.position else {
             return;
@@ -102,14 +100,14 @@ impl Owned {
         }
     }
 
-    /// Reading goes on elsewhere.
+    /// Moves the position after an out-of-range reset.
     fn move_to(&mut self, to: Offset) {
         match (self.is_processing(), self.position) {
             (true, Some(position)) => {
-                // Nothing was given out since it moved last.
+                // No records were returned since the last jump.
                 let earlier = self.moved.filter(|moved| moved.to == position);
                 let left_at = earlier.map_or(position, |moved| moved.left_at);
-                self.moved = Some(MovedOn { left_at, to });
+                self.moved = Some(PositionJump { left_at, to });
             }
             _ => self.processed = Some(to),
         }
@@ -118,34 +116,34 @@ impl Owned {
 }
 
 impl OwnedPartitions {
-    pub(super) fn new(reader: Consumer, config: &GroupConfig) -> OwnedPartitions {
+    pub(super) fn new(fetcher: Consumer, config: &GroupConsumerConfig) -> OwnedPartitions {
         OwnedPartitions {
-            reader,
+            fetcher,
             policy: config.commit,
             max_poll_records: config.max_poll_records,
             owned: BTreeMap::new(),
-            release: None,
+            revocation: None,
             staged: None,
-            turn: None,
+            last_polled: None,
             busy_since: None,
         }
     }
 
     /// Reads a partition from there on.
-    pub(super) fn read_from(&mut self, now: Time, place: &Place, start: Start) {
-        let Some(owned) = self.owned.get_mut(place) else {
+    pub(super) fn read_from(&mut self, now: Time, key: &PartitionKey, start: OffsetSpec) {
+        let Some(owned) = self.owned.get_mut(key) else {
             return;
         };
-        owned.phase = Phase::Reading;
+        owned.phase = ReadPhase::Reading;
         owned.buffered = None;
         owned.position = match start {
-            Start::Offset(offset) => Some(offset),
+            OffsetSpec::Offset(offset) => Some(offset),
             _ => None,
         };
         owned.processed = owned.position;
         owned.moved = None;
-        self.reader.assign(now, &place.0, place.1, start);
-        self.hold_or_read(place);
+        self.fetcher.assign(now, &key.0, key.1, start);
+        self.update_fetch_pause(key);
     }
 
     pub(super) fn set_paused(
@@ -154,57 +152,57 @@ impl OwnedPartitions {
         partition: PartitionIndex,
         paused: bool,
     ) -> bool {
-        let place = (topic.to_owned(), partition);
-        let Some(owned) = self.owned.get_mut(&place) else {
+        let key = (topic.to_owned(), partition);
+        let Some(owned) = self.owned.get_mut(&key) else {
             return false;
         };
         owned.paused = paused;
-        self.hold_or_read(&place);
+        self.update_fetch_pause(&key);
         if !self.is_busy() {
             self.busy_since = None;
         }
         true
     }
 
-    /// Has the partition fetched only while its records are wanted.
-    fn hold_or_read(&mut self, place: &Place) {
-        let releasing = self.is_releasing(place);
-        if let Some(owned) = self.owned.get(place) {
-            let held = owned.paused || owned.buffered.is_some() || releasing;
-            self.reader.pause(&place.0, place.1, held);
+    /// Pauses or resumes fetching, depending on whether the partition's records are wanted.
+    fn update_fetch_pause(&mut self, key: &PartitionKey) {
+        let revoking = self.is_revoking(key);
+        if let Some(owned) = self.owned.get(key) {
+            let held = owned.paused || owned.buffered.is_some() || revoking;
+            self.fetcher.pause(&key.0, key.1, held);
         }
     }
 
-    /// Takes in what the reader has.
-    pub(super) fn take_fetched(&mut self, now: Time, events: &mut Events) {
-        while let Some(event) = self.reader.poll_event() {
-            self.on_reader_event(now, event, events);
+    /// Processes the inner consumer's events.
+    pub(super) fn drain_fetcher(&mut self, now: Time, events: &mut GroupEventQueue) {
+        while let Some(event) = self.fetcher.poll_event() {
+            self.on_fetcher_event(now, event, events);
         }
-        for (place, owned) in &mut self.owned {
-            // The reader has found where to start.
-            if owned.phase == Phase::Reading && owned.position.is_none() {
-                let progress = self.reader.progress(&place.0, place.1);
+        for (key, owned) in &mut self.owned {
+            // The inner consumer has resolved the start offset.
+            if owned.phase == ReadPhase::Reading && owned.position.is_none() {
+                let progress = self.fetcher.progress(&key.0, key.1);
                 owned.position = progress.map(|progress| progress.position);
                 owned.processed = owned.position;
             }
         }
-        self.read_failed_again(now);
+        self.retry_failed_partitions(now);
         if self.busy_since.is_none() && self.is_busy() {
             self.busy_since = Some(now);
         }
     }
 
-    fn on_reader_event(&mut self, now: Time, event: ConsumerEvent, events: &mut Events) {
+    fn on_fetcher_event(&mut self, now: Time, event: ConsumerEvent, events: &mut GroupEventQueue) {
         match event {
             ConsumerEvent::Records(fetched) => {
-                let place = (fetched.topic.clone(), fetched.partition);
-                if let Some(owned) = self.owned.get_mut(&place) {
+                let key = (fetched.topic.clone(), fetched.partition);
+                if let Some(owned) = self.owned.get_mut(&key) {
                     if owned.position.is_none() {
                         owned.position = Some(fetched.from);
                         owned.processed = owned.position;
                     }
                     owned.buffered = Some(fetched);
-                    self.hold_or_read(&place);
+                    self.update_fetch_pause(&key);
                 }
             }
             ConsumerEvent::Moved {
@@ -228,184 +226,195 @@ impl OwnedPartitions {
                 partition,
                 error,
             } => self.on_read_failure(now, (topic, partition), error, events),
-            // Nothing is asked of the reader but to read.
+            // No offset lookups are made through the inner consumer.
             ConsumerEvent::Offset { .. } => {}
         }
     }
 
-    fn on_read_failure(&mut self, now: Time, place: Place, error: CallError, events: &mut Events) {
-        // Also of a damaged record: another replica may lead soon, or this one is fetched again.
-        let helps = match &error {
-            CallError::TimedOut { .. } => true,
-            CallError::Broker { code, .. } => {
+    fn on_read_failure(
+        &mut self,
+        now: Time,
+        key: PartitionKey,
+        error: ClientError,
+        events: &mut GroupEventQueue,
+    ) {
+        // Corrupt records are retried too: another replica may take over, or this one may be replicated again.
+        let retriable = match &error {
+            ClientError::TimedOut { .. } => true,
+            ClientError::Broker { code, .. } => {
                 ErrorCode::from_code(*code).is_some_and(ErrorCode::retriable)
             }
             _ => false,
         };
-        let again = helps.then_some(now.plus_ms(READ_AGAIN_MS));
-        self.fail_partition(&place, error, again, events);
+        let again = retriable.then_some(now.plus_ms(READ_RETRY_BACKOFF_MS));
+        self.fail_partition(&key, error, again, events);
     }
 
     pub(super) fn fail_partition(
         &mut self,
-        place: &Place,
-        error: CallError,
+        key: &PartitionKey,
+        error: ClientError,
         again: Option<Time>,
-        events: &mut Events,
+        events: &mut GroupEventQueue,
     ) {
-        let Some(owned) = self.owned.get_mut(place) else {
+        let Some(owned) = self.owned.get_mut(key) else {
             return;
         };
-        owned.phase = Phase::Failed {
+        owned.phase = ReadPhase::Failed {
             error: error.clone(),
             again,
         };
         events.add(GroupEvent::PartitionFailed {
-            topic: place.0.clone(),
-            partition: place.1,
+            topic: key.0.clone(),
+            partition: key.1,
             error,
         });
     }
 
-    fn read_failed_again(&mut self, now: Time) {
-        let due = |owned: &Owned| matches!(&owned.phase, Phase::Failed { again: Some(at), .. } if *at <= now);
-        let due: Vec<Place> = self
+    fn retry_failed_partitions(&mut self, now: Time) {
+        let due = |owned: &OwnedPartition| matches!(&owned.phase, ReadPhase::Failed { again: Some(at), .. } if *at <= now);
+        let due: Vec<PartitionKey> = self
             .owned
             .iter()
             .filter(|(_, owned)| due(owned))
-            .map(|(place, _)| place.clone())
+            .map(|(key, _)| key.clone())
             .collect();
-        for place in due {
-            let Some(owned) = self.owned.get_mut(&place) else {
+        for key in due {
+            let Some(owned) = self.owned.get_mut(&key) else {
                 continue;
             };
             match owned.position.filter(|_| owned.buffered.is_none()) {
                 Some(position) => {
-                    owned.phase = Phase::Reading;
-                    self.reader
-                        .assign(now, &place.0, place.1, Start::Offset(position));
-                    self.hold_or_read(&place);
+                    owned.phase = ReadPhase::Reading;
+                    self.fetcher
+                        .assign(now, &key.0, key.1, OffsetSpec::Offset(position));
+                    self.update_fetch_pause(&key);
                 }
-                None if owned.buffered.is_none() => owned.phase = Phase::Unknown,
-                // What is fetched is given out first.
+                None if owned.buffered.is_none() => owned.phase = ReadPhase::NeedsOffset,
+                // Buffered records are returned first.
                 None => {}
             }
         }
     }
 
-    /// Gives out records, each partition in turn.
-    pub(super) fn take_records(&mut self) -> Vec<Fetched> {
+    /// Takes buffered records from the partitions in round-robin order.
+    pub(super) fn take_records(&mut self) -> Vec<FetchedRecords> {
         let mut left = self.max_poll_records;
         let mut taken = Vec::new();
-        let (mut after, before): (Vec<Place>, Vec<Place>) = self
+        let (mut after, before): (Vec<PartitionKey>, Vec<PartitionKey>) = self
             .owned
             .keys()
             .cloned()
-            .partition(|place| self.turn.as_ref().is_none_or(|turn| place > turn));
+            .partition(|key| self.last_polled.as_ref().is_none_or(|turn| key > turn));
         after.extend(before);
-        for place in after {
+        for key in after {
             if left == 0 {
                 break;
             }
-            if let Some((piece, records)) = self.take_piece(&place, left) {
+            if let Some((chunk, records)) = self.take_chunk(&key, left) {
                 left -= records.min(left);
-                taken.push(piece);
-                self.turn = Some(place);
+                taken.push(chunk);
+                self.last_polled = Some(key);
             }
         }
         taken
     }
 
-    fn take_piece(&mut self, place: &Place, most: usize) -> Option<(Fetched, usize)> {
-        let releasing = self.is_releasing(place);
-        let owned = self.owned.get_mut(place)?;
-        if owned.paused || releasing {
+    fn take_chunk(&mut self, key: &PartitionKey, max: usize) -> Option<(FetchedRecords, usize)> {
+        let revoking = self.is_revoking(key);
+        let owned = self.owned.get_mut(key)?;
+        if owned.paused || revoking {
             return None;
         }
         let mut rest = owned.buffered.take()?;
-        let (piece, records) = rest.split_off_first(most);
-        owned.position = Some(piece.next);
+        let (chunk, records) = rest.split_off_first(max);
+        owned.position = Some(chunk.next);
         if rest.from < rest.next {
             owned.buffered = Some(rest);
         }
-        self.hold_or_read(place);
-        Some((piece, records))
+        self.update_fetch_pause(key);
+        Some((chunk, records))
     }
 
     /// Whether the caller has records to take or to process.
     pub(super) fn is_busy(&self) -> bool {
-        let has_work = |(place, owned): (&Place, &Owned)| {
-            let untaken = owned.buffered.is_some() && !owned.paused && !self.is_releasing(place);
+        let has_work = |(key, owned): (&PartitionKey, &OwnedPartition)| {
+            let untaken = owned.buffered.is_some() && !owned.paused && !self.is_revoking(key);
             untaken || owned.is_processing()
         };
         self.staged.is_some() || self.owned.iter().any(has_work)
     }
 
-    pub(super) fn is_releasing(&self, place: &Place) -> bool {
-        self.release
+    pub(super) fn is_revoking(&self, key: &PartitionKey) -> bool {
+        self.revocation
             .as_ref()
-            .is_some_and(|r| r.places.contains(place))
+            .is_some_and(|r| r.partitions.contains(key))
     }
 
-    /// Begins to give up partitions; none at all is over at once.
-    pub(super) fn begin_release(&mut self, now: Time, places: BTreeSet<Place>) {
-        if places.is_empty() {
+    /// Starts revoking these partitions. Does nothing for an empty set.
+    pub(super) fn begin_revocation(&mut self, now: Time, keys: BTreeSet<PartitionKey>) {
+        if keys.is_empty() {
             return;
         }
-        let release = self.release.get_or_insert_with(|| Release {
-            places: BTreeSet::new(),
+        let revocation = self.revocation.get_or_insert_with(|| PendingRevocation {
+            partitions: BTreeSet::new(),
             since: now,
         });
-        release.places.extend(places.iter().cloned());
-        for place in &places {
-            self.hold_or_read(place);
+        revocation.partitions.extend(keys.iter().cloned());
+        for key in &keys {
+            self.update_fetch_pause(key);
         }
     }
 
-    /// Keeps after all what was to be given up.
-    pub(super) fn cancel_release(&mut self) {
-        for place in self.release.take().map(|r| r.places).unwrap_or_default() {
-            self.hold_or_read(&place);
+    /// Cancels the revocation in progress.
+    pub(super) fn cancel_revocation(&mut self) {
+        for key in self
+            .revocation
+            .take()
+            .map(|r| r.partitions)
+            .unwrap_or_default()
+        {
+            self.update_fetch_pause(&key);
         }
     }
 
-    pub(super) fn drop_places(&mut self, places: &[Place]) {
-        for place in places {
-            self.unstage(place);
-            self.owned.remove(place);
-            self.reader.unassign(&place.0, place.1);
+    pub(super) fn remove_partitions(&mut self, keys: &[PartitionKey]) {
+        for key in keys {
+            self.unstage(key);
+            self.owned.remove(key);
+            self.fetcher.unassign(&key.0, key.1);
         }
         if !self.is_busy() {
             self.busy_since = None;
         }
     }
 
-    /// All partitions are somebody else's, or may be.
-    pub(super) fn lose_all(&mut self, events: &mut Events) {
-        self.release = None;
-        let partitions: Vec<Place> = self.owned.keys().cloned().collect();
+    /// Drops all partitions without committing, because others may own them by now.
+    pub(super) fn lose_all(&mut self, events: &mut GroupEventQueue) {
+        self.revocation = None;
+        let partitions: Vec<PartitionKey> = self.owned.keys().cloned().collect();
         if partitions.is_empty() {
             return;
         }
-        self.drop_places(&partitions);
+        self.remove_partitions(&partitions);
         events.add(GroupEvent::Lost { partitions });
     }
 }
 
 impl GroupConsumer {
-    /// Begins to read these partitions, which the member does not have yet.
-    pub(super) fn take_over(&mut self, now: Time, places: Vec<Place>) {
-        if self.partitions.owned.len() + places.len() > MAX_OWNED {
+    /// Adds newly assigned partitions.
+    pub(super) fn add_partitions(&mut self, now: Time, keys: Vec<PartitionKey>) {
+        if self.partitions.owned.len() + keys.len() > MAX_OWNED {
             let why = format!("an assignment of more than {MAX_OWNED} partitions");
-            self.fail(CallError::Malformed(why));
+            self.fail(ClientError::Malformed(why));
             return;
         }
-        for place in &places {
-            self.links_mut().want_topic(now, &place.0);
-            let Ticket(stamp) = self.partitions.reader.ticket();
-            let owned = Owned {
-                phase: Phase::Unknown,
-                stamp,
+        for key in &keys {
+            self.links_mut().want_topic(now, &key.0);
+            let ClientRequestId(assignment_id) = self.partitions.fetcher.next_request_id();
+            let owned = OwnedPartition {
+                phase: ReadPhase::NeedsOffset,
+                assignment_id,
                 paused: false,
                 buffered: None,
                 position: None,
@@ -414,13 +423,14 @@ impl GroupConsumer {
                 committed: None,
                 refused: None,
             };
-            self.partitions.owned.insert(place.clone(), owned);
+            self.partitions.owned.insert(key.clone(), owned);
         }
-        self.events.add(GroupEvent::Assigned { partitions: places });
+        self.events.add(GroupEvent::Assigned { partitions: keys });
     }
 
-    /// A caller that was busy too long is out of the group, so that others read its partitions (KIP-62).
-    pub(super) fn mind_poll_interval(&mut self, now: Time) {
+    /// Leaves the group if the caller has exceeded `max.poll.interval.ms`, so that others take over its partitions
+    /// (KIP-62).
+    pub(super) fn check_poll_interval(&mut self, now: Time) {
         if self.poll_deadline().is_none_or(|until| until > now) {
             return;
         }
@@ -431,7 +441,7 @@ impl GroupConsumer {
             return;
         }
         self.partitions.lose_all(&mut self.events);
-        self.forget_membership();
+        self.reset_membership();
         self.partitions.busy_since = None;
         self.member.state = MemberState::Away;
         self.events.add(GroupEvent::Left { why });
@@ -445,34 +455,35 @@ impl GroupConsumer {
         Some(since.plus_ms(self.config.max_poll_interval_ms.into()))
     }
 
-    /// Gives up what can be given up; whether nothing is left to.
-    pub(super) fn is_released(&mut self, now: Time) -> bool {
-        let Some(release) = &self.partitions.release else {
+    /// Completes the revocation if possible. Returns whether none is left in progress.
+    pub(super) fn try_finish_revocation(&mut self, now: Time) -> bool {
+        let Some(revocation) = &self.partitions.revocation else {
             return true;
         };
         let over = now
-            >= release
+            >= revocation
                 .since
                 .plus_ms(self.config.max_poll_interval_ms.into());
-        if !over && !release.places.iter().all(|place| self.is_settled(place)) {
+        if !over && !revocation.partitions.iter().all(|key| self.is_settled(key)) {
             return false;
         }
-        let places = std::mem::take(&mut self.partitions.release).map(|release| release.places);
-        let partitions: Vec<Place> = places.unwrap_or_default().into_iter().collect();
-        self.partitions.drop_places(&partitions);
+        let keys =
+            std::mem::take(&mut self.partitions.revocation).map(|revocation| revocation.partitions);
+        let partitions: Vec<PartitionKey> = keys.unwrap_or_default().into_iter().collect();
+        self.partitions.remove_partitions(&partitions);
         self.events.add(GroupEvent::Revoked { partitions });
         true
     }
 
-    /// Whether everything given out of a partition is processed and, unless the caller does that, committed.
-    fn is_settled(&self, place: &Place) -> bool {
-        let Some(owned) = self.partitions.owned.get(place) else {
+    /// Whether all returned records of a partition are processed and, unless the policy is `Never`, committed.
+    fn is_settled(&self, key: &PartitionKey) -> bool {
+        let Some(owned) = self.partitions.owned.get(key) else {
             return true;
         };
-        let staged = self.has_staged(place);
+        let staged = self.has_staged(key);
         let commits = self.config.commit != CommitPolicy::Never;
         let open =
-            commits && (self.commits.in_flight || self.partitions.is_uncommitted(place, owned));
+            commits && (self.commits.in_flight || self.partitions.is_uncommitted(key, owned));
         !owned.is_processing() && !staged && !open
     }
 }

@@ -1,5 +1,5 @@
-//! The bytes members of a classic group write for each other: `ConsumerProtocolSubscription` and
-//! `ConsumerProtocolAssignment`, each prefixed with its version.
+//! The consumer protocol of classic groups: `ConsumerProtocolSubscription` and `ConsumerProtocolAssignment`, each
+//! prefixed with its version.
 
 use std::collections::BTreeMap;
 
@@ -12,37 +12,37 @@ use klar_wire::messages::consumer_protocol_subscription::{
     self as subscription, ConsumerProtocolSubscription,
 };
 use klar_wire::messages::join_group::JoinGroupResponseMember;
-use klar_wire::{DecodeError, EncodeError, Reader, Writer};
+use klar_wire::{DecodeError, EncodeError, WireReader, WireWriter};
 
-use super::assignors::{Assignor, Subscriber};
-use crate::consumer::Place;
+use super::assignors::{MemberSubscription, PartitionAssignor};
+use crate::consumer::PartitionKey;
 
 /// The version written; any is read.
 const VERSION: i16 = 3;
 
-/// What a member has, for assignors that let it keep that.
-pub(super) struct Holding<'a> {
-    pub owned: Vec<Place>,
+/// The partitions that a member owns, for sticky assignors.
+pub(super) struct MemberOwnership<'a> {
+    pub owned: Vec<PartitionKey>,
     pub generation: i32,
-    /// What it had last, and in which generation, though it has given that up since.
-    pub remembered: Option<&'a (Vec<Place>, i32)>,
+    /// The last assignment and its generation, even if it has since been revoked.
+    pub last_assignment: Option<&'a (Vec<PartitionKey>, i32)>,
 }
 
-/// What a member tells the leader for one assignor.
+/// Encodes a member's subscription for one assignor.
 pub(super) fn encode_subscription(
-    assignor: Assignor,
+    assignor: PartitionAssignor,
     topics: &[String],
-    holding: &Holding<'_>,
+    ownership: &MemberOwnership<'_>,
 ) -> Result<Bytes, EncodeError> {
     let mut sorted = topics.to_vec();
     sorted.sort();
-    let user_data = match (assignor, holding.remembered) {
-        (Assignor::Sticky, Some((places, generation))) => {
-            Some(encode_remembered(places, *generation)?)
+    let user_data = match (assignor, ownership.last_assignment) {
+        (PartitionAssignor::Sticky, Some((places, generation))) => {
+            Some(encode_sticky_user_data(places, *generation)?)
         }
-        (Assignor::CooperativeSticky, _) => {
-            let mut writer = Writer::new();
-            writer.i32(holding.generation);
+        (PartitionAssignor::CooperativeSticky, _) => {
+            let mut writer = WireWriter::new();
+            writer.i32(ownership.generation);
             Some(writer.finish_value())
         }
         _ => None,
@@ -51,36 +51,41 @@ pub(super) fn encode_subscription(
     let subscription = ConsumerProtocolSubscription {
         topics: sorted,
         user_data,
-        owned_partitions: by_topic(&holding.owned).into_iter().map(owned).collect(),
-        generation_id: holding.generation,
+        owned_partitions: by_topic(&ownership.owned).into_iter().map(owned).collect(),
+        generation_id: ownership.generation,
         rack_id: None,
     };
-    let mut writer = Writer::new();
+    let mut writer = WireWriter::new();
     writer.i16(VERSION);
     subscription.encode(&mut writer, VERSION)?;
     Ok(writer.finish_value())
 }
 
-/// What the leader reads of a member. Which part of it says what the member had, the assignor defines.
+/// Decodes a member's subscription. The assignor determines which field holds the owned partitions.
 pub(super) fn decode_subscriber(
-    assignor: Assignor,
+    assignor: PartitionAssignor,
     member: JoinGroupResponseMember,
-) -> Result<Subscriber, DecodeError> {
-    let mut reader = Reader::new(member.metadata);
+) -> Result<MemberSubscription, DecodeError> {
+    let mut reader = WireReader::new(member.metadata);
     let version = known_version(&mut reader)?;
     let subscription = ConsumerProtocolSubscription::decode(&mut reader, version)?;
     let user_data = subscription.user_data.unwrap_or_default();
     let (owned, generation) = match assignor {
-        // The eager one: members have given up what they had, and tell of it in bytes of its own.
-        Assignor::Sticky => decode_remembered(user_data),
+        // With the eager sticky assignor, members have already revoked their partitions and list them in the user data.
+        PartitionAssignor::Sticky => decode_sticky_user_data(user_data),
         _ => {
             let owned = subscription.owned_partitions.into_iter();
-            let owned = owned.flat_map(|t| places(t.topic, t.partitions)).collect();
-            let told = Some(subscription.generation_id).filter(|g| *g >= 0);
-            (owned, told.or_else(|| Reader::new(user_data).i32().ok()))
+            let owned = owned
+                .flat_map(|t| partition_keys(t.topic, t.partitions))
+                .collect();
+            let reported = Some(subscription.generation_id).filter(|g| *g >= 0);
+            (
+                owned,
+                reported.or_else(|| WireReader::new(user_data).i32().ok()),
+            )
         }
     };
-    Ok(Subscriber {
+    Ok(MemberSubscription {
         id: member.member_id,
         instance_id: member.group_instance_id,
         topics: subscription.topics,
@@ -90,9 +95,9 @@ pub(super) fn decode_subscriber(
 }
 
 /// The bytes Kafka's `StickyAssignor` writes: topics with their partitions, then the generation.
-fn encode_remembered(places: &[Place], generation: i32) -> Result<Bytes, EncodeError> {
+fn encode_sticky_user_data(places: &[PartitionKey], generation: i32) -> Result<Bytes, EncodeError> {
     let topics = by_topic(places);
-    let mut writer = Writer::new();
+    let mut writer = WireWriter::new();
     writer.i32(topics.len() as i32);
     for (topic, partitions) in topics {
         writer.string(&topic)?;
@@ -105,10 +110,10 @@ fn encode_remembered(places: &[Place], generation: i32) -> Result<Bytes, EncodeE
     Ok(writer.finish_value())
 }
 
-/// Bytes that make no sense tell of nothing, and older ones of no generation, as Kafka has it.
-fn decode_remembered(bytes: Bytes) -> (Vec<Place>, Option<i32>) {
-    let mut reader = Reader::new(bytes);
-    let read = |reader: &mut Reader| {
+/// As in Kafka, malformed data yields no partitions, and the older format yields no generation.
+fn decode_sticky_user_data(bytes: Bytes) -> (Vec<PartitionKey>, Option<i32>) {
+    let mut reader = WireReader::new(bytes);
+    let read = |reader: &mut WireReader| {
         let mut all = Vec::new();
         for _ in 0..reader.i32()? {
             let topic = reader.string()?;
@@ -128,19 +133,19 @@ fn decode_remembered(bytes: Bytes) -> (Vec<Place>, Option<i32>) {
     (places, reader.i32().ok())
 }
 
-/// Names longer than Kafka's are no topics' (and would be copied once for each partition).
+/// The longest valid topic name. Longer ones are ignored, because the name is copied for each partition.
 const MAX_NAME: usize = 249;
 
-fn places(topic: String, mut partitions: Vec<i32>) -> impl Iterator<Item = Place> {
+fn partition_keys(topic: String, mut partitions: Vec<i32>) -> impl Iterator<Item = PartitionKey> {
     if topic.len() > MAX_NAME {
         partitions.clear();
     }
-    let place = move |index| (topic.clone(), PartitionIndex(index));
-    partitions.into_iter().map(place)
+    let to_key = move |index| (topic.clone(), PartitionIndex(index));
+    partitions.into_iter().map(to_key)
 }
 
-/// What the leader tells a member.
-pub(super) fn encode_assignment(places: &[Place]) -> Result<Bytes, EncodeError> {
+/// Encodes the assignment that the leader sends to a member.
+pub(super) fn encode_assignment(places: &[PartitionKey]) -> Result<Bytes, EncodeError> {
     let assignment = ConsumerProtocolAssignment {
         assigned_partitions: by_topic(places)
             .into_iter()
@@ -148,34 +153,34 @@ pub(super) fn encode_assignment(places: &[Place]) -> Result<Bytes, EncodeError> 
             .collect(),
         ..ConsumerProtocolAssignment::default()
     };
-    let mut writer = Writer::new();
+    let mut writer = WireWriter::new();
     writer.i16(VERSION);
     assignment.encode(&mut writer, VERSION)?;
     Ok(writer.finish_value())
 }
 
-/// What a member reads of the leader; no bytes at all are no partitions.
-pub(super) fn decode_assignment(bytes: Bytes) -> Result<Vec<Place>, DecodeError> {
+/// Decodes an assignment. Empty input means no partitions.
+pub(super) fn decode_assignment(bytes: Bytes) -> Result<Vec<PartitionKey>, DecodeError> {
     if bytes.is_empty() {
         return Ok(Vec::new());
     }
-    let mut reader = Reader::new(bytes);
+    let mut reader = WireReader::new(bytes);
     let version = known_version(&mut reader)?;
     let assignment = ConsumerProtocolAssignment::decode(&mut reader, version)?;
     let assigned = assignment.assigned_partitions.into_iter();
     Ok(assigned
-        .flat_map(|t| places(t.topic, t.partitions))
+        .flat_map(|t| partition_keys(t.topic, t.partitions))
         .collect())
 }
 
-/// Versions above ours begin like ours and are read so, as Kafka does.
-fn known_version(reader: &mut Reader) -> Result<i16, DecodeError> {
+/// Reads the version. Newer versions are read as the newest known one, which they extend, as in Kafka.
+fn known_version(reader: &mut WireReader) -> Result<i16, DecodeError> {
     Ok(reader.i16()?.min(VERSION))
 }
 
 /// Partition numbers by topic.
 pub(super) fn by_topic<'a>(
-    places: impl IntoIterator<Item = &'a Place>,
+    places: impl IntoIterator<Item = &'a PartitionKey>,
 ) -> BTreeMap<String, Vec<i32>> {
     let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
     for (topic, partition) in places {

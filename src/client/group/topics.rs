@@ -1,34 +1,34 @@
-//! Which topics the member reads: those named, or those whose names match.
+//! Resolves a member's subscription to topic names.
 
 use klar_base::ids::Time;
 use regex_automata::meta::Regex;
 
-use super::{GroupConfig, GroupConsumer, GroupProtocol, MemberState, Subscription};
-use crate::CallError;
+use super::{GroupConsumer, GroupConsumerConfig, GroupProtocol, GroupSubscription, MemberState};
+use crate::ClientError;
 
 /// The topics a member subscribes to, as far as it knows.
-pub(super) struct Subscribed {
+pub(super) struct ResolvedSubscription {
     pub topics: Vec<String>,
     /// Matched here against the names of all topics.
     pattern: Option<Regex>,
-    /// Metadata answers looked at.
+    /// The number of Metadata responses processed so far.
     seen: u64,
 }
 
-impl Subscribed {
-    pub fn new(config: &GroupConfig) -> Result<Subscribed, CallError> {
+impl ResolvedSubscription {
+    pub fn new(config: &GroupConsumerConfig) -> Result<ResolvedSubscription, ClientError> {
         let classic = matches!(config.protocol, GroupProtocol::Classic { .. });
         let (topics, pattern) = match &config.subscription {
-            Subscription::Topics(topics) => (topics.clone(), None),
-            Subscription::Pattern(_) if !classic => (Vec::new(), None),
-            Subscription::Pattern(pattern) => {
+            GroupSubscription::Topics(topics) => (topics.clone(), None),
+            GroupSubscription::Pattern(_) if !classic => (Vec::new(), None),
+            GroupSubscription::Pattern(pattern) => {
                 let whole = Regex::new(&format!("^(?:{pattern})$"));
                 let why = "the pattern is no regular expression";
-                let whole = whole.map_err(|_| CallError::Settings(why))?;
+                let whole = whole.map_err(|_| ClientError::Settings(why))?;
                 (Vec::new(), Some(whole))
             }
         };
-        Ok(Subscribed {
+        Ok(ResolvedSubscription {
             topics,
             pattern,
             seen: 0,
@@ -46,21 +46,21 @@ impl Subscribed {
 }
 
 impl GroupConsumer {
-    /// Looks for topics that match, or do so no longer, whenever metadata came.
+    /// Matches the pattern against the topic list again whenever new metadata has arrived.
     pub(super) fn match_pattern(&mut self, now: Time) {
-        let answers = self.links_mut().metadata_answers();
+        let responses = self.links_mut().metadata_response_count();
         let Some(pattern) = &self.subscribed.pattern else {
             return;
         };
-        if self.subscribed.seen == answers {
+        if self.subscribed.seen == responses {
             return;
         }
-        let known = self.partitions.reader.cluster().topics.iter();
+        let known = self.partitions.fetcher.cluster().topics.iter();
         let matching = known
             .filter(|(name, topic)| topic.error == 0 && !topic.internal && pattern.is_match(name));
         let topics: Vec<String> = matching.map(|(name, _)| name.clone()).collect();
         let changed = topics != self.subscribed.topics;
-        self.subscribed.seen = answers;
+        self.subscribed.seen = responses;
         self.subscribed.topics = topics;
         if changed && self.member.state == MemberState::Stable {
             self.rejoin(now, "other topics match the pattern");

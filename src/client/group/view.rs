@@ -1,12 +1,12 @@
-//! The visible state of a member.
+//! Read-only accessors for a group member's state.
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 
 use super::GroupConsumer;
-use super::owned::Phase;
-use crate::{CallError, GroupMetadata, Progress};
+use super::owned::ReadPhase;
+use crate::{ClientError, ConsumerGroupMetadata, FetchProgress};
 
-/// Where a member stands.
+/// The state of a group member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemberState {
     /// In no group: it looks for the coordinator, or waits to join.
@@ -18,7 +18,7 @@ pub enum MemberState {
     /// It waits for its assignment.
     Syncing,
     Stable,
-    /// It gives partitions up, because the group rebalances or its assignment changed.
+    /// It is revoking partitions, because the group is rebalancing or its assignment changed.
     Revoking,
     /// It left because its caller was busy longer than `max.poll.interval.ms`.
     Away,
@@ -27,23 +27,23 @@ pub enum MemberState {
     Failed,
 }
 
-/// One partition of a member.
+/// The state of one assigned partition.
 #[derive(Debug, Clone, PartialEq)]
-pub struct OwnedView {
+pub struct OwnedPartitionView {
     pub topic: String,
     pub partition: PartitionIndex,
-    /// The next offset given out; `None` until it is known.
+    /// The next offset to be returned; `None` until it is known.
     pub position: Option<Offset>,
-    /// Everything before is processed.
+    /// All records before this offset are processed.
     pub processed: Option<Offset>,
-    /// As far as this member knows.
+    /// The committed offset, as far as this member knows.
     pub committed: Option<Offset>,
     /// How far it is fetched.
-    pub fetched: Option<Progress>,
+    pub fetched: Option<FetchProgress>,
     pub paused: bool,
-    /// It is being given up.
+    /// Whether the partition is being revoked.
     pub revoking: bool,
-    pub error: Option<CallError>,
+    pub error: Option<ClientError>,
 }
 
 impl GroupConsumer {
@@ -51,7 +51,7 @@ impl GroupConsumer {
         match self.member.state {
             MemberState::Closed | MemberState::Failed => self.member.state,
             _ if self.leaving.is_some() => MemberState::Leaving,
-            MemberState::Stable if self.partitions.release.is_some() => MemberState::Revoking,
+            MemberState::Stable if self.partitions.revocation.is_some() => MemberState::Revoking,
             state => state,
         }
     }
@@ -68,7 +68,7 @@ impl GroupConsumer {
 
     /// Whether it computes the assignment.
     pub fn is_leader(&self) -> bool {
-        self.classic.leads.is_some()
+        self.classic.assigned_topics.is_some()
     }
 
     /// The assignor in use, by Kafka's name.
@@ -77,8 +77,8 @@ impl GroupConsumer {
     }
 
     /// What a producer needs to commit this member's offsets in a transaction.
-    pub fn metadata(&self) -> GroupMetadata {
-        GroupMetadata {
+    pub fn metadata(&self) -> ConsumerGroupMetadata {
+        ConsumerGroupMetadata {
             group_id: self.config.group_id.clone(),
             member_id: self.member.id.clone(),
             generation: self.member.generation,
@@ -99,31 +99,33 @@ impl GroupConsumer {
         !self.commits.in_flight && self.partitions.uncommitted().next().is_none()
     }
 
-    /// Whether records of a partition wait for their commit and are given out then, wherever reading has moved.
+    /// Whether a partition has records that are waiting for their commit. They are returned after it, even if the
+    /// position has moved.
     #[doc(hidden)]
-    pub fn has_staged(&self, place: &super::Place) -> bool {
+    pub fn has_staged(&self, key: &super::PartitionKey) -> bool {
         self.partitions
             .staged
             .as_ref()
-            .is_some_and(|staged| staged.holds(place))
+            .is_some_and(|staged| staged.holds(key))
     }
 
     /// The member's partitions, in order.
-    pub fn assignment(&self) -> Vec<OwnedView> {
-        let view = |(place, owned): (&super::Place, &super::Owned)| OwnedView {
-            topic: place.0.clone(),
-            partition: place.1,
-            position: owned.position,
-            processed: owned.processed,
-            committed: owned.committed,
-            fetched: self.partitions.reader.progress(&place.0, place.1),
-            paused: owned.paused,
-            revoking: self.partitions.is_releasing(place),
-            error: match &owned.phase {
-                Phase::Failed { error, .. } => Some(error.clone()),
-                _ => None,
-            },
-        };
+    pub fn assignment(&self) -> Vec<OwnedPartitionView> {
+        let view =
+            |(key, owned): (&super::PartitionKey, &super::OwnedPartition)| OwnedPartitionView {
+                topic: key.0.clone(),
+                partition: key.1,
+                position: owned.position,
+                processed: owned.processed,
+                committed: owned.committed,
+                fetched: self.partitions.fetcher.progress(&key.0, key.1),
+                paused: owned.paused,
+                revoking: self.partitions.is_revoking(key),
+                error: match &owned.phase {
+                    ReadPhase::Failed { error, .. } => Some(error.clone()),
+                    _ => None,
+                },
+            };
         self.partitions.owned.iter().map(view).collect()
     }
 }

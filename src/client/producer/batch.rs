@@ -1,17 +1,19 @@
-//! One batch on its way: filled, encoded, sent, perhaps sent again.
+//! A producer batch, from its first record through encoding to its retries.
 
 use bytes::Bytes;
 use klar_base::ids::{ProducerEpoch, ProducerId, Time};
-use klar_wire::records::{BatchBuilder, BatchView, Codec, HeaderSlice, OwnedRecord, set_producer};
+use klar_wire::records::{
+    BatchBuilder, BatchView, CompressionCodec, HeaderSlice, OwnedRecord, set_producer,
+};
 
 use super::{ProducerRecord, SendId};
 
-/// Most bytes a batch being split may expand to.
+/// The most bytes that a batch may decompress to when it is split.
 const SPLIT_LIMIT_BYTES: usize = 256 * 1024 * 1024;
 
-/// The idempotent producer's stamp on a batch.
+/// The producer id, epoch and base sequence of an idempotent batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stamp {
+pub struct SequenceStamp {
     pub id: ProducerId,
     pub epoch: ProducerEpoch,
     pub sequence: i32,
@@ -19,47 +21,47 @@ pub struct Stamp {
 
 /// Records of one partition that are sent together.
 #[derive(Debug)]
-pub struct Batch {
-    contents: Contents,
+pub struct ProducerBatch {
+    contents: BatchContents,
     pub ids: Vec<SendId>,
     /// It is part of a transaction.
     pub transactional: bool,
     /// Bytes its records count for in the producer's buffer.
     pub buffered: usize,
-    /// When its first record was handed over.
+    /// When its first record was added.
     pub created: Time,
-    pub stamp: Option<Stamp>,
-    /// Its records and its stamp never change.
+    pub stamp: Option<SequenceStamp>,
+    /// Whether the batch must never be split or given another stamp.
     pub is_fixed: bool,
-    /// The outcome of an attempt is unknown: it may be in the log under its stamp.
+    /// Whether an attempt had an unknown outcome, so that the batch may be in the log under its stamp.
     pub maybe_stored: bool,
-    /// Consecutive refusals of its sequence while it may be stored.
+    /// How many times in a row its sequence was rejected while `maybe_stored` was set.
     pub sequence_refusals: u32,
     /// Times it was sent.
     pub attempts: u32,
     /// Times its producer id turned out to be unknown.
     pub resets: u32,
     pub last_error: String,
-    /// Which of its records the broker refused.
+    /// The index of the record that the broker rejected.
     pub at_fault: Option<usize>,
 }
 
 #[derive(Debug)]
-enum Contents {
+enum BatchContents {
     Filling(BatchBuilder),
     Encoded(Bytes),
 }
 
-impl Batch {
-    pub fn new(now: Time, codec: Codec, transactional: bool) -> Batch {
+impl ProducerBatch {
+    pub fn new(now: Time, codec: CompressionCodec, transactional: bool) -> ProducerBatch {
         let builder = BatchBuilder::new().codec(codec);
         let builder = if transactional {
             builder.transactional()
         } else {
             builder
         };
-        Batch {
-            contents: Contents::Filling(builder),
+        ProducerBatch {
+            contents: BatchContents::Filling(builder),
             ids: Vec::new(),
             transactional,
             buffered: 0,
@@ -78,7 +80,7 @@ impl Batch {
     /// Appends a record. The batch must not have been encoded yet.
     pub fn push(&mut self, id: SendId, now: Time, record: &ProducerRecord) {
         let headers: Vec<HeaderSlice<'_>> = header_slices(&record.headers);
-        let Contents::Filling(builder) = &mut self.contents else {
+        let BatchContents::Filling(builder) = &mut self.contents else {
             panic!("an encoded batch takes no records");
         };
         builder.push(
@@ -93,16 +95,16 @@ impl Batch {
     /// Bytes of the batch: before compression while it is filled, as sent after that.
     pub fn bytes(&self) -> usize {
         match &self.contents {
-            Contents::Filling(builder) => builder.bytes(),
-            Contents::Encoded(bytes) => bytes.len(),
+            BatchContents::Filling(builder) => builder.bytes(),
+            BatchContents::Encoded(bytes) => bytes.len(),
         }
     }
 
     /// The batch as it is sent, with its stamp. `None` if it cannot be encoded.
-    pub fn encode(&mut self, stamp: Option<Stamp>) -> Option<Bytes> {
+    pub fn encode(&mut self, stamp: Option<SequenceStamp>) -> Option<Bytes> {
         let restamp = stamp.filter(|_| self.stamp != stamp);
         let encoded = match &mut self.contents {
-            Contents::Encoded(bytes) => match restamp {
+            BatchContents::Encoded(bytes) => match restamp {
                 None => bytes.clone(),
                 Some(stamp) => {
                     let mut copy = bytes.to_vec();
@@ -110,7 +112,7 @@ impl Batch {
                     Bytes::from(copy)
                 }
             },
-            Contents::Filling(builder) => {
+            BatchContents::Filling(builder) => {
                 let mut builder = std::mem::take(builder);
                 if let Some(stamp) = stamp {
                     builder.set_producer(stamp.id, stamp.epoch, stamp.sequence);
@@ -118,21 +120,22 @@ impl Batch {
                 Bytes::from(builder.build().ok()?)
             }
         };
-        self.contents = Contents::Encoded(encoded.clone());
+        self.contents = BatchContents::Encoded(encoded.clone());
         self.stamp = stamp;
         Some(encoded)
     }
 
     /// Two batches with half of the records each, not stamped; `None` if there is nothing to split.
-    pub fn split(&self, codec: Codec) -> Option<[Batch; 2]> {
-        let Contents::Encoded(bytes) = &self.contents else {
+    pub fn split(&self, codec: CompressionCodec) -> Option<[ProducerBatch; 2]> {
+        let BatchContents::Encoded(bytes) = &self.contents else {
             return None;
         };
         if self.ids.len() < 2 || self.is_fixed {
             return None;
         }
         let half = self.ids.len() / 2;
-        let mut halves = [(); 2].map(|()| Batch::new(self.created, codec, self.transactional));
+        let mut halves =
+            [(); 2].map(|()| ProducerBatch::new(self.created, codec, self.transactional));
         let view = BatchView::first(bytes).ok()?;
         let mut records = view.records(SPLIT_LIMIT_BYTES).ok()?;
         for (at, id) in self.ids.iter().enumerate() {

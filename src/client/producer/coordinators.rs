@@ -1,5 +1,5 @@
-//! What a transactional producer asks coordinators, one request at a time: InitProducerId and EndTxn that of its
-//! `transactional.id`, TxnOffsetCommit that of a group.
+//! A transactional producer's requests to coordinators, sent one at a time: InitProducerId and EndTxn to the
+//! transaction coordinator, and TxnOffsetCommit to the group coordinator.
 
 use std::collections::BTreeMap;
 
@@ -10,166 +10,176 @@ use klar_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
     TxnOffsetCommitResponse,
 };
-use klar_wire::{ApiKey, EncodeError, ErrorCode, Writer};
+use klar_wire::{ApiKey, EncodeError, ErrorCode, WireWriter};
 
-use super::transactions::{GroupOffsets, TransactionEvent, TransactionPhase, Transactions};
-use super::{Identity, Producer};
-use crate::finding::{self, Coordinated};
-use crate::links::{Answer, Lane, Ticket};
-use crate::{Address, CallError};
+use super::transactions::{
+    QueuedGroupOffsets, TransactionEvent, TransactionManager, TransactionPhase,
+};
+use super::{Producer, ProducerIdState};
+use crate::connections::{ClientRequestId, ClientResponse, LinkChannel};
+use crate::find_coordinator::{self, CoordinatorKeyType};
+use crate::{BrokerAddress, ClientError};
 
-/// First pause before a coordinator is asked again, milliseconds (`retry.backoff.ms`).
-const FIRST_PAUSE_MS: i64 = 100;
-/// Longest such pause, milliseconds (`retry.backoff.max.ms`).
-const MAX_PAUSE_MS: i64 = 1_000;
-/// Pause while the transaction before is still being ended, milliseconds.
-pub(super) const CONCURRENT_PAUSE_MS: i64 = 20;
+/// The first wait before a retry, in milliseconds (`retry.backoff.ms`).
+const INITIAL_BACKOFF_MS: i64 = 100;
+/// The longest wait before a retry, in milliseconds (`retry.backoff.max.ms`).
+const MAX_BACKOFF_MS: i64 = 1_000;
+/// The wait while the previous transaction is still completing, in milliseconds.
+pub(super) const CONCURRENT_TXN_BACKOFF_MS: i64 = 20;
 
 /// A request to a coordinator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Request {
-    Find(Coordinated),
-    ProducerId,
-    Offsets,
-    End,
+pub(super) enum TxnCoordinatorRequest {
+    FindCoordinator(CoordinatorKeyType),
+    InitProducerId,
+    TxnOffsetCommit,
+    EndTxn,
 }
 
-impl Request {
-    /// The API with the versions that transaction version 2 uses, lowest and highest.
+impl TxnCoordinatorRequest {
+    /// The API, with the lowest and highest version that transaction version 2 can use.
     fn api(self) -> (ApiKey, i16, i16) {
         match self {
-            Request::Find(_) => (ApiKey::FindCoordinator, 1, i16::MAX),
-            Request::ProducerId => (ApiKey::InitProducerId, 3, 5),
+            TxnCoordinatorRequest::FindCoordinator(_) => (ApiKey::FindCoordinator, 1, i16::MAX),
+            TxnCoordinatorRequest::InitProducerId => (ApiKey::InitProducerId, 3, 5),
             // The last version that names topics, and the first that adds the group to the transaction.
-            Request::Offsets => (ApiKey::TxnOffsetCommit, 5, 5),
-            Request::End => (ApiKey::EndTxn, 5, 5),
+            TxnCoordinatorRequest::TxnOffsetCommit => (ApiKey::TxnOffsetCommit, 5, 5),
+            TxnCoordinatorRequest::EndTxn => (ApiKey::EndTxn, 5, 5),
         }
     }
 
-    fn addressee(self) -> Coordinated {
+    fn coordinator_type(self) -> CoordinatorKeyType {
         match self {
-            Request::Find(what) => what,
-            Request::ProducerId | Request::End => Coordinated::TransactionalId,
-            Request::Offsets => Coordinated::Group,
+            TxnCoordinatorRequest::FindCoordinator(key_type) => key_type,
+            TxnCoordinatorRequest::InitProducerId | TxnCoordinatorRequest::EndTxn => {
+                CoordinatorKeyType::TransactionalId
+            }
+            TxnCoordinatorRequest::TxnOffsetCommit => CoordinatorKeyType::Group,
         }
     }
 }
 
-/// The coordinators as far as they are known, and what is asked of them.
+/// The known coordinator addresses, and the request in flight to one of them.
 #[derive(Default)]
-pub(super) struct Coordinators {
-    /// Of the transactional id.
-    own: Option<Address>,
-    /// Of the group whose offsets were sent last.
-    group: Option<(String, Address)>,
-    asked: Option<(Ticket, Request)>,
+pub(super) struct ProducerCoordinators {
+    /// The transaction coordinator.
+    transaction: Option<BrokerAddress>,
+    /// The coordinator of the group whose offsets were sent last.
+    group: Option<(String, BrokerAddress)>,
+    in_flight: Option<(ClientRequestId, TxnCoordinatorRequest)>,
     not_before: Option<Time>,
     failures: u32,
-    trouble: String,
+    last_error: String,
 }
 
-impl Coordinators {
-    /// Whether an answer or a pause is waited for.
+impl ProducerCoordinators {
+    /// Whether a request is in flight or a backoff is running.
     pub fn is_busy(&self, now: Time) -> bool {
-        self.asked.is_some() || self.not_before.is_some_and(|at| at > now)
+        self.in_flight.is_some() || self.not_before.is_some_and(|at| at > now)
     }
 
     pub fn not_before(&self) -> Option<Time> {
-        self.not_before.filter(|_| self.asked.is_none())
+        self.not_before.filter(|_| self.in_flight.is_none())
     }
 
-    pub fn trouble(&self) -> &str {
-        &self.trouble
+    pub fn last_error(&self) -> &str {
+        &self.last_error
     }
 
-    fn address(&self, what: Coordinated, name: &str) -> Option<Address> {
-        match what {
-            Coordinated::TransactionalId => self.own.clone(),
-            Coordinated::Group => {
+    fn address(&self, key_type: CoordinatorKeyType, name: &str) -> Option<BrokerAddress> {
+        match key_type {
+            CoordinatorKeyType::TransactionalId => self.transaction.clone(),
+            CoordinatorKeyType::Group => {
                 let known = self.group.as_ref().filter(|(group, _)| group == name);
                 known.map(|(_, address)| address.clone())
             }
         }
     }
 
-    fn forget(&mut self, what: Coordinated) {
-        match what {
-            Coordinated::TransactionalId => self.own = None,
-            Coordinated::Group => self.group = None,
+    fn forget(&mut self, key_type: CoordinatorKeyType) {
+        match key_type {
+            CoordinatorKeyType::TransactionalId => self.transaction = None,
+            CoordinatorKeyType::Group => self.group = None,
         }
     }
 
-    fn ask_again(&mut self, now: Time, why: &str) {
-        let pause_ms = (FIRST_PAUSE_MS << self.failures.min(10)).min(MAX_PAUSE_MS);
-        self.not_before = Some(now.plus_ms(pause_ms));
+    fn schedule_retry(&mut self, now: Time, why: &str) {
+        let backoff_ms = (INITIAL_BACKOFF_MS << self.failures.min(10)).min(MAX_BACKOFF_MS);
+        self.not_before = Some(now.plus_ms(backoff_ms));
         self.failures = self.failures.saturating_add(1);
-        why.clone_into(&mut self.trouble);
+        why.clone_into(&mut self.last_error);
     }
 
-    /// A coordinator did what it was asked.
-    fn went_well(&mut self) {
+    /// Resets the backoff after a successful request.
+    fn reset_backoff(&mut self) {
         self.not_before = None;
         self.failures = 0;
-        self.trouble.clear();
+        self.last_error.clear();
     }
 
-    /// Whether an error may be over soon; then the request is made again.
-    fn is_passing(&mut self, now: Time, what: Coordinated, error: ErrorCode) -> bool {
+    /// Schedules a retry if the error is transient. Returns whether it was.
+    fn retry_if_transient(
+        &mut self,
+        now: Time,
+        key_type: CoordinatorKeyType,
+        error: ErrorCode,
+    ) -> bool {
         match error {
             ErrorCode::ConcurrentTransactions => {
-                self.not_before = Some(now.plus_ms(CONCURRENT_PAUSE_MS));
-                error.name().clone_into(&mut self.trouble);
+                self.not_before = Some(now.plus_ms(CONCURRENT_TXN_BACKOFF_MS));
+                error.name().clone_into(&mut self.last_error);
             }
             ErrorCode::NotCoordinator
             | ErrorCode::CoordinatorNotAvailable
             | ErrorCode::RequestTimedOut => {
-                self.forget(what);
-                self.ask_again(now, error.name());
+                self.forget(key_type);
+                self.schedule_retry(now, error.name());
             }
-            error if error.retriable() => self.ask_again(now, error.name()),
+            error if error.retriable() => self.schedule_retry(now, error.name()),
             _ => return false,
         }
         true
     }
 }
 
-impl Transactions {
-    /// The name whose coordinator a request goes to.
-    fn addressee(&self, what: Coordinated) -> String {
-        match what {
-            Coordinated::TransactionalId => self.id.clone(),
-            Coordinated::Group => {
+impl TransactionManager {
+    /// The transactional id or group id whose coordinator gets the request.
+    fn coordinator_key(&self, key_type: CoordinatorKeyType) -> String {
+        match key_type {
+            CoordinatorKeyType::TransactionalId => self.id.clone(),
+            CoordinatorKeyType::Group => {
                 let first = self.offsets.front();
                 first.map_or_else(String::new, |offsets| offsets.group.group_id.clone())
             }
         }
     }
 
-    fn write(
+    fn encode_request(
         &self,
-        request: Request,
+        request: TxnCoordinatorRequest,
         (id, epoch): (ProducerId, ProducerEpoch),
-        writer: &mut Writer,
+        writer: &mut WireWriter,
         version: i16,
     ) -> Result<(), EncodeError> {
         match request {
-            Request::Find(what) => {
-                finding::question(what, &self.addressee(what), version).encode(writer, version)
+            TxnCoordinatorRequest::FindCoordinator(key_type) => {
+                find_coordinator::build_request(key_type, &self.coordinator_key(key_type), version)
+                    .encode(writer, version)
             }
-            Request::ProducerId => InitProducerIdRequest {
+            TxnCoordinatorRequest::InitProducerId => InitProducerIdRequest {
                 transactional_id: Some(self.id.clone()),
                 transaction_timeout_ms: self.timeout_ms,
                 ..InitProducerIdRequest::default()
             }
             .encode(writer, version),
-            Request::End => EndTxnRequest {
+            TxnCoordinatorRequest::EndTxn => EndTxnRequest {
                 transactional_id: self.id.clone(),
                 producer_id: id.0,
                 producer_epoch: epoch.0,
                 committed: self.phase == TransactionPhase::Committing,
             }
             .encode(writer, version),
-            Request::Offsets => {
+            TxnCoordinatorRequest::TxnOffsetCommit => {
                 let Some(first) = self.offsets.front() else {
                     return Ok(());
                 };
@@ -185,7 +195,7 @@ impl Transactions {
     }
 }
 
-impl GroupOffsets {
+impl QueuedGroupOffsets {
     fn request(&self) -> TxnOffsetCommitRequest {
         let mut topics: Vec<TxnOffsetCommitRequestTopic> = Vec::new();
         for ((name, partition), offset) in &self.offsets {
@@ -215,126 +225,147 @@ impl GroupOffsets {
 }
 
 impl Producer {
-    /// Sends a request to its coordinator, or first the question who that is.
-    pub(super) fn ask_coordinator(&mut self, now: Time, request: Request) {
-        let what = request.addressee();
+    /// Sends a request to its coordinator, or FindCoordinator if the coordinator is unknown.
+    pub(super) fn send_to_coordinator(&mut self, now: Time, request: TxnCoordinatorRequest) {
+        let key_type = request.coordinator_type();
         let Some(transactions) = &mut self.transactions else {
             return;
         };
         let coordinators = &mut transactions.coordinators;
-        let name = match what {
-            Coordinated::TransactionalId => String::new(),
-            Coordinated::Group => transactions.offsets[0].group.group_id.clone(),
+        let name = match key_type {
+            CoordinatorKeyType::TransactionalId => String::new(),
+            CoordinatorKeyType::Group => transactions.offsets[0].group.group_id.clone(),
         };
-        match coordinators.address(what, &name) {
+        match coordinators.address(key_type, &name) {
             None => {
                 if let Some(link) = self.links.bootstrap_link(now) {
-                    self.transmit(now, link, Request::Find(what));
+                    self.transmit(now, link, TxnCoordinatorRequest::FindCoordinator(key_type));
                 }
             }
-            Some(address) => match self.links.link_at(now, &address, Lane::Main) {
+            Some(address) => match self.links.link_at(now, &address, LinkChannel::Main) {
                 Some(link) => self.transmit(now, link, request),
-                None if self.links.is_unreachable(now, &address, Lane::Main) => {
-                    coordinators.forget(what);
-                    coordinators.ask_again(now, "no connection to the coordinator");
+                None if self.links.is_unreachable(now, &address, LinkChannel::Main) => {
+                    coordinators.forget(key_type);
+                    coordinators.schedule_retry(now, "no connection to the coordinator");
                 }
                 None => {}
             },
         }
     }
 
-    fn transmit(&mut self, now: Time, link: crate::LinkId, request: Request) {
+    fn transmit(&mut self, now: Time, link: crate::LinkId, request: TxnCoordinatorRequest) {
         let (key, lowest, highest) = request.api();
         let version = self.links.version(link, key, highest);
         let Some(version) = version.filter(|version| *version >= lowest) else {
-            return self.end_for_good(CallError::Unsupported { api: key.name() });
+            return self.fail_fatally(ClientError::Unsupported { api: key.name() });
         };
-        let ticket = self.ticket();
-        let identity = match self.identity {
-            Identity::Known(id, epoch) => (id, epoch),
+        let request_id = self.next_request_id();
+        let identity = match self.id_state {
+            ProducerIdState::Known(id, epoch) => (id, epoch),
             _ => (ProducerId::NONE, ProducerEpoch::NONE),
         };
         let Some(transactions) = &mut self.transactions else {
             return;
         };
-        let write =
-            |writer: &mut Writer, version| transactions.write(request, identity, writer, version);
+        let write = |writer: &mut WireWriter, version| {
+            transactions.encode_request(request, identity, writer, version)
+        };
         match self
             .links
-            .send(now, link, (key, version), Some(ticket), write)
+            .send(now, link, (key, version), Some(request_id), write)
         {
             Ok(()) => {
-                transactions.coordinators.asked = Some((ticket, request));
-                transactions.started |= request == Request::Offsets;
+                transactions.coordinators.in_flight = Some((request_id, request));
+                transactions.started |= request == TxnCoordinatorRequest::TxnOffsetCommit;
             }
-            Err(error) => self.end_for_good(CallError::Malformed(error.to_string())),
+            Err(error) => self.fail_fatally(ClientError::Malformed(error.to_string())),
         }
     }
 
-    /// What was asked with this ticket, if a coordinator was.
-    fn take_asked(&mut self, ticket: Ticket) -> Option<Request> {
-        let asked = &mut self.transactions.as_mut()?.coordinators.asked;
-        let asked = asked.take_if(|(asked, _)| *asked == ticket);
-        asked.map(|(_, request)| request)
+    /// Takes the in-flight coordinator request if it has this id.
+    fn take_in_flight(&mut self, request_id: ClientRequestId) -> Option<TxnCoordinatorRequest> {
+        let in_flight = &mut self.transactions.as_mut()?.coordinators.in_flight;
+        let in_flight = in_flight.take_if(|(in_flight, _)| *in_flight == request_id);
+        in_flight.map(|(_, request)| request)
     }
 
-    /// Takes a coordinator's answer in; gives back any other.
-    pub(super) fn take_coordinators(&mut self, now: Time, answer: Answer) -> Option<Answer> {
-        match self.take_asked(answer.ticket) {
-            Some(Request::Find(what)) => self.on_coordinator(now, what, answer),
-            Some(Request::ProducerId) => self.on_producer_id(now, answer),
-            Some(Request::Offsets) => self.on_offsets(now, answer),
-            Some(Request::End) => self.on_end(now, answer),
-            None => return Some(answer),
+    /// Handles a coordinator's response. Any other response is returned to the caller.
+    pub(super) fn on_coordinator_response(
+        &mut self,
+        now: Time,
+        reply: ClientResponse,
+    ) -> Option<ClientResponse> {
+        match self.take_in_flight(reply.request_id) {
+            Some(TxnCoordinatorRequest::FindCoordinator(key_type)) => {
+                self.on_coordinator(now, key_type, reply)
+            }
+            Some(TxnCoordinatorRequest::InitProducerId) => self.on_producer_id(now, reply),
+            Some(TxnCoordinatorRequest::TxnOffsetCommit) => self.on_offsets(now, reply),
+            Some(TxnCoordinatorRequest::EndTxn) => self.on_end(now, reply),
+            None => return Some(reply),
         }
         None
     }
 
-    /// Takes in that a coordinator will not answer. False if none was asked with this ticket.
-    pub(super) fn lose_coordinators(&mut self, now: Time, ticket: Ticket, why: &str) -> bool {
-        let Some(request) = self.take_asked(ticket) else {
+    /// Handles a lost coordinator request. Returns false if the id belongs to another request.
+    pub(super) fn on_coordinator_request_lost(
+        &mut self,
+        now: Time,
+        request_id: ClientRequestId,
+        why: &str,
+    ) -> bool {
+        let Some(request) = self.take_in_flight(request_id) else {
             return false;
         };
         if let Some(transactions) = &mut self.transactions {
-            transactions.ambiguous |= request == Request::End;
-            transactions.coordinators.forget(request.addressee());
-            transactions.coordinators.ask_again(now, why);
+            transactions.ambiguous |= request == TxnCoordinatorRequest::EndTxn;
+            transactions.coordinators.forget(request.coordinator_type());
+            transactions.coordinators.schedule_retry(now, why);
         }
         true
     }
 
-    fn on_coordinator(&mut self, now: Time, what: Coordinated, mut answer: Answer) {
+    fn on_coordinator(
+        &mut self,
+        now: Time,
+        key_type: CoordinatorKeyType,
+        mut reply: ClientResponse,
+    ) {
         let Some(transactions) = &mut self.transactions else {
             return;
         };
-        let name = transactions.addressee(what);
+        let name = transactions.coordinator_key(key_type);
         if name.is_empty() {
-            // The transaction failed meanwhile, and sends no offsets any more.
+            // The transaction has failed in the meantime and sends no more offsets.
             return;
         }
         let coordinators = &mut transactions.coordinators;
-        match finding::read(&mut answer, &name) {
-            Some(Ok((_, address))) => match what {
-                Coordinated::TransactionalId => coordinators.own = Some(address),
-                Coordinated::Group => coordinators.group = Some((name, address)),
+        match find_coordinator::parse_response(&mut reply, &name) {
+            Some(Ok((_, address))) => match key_type {
+                CoordinatorKeyType::TransactionalId => coordinators.transaction = Some(address),
+                CoordinatorKeyType::Group => coordinators.group = Some((name, address)),
             },
-            None => coordinators.ask_again(now, "an unreadable answer"),
+            None => coordinators.schedule_retry(now, "an unreadable answer"),
             Some(Err((code, message))) => {
-                if !coordinators.is_passing(now, what, ErrorCode::answered(code)) {
-                    let error = CallError::broker(code, message);
-                    match what {
-                        Coordinated::TransactionalId => self.end_for_good(error),
-                        Coordinated::Group => self.fail_transaction(&error),
+                if !coordinators.retry_if_transient(
+                    now,
+                    key_type,
+                    ErrorCode::from_code_or_unknown(code),
+                ) {
+                    let error = ClientError::broker(code, message);
+                    match key_type {
+                        CoordinatorKeyType::TransactionalId => self.fail_fatally(error),
+                        CoordinatorKeyType::Group => self.fail_transaction(&error),
                     }
                 }
             }
         }
     }
 
-    fn on_producer_id(&mut self, now: Time, mut answer: Answer) {
-        let decoded = InitProducerIdResponse::decode(&mut answer.reader, answer.version);
+    fn on_producer_id(&mut self, now: Time, mut reply: ClientResponse) {
+        let decoded = InitProducerIdResponse::decode(&mut reply.reader, reply.version);
         let identity = decoded.map(|a| (a.error_code, a.producer_id, a.producer_epoch));
-        if self.take_identity(now, identity.ok())
+        if self.adopt_producer_id(now, identity.ok())
             && let Some(transactions) = &mut self.transactions
         {
             transactions.phase = TransactionPhase::Ready;
@@ -342,70 +373,76 @@ impl Producer {
         }
     }
 
-    fn on_end(&mut self, now: Time, mut answer: Answer) {
-        let decoded = EndTxnResponse::decode(&mut answer.reader, answer.version);
+    fn on_end(&mut self, now: Time, mut reply: ClientResponse) {
+        let decoded = EndTxnResponse::decode(&mut reply.reader, reply.version);
         let identity = decoded.map(|a| (a.error_code, a.producer_id, a.producer_epoch));
-        if self.take_identity(now, identity.ok()) {
-            self.transaction_ended();
+        if self.adopt_producer_id(now, identity.ok()) {
+            self.complete_transaction();
         }
     }
 
-    /// Takes over the producer id and the epoch of an answer. False if it has none, which is dealt with.
-    fn take_identity(&mut self, now: Time, answer: Option<(i16, i64, i16)>) -> bool {
+    /// Adopts the producer id and epoch from a response. If there are none, handles the error and returns false.
+    fn adopt_producer_id(&mut self, now: Time, reply: Option<(i16, i64, i16)>) -> bool {
         let Some(transactions) = &mut self.transactions else {
             return false;
         };
         let coordinators = &mut transactions.coordinators;
-        let Some((code, id, epoch)) = answer else {
+        let Some((code, id, epoch)) = reply else {
             transactions.ambiguous = true;
-            coordinators.ask_again(now, "an unreadable answer");
+            coordinators.schedule_retry(now, "an unreadable answer");
             return false;
         };
-        let error = ErrorCode::answered(code);
+        let error = ErrorCode::from_code_or_unknown(code);
         match error {
             ErrorCode::None if id >= 0 && epoch >= 0 => {
-                coordinators.went_well();
+                coordinators.reset_backoff();
                 transactions.ambiguous = false;
-                self.know_identity(ProducerId(id), ProducerEpoch(epoch));
+                self.set_producer_id(ProducerId(id), ProducerEpoch(epoch));
                 return true;
             }
             ErrorCode::None => {
                 transactions.ambiguous = true;
                 let why = "the coordinator gave no producer id".to_owned();
-                self.end_for_good(CallError::Malformed(why));
+                self.fail_fatally(ClientError::Malformed(why));
             }
-            // It may have been written and not answered for.
-            error if coordinators.is_passing(now, Coordinated::TransactionalId, error) => {
+            // The request may have taken effect despite the error.
+            error
+                if coordinators.retry_if_transient(
+                    now,
+                    CoordinatorKeyType::TransactionalId,
+                    error,
+                ) =>
+            {
                 transactions.ambiguous |= error != ErrorCode::ConcurrentTransactions;
             }
             ErrorCode::TransactionAbortable
                 if transactions.phase == TransactionPhase::Committing =>
             {
                 transactions.ambiguous = false;
-                self.fail_transaction(&CallError::broker(code, None));
+                self.fail_transaction(&ClientError::broker(code, None));
             }
-            // Coordinators that do not know the newer error name the older one.
+            // Older coordinators report PRODUCER_FENCED with this error.
             ErrorCode::InvalidProducerEpoch => {
                 let fenced = ErrorCode::ProducerFenced.code();
-                self.end_for_good(CallError::broker(fenced, None));
+                self.fail_fatally(ClientError::broker(fenced, None));
             }
-            _ => self.end_for_good(CallError::broker(code, None)),
+            _ => self.fail_fatally(ClientError::broker(code, None)),
         }
         false
     }
 
-    fn on_offsets(&mut self, now: Time, mut answer: Answer) {
+    fn on_offsets(&mut self, now: Time, mut reply: ClientResponse) {
         let Some(transactions) = &mut self.transactions else {
             return;
         };
         let coordinators = &mut transactions.coordinators;
-        // Without any the transaction failed meanwhile.
+        // If no offsets are queued, the transaction has failed in the meantime.
         let Some(first) = transactions.offsets.front_mut() else {
             return;
         };
-        let decoded = TxnOffsetCommitResponse::decode(&mut answer.reader, answer.version);
+        let decoded = TxnOffsetCommitResponse::decode(&mut reply.reader, reply.version);
         let Ok(response) = decoded else {
-            return coordinators.ask_again(now, "an unreadable answer");
+            return coordinators.schedule_retry(now, "an unreadable answer");
         };
         let mut codes = BTreeMap::new();
         for topic in response.topics {
@@ -414,26 +451,26 @@ impl Producer {
                 codes.insert((topic.name.clone(), index), partition.error_code);
             }
         }
-        first
-            .offsets
-            .retain(|place, _| codes.get(place) != Some(&0));
-        let Some(place) = first.offsets.keys().next() else {
+        first.offsets.retain(|key, _| codes.get(key) != Some(&0));
+        let Some(key) = first.offsets.keys().next() else {
             transactions.offsets.pop_front();
-            return coordinators.went_well();
+            return coordinators.reset_backoff();
         };
-        match codes.get(place) {
-            None => coordinators.ask_again(now, "the coordinator did not answer for a partition"),
+        match codes.get(key) {
+            None => {
+                coordinators.schedule_retry(now, "the coordinator did not answer for a partition")
+            }
             Some(code) => {
-                let error = ErrorCode::answered(*code);
-                if !coordinators.is_passing(now, Coordinated::Group, error) {
-                    self.fail_transaction(&CallError::broker(*code, None));
+                let error = ErrorCode::from_code_or_unknown(*code);
+                if !coordinators.retry_if_transient(now, CoordinatorKeyType::Group, error) {
+                    self.fail_transaction(&ClientError::broker(*code, None));
                 }
             }
         }
     }
 
-    /// Nothing more is taken from this producer.
-    fn end_for_good(&mut self, error: CallError) {
+    /// Puts the producer into its final error state.
+    fn fail_fatally(&mut self, error: ClientError) {
         if let Some(transactions) = &mut self.transactions {
             let committing = transactions.phase == TransactionPhase::Committing;
             transactions.phase = TransactionPhase::Over;

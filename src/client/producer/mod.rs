@@ -1,9 +1,9 @@
-//! The producer: batches, retries, idempotence, compression, acks.
+//! The producer: batching, retries, idempotence, compression and acks.
 //!
-//! Records of one partition reach the log in the order they were handed over: one batch per partition is
-//! on its way at a time, and a batch sent again keeps its place. With idempotence (KIP-98) sending again
-//! never doubles a record, unless the broker forgot the producer id; without it a lost answer may.
-//! Every record ends in exactly one [`Delivery`].
+//! The records of a partition reach the log in the order in which they were sent: only one batch per partition is in
+//! flight, and a retried batch keeps its position. With idempotence (KIP-98), a retry never duplicates a record unless
+//! the broker has forgotten the producer id. Without it, a lost response may. Every record ends up in exactly one
+//! [`DeliveryReport`].
 
 mod batch;
 mod coordinators;
@@ -17,33 +17,35 @@ use std::collections::{BTreeMap, VecDeque};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use klar_inspect::{Acks, Compression, ProducerSettings};
 use klar_wire::ErrorCode;
-use klar_wire::records::{BatchBuilder, Codec};
+use klar_wire::records::{BatchBuilder, CompressionCodec};
 use thiserror::Error;
 
-pub use self::batch::Stamp;
-use self::batch::{Batch, header_slices};
-use self::queue::Queue;
-use self::transactions::Transactions;
-pub use self::transactions::{GroupMetadata, OutOfTurn, TransactionEvent, TransactionPhase};
-use super::links::{Answer, Links, Ticket};
-use super::machine::OverLinks;
-use super::throttle::Throttles;
-use super::{CallError, LinksConfig, Partitioner};
+pub use self::batch::SequenceStamp;
+use self::batch::{ProducerBatch, header_slices};
+use self::queue::PartitionBatchQueue;
+use self::transactions::TransactionManager;
+pub use self::transactions::{
+    ConsumerGroupMetadata, InvalidTransactionState, TransactionEvent, TransactionPhase,
+};
+use super::connections::{ClientRequestId, ClientResponse, ConnectionPool};
+use super::machine::PooledClient;
+use super::throttle::BrokerThrottles;
+use super::{ClientConfig, ClientError, Partitioner};
 
-/// How a producer sends.
+/// The settings of a producer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProducerConfig {
-    pub links: LinksConfig,
+    pub links: ClientConfig,
     pub acks: Acks,
     pub idempotence: bool,
-    pub codec: Codec,
+    pub codec: CompressionCodec,
     /// How long a batch waits for more records, milliseconds.
     pub linger_ms: i64,
     /// A batch this large is sent without waiting, bytes before compression.
     pub batch_bytes: usize,
     /// No request carries more than this, bytes.
     pub max_request_bytes: usize,
-    /// Records handed over and not yet delivered take at most this, bytes.
+    /// The most bytes of records that are buffered until their delivery.
     pub buffer_bytes: usize,
     /// A record not delivered after this time has failed, milliseconds.
     pub delivery_timeout_ms: i64,
@@ -52,13 +54,13 @@ pub struct ProducerConfig {
 }
 
 impl ProducerConfig {
-    /// Kafka's defaults with these settings.
+    /// Kafka's defaults, combined with these settings.
     ///
     /// # Errors
-    /// Idempotence without acks=all, which the protocol does not have.
-    pub fn new(links: LinksConfig, settings: &ProducerSettings) -> Result<Self, CallError> {
+    /// Idempotence is enabled without acks=all.
+    pub fn new(links: ClientConfig, settings: &ProducerSettings) -> Result<Self, ClientError> {
         if settings.idempotence && settings.acks != Acks::All {
-            return Err(CallError::Settings("idempotence needs acks=all"));
+            return Err(ClientError::Settings("idempotence needs acks=all"));
         }
         Ok(ProducerConfig {
             links,
@@ -76,18 +78,18 @@ impl ProducerConfig {
 }
 
 /// The codec of the batches that a producer with this setting writes.
-pub fn codec_of(compression: Compression) -> Codec {
+pub fn codec_of(compression: Compression) -> CompressionCodec {
     match compression {
-        Compression::None => Codec::None,
-        Compression::Gzip => Codec::Gzip,
-        Compression::Snappy => Codec::Snappy,
-        Compression::Lz4 => Codec::Lz4,
-        Compression::Zstd => Codec::Zstd,
+        Compression::None => CompressionCodec::None,
+        Compression::Gzip => CompressionCodec::Gzip,
+        Compression::Snappy => CompressionCodec::Snappy,
+        Compression::Lz4 => CompressionCodec::Lz4,
+        Compression::Zstd => CompressionCodec::Zstd,
     }
 }
 
 /// A topic that does not exist is waited for this long, milliseconds: it may just be being created.
-const UNKNOWN_TOPIC_PATIENCE_MS: i64 = 2_000;
+const UNKNOWN_TOPIC_TIMEOUT_MS: i64 = 2_000;
 
 /// One record to send.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -99,15 +101,15 @@ pub struct ProducerRecord {
     /// `None` is a tombstone.
     pub value: Option<Vec<u8>>,
     pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
-    /// Milliseconds since the Unix epoch; `None` is the moment it is handed over.
+    /// Milliseconds since the Unix epoch; `None` means the time of the `send` call.
     pub timestamp_ms: Option<i64>,
 }
 
-/// Identifies a record handed over.
+/// Identifies a record that was passed to [`Producer::send`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SendId(pub u64);
 
-/// Why a record is not taken.
+/// Why [`Producer::send`] rejected a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum SendError {
     #[error("the producer's buffer is full")]
@@ -118,36 +120,36 @@ pub enum SendError {
     NoTransaction,
 }
 
-/// What became of records of one batch.
+/// The result of sending the records of one batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Delivery {
+pub struct DeliveryReport {
     pub topic: String,
     /// `None` if they failed before they had one.
     pub partition: Option<PartitionIndex>,
     /// In the order of their offsets.
     pub records: Vec<SendId>,
-    /// The one because of which the broker refused all of them, if it named one.
+    /// The record that made the broker reject the batch, if the broker named one.
     pub at_fault: Option<SendId>,
     /// The offset of the first one; [`Offset::NONE`] if the broker did not say (acks=0).
-    pub outcome: Result<Offset, CallError>,
-    /// From the first record handed over to the answer, microseconds.
+    pub outcome: Result<Offset, ClientError>,
+    /// Microseconds from sending the first record to the response.
     pub latency_us: u64,
 }
 
 /// A producer as a state machine.
 pub struct Producer {
     config: ProducerConfig,
-    links: Links,
+    links: ConnectionPool,
     partitioner: Partitioner,
     /// Records whose topic's partitions are not known yet.
-    homeless: VecDeque<Homeless>,
-    topics: BTreeMap<String, BTreeMap<PartitionIndex, Queue>>,
-    identity: Identity,
-    /// Of a producer with a `transactional.id`.
-    transactions: Option<Box<Transactions>>,
-    sent: BTreeMap<Ticket, (BrokerId, Vec<SentBatch>)>,
-    throttles: Throttles,
-    deliveries: VecDeque<Delivery>,
+    unpartitioned: VecDeque<UnpartitionedRecord>,
+    topics: BTreeMap<String, BTreeMap<PartitionIndex, PartitionBatchQueue>>,
+    id_state: ProducerIdState,
+    /// Set for a producer with a `transactional.id`.
+    transactions: Option<Box<TransactionManager>>,
+    sent: BTreeMap<ClientRequestId, (BrokerId, Vec<SentBatch>)>,
+    throttles: BrokerThrottles,
+    deliveries: VecDeque<DeliveryReport>,
     buffered_bytes: usize,
     next_id: u64,
     next_ticket: u64,
@@ -155,7 +157,7 @@ pub struct Producer {
     last_step: Time,
 }
 
-struct Homeless {
+struct UnpartitionedRecord {
     id: SendId,
     since: Time,
     record: ProducerRecord,
@@ -164,37 +166,37 @@ struct Homeless {
 struct SentBatch {
     topic: String,
     partition: PartitionIndex,
-    batch: Batch,
+    batch: ProducerBatch,
 }
 
 /// The producer id of an idempotent producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Identity {
+enum ProducerIdState {
     NotNeeded,
     Missing { not_before: Time },
-    Asked(Ticket),
+    Requested(ClientRequestId),
     Known(ProducerId, ProducerEpoch),
 }
 
 impl Producer {
     pub fn new(config: ProducerConfig) -> Producer {
-        let identity = if config.idempotence {
-            Identity::Missing {
+        let id_state = if config.idempotence {
+            ProducerIdState::Missing {
                 not_before: Time(i64::MIN),
             }
         } else {
-            Identity::NotNeeded
+            ProducerIdState::NotNeeded
         };
         Producer {
-            links: Links::new(config.links.clone()),
+            links: ConnectionPool::new(config.links.clone()),
             partitioner: Partitioner::new(config.seed),
             config,
-            homeless: VecDeque::new(),
+            unpartitioned: VecDeque::new(),
             topics: BTreeMap::new(),
-            identity,
+            id_state,
             transactions: None,
             sent: BTreeMap::new(),
-            throttles: Throttles::default(),
+            throttles: BrokerThrottles::default(),
             deliveries: VecDeque::new(),
             buffered_bytes: 0,
             next_id: 0,
@@ -204,13 +206,13 @@ impl Producer {
         }
     }
 
-    /// Hands a record over. Its outcome comes with [`poll_delivery`](Self::poll_delivery).
+    /// Queues a record. Its result comes from [`poll_delivery`](Self::poll_delivery).
     ///
     /// # Errors
-    /// A record larger than a request, or a full buffer: try again after a delivery. With a `transactional.id` also
-    /// while no transaction is open.
+    /// The record is larger than a request, the buffer is full (retry after a delivery), or a transactional producer
+    /// has no open transaction.
     pub fn send(&mut self, now: Time, record: ProducerRecord) -> Result<SendId, SendError> {
-        if !self.takes_records() {
+        if !self.accepts_records() {
             return Err(SendError::NoTransaction);
         }
         let bytes = record_bytes(&record);
@@ -225,14 +227,17 @@ impl Producer {
         let id = SendId(self.next_id);
         self.next_id += 1;
         self.links.want_topic(now, &record.topic);
-        let ordered = !self.homeless.iter().any(|h| h.record.topic == record.topic);
+        let ordered = !self
+            .unpartitioned
+            .iter()
+            .any(|h| h.record.topic == record.topic);
         let placed = if ordered {
-            self.place(now, id, now, record)
+            self.append_to_batch(now, id, now, record)
         } else {
             Err(record)
         };
         if let Err(record) = placed {
-            self.homeless.push_back(Homeless {
+            self.unpartitioned.push_back(UnpartitionedRecord {
                 id,
                 since: now,
                 record,
@@ -246,30 +251,30 @@ impl Producer {
         self.buffered_bytes + self.config.max_request_bytes <= self.config.buffer_bytes
     }
 
-    /// How many partitions a topic has, as far as the records handed over made it known.
+    /// A topic's partition count, if sending to it has loaded its metadata.
     pub fn partitions(&self, topic: &str) -> Option<i32> {
         let topic = self.links.cluster.topics.get(topic)?;
         let count = i32::try_from(topic.partitions.len()).ok();
         count.filter(|count| *count > 0)
     }
 
-    /// The next outcome of records handed over.
-    pub fn poll_delivery(&mut self) -> Option<Delivery> {
+    /// Takes the next delivery report.
+    pub fn poll_delivery(&mut self) -> Option<DeliveryReport> {
         self.deliveries.pop_front()
     }
 
-    /// Sends what waits for more records now.
+    /// Makes all lingering batches ready to send.
     pub fn flush(&mut self) {
         for queue in self.topics.values_mut().flat_map(BTreeMap::values_mut) {
             queue.close_open();
         }
     }
 
-    /// Gives up the records that were never sent. They have no [`Delivery`].
+    /// Discards the records that were never sent. They get no [`DeliveryReport`].
     pub fn abandon(&mut self) {
         let mut bytes = 0;
-        for homeless in self.homeless.drain(..) {
-            bytes += record_bytes(&homeless.record);
+        for pending in self.unpartitioned.drain(..) {
+            bytes += record_bytes(&pending.record);
         }
         for queue in self.topics.values_mut().flat_map(BTreeMap::values_mut) {
             queue.close_open();
@@ -282,21 +287,21 @@ impl Producer {
         self.buffered_bytes -= bytes;
     }
 
-    /// Whether every record handed over has had its outcome.
+    /// Whether every record has been delivered or has failed.
     pub fn is_idle(&self) -> bool {
         self.buffered_bytes == 0
     }
 
     /// The producer id, if idempotent and already known.
     pub fn producer_id(&self) -> ProducerId {
-        match self.identity {
-            Identity::Known(id, _) => id,
+        match self.id_state {
+            ProducerIdState::Known(id, _) => id,
             _ => ProducerId::NONE,
         }
     }
 
     /// Puts a record into its partition's open batch; gives it back while its partition is not known.
-    fn place(
+    fn append_to_batch(
         &mut self,
         now: Time,
         id: SendId,
@@ -312,8 +317,9 @@ impl Producer {
             .partition
             .unwrap_or_else(|| self.partitioner.choose(&record.topic, key, count));
         if !(0..count).contains(&partition.0) {
-            let Some(error) = self.no_partition(now, &record.topic, partition, since) else {
-                // The topic may have grown, and who was asked for metadata may not have heard of it.
+            let Some(error) = self.missing_partition_error(now, &record.topic, partition, since)
+            else {
+                // The topic may have grown, and the broker that supplied the metadata may not know yet.
                 self.links.refresh_soon(now);
                 return Err(record);
             };
@@ -323,13 +329,13 @@ impl Producer {
         let queues = self.topics.entry(record.topic.clone()).or_default();
         let queue = queues.entry(partition).or_default();
         let bytes = record_bytes(&record);
-        let full = |open: &Batch| open.bytes() + bytes > self.config.batch_bytes;
+        let full = |open: &ProducerBatch| open.bytes() + bytes > self.config.batch_bytes;
         if queue.open.as_ref().is_some_and(full) && queue.close_open() {
             self.partitioner
                 .on_batch_closed(&record.topic, partition, count);
         }
         let (codec, transactional) = (self.config.codec, self.transactions.is_some());
-        let new = || Batch::new(now, codec, transactional);
+        let new = || ProducerBatch::new(now, codec, transactional);
         let open = queue.open.get_or_insert_with(new);
         open.push(id, now, &record);
         open.buffered += bytes;
@@ -342,11 +348,11 @@ impl Producer {
         id: SendId,
         since: Time,
         record: ProducerRecord,
-        error: CallError,
+        error: ClientError,
     ) {
         self.fail_transaction(&error);
         self.buffered_bytes -= record_bytes(&record);
-        self.deliveries.push_back(Delivery {
+        self.deliveries.push_back(DeliveryReport {
             topic: record.topic,
             partition: record.partition,
             records: vec![id],
@@ -361,14 +367,14 @@ impl Producer {
         now: Time,
         topic: &str,
         partition: PartitionIndex,
-        batch: Batch,
-        outcome: Result<Offset, CallError>,
+        batch: ProducerBatch,
+        outcome: Result<Offset, ClientError>,
     ) {
         if let Err(error) = &outcome {
             self.fail_transaction(error);
         }
         self.buffered_bytes -= batch.buffered;
-        self.deliveries.push_back(Delivery {
+        self.deliveries.push_back(DeliveryReport {
             topic: topic.to_owned(),
             partition: Some(partition),
             at_fault: batch.at_fault.and_then(|at| batch.ids.get(at).copied()),
@@ -378,19 +384,20 @@ impl Producer {
         });
     }
 
-    /// Places records whose partitions became known, and gives up on topics that do not exist.
-    fn house(&mut self, now: Time) {
-        for homeless in std::mem::take(&mut self.homeless) {
-            let Homeless { id, since, record } = homeless;
-            if let Some(error) = self.hopeless(now, &record.topic, since, "") {
+    /// Batches the records whose partitions have become known, and fails those for topics that do not exist.
+    fn partition_waiting_records(&mut self, now: Time) {
+        for pending in std::mem::take(&mut self.unpartitioned) {
+            let UnpartitionedRecord { id, since, record } = pending;
+            if let Some(error) = self.expiry_error(now, &record.topic, since, "") {
                 self.fail_record(now, id, since, record, error);
-            } else if let Err(record) = self.place(now, id, since, record) {
-                self.homeless.push_back(Homeless { id, since, record });
+            } else if let Err(record) = self.append_to_batch(now, id, since, record) {
+                self.unpartitioned
+                    .push_back(UnpartitionedRecord { id, since, record });
             }
         }
     }
 
-    /// Stops asking about topics that are not there once no record waits for them: the next record asks again.
+    /// Stops requesting metadata for missing topics once no record waits for them. The next record requests it again.
     fn forget_missing(&mut self) {
         let missing = self.links.cluster.topics.iter();
         let missing: Vec<String> = missing
@@ -404,7 +411,7 @@ impl Producer {
                 .into_iter()
                 .flat_map(BTreeMap::values);
             let queued = queues.any(|queue| queue.oldest().is_some());
-            if !queued && !self.homeless.iter().any(|h| h.record.topic == name) {
+            if !queued && !self.unpartitioned.iter().any(|h| h.record.topic == name) {
                 self.links.forget_topic(&name);
             }
         }
@@ -417,10 +424,11 @@ impl Producer {
         for (topic, queues) in &mut topics {
             for (partition, queue) in queues {
                 while let Some(batch) = queue.oldest() {
-                    let error = self.hopeless(now, topic, batch.created, &batch.last_error);
-                    // A topic that was deleted and made again may have fewer.
-                    let error =
-                        error.or_else(|| self.no_partition(now, topic, *partition, batch.created));
+                    let error = self.expiry_error(now, topic, batch.created, &batch.last_error);
+                    // A topic that was deleted and recreated may have fewer partitions.
+                    let error = error.or_else(|| {
+                        self.missing_partition_error(now, topic, *partition, batch.created)
+                    });
                     let Some(error) = error else {
                         break;
                     };
@@ -431,85 +439,86 @@ impl Producer {
         }
         self.topics = topics;
         for (topic, partition, batch, error) in failed {
-            self.give_up(now, &topic, partition, batch, error);
+            self.fail_in_doubt(now, &topic, partition, batch, error);
         }
     }
 
-    /// Fails a batch that may be in the log or not.
-    fn give_up(
+    /// Fails a batch that may or may not have been written.
+    fn fail_in_doubt(
         &mut self,
         now: Time,
         topic: &str,
         partition: PartitionIndex,
-        batch: Batch,
-        error: CallError,
+        batch: ProducerBatch,
+        error: ClientError,
     ) {
         if batch.stamp.is_some() && self.transactions.is_none() {
             // The next sequence is unknown, so the producer id is of no more use.
-            self.identity = self.identity.forgotten(now);
+            self.id_state = self.id_state.invalidated(now);
         }
         self.finish(now, topic, partition, batch, Err(error));
     }
 
-    /// Why what waits for this topic since then will not be sent any more, if so.
-    fn hopeless(&self, now: Time, topic: &str, since: Time, last: &str) -> Option<CallError> {
+    /// The error for records that have waited for this topic since `since`, if they can no longer be sent.
+    fn expiry_error(&self, now: Time, topic: &str, since: Time, last: &str) -> Option<ClientError> {
         let waited_ms = (now.since_us(since) / 1000) as i64;
         if waited_ms >= self.config.delivery_timeout_ms {
-            return Some(CallError::timed_out(waited_ms, last));
+            return Some(ClientError::timed_out(waited_ms, last));
         }
         let code = self.links.cluster.topics.get(topic)?.error;
         let error = ErrorCode::from_code(code);
-        let patience_over = waited_ms >= UNKNOWN_TOPIC_PATIENCE_MS;
+        let timed_out = waited_ms >= UNKNOWN_TOPIC_TIMEOUT_MS;
         match error {
             Some(ErrorCode::None) => None,
-            Some(ErrorCode::UnknownTopicOrPartition) if patience_over => {
-                Some(CallError::broker(code, None))
+            Some(ErrorCode::UnknownTopicOrPartition) if timed_out => {
+                Some(ClientError::broker(code, None))
             }
             Some(error) if error.retriable() => None,
-            _ => Some(CallError::broker(code, None)),
+            _ => Some(ClientError::broker(code, None)),
         }
     }
 
-    /// That a topic has no such partition, if that was known for long enough.
-    fn no_partition(
+    /// The error for a partition that the topic still lacks after the wait for metadata.
+    fn missing_partition_error(
         &self,
         now: Time,
         topic: &str,
         partition: PartitionIndex,
         since: Time,
-    ) -> Option<CallError> {
+    ) -> Option<ClientError> {
         let count = self.links.cluster.topics.get(topic)?.partitions.len();
-        let is_there = usize::try_from(partition.0).is_ok_and(|index| index < count);
+        let exists = usize::try_from(partition.0).is_ok_and(|index| index < count);
         let waited_ms = now.since_us(since) / 1000;
-        if is_there || count == 0 || waited_ms < UNKNOWN_TOPIC_PATIENCE_MS as u64 {
+        if exists || count == 0 || waited_ms < UNKNOWN_TOPIC_TIMEOUT_MS as u64 {
             return None;
         }
         let why = format!("topic {topic} has no partition {partition}, only {count}");
         let code = ErrorCode::UnknownTopicOrPartition.code();
-        Some(CallError::broker(code, Some(why)))
+        Some(ClientError::broker(code, Some(why)))
     }
 
-    /// Asks about a topic anew unless records wait for it: it may have been deleted and made again since the last one.
-    pub fn look_again(&mut self, topic: &str) {
+    /// Drops a topic's cached metadata unless records are waiting for it. Use this if the topic may have been deleted
+    /// and recreated.
+    pub fn invalidate_metadata(&mut self, topic: &str) {
         let queues = self.topics.get(topic).into_iter();
         let mut queues = queues.flat_map(BTreeMap::values);
         let waits = queues.any(|queue| queue.in_flight || queue.oldest().is_some());
-        if !waits && !self.homeless.iter().any(|h| h.record.topic == topic) {
+        if !waits && !self.unpartitioned.iter().any(|h| h.record.topic == topic) {
             self.links.forget_topic(topic);
         }
     }
 
-    fn ticket(&mut self) -> Ticket {
+    fn next_request_id(&mut self) -> ClientRequestId {
         self.next_ticket += 1;
-        Ticket(self.next_ticket)
+        ClientRequestId(self.next_ticket)
     }
 }
 
-impl Identity {
-    /// The id is of no use any more; a new one is asked for when nothing is on its way.
-    fn forgotten(self, now: Time) -> Identity {
+impl ProducerIdState {
+    /// Discards the producer id. A new one is requested once nothing is in flight.
+    fn invalidated(self, now: Time) -> ProducerIdState {
         match self {
-            Identity::Known(..) => Identity::Missing { not_before: now },
+            ProducerIdState::Known(..) => ProducerIdState::Missing { not_before: now },
             other => other,
         }
     }
@@ -524,26 +533,26 @@ pub fn record_bytes(record: &ProducerRecord) -> usize {
     )
 }
 
-impl OverLinks for Producer {
-    fn links(&mut self) -> &mut Links {
+impl PooledClient for Producer {
+    fn links(&mut self) -> &mut ConnectionPool {
         &mut self.links
     }
 
-    fn take_answer(&mut self, now: Time, answer: Answer) {
-        self.on_answer(now, answer);
+    fn on_response(&mut self, now: Time, response: ClientResponse) {
+        self.dispatch_response(now, response);
     }
 
-    fn on_lost(&mut self, now: Time, ticket: Ticket, why: &str) {
-        self.take_loss(now, ticket, why);
+    fn on_lost(&mut self, now: Time, request_id: ClientRequestId, why: &str) {
+        self.on_request_lost(now, request_id, why);
     }
 
     fn step(&mut self, now: Time) {
         self.last_step = now;
-        self.house(now);
+        self.partition_waiting_records(now);
         self.expire(now);
-        self.give_up_records(now);
+        self.fail_unsent_records(now);
         self.forget_missing();
-        self.ask_identity(now);
+        self.request_producer_id(now);
         self.send_batches(now);
         self.step_transactions(now);
     }
@@ -555,20 +564,20 @@ impl OverLinks for Producer {
             .filter_map(|queue| queue.due(self.config.linger_ms));
         let timeout_ms = self.config.delivery_timeout_ms;
         let waiting = queues
-            .filter_map(Queue::oldest)
+            .filter_map(PartitionBatchQueue::oldest)
             .map(|batch| batch.created)
-            .chain(self.homeless.iter().map(|homeless| homeless.since));
+            .chain(self.unpartitioned.iter().map(|pending| pending.since));
         let limits = waiting.flat_map(|since| {
             [
-                since.plus_ms(UNKNOWN_TOPIC_PATIENCE_MS),
+                since.plus_ms(UNKNOWN_TOPIC_TIMEOUT_MS),
                 since.plus_ms(timeout_ms),
             ]
         });
-        let identity = match self.identity {
-            Identity::Missing { not_before } => Some(not_before),
+        let identity = match self.id_state {
+            ProducerIdState::Missing { not_before } => Some(not_before),
             _ => None,
         };
-        // What was due at the last step was done then, or waits for something else in this list.
+        // Deadlines up to the last step were handled then, or wait for a later one in this list.
         due.chain(limits)
             .chain(identity)
             .chain(self.throttles.ends())

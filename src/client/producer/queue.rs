@@ -1,28 +1,27 @@
 //! The batches of one partition that wait to be sent, oldest first.
 //!
-//! One of them is on its way at a time, so a batch that must be sent again never overtakes, and sequence
-//! numbers are given out when a batch is first sent.
+//! Only one is in flight at a time, so retries cannot reorder batches. Sequence numbers are assigned when a batch is
+//! first sent.
 
 use std::collections::VecDeque;
 
 use klar_base::ids::{ProducerEpoch, ProducerId, Time};
 
-use super::batch::{Batch, Stamp};
+use super::batch::{ProducerBatch, SequenceStamp};
 
-/// What waits for one partition.
 #[derive(Debug, Default)]
-pub struct Queue {
+pub struct PartitionBatchQueue {
     /// The batch that takes new records.
-    pub open: Option<Batch>,
+    pub open: Option<ProducerBatch>,
     /// Complete batches.
-    pub ready: VecDeque<Batch>,
+    pub ready: VecDeque<ProducerBatch>,
     pub in_flight: bool,
     /// Sending pauses until then.
     pub not_before: Option<Time>,
     next_sequence: i32,
 }
 
-impl Queue {
+impl PartitionBatchQueue {
     /// Takes no more records into the open batch.
     pub fn close_open(&mut self) -> bool {
         let Some(open) = self.open.take() else {
@@ -32,7 +31,7 @@ impl Queue {
         true
     }
 
-    /// When the next batch may be sent; `None` if nothing waits or one is on its way.
+    /// When the next batch may be sent; `None` if there is none or one is in flight.
     pub fn due(&self, linger_ms: i64) -> Option<Time> {
         if self.in_flight {
             return None;
@@ -46,46 +45,50 @@ impl Queue {
     }
 
     /// The oldest batch that waits.
-    pub fn oldest(&self) -> Option<&Batch> {
+    pub fn oldest(&self) -> Option<&ProducerBatch> {
         self.ready.front().or(self.open.as_ref())
     }
 
     /// Takes the oldest batch out; a later one takes new records.
-    pub fn take_oldest(&mut self) -> Option<Batch> {
+    pub fn take_oldest(&mut self) -> Option<ProducerBatch> {
         self.ready.pop_front().or_else(|| self.open.take())
     }
 
     /// Puts a batch back before all others, to be sent again after a pause.
-    pub fn put_back(&mut self, batch: Batch, not_before: Time) {
+    pub fn put_back(&mut self, batch: ProducerBatch, not_before: Time) {
         self.ready.push_front(batch);
         self.not_before = Some(not_before);
     }
 
     /// The stamp for a batch about to be sent: its own if it has one, else the next sequence numbers.
-    pub fn stamp(&mut self, batch: &Batch, id: ProducerId, epoch: ProducerEpoch) -> Stamp {
+    pub fn stamp(
+        &mut self,
+        batch: &ProducerBatch,
+        id: ProducerId,
+        epoch: ProducerEpoch,
+    ) -> SequenceStamp {
         if let Some(stamp) = batch.stamp {
             return stamp;
         }
         let sequence = self.next_sequence;
         let records = batch.ids.len() as i32;
         self.next_sequence = sequence.wrapping_add(records) & i32::MAX;
-        Stamp {
+        SequenceStamp {
             id,
             epoch,
             sequence,
         }
     }
 
-    /// The broker refused the batch: its sequence numbers are still to be used, unless they were another
-    /// producer id's.
-    pub fn take_back_sequence(&mut self, batch: &Batch, id: ProducerId) {
+    /// Frees the sequence numbers of a rejected batch for reuse, unless they belong to another producer id.
+    pub fn reuse_sequence(&mut self, batch: &ProducerBatch, id: ProducerId) {
         if let Some(stamp) = batch.stamp.filter(|stamp| stamp.id == id) {
             self.next_sequence = stamp.sequence;
         }
     }
 
-    /// A new producer id: sequences begin at 0. A batch that was sent before keeps its stamp: it may be in the
-    /// log, and only its old producer id and sequence tell the broker so.
+    /// Restarts sequences at 0 for a new producer id. A batch that was already sent keeps its stamp: it may be in the
+    /// log, and the broker can detect that only from its old producer id and sequence.
     pub fn restart_sequence(&mut self) {
         self.next_sequence = 0;
     }

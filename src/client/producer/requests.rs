@@ -1,4 +1,4 @@
-//! What the producer sends and what it makes of the answers: Produce and InitProducerId.
+//! Sends the producer's Produce and InitProducerId requests and handles their responses.
 
 use std::collections::BTreeMap;
 
@@ -9,22 +9,22 @@ use klar_wire::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
     TopicProduceData,
 };
-use klar_wire::{ApiKey, ErrorCode, Writer};
+use klar_wire::{ApiKey, ErrorCode, WireWriter};
 
-use super::batch::Batch;
-use super::coordinators::CONCURRENT_PAUSE_MS;
-use super::{Identity, Producer, SentBatch};
-use crate::CallError;
-use crate::links::{Answer, FIRST_PAUSE_MS, Ticket};
+use super::batch::ProducerBatch;
+use super::coordinators::CONCURRENT_TXN_BACKOFF_MS;
+use super::{Producer, ProducerIdState, SentBatch};
+use crate::ClientError;
+use crate::connections::{ClientRequestId, ClientResponse, INITIAL_BACKOFF_MS};
 
 /// Last version of Produce that names topics by name.
 const LAST_VERSION_WITH_NAMES: i16 = 12;
 /// First version of Produce that adds its partitions to the transaction (KIP-890).
-const FIRST_THAT_JOINS: i16 = 12;
+const FIRST_TXN_V2_VERSION: i16 = 12;
 /// Last version of InitProducerId this producer needs.
 const INIT_PRODUCER_ID_CAP: i16 = 4;
-/// Pause before a batch is sent again, milliseconds.
-const RETRY_PAUSE_MS: i64 = 100;
+/// The wait before a batch is retried, in milliseconds.
+const RETRY_BACKOFF_MS: i64 = 100;
 /// Times a batch may find its producer id unknown before it fails.
 const MAX_RESETS: u32 = 3;
 /// Times in a row that a batch which may be stored is sent again after its sequence was refused: about three seconds.
@@ -35,9 +35,9 @@ const MAX_SEQUENCE_REFUSALS: u32 = 30;
 type Destination = (String, PartitionIndex);
 
 impl Producer {
-    /// Asks for a producer id when one is missing and no batch with the old one is on its way.
-    pub(super) fn ask_identity(&mut self, now: Time) {
-        let Identity::Missing { not_before } = self.identity else {
+    /// Requests a producer id if one is missing and no batch with the old one is in flight.
+    pub(super) fn request_producer_id(&mut self, now: Time) {
+        let ProducerIdState::Missing { not_before } = self.id_state else {
             return;
         };
         if not_before > now || !self.sent.is_empty() || self.transactions.is_some() {
@@ -51,25 +51,25 @@ impl Producer {
             .version(link, ApiKey::InitProducerId, INIT_PRODUCER_ID_CAP);
         let Some(version) = version else {
             let api = ApiKey::InitProducerId.name();
-            self.fail_everything(now, &CallError::Unsupported { api });
+            self.fail_everything(now, &ClientError::Unsupported { api });
             return;
         };
         let request = InitProducerIdRequest {
             transactional_id: None,
             ..InitProducerIdRequest::default()
         };
-        let ticket = self.ticket();
-        let write = |writer: &mut Writer, version| request.encode(writer, version);
+        let request_id = self.next_request_id();
+        let write = |writer: &mut WireWriter, version| request.encode(writer, version);
         let api = (ApiKey::InitProducerId, version);
-        self.identity = match self.links.send(now, link, api, Some(ticket), write) {
-            Ok(()) => Identity::Asked(ticket),
-            Err(_) => Identity::Missing {
-                not_before: now.plus_ms(RETRY_PAUSE_MS),
+        self.id_state = match self.links.send(now, link, api, Some(request_id), write) {
+            Ok(()) => ProducerIdState::Requested(request_id),
+            Err(_) => ProducerIdState::Missing {
+                not_before: now.plus_ms(RETRY_BACKOFF_MS),
             },
         };
     }
 
-    fn fail_everything(&mut self, now: Time, error: &CallError) {
+    fn fail_everything(&mut self, now: Time, error: &ClientError) {
         for (topic, queues) in std::mem::take(&mut self.topics) {
             for (partition, mut queue) in queues {
                 while let Some(batch) = queue.take_oldest() {
@@ -81,7 +81,10 @@ impl Producer {
 
     /// Sends every batch that is complete or has waited long enough, one request per leader.
     pub(super) fn send_batches(&mut self, now: Time) {
-        if matches!(self.identity, Identity::Missing { .. } | Identity::Asked(_)) {
+        if matches!(
+            self.id_state,
+            ProducerIdState::Missing { .. } | ProducerIdState::Requested(_)
+        ) {
             return;
         }
         for (leader, mut destinations) in self.sendable(now) {
@@ -117,17 +120,18 @@ impl Producer {
     }
 
     fn send_to(&mut self, now: Time, leader: BrokerId, destinations: &[Destination]) {
-        if self.throttles.holds(now, leader) {
+        if self.throttles.is_throttled(now, leader) {
             return;
         }
         let Some(link) = self.links.link_to(now, leader) else {
             return;
         };
         let version = self.links.version(link, ApiKey::Produce, i16::MAX);
-        let joins = |version: &i16| self.transactions.is_none() || *version >= FIRST_THAT_JOINS;
-        let Some(mut version) = version.filter(joins) else {
+        let supports_transactions =
+            |version: &i16| self.transactions.is_none() || *version >= FIRST_TXN_V2_VERSION;
+        let Some(mut version) = version.filter(supports_transactions) else {
             let api = ApiKey::Produce.name();
-            self.fail_everything(now, &CallError::Unsupported { api });
+            self.fail_everything(now, &ClientError::Unsupported { api });
             return;
         };
         let mut request = ProduceRequest {
@@ -152,25 +156,32 @@ impl Producer {
         {
             version = version.min(LAST_VERSION_WITH_NAMES);
         }
-        let ticket = (self.config.acks != Acks::None).then(|| self.ticket());
-        let write = |writer: &mut Writer, version| request.encode(writer, version);
+        let request_id = (self.config.acks != Acks::None).then(|| self.next_request_id());
+        let write = |writer: &mut WireWriter, version| request.encode(writer, version);
         let api = (ApiKey::Produce, version);
-        match (self.links.send(now, link, api, ticket, write), ticket) {
-            (Ok(()), Some(ticket)) => {
-                self.sent.insert(ticket, (leader, batches));
+        match (
+            self.links.send(now, link, api, request_id, write),
+            request_id,
+        ) {
+            (Ok(()), Some(request_id)) => {
+                self.sent.insert(request_id, (leader, batches));
                 if let Some(transactions) = &mut self.transactions {
                     transactions.started = true;
                 }
             }
             (Ok(()), None) => {
                 for sent in batches {
-                    self.settle(now, sent, |_, _| Outcome::Done(Offset::NONE));
+                    self.complete_attempt(now, sent, |_, _| {
+                        ProduceAttemptOutcome::Done(Offset::NONE)
+                    });
                 }
             }
             (Err(error), _) => {
-                let error = CallError::Malformed(error.to_string());
+                let error = ClientError::Malformed(error.to_string());
                 for sent in batches {
-                    self.settle(now, sent, |_, _| Outcome::Failed(error.clone()));
+                    self.complete_attempt(now, sent, |_, _| {
+                        ProduceAttemptOutcome::Failed(error.clone())
+                    });
                 }
             }
         }
@@ -187,11 +198,11 @@ impl Producer {
         let mut bytes = 0;
         for (topic, partition) in destinations {
             let queues = self.topics.get_mut(topic);
-            // Gone where another leader of the same turn turned out to take no records: that failed everything.
+            // The queue is gone if an earlier leader in this round did not support Produce, which failed all batches.
             let Some(queue) = queues.and_then(|queues| queues.get_mut(partition)) else {
                 continue;
             };
-            let next = queue.oldest().map_or(0, Batch::bytes);
+            let next = queue.oldest().map_or(0, ProducerBatch::bytes);
             if bytes > 0 && bytes + next > self.config.max_request_bytes {
                 continue;
             }
@@ -203,12 +214,12 @@ impl Producer {
                 let count = count.map_or(0, |topic| topic.partitions.len() as i32);
                 self.partitioner.on_batch_closed(topic, *partition, count);
             }
-            let stamp = match self.identity {
-                Identity::Known(id, epoch) => Some(queue.stamp(&batch, id, epoch)),
+            let stamp = match self.id_state {
+                ProducerIdState::Known(id, epoch) => Some(queue.stamp(&batch, id, epoch)),
                 _ => None,
             };
             let Some(records) = batch.encode(stamp) else {
-                let error = CallError::Malformed("the batch could not be encoded".to_owned());
+                let error = ClientError::Malformed("the batch could not be encoded".to_owned());
                 self.finish(now, topic, *partition, batch, Err(error));
                 continue;
             };
@@ -226,29 +237,30 @@ impl Producer {
         taken
     }
 
-    pub(super) fn on_answer(&mut self, now: Time, answer: Answer) {
-        if self.identity == Identity::Asked(answer.ticket) {
-            self.on_identity(now, answer);
+    pub(super) fn dispatch_response(&mut self, now: Time, answer: ClientResponse) {
+        if self.id_state == ProducerIdState::Requested(answer.request_id) {
+            self.on_init_producer_id(now, answer);
             return;
         }
-        let Some(answer) = self.take_coordinators(now, answer) else {
+        let Some(answer) = self.on_coordinator_response(now, answer) else {
             return;
         };
-        let Some((leader, batches)) = self.sent.remove(&answer.ticket) else {
+        let Some((leader, batches)) = self.sent.remove(&answer.request_id) else {
             return;
         };
         let mut reader = answer.reader;
         let decoded = ProduceResponse::decode(&mut reader, answer.version);
         let Ok(response) = decoded else {
             for sent in batches {
-                self.settle(now, sent, |_, _| {
-                    Outcome::Unknown("an unreadable answer".to_owned())
+                self.complete_attempt(now, sent, |_, _| {
+                    ProduceAttemptOutcome::Unknown("an unreadable answer".to_owned())
                 });
             }
             return;
         };
-        self.throttles.note(now, leader, response.throttle_time_ms);
-        let mut answers = BTreeMap::new();
+        self.throttles
+            .record(now, leader, response.throttle_time_ms);
+        let mut results = BTreeMap::new();
         for topic in response.responses {
             let name = if answer.version > LAST_VERSION_WITH_NAMES {
                 let name = self.links.cluster.topic_name(topic.topic_id);
@@ -258,21 +270,23 @@ impl Producer {
             };
             for partition in topic.partition_responses {
                 let index = PartitionIndex(partition.index);
-                answers.insert((name.clone(), index), partition);
+                results.insert((name.clone(), index), partition);
             }
         }
         for sent in batches {
-            let answer = answers.remove(&(sent.topic.clone(), sent.partition));
-            self.settle(now, sent, |batch, codec| judge(answer, batch, codec));
+            let answer = results.remove(&(sent.topic.clone(), sent.partition));
+            self.complete_attempt(now, sent, |batch, codec| {
+                classify_response(answer, batch, codec)
+            });
         }
     }
 
-    fn on_identity(&mut self, now: Time, answer: Answer) {
+    fn on_init_producer_id(&mut self, now: Time, answer: ClientResponse) {
         let mut reader = answer.reader;
-        let missing = Identity::Missing {
-            not_before: now.plus_ms(RETRY_PAUSE_MS),
+        let missing = ProducerIdState::Missing {
+            not_before: now.plus_ms(RETRY_BACKOFF_MS),
         };
-        self.identity = missing;
+        self.id_state = missing;
         let Ok(answer) = InitProducerIdResponse::decode(&mut reader, answer.version) else {
             return;
         };
@@ -280,86 +294,97 @@ impl Producer {
         match error {
             Some(ErrorCode::None) => {
                 let id = ProducerId(answer.producer_id);
-                self.know_identity(id, ProducerEpoch(answer.producer_epoch));
+                self.set_producer_id(id, ProducerEpoch(answer.producer_epoch));
             }
             Some(error) if error.retriable() => {}
-            _ => self.fail_everything(now, &CallError::broker(answer.error_code, None)),
+            _ => self.fail_everything(now, &ClientError::broker(answer.error_code, None)),
         }
     }
 
-    /// What is sent from now on has this id and epoch.
-    pub(super) fn know_identity(&mut self, id: ProducerId, epoch: ProducerEpoch) {
-        self.identity = Identity::Known(id, epoch);
+    /// Sets the producer id and epoch for all further batches.
+    pub(super) fn set_producer_id(&mut self, id: ProducerId, epoch: ProducerEpoch) {
+        self.id_state = ProducerIdState::Known(id, epoch);
         for queue in self.topics.values_mut().flat_map(BTreeMap::values_mut) {
             queue.restart_sequence();
         }
     }
 
-    pub(super) fn take_loss(&mut self, now: Time, ticket: Ticket, why: &str) {
-        if self.lose_coordinators(now, ticket, why) {
+    pub(super) fn on_request_lost(&mut self, now: Time, request_id: ClientRequestId, why: &str) {
+        if self.on_coordinator_request_lost(now, request_id, why) {
             return;
         }
-        if self.identity == Identity::Asked(ticket) {
-            self.identity = Identity::Missing {
-                not_before: now.plus_ms(FIRST_PAUSE_MS),
+        if self.id_state == ProducerIdState::Requested(request_id) {
+            self.id_state = ProducerIdState::Missing {
+                not_before: now.plus_ms(INITIAL_BACKOFF_MS),
             };
         }
-        let lost = self.sent.remove(&ticket).map(|(_, batches)| batches);
+        let lost = self.sent.remove(&request_id).map(|(_, batches)| batches);
         for sent in lost.unwrap_or_default() {
-            self.settle(now, sent, |_, _| Outcome::Unknown(why.to_owned()));
+            self.complete_attempt(now, sent, |_, _| {
+                ProduceAttemptOutcome::Unknown(why.to_owned())
+            });
         }
     }
 
-    /// Ends a batch's stay on the wire.
-    fn settle(
+    /// Completes an attempt to send a batch, and retries or reports it according to the outcome.
+    fn complete_attempt(
         &mut self,
         now: Time,
         sent: SentBatch,
-        judge: impl FnOnce(&Batch, klar_wire::records::Codec) -> Outcome,
+        classify: impl FnOnce(
+            &ProducerBatch,
+            klar_wire::records::CompressionCodec,
+        ) -> ProduceAttemptOutcome,
     ) {
         let SentBatch {
             topic,
             partition,
             mut batch,
         } = sent;
-        let outcome = judge(&batch, self.config.codec);
+        let outcome = classify(&batch, self.config.codec);
         let id = self.producer_id();
         let queues = self.topics.entry(topic.clone()).or_default();
         let queue = queues.entry(partition).or_default();
         queue.in_flight = false;
-        let later = now.plus_ms(RETRY_PAUSE_MS);
-        batch.maybe_stored |= matches!(outcome, Outcome::Unknown(_));
+        let later = now.plus_ms(RETRY_BACKOFF_MS);
+        batch.maybe_stored |= matches!(outcome, ProduceAttemptOutcome::Unknown(_));
         batch.sequence_refusals = match outcome {
-            Outcome::SequenceRefused(_) => batch.sequence_refusals + 1,
+            ProduceAttemptOutcome::SequenceRefused(_) => batch.sequence_refusals + 1,
             _ => 0,
         };
         match outcome {
-            Outcome::Done(offset) => self.finish(now, &topic, partition, batch, Ok(offset)),
-            Outcome::Failed(error) => {
-                queue.take_back_sequence(&batch, id);
+            ProduceAttemptOutcome::Done(offset) => {
+                self.finish(now, &topic, partition, batch, Ok(offset))
+            }
+            ProduceAttemptOutcome::Failed(error) => {
+                queue.reuse_sequence(&batch, id);
                 self.finish(now, &topic, partition, batch, Err(error));
             }
-            Outcome::Refused { error, record } => {
-                queue.take_back_sequence(&batch, id);
+            ProduceAttemptOutcome::Rejected { error, record } => {
+                queue.reuse_sequence(&batch, id);
                 batch.at_fault = record;
                 self.finish(now, &topic, partition, batch, Err(error));
             }
-            Outcome::Soon(why) => {
+            ProduceAttemptOutcome::ConcurrentTransaction(why) => {
                 batch.last_error = why;
-                queue.put_back(batch, now.plus_ms(CONCURRENT_PAUSE_MS));
+                queue.put_back(batch, now.plus_ms(CONCURRENT_TXN_BACKOFF_MS));
             }
-            Outcome::SequenceRefused(last) if batch.sequence_refusals > MAX_SEQUENCE_REFUSALS => {
+            ProduceAttemptOutcome::SequenceRefused(last)
+                if batch.sequence_refusals > MAX_SEQUENCE_REFUSALS =>
+            {
                 let waited_ms = (now.since_us(batch.created) / 1000).cast_signed();
-                let error = CallError::TimedOut { waited_ms, last };
-                self.give_up(now, &topic, partition, batch, error);
+                let error = ClientError::TimedOut { waited_ms, last };
+                self.fail_in_doubt(now, &topic, partition, batch, error);
             }
-            Outcome::Again(why) | Outcome::Unknown(why) | Outcome::SequenceRefused(why) => {
+            ProduceAttemptOutcome::Retry(why)
+            | ProduceAttemptOutcome::Unknown(why)
+            | ProduceAttemptOutcome::SequenceRefused(why) => {
                 batch.last_error = why;
                 queue.put_back(batch, later);
                 self.links.refresh_soon(now);
             }
-            Outcome::Split(mut halves) => {
-                queue.take_back_sequence(&batch, id);
+            ProduceAttemptOutcome::Split(mut halves) => {
+                queue.reuse_sequence(&batch, id);
                 let first = batch.buffered * halves[0].ids.len() / batch.ids.len();
                 halves[0].buffered = first;
                 halves[1].buffered = batch.buffered - first;
@@ -367,64 +392,69 @@ impl Producer {
                 queue.put_back(second, now);
                 queue.put_back(first, now);
             }
-            Outcome::IdentityLost(why) => {
+            ProduceAttemptOutcome::ProducerIdLost(why) => {
                 batch.stamp = None;
                 batch.resets += 1;
                 batch.last_error = why;
                 queue.put_back(batch, later);
-                self.identity = self.identity.forgotten(later);
+                self.id_state = self.id_state.invalidated(later);
             }
         }
     }
 }
 
-/// What an answer means for a batch.
-enum Outcome {
+/// What a response means for a batch.
+enum ProduceAttemptOutcome {
     Done(Offset),
-    Failed(CallError),
-    /// The same, because of one record if the broker named it.
-    Refused {
-        error: CallError,
+    Failed(ClientError),
+    /// Like `Failed`, with the offending record if the broker named it.
+    Rejected {
+        error: ClientError,
         record: Option<usize>,
     },
-    /// Send it again after a pause, with fresh metadata.
-    Again(String),
-    /// The transaction before is still being ended.
-    Soon(String),
-    /// As `Again`, and it may have been stored.
+    /// Retry after a backoff, with fresh metadata.
+    Retry(String),
+    /// The previous transaction is still completing.
+    ConcurrentTransaction(String),
+    /// Like `Retry`, but the batch may have been stored.
     Unknown(String),
-    /// As `Again`, a limited number of times: its sequence does not fit, but an earlier attempt may be stored.
+    /// Like `Retry`, but a limited number of times: the sequence was rejected, yet an earlier attempt may be stored.
     SequenceRefused(String),
     /// Send its halves.
-    Split(Box<[Batch; 2]>),
+    Split(Box<[ProducerBatch; 2]>),
     /// Send it again with a new producer id.
-    IdentityLost(String),
+    ProducerIdLost(String),
 }
 
-fn judge(
+fn classify_response(
     answer: Option<PartitionProduceResponse>,
-    batch: &Batch,
-    codec: klar_wire::records::Codec,
-) -> Outcome {
+    batch: &ProducerBatch,
+    codec: klar_wire::records::CompressionCodec,
+) -> ProduceAttemptOutcome {
     let Some(answer) = answer else {
-        return Outcome::Unknown("the broker did not answer for the partition".to_owned());
+        return ProduceAttemptOutcome::Unknown(
+            "the broker did not answer for the partition".to_owned(),
+        );
     };
-    let failed = |message| Outcome::Failed(CallError::broker(answer.error_code, message));
+    let failed =
+        |message| ProduceAttemptOutcome::Failed(ClientError::broker(answer.error_code, message));
     let error = ErrorCode::from_code(answer.error_code);
     match error {
-        Some(ErrorCode::None) => Outcome::Done(Offset(answer.base_offset)),
-        // It is in the log already; where, the broker has forgotten.
-        Some(ErrorCode::DuplicateSequenceNumber) => Outcome::Done(Offset::NONE),
+        Some(ErrorCode::None) => ProduceAttemptOutcome::Done(Offset(answer.base_offset)),
+        // The batch is already in the log, but the broker no longer knows its offset.
+        Some(ErrorCode::DuplicateSequenceNumber) => ProduceAttemptOutcome::Done(Offset::NONE),
         Some(ErrorCode::MessageTooLarge) => match batch.split(codec) {
-            Some(halves) => Outcome::Split(Box::new(halves)),
+            Some(halves) => ProduceAttemptOutcome::Split(Box::new(halves)),
             None => failed(answer.error_message),
         },
-        Some(error @ ErrorCode::ConcurrentTransactions) => Outcome::Soon(error.name().to_owned()),
-        // Its coordinator knows whether it is fenced: the end of the transaction tells.
+        Some(error @ ErrorCode::ConcurrentTransactions) => {
+            ProduceAttemptOutcome::ConcurrentTransaction(error.name().to_owned())
+        }
+        // Only the coordinator knows whether the producer is fenced. Ending the transaction will show it.
         Some(ErrorCode::InvalidProducerEpoch) if batch.transactional => {
             failed(answer.error_message)
         }
-        // In a transaction no other producer id helps.
+        // Within a transaction, a new producer id cannot help.
         Some(ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId)
             if batch.transactional && !batch.maybe_stored =>
         {
@@ -439,25 +469,25 @@ fn judge(
             // A deposed leader lacks the batches before this one. If its successor has stored this one, another stamp
             // would store it twice (P1).
             if batch.maybe_stored {
-                Outcome::SequenceRefused(why)
+                ProduceAttemptOutcome::SequenceRefused(why)
             } else if batch.is_fixed {
                 failed(answer.error_message)
             } else {
-                Outcome::IdentityLost(why)
+                ProduceAttemptOutcome::ProducerIdLost(why)
             }
         }
         Some(
             error @ (ErrorCode::RequestTimedOut
             | ErrorCode::NotEnoughReplicasAfterAppend
             | ErrorCode::KafkaStorageError),
-        ) => Outcome::Unknown(error.name().to_owned()),
-        Some(error) if error.retriable() => Outcome::Again(error.name().to_owned()),
+        ) => ProduceAttemptOutcome::Unknown(error.name().to_owned()),
+        Some(error) if error.retriable() => ProduceAttemptOutcome::Retry(error.name().to_owned()),
         _ => {
             let first = answer.record_errors.into_iter().next();
             let record = first.as_ref().map(|first| first.batch_index);
             let message = first.and_then(|first| first.batch_index_error_message);
-            Outcome::Refused {
-                error: CallError::broker(answer.error_code, answer.error_message.or(message)),
+            ProduceAttemptOutcome::Rejected {
+                error: ClientError::broker(answer.error_code, answer.error_message.or(message)),
                 record: record.and_then(|index| usize::try_from(index).ok()),
             }
         }

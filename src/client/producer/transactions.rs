@@ -1,39 +1,39 @@
-//! A producer's transactions: what may be done when, and how each one ends (KIP-98).
+//! The producer's transaction state machine (KIP-98).
 //!
-//! The protocol is that of transaction version 2 (KIP-890): a partition joins the transaction with the first batch
-//! sent to it, a group with its offsets, and the answer to the end brings the epoch of the next transaction. So a
-//! batch that arrives late belongs to no later transaction.
+//! It uses transaction version 2 (KIP-890): a partition joins the transaction with its first batch, a group joins with
+//! its offsets, and the EndTxn response carries the epoch for the next transaction. A batch that arrives late therefore
+//! cannot join a later transaction.
 //!
-//! A record or an offset that fails makes the transaction fail: then it can only be aborted. An end whose outcome is
-//! unknown is asked for again until a coordinator answers.
+//! If a record or an offset fails, the transaction fails and can only be aborted. An EndTxn with an unknown outcome is
+//! retried until a coordinator responds.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use thiserror::Error;
 
-use super::coordinators::{Coordinators, Request};
-use super::{Homeless, Producer, ProducerConfig};
-use crate::CallError;
+use super::coordinators::{ProducerCoordinators, TxnCoordinatorRequest};
+use super::{Producer, ProducerConfig, UnpartitionedRecord};
+use crate::ClientError;
 
-/// What a producer with a `transactional.id` does now.
+/// The state of a producer with a `transactional.id`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TransactionPhase {
-    /// It asks its coordinator for a producer id, which fences and aborts what an earlier producer left open.
+    /// Waiting for a producer id. Requesting it fences an earlier producer and aborts its open transaction.
     Starting,
     /// A transaction may begin.
     Ready,
-    /// It takes records and offsets.
+    /// A transaction is open and accepts records and offsets.
     Open,
-    /// Something of the transaction failed: it can only be aborted.
+    /// Part of the transaction failed, so it can only be aborted.
     Failed,
     Committing,
     Aborting,
-    /// It is fenced or was refused for good: only a new producer goes on.
+    /// The producer was fenced or hit a fatal error. It must be replaced by a new one.
     Over,
 }
 
-/// What became of a transaction, or of its producer.
+/// A change in the state of a transaction or its producer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TransactionEvent {
     /// The first transaction may begin.
@@ -41,23 +41,23 @@ pub enum TransactionEvent {
     Committed,
     Aborted,
     /// The transaction cannot commit any more; [`Producer::abort`] ends it.
-    Failed(CallError),
-    /// The producer takes nothing any more.
+    Failed(ClientError),
+    /// The producer has failed permanently.
     Over {
-        error: CallError,
-        /// A commit was under way, and no answer said whether it took effect.
+        error: ClientError,
+        /// Whether a commit was in progress and its outcome is unknown.
         may_be_committed: bool,
     },
 }
 
-/// A verb that does not fit the phase; `None` is a producer without a `transactional.id`.
+/// A method was called in a phase that does not allow it. `None` means that the producer has no `transactional.id`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("{}", .0.map_or("the producer has no transactional.id", TransactionPhase::words))]
-pub struct OutOfTurn(pub Option<TransactionPhase>);
+pub struct InvalidTransactionState(pub Option<TransactionPhase>);
 
-/// Which member of which group has read the records whose offsets a transaction commits.
+/// The group member whose offsets a transaction commits.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GroupMetadata {
+pub struct ConsumerGroupMetadata {
     pub group_id: String,
     /// Empty for offsets that no member commits.
     pub member_id: String,
@@ -67,22 +67,22 @@ pub struct GroupMetadata {
 }
 
 /// Offsets of one group that wait for their coordinator.
-pub(super) struct GroupOffsets {
-    pub group: GroupMetadata,
+pub(super) struct QueuedGroupOffsets {
+    pub group: ConsumerGroupMetadata,
     pub offsets: BTreeMap<(String, PartitionIndex), Offset>,
     since: Time,
 }
 
-pub(super) struct Transactions {
+pub(super) struct TransactionManager {
     pub id: String,
     pub timeout_ms: i32,
     pub phase: TransactionPhase,
-    /// Something of the transaction was sent, so its coordinator may know of it.
+    /// Whether anything was sent in this transaction, so that the coordinator may know of it.
     pub started: bool,
-    /// Nobody said what became of an attempt to end it.
+    /// Whether an attempt to end the transaction had an unknown outcome.
     pub ambiguous: bool,
-    pub offsets: VecDeque<GroupOffsets>,
-    pub coordinators: Coordinators,
+    pub offsets: VecDeque<QueuedGroupOffsets>,
+    pub coordinators: ProducerCoordinators,
     pub events: VecDeque<TransactionEvent>,
 }
 
@@ -100,10 +100,10 @@ impl TransactionPhase {
     }
 }
 
-impl GroupMetadata {
-    /// Offsets that no member commits: the coordinator takes them only while the group has no members.
-    pub fn without_member(group_id: &str) -> GroupMetadata {
-        GroupMetadata {
+impl ConsumerGroupMetadata {
+    /// Metadata for a commit from outside the group. The coordinator accepts it only while the group has no members.
+    pub fn without_member(group_id: &str) -> ConsumerGroupMetadata {
+        ConsumerGroupMetadata {
             group_id: group_id.to_owned(),
             member_id: String::new(),
             generation: -1,
@@ -117,12 +117,12 @@ impl Producer {
     /// `timeout_ms` (`transaction.timeout.ms`), and fences its producer.
     ///
     /// # Errors
-    /// [`CallError::Settings`]: no idempotence, an empty id, a timeout below 1 ms.
+    /// [`ClientError::Settings`]: no idempotence, an empty id, a timeout below 1 ms.
     pub fn transactional(
         config: ProducerConfig,
         transactional_id: &str,
         timeout_ms: i32,
-    ) -> Result<Producer, CallError> {
+    ) -> Result<Producer, ClientError> {
         let wrong = if !config.idempotence {
             "transactions need an idempotent producer"
         } else if transactional_id.is_empty() {
@@ -131,27 +131,27 @@ impl Producer {
             "transaction.timeout.ms must be above 0"
         } else {
             let mut producer = Producer::new(config);
-            producer.transactions = Some(Box::new(Transactions {
+            producer.transactions = Some(Box::new(TransactionManager {
                 id: transactional_id.to_owned(),
                 timeout_ms,
                 phase: TransactionPhase::Starting,
                 started: false,
                 ambiguous: false,
                 offsets: VecDeque::new(),
-                coordinators: Coordinators::default(),
+                coordinators: ProducerCoordinators::default(),
                 events: VecDeque::new(),
             }));
             return Ok(producer);
         };
-        Err(CallError::Settings(wrong))
+        Err(ClientError::Settings(wrong))
     }
 
-    /// What it does; `None` without a `transactional.id`.
+    /// The current phase; `None` without a `transactional.id`.
     pub fn transaction_phase(&self) -> Option<TransactionPhase> {
         self.transactions.as_ref().map(|t| t.phase)
     }
 
-    /// The next thing that became of a transaction.
+    /// Takes the next transaction event.
     pub fn poll_transaction(&mut self) -> Option<TransactionEvent> {
         self.transactions.as_mut()?.events.pop_front()
     }
@@ -160,31 +160,31 @@ impl Producer {
     ///
     /// # Errors
     /// Not [`TransactionPhase::Ready`].
-    pub fn begin(&mut self) -> Result<(), OutOfTurn> {
-        self.turn(&[TransactionPhase::Ready], TransactionPhase::Open)
+    pub fn begin(&mut self) -> Result<(), InvalidTransactionState> {
+        self.transition(&[TransactionPhase::Ready], TransactionPhase::Open)
     }
 
-    /// Has the transaction commit a group's offsets: each is the next one to read.
+    /// Adds a group's offsets to the transaction. Each offset is the next one to read.
     ///
     /// # Errors
-    /// Not [`TransactionPhase::Open`].
+    /// The phase is not [`TransactionPhase::Open`].
     pub fn send_offsets(
         &mut self,
         now: Time,
-        group: &GroupMetadata,
+        group: &ConsumerGroupMetadata,
         offsets: impl IntoIterator<Item = (String, PartitionIndex, Offset)>,
-    ) -> Result<(), OutOfTurn> {
-        self.turn(&[TransactionPhase::Open], TransactionPhase::Open)?;
+    ) -> Result<(), InvalidTransactionState> {
+        self.transition(&[TransactionPhase::Open], TransactionPhase::Open)?;
         let offsets = offsets.into_iter().map(|(t, p, offset)| ((t, p), offset));
         let offsets: BTreeMap<_, _> = offsets.collect();
         let Some(transactions) = self.transactions.as_mut().filter(|_| !offsets.is_empty()) else {
             return Ok(());
         };
-        // What is under way is the first; its answer must find it as it was sent.
+        // The first entry may be in flight, and must stay unchanged until its response arrives.
         let waiting = transactions.offsets.iter_mut().skip(1).last();
         match waiting.filter(|last| last.group == *group) {
             Some(last) => last.offsets.extend(offsets),
-            None => transactions.offsets.push_back(GroupOffsets {
+            None => transactions.offsets.push_back(QueuedGroupOffsets {
                 group: group.clone(),
                 offsets,
                 since: now,
@@ -193,49 +193,53 @@ impl Producer {
         Ok(())
     }
 
-    /// Commits once everything handed over is delivered. [`TransactionEvent`] says what became of it.
+    /// Commits once all records are delivered. The result arrives as a [`TransactionEvent`].
     ///
     /// # Errors
-    /// Not [`TransactionPhase::Open`].
-    pub fn commit(&mut self) -> Result<(), OutOfTurn> {
-        self.turn(&[TransactionPhase::Open], TransactionPhase::Committing)?;
+    /// The phase is not [`TransactionPhase::Open`].
+    pub fn commit(&mut self) -> Result<(), InvalidTransactionState> {
+        self.transition(&[TransactionPhase::Open], TransactionPhase::Committing)?;
         self.flush();
         Ok(())
     }
 
-    /// Aborts: records that were not sent fail, and nobody who reads committed records sees the others.
+    /// Aborts the transaction. Unsent records fail, and `read_committed` consumers never see the others.
     ///
     /// # Errors
-    /// Neither [`TransactionPhase::Open`] nor [`TransactionPhase::Failed`].
-    pub fn abort(&mut self) -> Result<(), OutOfTurn> {
+    /// The phase is neither [`TransactionPhase::Open`] nor [`TransactionPhase::Failed`].
+    pub fn abort(&mut self) -> Result<(), InvalidTransactionState> {
         let from = [TransactionPhase::Open, TransactionPhase::Failed];
-        self.turn(&from, TransactionPhase::Aborting)
+        self.transition(&from, TransactionPhase::Aborting)
     }
 
-    /// What a coordinator answered last when it could not do what it was asked; empty if it could.
-    pub fn coordinator_trouble(&self) -> &str {
+    /// The last error from a coordinator; empty if the last request succeeded.
+    pub fn last_coordinator_error(&self) -> &str {
         let transactions = self.transactions.as_ref();
-        transactions.map_or("", |t| t.coordinators.trouble())
+        transactions.map_or("", |t| t.coordinators.last_error())
     }
 
-    fn turn(&mut self, from: &[TransactionPhase], to: TransactionPhase) -> Result<(), OutOfTurn> {
+    fn transition(
+        &mut self,
+        from: &[TransactionPhase],
+        to: TransactionPhase,
+    ) -> Result<(), InvalidTransactionState> {
         match &mut self.transactions {
             Some(transactions) if from.contains(&transactions.phase) => {
                 transactions.phase = to;
                 Ok(())
             }
-            other => Err(OutOfTurn(other.as_ref().map(|t| t.phase))),
+            other => Err(InvalidTransactionState(other.as_ref().map(|t| t.phase))),
         }
     }
 
-    /// Whether records may be handed over.
-    pub(super) fn takes_records(&self) -> bool {
+    /// Whether `send` may be called.
+    pub(super) fn accepts_records(&self) -> bool {
         let phase = self.transaction_phase();
         phase.is_none_or(|phase| phase == TransactionPhase::Open)
     }
 
-    /// A record or an offset of the open transaction failed.
-    pub(super) fn fail_transaction(&mut self, error: &CallError) {
+    /// Marks the open transaction as failed after a record or an offset failed.
+    pub(super) fn fail_transaction(&mut self, error: &ClientError) {
         let is_open =
             |phase| matches!(phase, TransactionPhase::Open | TransactionPhase::Committing);
         if let Some(transactions) = &mut self.transactions
@@ -248,14 +252,14 @@ impl Producer {
         }
     }
 
-    /// Ends the records that wait for a transaction that will not commit.
-    pub(super) fn give_up_records(&mut self, now: Time) {
+    /// Fails the queued records of a transaction that will not commit.
+    pub(super) fn fail_unsent_records(&mut self, now: Time) {
         use TransactionPhase::{Aborting, Failed, Over};
         if !matches!(self.transaction_phase(), Some(Failed | Aborting | Over)) || self.is_idle() {
             return;
         }
-        for Homeless { id, since, record } in std::mem::take(&mut self.homeless) {
-            self.fail_record(now, id, since, record, CallError::Aborted);
+        for UnpartitionedRecord { id, since, record } in std::mem::take(&mut self.unpartitioned) {
+            self.fail_record(now, id, since, record, ClientError::Aborted);
         }
         let mut unsent = Vec::new();
         for (topic, queues) in &mut self.topics {
@@ -266,11 +270,11 @@ impl Producer {
             }
         }
         for (topic, partition, batch) in unsent {
-            self.finish(now, &topic, partition, batch, Err(CallError::Aborted));
+            self.finish(now, &topic, partition, batch, Err(ClientError::Aborted));
         }
     }
 
-    /// Asks coordinators for what is due.
+    /// Sends the coordinator request that is due, if any.
     pub(super) fn step_transactions(&mut self, now: Time) {
         use TransactionPhase::{Aborting, Committing, Open, Starting};
         self.expire_offsets(now);
@@ -282,15 +286,17 @@ impl Producer {
             return;
         }
         let request = match transactions.phase {
-            Starting => Request::ProducerId,
-            Open | Committing if !transactions.offsets.is_empty() => Request::Offsets,
+            Starting => TxnCoordinatorRequest::InitProducerId,
+            Open | Committing if !transactions.offsets.is_empty() => {
+                TxnCoordinatorRequest::TxnOffsetCommit
+            }
             Committing | Aborting if !all_delivered => return,
-            Committing | Aborting if transactions.started => Request::End,
-            // No coordinator knows of it.
-            Committing | Aborting => return self.transaction_ended(),
+            Committing | Aborting if transactions.started => TxnCoordinatorRequest::EndTxn,
+            // Nothing was sent, so no coordinator knows of the transaction.
+            Committing | Aborting => return self.complete_transaction(),
             _ => return,
         };
-        self.ask_coordinator(now, request);
+        self.send_to_coordinator(now, request);
     }
 
     fn expire_offsets(&mut self, now: Time) {
@@ -299,12 +305,12 @@ impl Producer {
         };
         let waited_ms = (now.since_us(since) / 1000) as i64;
         if waited_ms >= self.config.delivery_timeout_ms {
-            let last = match self.coordinator_trouble() {
+            let last = match self.last_coordinator_error() {
                 "" => "the group's coordinator was not reached",
-                trouble => trouble,
+                last_error => last_error,
             };
             let last = last.to_owned();
-            self.fail_transaction(&CallError::TimedOut { waited_ms, last });
+            self.fail_transaction(&ClientError::TimedOut { waited_ms, last });
         }
     }
 
@@ -313,8 +319,8 @@ impl Producer {
         oldest.map(|offsets| offsets.since)
     }
 
-    /// The transaction has had its end; the next one may begin.
-    pub(super) fn transaction_ended(&mut self) {
+    /// Completes the transaction, so that the next one may begin.
+    pub(super) fn complete_transaction(&mut self) {
         let Some(transactions) = &mut self.transactions else {
             return;
         };
@@ -331,10 +337,10 @@ impl Producer {
 
     /// When [`step_transactions`](Self::step_transactions) has something to do.
     pub(super) fn transaction_wakeups(&self) -> impl Iterator<Item = Time> + use<> {
-        let asks = self.transactions.as_ref();
-        let asks = asks.and_then(|t| t.coordinators.not_before());
+        let retry_at = self.transactions.as_ref();
+        let retry_at = retry_at.and_then(|t| t.coordinators.not_before());
         let timeout_ms = self.config.delivery_timeout_ms;
-        let gives_up = self.oldest_offsets().map(|since| since.plus_ms(timeout_ms));
-        asks.into_iter().chain(gives_up)
+        let expires_at = self.oldest_offsets().map(|since| since.plus_ms(timeout_ms));
+        retry_at.into_iter().chain(expires_at)
     }
 }

@@ -2,25 +2,26 @@
 
 use std::time::Duration;
 
-use klar_access::Access;
+use klar_access::ClusterAccess;
 use klar_base::ids::Time;
 use klar_client::{
-    Admin, AdminAnswer, AdminRequest, Call, CallError, Caller, GroupChange, admin_requests,
+    AdminClient, AdminRequest, AdminResponse, ClientError, GroupChange, RawClient, RawRequest,
+    admin_requests,
 };
 use klar_wire::messages::metadata::MetadataResponse;
-use klar_wire::{ApiKey, DecodeError, Reader};
+use klar_wire::{ApiKey, DecodeError, WireReader};
 use tokio::time::{Instant, timeout_at};
 
-use crate::way::Driver;
+use crate::job::ClientDriver;
 
 /// The clients connect when they are first used, and run one request at a time. Use them inside a local runtime.
 pub struct AdminConnection {
-    caller: (Driver, Caller),
-    admin: (Driver, Admin),
+    caller: (ClientDriver, RawClient),
+    admin: (ClientDriver, AdminClient),
     timeout: CallTimeout,
 }
 
-/// How long [`AdminConnection::call`] waits. [`Admin`] has its own timeout.
+/// How long [`AdminConnection::call`] waits. [`AdminClient`] has its own timeout.
 pub struct CallTimeout {
     pub duration: Duration,
     /// When all calls began to share `duration`. With `None`, each call gets all of it.
@@ -30,12 +31,12 @@ pub struct CallTimeout {
 }
 
 impl AdminConnection {
-    pub fn new(access: &Access, client_id: &str, timeout: CallTimeout) -> AdminConnection {
-        let [calls, changes] = [(); 2].map(|()| Driver::to(access.clone()));
-        let links = calls.links(client_id);
+    pub fn new(access: &ClusterAccess, client_id: &str, timeout: CallTimeout) -> AdminConnection {
+        let [calls, changes] = [(); 2].map(|()| ClientDriver::for_access(access.clone()));
+        let links = calls.links_config(client_id);
         AdminConnection {
-            caller: (calls, Caller::new(links.clone())),
-            admin: (changes, Admin::new(links)),
+            caller: (calls, RawClient::new(links.clone())),
+            admin: (changes, AdminClient::new(links)),
             timeout,
         }
     }
@@ -44,46 +45,50 @@ impl AdminConnection {
         self.caller.0.now()
     }
 
-    /// Sends a request that [`Admin`] does not have, and decodes its response.
+    /// Sends a request that [`AdminClient`] does not have, and decodes its response.
     pub async fn call<T>(
         &mut self,
-        call: Call,
-        decode: fn(&mut Reader, i16) -> Result<T, DecodeError>,
-    ) -> Result<T, CallError> {
+        call: RawRequest,
+        decode: fn(&mut WireReader, i16) -> Result<T, DecodeError>,
+    ) -> Result<T, ClientError> {
         let ((driver, caller), timeout) = (&mut self.caller, &self.timeout);
         caller.call(call);
         let deadline = timeout.shared_since.unwrap_or_else(Instant::now) + timeout.duration;
-        let reply = timeout_at(deadline, driver.until(caller, Caller::poll_reply)).await;
-        let (mut reader, version) = reply.map_err(|_| CallError::TimedOut {
+        let reply = timeout_at(deadline, driver.drive_until(caller, RawClient::poll_reply)).await;
+        let (mut reader, version) = reply.map_err(|_| ClientError::TimedOut {
             waited_ms: timeout.duration.as_millis() as i64,
             last: timeout.hint.into(),
         })??;
-        decode(&mut reader, version).map_err(|error| CallError::Malformed(error.to_string()))
+        decode(&mut reader, version).map_err(|error| ClientError::Malformed(error.to_string()))
     }
 
     /// Describes the brokers and these topics, or all topics for `None`.
     pub async fn metadata(
         &mut self,
         topics: Option<&[&str]>,
-    ) -> Result<MetadataResponse, CallError> {
+    ) -> Result<MetadataResponse, ClientError> {
         let request = admin_requests::metadata(topics);
-        let call = Call::new(ApiKey::Metadata, move |w, v| request.encode(w, v));
+        let call = RawRequest::new(ApiKey::Metadata, move |w, v| request.encode(w, v));
         self.call(call, MetadataResponse::decode).await
     }
 
-    pub async fn request(&mut self, request: AdminRequest) -> Result<AdminAnswer, CallError> {
+    pub async fn request(&mut self, request: AdminRequest) -> Result<AdminResponse, ClientError> {
         let (driver, admin) = &mut self.admin;
         admin.request(driver.now(), request);
-        driver.until(admin, Admin::poll_answer).await.1
+        driver.drive_until(admin, AdminClient::poll_answer).await.1
     }
 
     pub async fn change_group(
         &mut self,
         group: String,
         change: GroupChange,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), ClientError> {
         let (driver, admin) = &mut self.admin;
         admin.change_group(driver.now(), group, change);
-        driver.until(admin, Admin::poll_answer).await.1.map(drop)
+        driver
+            .drive_until(admin, AdminClient::poll_answer)
+            .await
+            .1
+            .map(drop)
     }
 }

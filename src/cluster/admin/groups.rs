@@ -7,18 +7,18 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_client::{
-    Admin, CallError, Consumer, ConsumerConfig, ConsumerEvent, GroupChange, LinksConfig,
-    Machine as _, OffsetQuery, OperationId, Start,
+    AdminClient, ClientConfig, ClientError, ClientMachine as _, Consumer, ConsumerConfig,
+    ConsumerEvent, GroupChange, OffsetQuery, OffsetSpec, OperationId,
 };
-use klar_inspect::amounts::counted;
-use klar_inspect::{CommandId, Done, Failure, one_line};
+use klar_inspect::amounts::pluralize;
+use klar_inspect::{CommandId, CommandSuccess, Failure, one_line};
 use klar_wire::ErrorCode;
 
-use crate::concluded::Concluded;
-use crate::wires::Client;
+use crate::command_result::CommandResult;
+use crate::connections::OwnClientId;
 
 pub enum GroupCommand {
-    Change(String, GroupChange),
+    GroupChange(String, GroupChange),
     /// Looks up the first offset at or after a time in each partition.
     FindOffsets {
         time_ms: i64,
@@ -26,149 +26,152 @@ pub enum GroupCommand {
     },
 }
 
-/// The clients and what they were asked.
-pub struct Groups {
-    pub admin: Admin,
+/// The clients for group commands, and the commands in progress.
+pub struct GroupCommands {
+    pub admin: AdminClient,
     /// The command of each change, and its message in case of success.
     changes: BTreeMap<OperationId, (CommandId, String)>,
-    pub finder: Consumer,
-    asked: BTreeMap<OffsetQuery, CommandId>,
-    finding: BTreeMap<CommandId, Finding>,
-    concluded: Vec<Concluded>,
+    pub offset_consumer: Consumer,
+    queries: BTreeMap<OffsetQuery, CommandId>,
+    lookups: BTreeMap<CommandId, PendingOffsetSearch>,
+    results: Vec<CommandResult>,
 }
 
-/// Offsets of one command as far as they came.
+/// The offsets received so far for one `FindOffsets` command.
 #[derive(Default)]
-struct Finding {
-    awaited: usize,
+struct PendingOffsetSearch {
+    remaining: usize,
     found: Vec<(String, PartitionIndex, Offset)>,
-    failed: Option<CallError>,
+    error: Option<ClientError>,
 }
 
-impl Groups {
-    pub fn new(links: LinksConfig) -> Groups {
-        Groups {
-            admin: Admin::new(links.clone()),
+impl GroupCommands {
+    pub fn new(links: ClientConfig) -> GroupCommands {
+        GroupCommands {
+            admin: AdminClient::new(links.clone()),
             changes: BTreeMap::new(),
-            finder: Consumer::new(ConsumerConfig::new(links)),
-            asked: BTreeMap::new(),
-            finding: BTreeMap::new(),
-            concluded: Vec::new(),
+            offset_consumer: Consumer::new(ConsumerConfig::new(links)),
+            queries: BTreeMap::new(),
+            lookups: BTreeMap::new(),
+            results: Vec::new(),
         }
     }
 
-    /// Starts a command; whose client carries it out.
-    pub fn run(&mut self, now: Time, id: CommandId, command: GroupCommand) -> Client {
+    /// Starts a command and returns the client that executes it.
+    pub fn run(&mut self, now: Time, id: CommandId, command: GroupCommand) -> OwnClientId {
         match command {
-            GroupCommand::Change(group, change) => {
+            GroupCommand::GroupChange(group, change) => {
                 let message = success_message(&group, &change);
                 let operation = self.admin.change_group(now, group, change);
                 self.changes.insert(operation, (id, message));
-                Client::Groups
+                OwnClientId::Groups
             }
             GroupCommand::FindOffsets {
                 time_ms,
                 partitions,
             } => {
-                self.find(now, id, time_ms, partitions);
-                Client::Offsets
+                self.start_lookup(now, id, time_ms, partitions);
+                OwnClientId::Offsets
             }
         }
     }
 
     pub fn next_wakeup(&self) -> Option<Time> {
-        let both = [self.admin.next_wakeup(), self.finder.next_wakeup()];
+        let both = [self.admin.next_wakeup(), self.offset_consumer.next_wakeup()];
         both.into_iter().flatten().min()
     }
 
-    /// Commands that ended since the last call; `None` without any.
-    pub fn take_concluded(&mut self) -> Option<Vec<Concluded>> {
-        while let Some(event) = self.finder.poll_event() {
+    /// Returns the results of the commands that finished since the last call, or `None` if there are none.
+    pub fn take_results(&mut self) -> Option<Vec<CommandResult>> {
+        while let Some(event) = self.offset_consumer.poll_event() {
             if let ConsumerEvent::Offset {
                 query,
                 topic,
                 partition,
-                answer,
+                answer: response,
             } = event
             {
-                self.on_found(query, (topic, partition), answer);
+                self.on_offset(query, (topic, partition), response);
             }
         }
         while let Some((operation, result)) = self.admin.poll_answer() {
             if let Some((id, message)) = self.changes.remove(&operation) {
-                self.concluded.push(match result {
-                    Ok(_) => Concluded::done(id, message),
-                    Err(error) => Concluded::failed(id, group_failure(&error)),
+                self.results.push(match result {
+                    Ok(_) => CommandResult::done(id, message),
+                    Err(error) => CommandResult::failed(id, group_failure(&error)),
                 });
             }
         }
-        let concluded = std::mem::take(&mut self.concluded);
-        (!concluded.is_empty()).then_some(concluded)
+        let results = std::mem::take(&mut self.results);
+        (!results.is_empty()).then_some(results)
     }
 
-    fn find(
+    fn start_lookup(
         &mut self,
         now: Time,
         id: CommandId,
         time_ms: i64,
         partitions: Vec<(String, PartitionIndex)>,
     ) {
-        let finding = Finding {
-            awaited: partitions.len(),
-            ..Finding::default()
+        let lookup = PendingOffsetSearch {
+            remaining: partitions.len(),
+            ..PendingOffsetSearch::default()
         };
-        self.finding.insert(id, finding);
+        self.lookups.insert(id, lookup);
         for (topic, partition) in partitions {
-            let start = Start::TimeMs(time_ms);
-            let query = self.finder.ask_offset(now, &topic, partition, start);
-            self.asked.insert(query, id);
+            let start = OffsetSpec::TimeMs(time_ms);
+            let query = self
+                .offset_consumer
+                .lookup_offset(now, &topic, partition, start);
+            self.queries.insert(query, id);
         }
-        self.conclude(id);
+        self.finish_if_complete(id);
     }
 
-    fn on_found(
+    fn on_offset(
         &mut self,
         query: OffsetQuery,
         (topic, partition): (String, PartitionIndex),
-        answer: Result<Offset, CallError>,
+        response: Result<Offset, ClientError>,
     ) {
-        let Some(id) = self.asked.remove(&query) else {
+        let Some(id) = self.queries.remove(&query) else {
             return;
         };
-        if let Some(finding) = self.finding.get_mut(&id) {
-            finding.awaited -= 1;
-            match answer {
-                Ok(offset) => finding.found.push((topic, partition, offset)),
-                Err(error) => finding.failed = Some(error),
+        if let Some(lookup) = self.lookups.get_mut(&id) {
+            lookup.remaining -= 1;
+            match response {
+                Ok(offset) => lookup.found.push((topic, partition, offset)),
+                Err(error) => lookup.error = Some(error),
             }
         }
-        if !self.asked.values().any(|of| *of == id) {
-            self.conclude(id);
+        if !self.queries.values().any(|command_id| *command_id == id) {
+            self.finish_if_complete(id);
         }
     }
 
-    /// Ends a command that waits for nothing more.
-    fn conclude(&mut self, id: CommandId) {
-        let is_over = |finding: &Finding| finding.awaited == 0;
-        if !self.finding.get(&id).is_some_and(is_over) {
+    fn finish_if_complete(&mut self, id: CommandId) {
+        let is_complete = |lookup: &PendingOffsetSearch| lookup.remaining == 0;
+        if !self.lookups.get(&id).is_some_and(is_complete) {
             return;
         }
-        let Some(Finding {
-            mut found, failed, ..
-        }) = self.finding.remove(&id)
+        let Some(PendingOffsetSearch {
+            mut found,
+            error: failed,
+            ..
+        }) = self.lookups.remove(&id)
         else {
             return;
         };
         found.sort();
-        let result: Result<Done, Failure> = match failed {
+        let result: Result<CommandSuccess, Failure> = match failed {
             Some(error) => Err(error.to_failure()),
-            None => Ok(Done {
+            None => Ok(CommandSuccess {
                 sentence: format!("Found {} offsets.", found.len()),
                 offsets: found,
-                ..Done::default()
+                ..CommandSuccess::default()
             }),
         };
-        self.concluded.push(Concluded { id, result });
+        self.results.push(CommandResult { id, result });
     }
 }
 
@@ -176,12 +179,12 @@ fn success_message(group: &str, change: &GroupChange) -> String {
     let group = one_line(group);
     match change {
         GroupChange::CommitOffsets(offsets) => {
-            let offsets = counted(offsets.len() as u64, "offset");
+            let offsets = pluralize(offsets.len() as u64, "offset");
             format!("Set {offsets} of group {group}.")
         }
         GroupChange::DeleteOffsets(partitions) => {
-            // OffsetDelete does not say whether there were any.
-            let partitions = counted(partitions.len() as u64, "partition");
+            // The OffsetDelete response does not show whether any offsets existed.
+            let partitions = pluralize(partitions.len() as u64, "partition");
             format!("Deleted the offsets of group {group} for {partitions}, if it had any.")
         }
         GroupChange::DeleteGroup => format!("Group {group} is deleted."),
@@ -189,9 +192,9 @@ fn success_message(group: &str, change: &GroupChange) -> String {
 }
 
 /// Explains why a change of a group failed, and what helps.
-pub fn group_failure(error: &CallError) -> Failure {
+pub fn group_failure(error: &ClientError) -> Failure {
     let mut failure = error.to_failure();
-    let CallError::Broker { code, .. } = error else {
+    let ClientError::Broker { code, .. } = error else {
         return failure;
     };
     let remedy = match ErrorCode::from_code(*code) {
@@ -231,8 +234,11 @@ mod tests {
     }
 
     #[test]
-    fn a_group_with_members_refuses_and_says_what_helps() {
-        let failure = group_failure(&CallError::broker(ErrorCode::UnknownMemberId.code(), None));
+    fn non_empty_group_fails_with_advice() {
+        let failure = group_failure(&ClientError::broker(
+            ErrorCode::UnknownMemberId.code(),
+            None,
+        ));
         assert_eq!(failure.name, "UNKNOWN_MEMBER_ID (25)");
         assert!(
             failure.what_to_do.contains("Stop its members"),

@@ -1,7 +1,7 @@
-//! Commands about topics, replicas, groups and transactions, as Kafka requests of klar's own clients.
+//! Executes commands about topics, replicas, groups and transactions by sending Kafka requests from klar's own clients.
 
 pub mod connection;
 pub mod groups;
-pub mod placing;
+pub mod placement;
 pub mod topics;
 pub mod transactions;

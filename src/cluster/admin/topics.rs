@@ -1,77 +1,82 @@
-//! Commands about topics and placement, through klar's own admin client, and deletions that can still be undone.
+//! Commands about topics and replica placement, executed by klar's own admin client, including delayed deletions that
+//! can be undone.
 //!
-//! Each command has exactly one outcome. An undoable deletion has ended when it is scheduled; if deleting fails later,
-//! a second outcome with the same id says so.
+//! Each command has exactly one result. A delayed deletion succeeds when it is scheduled; if the deletion fails later,
+//! a second result with the same id reports that.
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::Time;
-use klar_client::{Admin, AdminAnswer, AdminRequest, LinksConfig, OperationId};
+use klar_client::{AdminClient, AdminRequest, AdminResponse, ClientConfig, OperationId};
 use klar_inspect::{CommandId, Failure, UNDO_DELETE_MS};
 
-use super::placing::{Next, Placing};
-use crate::concluded::Concluded;
+use super::placement::{PlacementProgress, PlacementStep};
+use crate::command_result::CommandResult;
 
 #[derive(Clone)]
 pub enum TopicCommand {
     /// A command that is a single admin request.
     Request(AdminRequest),
     /// The first step of a command that takes several requests.
-    Place(Placing),
+    Place(PlacementStep),
     ScheduleDelete(String),
     UndoDelete(String),
 }
 
-/// The admin and what it was asked.
-pub struct Topics {
-    pub admin: Admin,
-    asked: BTreeMap<OperationId, Asked>,
-    deleting: BTreeMap<String, (Time, CommandId)>,
-    /// The admin was given a request since it last acted.
-    unsent: bool,
+/// The admin client and its commands in progress.
+pub struct TopicCommands {
+    pub admin: AdminClient,
+    pending: BTreeMap<OperationId, PendingTopicCommand>,
+    scheduled_deletions: BTreeMap<String, (Time, CommandId)>,
+    /// A request was queued since the admin client was last polled.
+    has_unsent_request: bool,
 }
 
-struct Asked {
+struct PendingTopicCommand {
     id: CommandId,
-    /// What to say when it is done.
-    sentence: String,
-    /// A success was told when the deletion was scheduled.
+    success_message: String,
+    /// Success was already reported when the deletion was scheduled.
     quiet: bool,
-    /// The answer may lead to another request.
-    placing: Option<Placing>,
+    /// The current step of a placement command, whose response may lead to another request.
+    placement: Option<PlacementStep>,
 }
 
-impl Topics {
-    pub fn new(links: LinksConfig) -> Topics {
-        Topics {
-            admin: Admin::new(links),
-            asked: BTreeMap::new(),
-            deleting: BTreeMap::new(),
-            unsent: false,
+impl TopicCommands {
+    pub fn new(links: ClientConfig) -> TopicCommands {
+        TopicCommands {
+            admin: AdminClient::new(links),
+            pending: BTreeMap::new(),
+            scheduled_deletions: BTreeMap::new(),
+            has_unsent_request: false,
         }
     }
 
-    /// Starts a topic command; a conclusion that is known at once comes back.
-    pub fn run(&mut self, now: Time, id: CommandId, command: TopicCommand) -> Option<Concluded> {
+    /// Starts a topic command. Returns its result if that is known immediately.
+    pub fn run(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        command: TopicCommand,
+    ) -> Option<CommandResult> {
         match command {
             TopicCommand::ScheduleDelete(name) => return Some(self.schedule_delete(now, id, name)),
             TopicCommand::UndoDelete(name) => return Some(self.undo_delete(id, &name)),
-            TopicCommand::Place(placing) => self.place(now, id, placing),
+            TopicCommand::Place(placement) => self.submit_placement(now, id, placement),
             TopicCommand::Request(request) => {
                 if let AdminRequest::DeleteTopic { name } = &request {
-                    self.deleting.remove(name);
+                    self.scheduled_deletions.remove(name);
                 }
-                let sentence = success_message(&request);
-                self.ask(now, id, request, sentence, false);
+                let message = success_message(&request);
+                self.submit(now, id, request, message, false);
             }
         }
         None
     }
 
-    /// Deletes what has waited long enough; true when something was due.
+    /// Starts the scheduled deletions that are due. Returns whether there were any.
     pub fn on_time(&mut self, now: Time) -> bool {
         let due: Vec<String> = self
-            .deleting
+            .scheduled_deletions
             .iter()
             .filter(|(_, (at, _))| *at <= now)
             .map(|(name, _)| name.clone())
@@ -82,119 +87,125 @@ impl Topics {
         !due.is_empty()
     }
 
-    /// Deletes everything that waits, because the program ends.
+    /// Starts all scheduled deletions immediately, because the program is exiting.
     pub fn delete_all_now(&mut self, now: Time) {
-        let names: Vec<String> = self.deleting.keys().cloned().collect();
+        let names: Vec<String> = self.scheduled_deletions.keys().cloned().collect();
         for name in names {
             self.delete_now(now, &name);
         }
     }
 
-    /// True while an answer of the admin is expected.
+    /// Whether a response to the admin client is outstanding.
     pub fn is_busy(&self) -> bool {
-        !self.asked.is_empty()
+        !self.pending.is_empty()
     }
 
     pub fn next_due(&self) -> Option<Time> {
-        self.deleting.values().map(|(at, _)| *at).min()
+        self.scheduled_deletions.values().map(|(at, _)| *at).min()
     }
 
-    /// Topics that wait for their deletion, and when it comes.
-    pub fn deleting(&self) -> Vec<(String, Time)> {
-        self.deleting
+    /// Returns the topics that are scheduled for deletion, with their due times.
+    pub fn scheduled_deletions(&self) -> Vec<(String, Time)> {
+        self.scheduled_deletions
             .iter()
             .map(|(name, (at, _))| (name.clone(), *at))
             .collect()
     }
 
-    /// The next command that ended. Answers may have led to more requests: let the admin act again.
-    pub fn poll_concluded(&mut self, now: Time) -> Option<Concluded> {
+    /// Returns the result of the next finished command. A response may have queued another request, so poll the admin
+    /// client again afterwards.
+    pub fn poll_result(&mut self, now: Time) -> Option<CommandResult> {
         loop {
-            let (operation, answer) = self.admin.poll_answer()?;
-            let Some(asked) = self.asked.remove(&operation) else {
+            let (operation, response) = self.admin.poll_answer()?;
+            let Some(pending) = self.pending.remove(&operation) else {
                 continue;
             };
-            if let Some(placing) = asked.placing {
-                match placing.next(answer) {
-                    Next::Ask(next) => self.place(now, asked.id, next),
-                    Next::Done(said) => return Some(Concluded::done(asked.id, said)),
-                    Next::Failed(failure) => return Some(Concluded::failed(asked.id, failure)),
+            if let Some(placement) = pending.placement {
+                match placement.on_response(response) {
+                    PlacementProgress::Continue(next) => {
+                        self.submit_placement(now, pending.id, next)
+                    }
+                    PlacementProgress::Done(message) => {
+                        return Some(CommandResult::done(pending.id, message));
+                    }
+                    PlacementProgress::Failed(failure) => {
+                        return Some(CommandResult::failed(pending.id, failure));
+                    }
                 }
                 continue;
             }
-            match answer {
+            match response {
                 Ok(
-                    AdminAnswer::Done
-                    | AdminAnswer::LogStarts(_)
-                    | AdminAnswer::Configs(_)
-                    | AdminAnswer::Placed(_),
+                    AdminResponse::Done
+                    | AdminResponse::LogStarts(_)
+                    | AdminResponse::Configs(_)
+                    | AdminResponse::Placed(_),
                 ) => {
-                    if !asked.quiet {
-                        return Some(Concluded::done(asked.id, asked.sentence));
+                    if !pending.quiet {
+                        return Some(CommandResult::done(pending.id, pending.success_message));
                     }
                 }
-                Err(error) => return Some(Concluded::failed(asked.id, error.to_failure())),
+                Err(error) => return Some(CommandResult::failed(pending.id, error.to_failure())),
             }
         }
     }
 
-    fn ask(
+    fn submit(
         &mut self,
         now: Time,
         id: CommandId,
         request: AdminRequest,
-        sentence: String,
+        message: String,
         quiet: bool,
     ) {
         let operation = self.admin.request(now, request);
-        let asked = Asked {
+        let pending = PendingTopicCommand {
             id,
-            sentence,
+            success_message: message,
             quiet,
-            placing: None,
+            placement: None,
         };
-        self.asked.insert(operation, asked);
+        self.pending.insert(operation, pending);
     }
 
-    fn place(&mut self, now: Time, id: CommandId, placing: Placing) {
-        let operation = self.admin.request(now, placing.request());
-        let asked = Asked {
+    fn submit_placement(&mut self, now: Time, id: CommandId, placement: PlacementStep) {
+        let operation = self.admin.request(now, placement.request());
+        let pending = PendingTopicCommand {
             id,
-            sentence: String::new(),
+            success_message: String::new(),
             quiet: false,
-            placing: Some(placing),
+            placement: Some(placement),
         };
-        self.asked.insert(operation, asked);
-        self.unsent = true;
+        self.pending.insert(operation, pending);
+        self.has_unsent_request = true;
     }
 
-    /// True once after an answer led to another request.
+    /// Returns true once after a response has led to another request.
     pub fn take_unsent(&mut self) -> bool {
-        std::mem::take(&mut self.unsent)
+        std::mem::take(&mut self.has_unsent_request)
     }
 
     fn delete_now(&mut self, now: Time, name: &str) {
-        if let Some((_, id)) = self.deleting.remove(name) {
+        if let Some((_, id)) = self.scheduled_deletions.remove(name) {
             let request = AdminRequest::DeleteTopic {
                 name: name.to_owned(),
             };
-            self.ask(now, id, request, String::new(), true);
+            self.submit(now, id, request, String::new(), true);
         }
     }
 
-    fn schedule_delete(&mut self, now: Time, id: CommandId, name: String) -> Concluded {
+    fn schedule_delete(&mut self, now: Time, id: CommandId, name: String) -> CommandResult {
         let due = (now.plus_ms(UNDO_DELETE_MS), id);
-        let (at, _) = *self.deleting.entry(name.clone()).or_insert(due);
+        let (at, _) = *self.scheduled_deletions.entry(name.clone()).or_insert(due);
         let seconds = at.since_us(now).div_ceil(1_000_000);
-        let sentence =
-            format!("Topic {name} goes in {seconds} s; until then it can be taken back.");
-        Concluded::done(id, sentence)
+        let message = format!("Topic {name} goes in {seconds} s; until then it can be taken back.");
+        CommandResult::done(id, message)
     }
 
-    fn undo_delete(&mut self, id: CommandId, name: &str) -> Concluded {
-        match self.deleting.remove(name) {
-            Some(_) => Concluded::done(id, format!("Topic {name} stays.")),
-            None => Concluded::failed(
+    fn undo_delete(&mut self, id: CommandId, name: &str) -> CommandResult {
+        match self.scheduled_deletions.remove(name) {
+            Some(_) => CommandResult::done(id, format!("Topic {name} stays.")),
+            None => CommandResult::failed(
                 id,
                 Failure {
                     name: "NOTHING_TO_UNDO".into(),
@@ -229,8 +240,8 @@ fn success_message(request: &AdminRequest) -> String {
 mod tests {
     use super::*;
 
-    fn topics() -> Topics {
-        Topics::new(LinksConfig::new("127.0.0.1", 9092, "test"))
+    fn topics() -> TopicCommands {
+        TopicCommands::new(ClientConfig::new("127.0.0.1", 9092, "test"))
     }
 
     fn delete(name: &str) -> TopicCommand {
@@ -238,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deletion_waits_and_can_be_taken_back() {
+    fn deletion_is_delayed_and_can_be_undone() {
         let mut topics = topics();
         let scheduled = topics.run(Time(0), CommandId(1), delete("a")).unwrap();
         assert!(scheduled.result.is_ok());
@@ -257,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deletion_that_is_due_is_asked_for_once() {
+    fn due_deletion_is_requested_once() {
         let mut topics = topics();
         topics.run(Time(0), CommandId(1), delete("a"));
         assert!(topics.on_time(Time::from_ms(UNDO_DELETE_MS)));

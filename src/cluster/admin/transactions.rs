@@ -4,48 +4,48 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::Time;
 use klar_client::{
-    AbortAnswer, AbortRequest, CallError, LinksConfig, OperationId, TransactionAdmin,
+    AbortRequest, AbortResponse, ClientConfig, ClientError, OperationId, TransactionAdmin,
 };
 use klar_inspect::{CommandId, Failure, one_line};
 use klar_wire::ErrorCode;
 
-use crate::concluded::Concluded;
+use crate::command_result::CommandResult;
 
-/// The client and what it was asked.
-pub struct Transactions {
+/// The transaction admin client and its commands in progress.
+pub struct TransactionCommands {
     pub admin: TransactionAdmin,
-    asked: BTreeMap<OperationId, (CommandId, AbortRequest)>,
+    pending: BTreeMap<OperationId, (CommandId, AbortRequest)>,
 }
 
-impl Transactions {
-    pub fn new(links: LinksConfig) -> Transactions {
-        Transactions {
+impl TransactionCommands {
+    pub fn new(links: ClientConfig) -> TransactionCommands {
+        TransactionCommands {
             admin: TransactionAdmin::new(links),
-            asked: BTreeMap::new(),
+            pending: BTreeMap::new(),
         }
     }
 
     pub fn run(&mut self, now: Time, id: CommandId, request: AbortRequest) {
         let operation = self.admin.request(now, request.clone());
-        self.asked.insert(operation, (id, request));
+        self.pending.insert(operation, (id, request));
     }
 
-    /// The next command that ended.
-    pub fn poll_concluded(&mut self) -> Option<Concluded> {
-        let (operation, answer) = self.admin.poll_answer()?;
-        let (id, request) = self.asked.remove(&operation)?;
-        Some(match answer {
-            Ok(answer) => Concluded::done(id, sentence(&request, &answer)),
-            Err(error) => Concluded::failed(id, failure(&request, &error)),
+    /// Returns the result of the next finished command.
+    pub fn poll_result(&mut self) -> Option<CommandResult> {
+        let (operation, response) = self.admin.poll_answer()?;
+        let (id, request) = self.pending.remove(&operation)?;
+        Some(match response {
+            Ok(response) => CommandResult::done(id, success_message(&request, &response)),
+            Err(error) => CommandResult::failed(id, failure(&request, &error)),
         })
     }
 }
 
-fn sentence(request: &AbortRequest, answer: &AbortAnswer) -> String {
+fn success_message(request: &AbortRequest, response: &AbortResponse) -> String {
     match request {
         AbortRequest::OfId(id) => {
             let id = one_line(id);
-            if answer.was_open {
+            if response.was_open {
                 format!("The transaction of {id} is aborted, and its producer is fenced.")
             } else {
                 format!("{id} had no open transaction; its producer is fenced.")
@@ -57,14 +57,14 @@ fn sentence(request: &AbortRequest, answer: &AbortAnswer) -> String {
             first,
         } => format!(
             "The transaction of producer {} that began at offset {first} is aborted in {topic}-{partition}.",
-            answer.producer_id
+            response.producer_id
         ),
     }
 }
 
-fn failure(request: &AbortRequest, error: &CallError) -> Failure {
+fn failure(request: &AbortRequest, error: &ClientError) -> Failure {
     let failure = error.to_failure();
-    let CallError::Broker { code, .. } = error else {
+    let ClientError::Broker { code, .. } = error else {
         return failure;
     };
     match (request, ErrorCode::from_code(*code)) {

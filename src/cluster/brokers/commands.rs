@@ -1,43 +1,44 @@
 //! Commands about brokers and the links between them.
 //!
-//! Each command ends once, when what it asked for has happened or can no longer happen.
+//! Each command finishes exactly once, when the requested state is reached or has become unreachable.
 
 use klar_base::ids::BrokerId;
-use klar_base::links::{End, Wire};
+use klar_base::links::{LinkEndpoint, LinkFaults};
 use klar_inspect::{BrokerState, CommandId, EventKind, Failure, MAX_LINK_DELAY_MS};
-use klar_system::patiently;
+use klar_system::retry_if_busy;
 
 use super::ports::open_another;
-use super::{Brokers, Concluded, Member};
+use super::{BrokerSupervisor, CommandResult, ManagedBroker};
 use crate::MAX_BROKERS;
 
-/// A command that is done when its broker has come so far.
-pub(super) struct Wait {
+/// A command that finishes when its broker reaches a given state.
+pub(super) struct PendingBrokerCommand {
     pub(super) id: CommandId,
     pub(super) broker: BrokerId,
-    pub(super) until: Until,
+    pub(super) until: BrokerMilestone,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Until {
-    /// `known`: the cluster counts on it.
+pub(super) enum BrokerMilestone {
+    /// `known` is true if a controller has registered the broker.
     Joined {
         known: bool,
     },
-    Ended,
+    Stopped,
 }
 
-/// How far a command about a broker has come at once.
-enum Step {
+/// The immediate result of a broker command.
+enum GroupAdminState {
     Done(String),
-    Waits(BrokerId, Until),
+    Pending(BrokerId, BrokerMilestone),
 }
 
-/// Why brokers come, go and stand still when somebody asked for it.
-pub(super) const ASKED: &str = "somebody asked for it";
+/// The cause given in events that result from a user's command.
+pub(super) const USER_REQUEST: &str = "somebody asked for it";
 
-/// That a broker was killed, told when it was done: what follows from it may be seen before the broker has ended.
-pub(super) fn killed(cause: &str) -> EventKind {
+/// The event for a killed broker. It is emitted when the kill is ordered, because its effects may be visible before the
+/// broker has stopped.
+pub(super) fn killed_event(cause: &str) -> EventKind {
     EventKind::BrokerKilled {
         cause: cause.to_owned(),
     }
@@ -65,21 +66,20 @@ pub enum BrokerCommand {
         a: BrokerId,
         b: BrokerId,
     },
-    Heal,
+    HealAll,
     Add,
-    PullPlug,
+    PowerLoss,
 }
 
-impl Brokers {
-    /// Runs a command.
+impl BrokerSupervisor {
     pub fn run(&mut self, id: CommandId, command: BrokerCommand) {
-        if self.plug.is_some() {
+        if self.power_loss.is_some() {
             let what = "the plug is out: brokers start again in a moment".to_owned();
-            let failure = failed("PLUG_IS_OUT", what);
-            return self.concluded.push(Concluded::failed(id, failure));
+            let failure = broker_failure("PLUG_IS_OUT", what);
+            return self.results.push(CommandResult::failed(id, failure));
         }
         let step = match command {
-            BrokerCommand::PullPlug => return self.pull_plug(id),
+            BrokerCommand::PowerLoss => return self.begin_power_loss(id),
             BrokerCommand::Kill(broker) => self.kill(broker),
             BrokerCommand::Stop(broker) => self.stop_one(broker),
             BrokerCommand::Restart(broker) => self.restart(broker),
@@ -92,186 +92,206 @@ impl Brokers {
             } => self.cut(from, to, both_ways),
             BrokerCommand::Slow { a, b, delay_ms } => self.slow(a, b, delay_ms),
             BrokerCommand::HealOne { a, b } => self.heal_one(a, b),
-            BrokerCommand::Heal => Ok(self.heal()),
+            BrokerCommand::HealAll => Ok(self.heal_all()),
             BrokerCommand::Add => self.add_one(),
         };
         match step {
-            Ok(Step::Done(sentence)) => self.concluded.push(Concluded::done(id, sentence)),
-            Ok(Step::Waits(broker, until)) => self.waits.push(Wait { id, broker, until }),
-            Err(failure) => self.concluded.push(Concluded::failed(id, failure)),
+            Ok(GroupAdminState::Done(message)) => {
+                self.results.push(CommandResult::done(id, message))
+            }
+            Ok(GroupAdminState::Pending(broker, until)) => self
+                .pending_commands
+                .push(PendingBrokerCommand { id, broker, until }),
+            Err(failure) => self.results.push(CommandResult::failed(id, failure)),
         }
     }
 
-    fn kill(&mut self, id: BrokerId) -> Result<Step, Failure> {
-        let member = self.alive(id)?;
-        member.again = false;
+    fn kill(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
+        let member = self.live_member(id)?;
+        member.restart_pending = false;
         if member.kill() {
-            self.notes.push((Some(id), killed(ASKED)));
+            self.events.push((Some(id), killed_event(USER_REQUEST)));
         }
-        Ok(Step::Waits(id, Until::Ended))
+        Ok(GroupAdminState::Pending(id, BrokerMilestone::Stopped))
     }
 
-    fn stop_one(&mut self, id: BrokerId) -> Result<Step, Failure> {
-        let others = self.others_run(id);
-        let member = self.alive(id)?;
-        member.again = false;
-        if member.stop(ASKED, others) {
+    fn stop_one(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
+        let others = self.has_running_peers(id);
+        let member = self.live_member(id)?;
+        member.restart_pending = false;
+        if member.stop(USER_REQUEST, others) {
             self.mark_resumed(id);
-            Ok(Step::Waits(id, Until::Ended))
+            Ok(GroupAdminState::Pending(id, BrokerMilestone::Stopped))
         } else {
-            Err(busy(id))
+            Err(busy_failure(id))
         }
     }
 
-    fn restart(&mut self, id: BrokerId) -> Result<Step, Failure> {
-        let others = self.others_run(id);
+    fn restart(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
+        let others = self.has_running_peers(id);
         let member = self.member(id)?;
         if member.is_alive() {
-            member.again = member.stop("it is to start again", others);
-            if !member.again {
-                return Err(busy(id));
+            member.restart_pending = member.stop("it is to start again", others);
+            if !member.restart_pending {
+                return Err(busy_failure(id));
             }
             self.mark_resumed(id);
         } else {
-            self.start_again(id, 1)?;
+            self.relaunch(id, 1)?;
         }
-        Ok(Step::Waits(id, Until::Joined { known: true }))
+        Ok(GroupAdminState::Pending(
+            id,
+            BrokerMilestone::Joined { known: true },
+        ))
     }
 
-    /// Whether there is anybody to hand leaderships over to.
-    fn others_run(&self, id: BrokerId) -> bool {
+    /// Whether another broker is running that could take over leaderships.
+    fn has_running_peers(&self, id: BrokerId) -> bool {
         self.running().any(|other| other != id)
     }
 
-    fn pause(&mut self, id: BrokerId) -> Result<Step, Failure> {
-        let member = self.alive(id)?;
+    fn pause(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
+        let member = self.live_member(id)?;
         if member.state != BrokerState::Running {
-            return Err(not_running(id, &member.state));
+            return Err(not_running_failure(id, &member.state));
         }
-        let thread = member.thread.as_mut().expect("a running broker has one");
+        let thread = member
+            .thread
+            .as_mut()
+            .expect("a running broker has a thread");
         if !thread.pause() {
-            return Err(busy(id));
+            return Err(busy_failure(id));
         }
         member.state = BrokerState::Paused;
-        let cause = ASKED.to_owned();
-        self.notes
+        let cause = USER_REQUEST.to_owned();
+        self.events
             .push((Some(id), EventKind::BrokerPaused { cause }));
-        Ok(Step::Done(format!("Broker {id} stands still.")))
+        Ok(GroupAdminState::Done(format!("Broker {id} stands still.")))
     }
 
-    fn resume(&mut self, id: BrokerId) -> Result<Step, Failure> {
-        let member = self.alive(id)?;
+    fn resume(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
+        let member = self.live_member(id)?;
         if member.state != BrokerState::Paused {
             let what = format!("broker {id} does not stand still");
-            return Err(failed("BROKER_NOT_PAUSED", what));
+            return Err(broker_failure("BROKER_NOT_PAUSED", what));
         }
         if let Some(thread) = &mut member.thread {
             thread.resume();
         }
         self.mark_resumed(id);
-        Ok(Step::Done(format!("Broker {id} goes on.")))
+        Ok(GroupAdminState::Done(format!("Broker {id} goes on.")))
     }
 
-    /// A broker that stood still does not any more.
+    /// Marks a paused broker as running and emits the event.
     fn mark_resumed(&mut self, id: BrokerId) {
         let Some(member) = self.members.get_mut(&id) else {
             return;
         };
         if member.state == BrokerState::Paused {
             member.state = BrokerState::Running;
-            let cause = ASKED.to_owned();
-            self.notes
+            let cause = USER_REQUEST.to_owned();
+            self.events
                 .push((Some(id), EventKind::BrokerResumed { cause }));
         }
     }
 
-    fn cut(&mut self, from: BrokerId, to: BrokerId, both_ways: bool) -> Result<Step, Failure> {
+    fn cut(
+        &mut self,
+        from: BrokerId,
+        to: BrokerId,
+        both_ways: bool,
+    ) -> Result<GroupAdminState, Failure> {
         self.check_link(from, to)?;
         let kind = |to| EventKind::LinkCut {
             to,
-            cause: ASKED.to_owned(),
+            cause: USER_REQUEST.to_owned(),
         };
         self.change_link(from, to, |wire| wire.cut = true, kind);
         if both_ways {
             self.change_link(to, from, |wire| wire.cut = true, kind);
         }
-        let sentence = if both_ways {
+        let message = if both_ways {
             format!("Nothing gets through between brokers {from} and {to}.")
         } else {
             format!("Nothing from broker {from} reaches broker {to}.")
         };
-        Ok(Step::Done(sentence))
+        Ok(GroupAdminState::Done(message))
     }
 
-    fn slow(&mut self, a: BrokerId, b: BrokerId, delay_ms: u32) -> Result<Step, Failure> {
+    fn slow(
+        &mut self,
+        a: BrokerId,
+        b: BrokerId,
+        delay_ms: u32,
+    ) -> Result<GroupAdminState, Failure> {
         self.check_link(a, b)?;
         if delay_ms > MAX_LINK_DELAY_MS {
             let what = format!("a delay of {delay_ms} ms; {MAX_LINK_DELAY_MS} ms is the longest");
-            return Err(failed("DELAY_TOO_LONG", what));
+            return Err(broker_failure("DELAY_TOO_LONG", what));
         }
         let kind = |to| EventKind::LinkSlowed {
             to,
             delay_ms: u64::from(delay_ms),
-            cause: ASKED.to_owned(),
+            cause: USER_REQUEST.to_owned(),
         };
-        let change = |wire: &mut Wire| wire.delay_us = u64::from(delay_ms) * 1_000;
+        let change = |wire: &mut LinkFaults| wire.delay_us = u64::from(delay_ms) * 1_000;
         self.change_link(a, b, change, kind);
         self.change_link(b, a, change, kind);
-        Ok(Step::Done(format!(
+        Ok(GroupAdminState::Done(format!(
             "Between brokers {a} and {b} everything takes {delay_ms} ms longer, each way."
         )))
     }
 
-    fn heal_one(&mut self, a: BrokerId, b: BrokerId) -> Result<Step, Failure> {
+    fn heal_one(&mut self, a: BrokerId, b: BrokerId) -> Result<GroupAdminState, Failure> {
         self.check_link(a, b)?;
-        let mut faulty = self.links();
+        let mut faulty = self.faulty_links();
         faulty.retain(|link| [(a, b), (b, a)].contains(&(link.from, link.to)));
         if faulty.is_empty() {
-            let sentence = format!("The link between brokers {a} and {b} was as good as new.");
-            return Ok(Step::Done(sentence));
+            let message = format!("The link between brokers {a} and {b} was as good as new.");
+            return Ok(GroupAdminState::Done(message));
         }
         for link in faulty {
             let kind = |to| EventKind::LinkHealed {
                 to,
-                cause: ASKED.to_owned(),
+                cause: USER_REQUEST.to_owned(),
             };
-            let mend = |wire: &mut Wire| *wire = Wire::default();
-            self.change_link(link.from, link.to, mend, kind);
+            let heal = |wire: &mut LinkFaults| *wire = LinkFaults::default();
+            self.change_link(link.from, link.to, heal, kind);
         }
-        Ok(Step::Done(format!(
+        Ok(GroupAdminState::Done(format!(
             "The link between brokers {a} and {b} is as good as new."
         )))
     }
 
-    fn heal(&mut self) -> Step {
-        for link in self.links() {
-            let (to, cause) = (link.to, ASKED.to_owned());
-            self.notes
+    fn heal_all(&mut self) -> GroupAdminState {
+        for link in self.faulty_links() {
+            let (to, cause) = (link.to, USER_REQUEST.to_owned());
+            self.events
                 .push((Some(link.from), EventKind::LinkHealed { to, cause }));
         }
         self.links.heal();
-        self.tell_neighbours();
-        Step::Done("All links between brokers are as good as new.".to_owned())
+        self.publish_peers();
+        GroupAdminState::Done("All links between brokers are as good as new.".to_owned())
     }
 
     fn change_link(
         &mut self,
         from: BrokerId,
         to: BrokerId,
-        change: impl FnOnce(&mut Wire),
+        change: impl FnOnce(&mut LinkFaults),
         kind: impl FnOnce(BrokerId) -> EventKind,
     ) {
         self.links
-            .change(End::Broker(from), End::Broker(to), change);
-        self.tell_neighbours();
-        self.notes.push((Some(from), kind(to)));
+            .change(LinkEndpoint::Broker(from), LinkEndpoint::Broker(to), change);
+        self.publish_peers();
+        self.events.push((Some(from), kind(to)));
     }
 
     fn check_link(&mut self, a: BrokerId, b: BrokerId) -> Result<(), Failure> {
         self.member(a)?;
         self.member(b)?;
         if a == b {
-            Err(failed(
+            Err(broker_failure(
                 "NO_SUCH_LINK",
                 format!("broker {a} needs no link to itself"),
             ))
@@ -280,41 +300,44 @@ impl Brokers {
         }
     }
 
-    /// Starts one more broker behind the last one's port. It follows the metadata and has no vote.
-    fn add_one(&mut self) -> Result<Step, Failure> {
-        let most = usize::try_from(MAX_BROKERS).unwrap_or(usize::MAX);
-        if self.members.len() >= most {
-            let what = format!("there are {most} brokers already");
-            return Err(failed("TOO_MANY_BROKERS", what));
+    /// Starts one more broker, on the port after the last broker's. It replicates the metadata log but is not a voter.
+    fn add_one(&mut self) -> Result<GroupAdminState, Failure> {
+        let max_brokers = usize::try_from(MAX_BROKERS).unwrap_or(usize::MAX);
+        if self.members.len() >= max_brokers {
+            let what = format!("there are {max_brokers} brokers already");
+            return Err(broker_failure("TOO_MANY_BROKERS", what));
         }
-        let id = self.recipe.roster.next_broker();
-        let plan = &self.recipe.listeners;
-        let room = plan.check_ports(&[id]);
-        room.map_err(|refused| did_not_start(id, &refused.to_string()))?;
+        let id = self.config.roster.next_broker();
+        let plan = &self.config.listeners;
+        let port_check = plan.check_ports(&[id]);
+        port_check.map_err(|refused| start_failure(id, &refused.to_string()))?;
         let last = (0..plan.listeners.len()).map(|at| {
             let ports = self.members.values().filter_map(|m| m.ports.get(at));
             ports.map(|port| port.address().port()).max().unwrap_or(0)
         });
         let opened = open_another(plan, id, &last.collect::<Vec<u16>>());
-        let (ports, listeners) = opened.map_err(|error| did_not_start(id, &error.to_string()))?;
-        let port = ports[plan.between_brokers()].address().port();
-        self.recipe.roster.brokers.push(id);
+        let (ports, listeners) = opened.map_err(|error| start_failure(id, &error.to_string()))?;
+        let port = ports[plan.inter_broker_index()].address().port();
+        self.config.roster.brokers.push(id);
         let saved = self.save_roster().map_err(|error| error.to_string());
-        saved.map_err(|why| {
-            self.recipe.roster.brokers.pop();
-            did_not_start(id, &why)
+        saved.map_err(|reason| {
+            self.config.roster.brokers.pop();
+            start_failure(id, &reason)
         })?;
-        let cause = ASKED.to_owned();
+        let cause = USER_REQUEST.to_owned();
         self.add(id, ports);
-        self.settle_ports(Vec::new());
-        self.notes
+        self.save_ports(Vec::new());
+        self.events
             .push((Some(id), EventKind::BrokerAdded { port, cause }));
         let launched = self.launch(id, listeners, 1);
-        launched.map_err(|error| did_not_start(id, &error.to_string()))?;
-        Ok(Step::Waits(id, Until::Joined { known: true }))
+        launched.map_err(|error| start_failure(id, &error.to_string()))?;
+        Ok(GroupAdminState::Pending(
+            id,
+            BrokerMilestone::Joined { known: true },
+        ))
     }
 
-    /// Whether a broker may be forgotten as far as this program knows: it does not run and has no vote.
+    /// Checks the local preconditions for removing a broker: it is down and is not a voter.
     pub fn check_removable(&mut self, id: BrokerId) -> Result<(), Failure> {
         if self.member(id)?.is_alive() {
             return Err(Failure {
@@ -323,7 +346,7 @@ impl Brokers {
                 what_to_do: format!("Stop it first: `klar ctl stop {id}`."),
             });
         }
-        if self.recipe.roster.voters.contains(&id) {
+        if self.config.roster.voters.contains(&id) {
             Err(Failure {
                 name: "BROKER_VOTES".into(),
                 what: format!(
@@ -336,16 +359,16 @@ impl Brokers {
         }
     }
 
-    /// Forgets a broker that the cluster has unregistered, and sets its directory aside.
-    pub fn forget(&mut self, id: BrokerId) {
+    /// Removes a broker that the cluster has unregistered, and renames its directory.
+    pub fn remove(&mut self, id: BrokerId) {
         self.members.remove(&id);
-        self.recipe.roster.brokers.retain(|broker| *broker != id);
-        self.tell_neighbours();
-        let dir = self.dir_of(id);
-        let aside = |n: u32| self.recipe.dir.join(format!("removed-broker-{id}-{n}"));
+        self.config.roster.brokers.retain(|broker| *broker != id);
+        self.publish_peers();
+        let dir = self.broker_dir(id);
+        let aside = |n: u32| self.config.dir.join(format!("removed-broker-{id}-{n}"));
         let aside = (1..).map(aside).find(|path| !path.exists());
         let moved = match (aside, dir.exists()) {
-            (Some(aside), true) => patiently(|| std::fs::rename(&dir, &aside)),
+            (Some(aside), true) => retry_if_busy(|| std::fs::rename(&dir, &aside)),
             _ => Ok(()),
         };
         let saved = self.save_roster().map_err(|error| error.to_string());
@@ -353,62 +376,66 @@ impl Brokers {
             .into_iter()
             .flatten()
         {
-            tracing::warn!("broker {id} is removed, but not from the disk: {error}");
+            tracing::warn!(
+                "broker {id} was removed, but the data directory could not be updated: {error}"
+            );
         }
     }
 
-    pub(super) fn member(&mut self, id: BrokerId) -> Result<&mut Member, Failure> {
+    pub(super) fn member(&mut self, id: BrokerId) -> Result<&mut ManagedBroker, Failure> {
         self.members.get_mut(&id).ok_or_else(|| {
             let what = format!("there is no broker {id}");
-            failed("NO_SUCH_BROKER", what)
+            broker_failure("NO_SUCH_BROKER", what)
         })
     }
 
-    /// A broker that has a thread.
-    fn alive(&mut self, id: BrokerId) -> Result<&mut Member, Failure> {
+    fn live_member(&mut self, id: BrokerId) -> Result<&mut ManagedBroker, Failure> {
         let member = self.member(id)?;
         if member.is_alive() {
             Ok(member)
         } else {
-            Err(not_running(id, &member.state))
+            Err(not_running_failure(id, &member.state))
         }
     }
 
-    /// Concludes the commands that waited for this.
-    pub(super) fn settle(&mut self, broker: BrokerId, reached: Until) {
-        let ends = std::mem::discriminant(&reached);
-        let over =
-            |wait: &mut Wait| wait.broker == broker && std::mem::discriminant(&wait.until) == ends;
-        for wait in self.waits.extract_if(.., over) {
-            let sentence = match reached {
-                Until::Joined { known: true } => format!("Broker {broker} serves."),
-                Until::Joined { known: false } => {
+    /// Completes the commands that were waiting for this milestone.
+    pub(super) fn complete_pending(&mut self, broker: BrokerId, reached: BrokerMilestone) {
+        let milestone = std::mem::discriminant(&reached);
+        let is_reached = |wait: &mut PendingBrokerCommand| {
+            wait.broker == broker && std::mem::discriminant(&wait.until) == milestone
+        };
+        for wait in self.pending_commands.extract_if(.., is_reached) {
+            let message = match reached {
+                BrokerMilestone::Joined { known: true } => format!("Broker {broker} serves."),
+                BrokerMilestone::Joined { known: false } => {
                     format!("Broker {broker} runs, but no controller has taken it in yet.")
                 }
-                Until::Ended => format!("Broker {broker} is gone."),
+                BrokerMilestone::Stopped => format!("Broker {broker} is gone."),
             };
-            self.concluded.push(Concluded::done(wait.id, sentence));
+            self.results.push(CommandResult::done(wait.id, message));
         }
     }
 
-    /// Concludes the commands that waited for what will not come.
-    pub(super) fn fail(&mut self, broker: BrokerId, failure: &Failure) {
-        for wait in self.waits.extract_if(.., |wait| wait.broker == broker) {
-            let failed = Concluded::failed(wait.id, failure.clone());
-            self.concluded.push(failed);
+    /// Fails all commands that are waiting for this broker.
+    pub(super) fn fail_pending(&mut self, broker: BrokerId, failure: &Failure) {
+        for wait in self
+            .pending_commands
+            .extract_if(.., |wait| wait.broker == broker)
+        {
+            let failed = CommandResult::failed(wait.id, failure.clone());
+            self.results.push(failed);
         }
     }
 }
 
-/// Why a broker does not serve although it was asked to.
-pub(super) fn did_not_start(id: BrokerId, why: &str) -> Failure {
-    failed(
+pub(super) fn start_failure(id: BrokerId, reason: &str) -> Failure {
+    broker_failure(
         "BROKER_DID_NOT_START",
-        format!("broker {id} did not start: {why}"),
+        format!("broker {id} did not start: {reason}"),
     )
 }
 
-pub(super) fn failed(name: &str, what: String) -> Failure {
+pub(super) fn broker_failure(name: &str, what: String) -> Failure {
     Failure {
         name: name.to_owned(),
         what,
@@ -416,7 +443,7 @@ pub(super) fn failed(name: &str, what: String) -> Failure {
     }
 }
 
-fn not_running(id: BrokerId, state: &BrokerState) -> Failure {
+fn not_running_failure(id: BrokerId, state: &BrokerState) -> Failure {
     let state = match state {
         BrokerState::Starting => "is starting",
         BrokerState::Running => "runs",
@@ -433,7 +460,7 @@ fn not_running(id: BrokerId, state: &BrokerState) -> Failure {
     }
 }
 
-fn busy(id: BrokerId) -> Failure {
+fn busy_failure(id: BrokerId) -> Failure {
     Failure {
         name: "BROKER_BUSY".into(),
         what: format!("broker {id} takes no more orders right now"),

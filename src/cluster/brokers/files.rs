@@ -1,7 +1,7 @@
-//! Lists the files of a broker that does not run, read-only.
+//! Lists the files of a broker that is down, without modifying them.
 //!
-//! It reads contents only to find where a log ends. A file that cannot be read gets a sentence in its place, and the
-//! rest is still listed.
+//! File contents are read only to find where a log ends. An unreadable file is listed with an error message, and the
+//! listing continues.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,47 +9,47 @@ use std::path::Path;
 
 use klar_base::ids::{BrokerId, Offset};
 use klar_inspect::{
-    BrokerFiles, DIRECTORIES_LISTED, DIRECTORY_FILES_LISTED, DirectoryFiles, FILES_LISTED,
-    FileKind, LeftFile,
+    BrokerFile, BrokerFiles, DIRECTORIES_LISTED, DIRECTORY_FILES_LISTED, DirectoryFiles,
+    FILES_LISTED, FileKind,
 };
-use klar_storage::{RealDisk, survey};
-use klar_system::exact;
+use klar_storage::{RealDisk, read_log_extent};
+use klar_system::verbatim_path;
 
-/// Everything in a broker's directory, as far as the limits go.
-pub fn files_of(broker: BrokerId, dir: &Path) -> BrokerFiles {
-    let mut found = BrokerFiles {
+/// Lists a broker's directory, up to the listing limits.
+pub fn list_broker_files(broker: BrokerId, dir: &Path) -> BrokerFiles {
+    let mut listing = BrokerFiles {
         broker,
         dir: dir.display().to_string(),
         directories: Vec::new(),
         left_out: 0,
         trouble: None,
     };
-    let mut room = FILES_LISTED;
-    let (own, names) = match directory(dir, String::new(), &mut room) {
+    let mut remaining = FILES_LISTED;
+    let (own, names) = match list_directory(dir, String::new(), &mut remaining) {
         Ok(read) => read,
         Err(error) => {
-            found.trouble = Some(sentence(dir, &error));
-            return found;
+            listing.trouble = Some(error_message(dir, &error));
+            return listing;
         }
     };
-    found.directories.push(own);
+    listing.directories.push(own);
     let within = names.len().min(DIRECTORIES_LISTED);
-    found.left_out = (names.len() - within) as u64;
+    listing.left_out = (names.len() - within) as u64;
     for name in names.into_iter().take(within) {
         let path = dir.join(&name);
-        let directory = match directory(&path, name.clone(), &mut room) {
+        let directory = match list_directory(&path, name.clone(), &mut remaining) {
             Ok((directory, _)) => directory,
             Err(error) => DirectoryFiles {
-                trouble: Some(sentence(Path::new(&name), &error)),
-                ..empty(name.clone())
+                trouble: Some(error_message(Path::new(&name), &error)),
+                ..empty_directory(name.clone())
             },
         };
-        found.directories.push(directory);
+        listing.directories.push(directory);
     }
-    found
+    listing
 }
 
-fn empty(name: String) -> DirectoryFiles {
+fn empty_directory(name: String) -> DirectoryFiles {
     DirectoryFiles {
         name,
         bytes: 0,
@@ -60,72 +60,73 @@ fn empty(name: String) -> DirectoryFiles {
 }
 
 /// One directory's files, and the names of the directories in it.
-fn directory(
+fn list_directory(
     dir: &Path,
     name: String,
-    room: &mut usize,
+    remaining: &mut usize,
 ) -> io::Result<(DirectoryFiles, Vec<String>)> {
     let (mut names, mut directories) = (BTreeMap::new(), Vec::new());
-    for entry in std::fs::read_dir(exact(dir))? {
+    for entry in std::fs::read_dir(verbatim_path(dir))? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        // The link itself is what lies here: nothing behind it is a broker's.
+        // Symbolic links are not followed: their targets do not belong to the broker.
         match std::fs::symlink_metadata(entry.path()) {
-            Ok(facts) if facts.is_dir() => directories.push(name),
-            Ok(facts) => drop(names.insert(name, Ok(facts.len()))),
+            Ok(metadata) if metadata.is_dir() => directories.push(name),
+            Ok(metadata) => drop(names.insert(name, Ok(metadata.len()))),
             Err(error) => drop(names.insert(name, Err(error))),
         }
     }
     directories.sort();
-    let mut found = empty(name);
-    found.bytes = names.values().flatten().sum();
-    let listed = names.len().min(DIRECTORY_FILES_LISTED).min(*room);
-    *room -= listed;
-    found.left_out = (names.len() - listed) as u64;
-    found.files = names
+    let mut listing = empty_directory(name);
+    listing.bytes = names.values().flatten().sum();
+    let listed = names.len().min(DIRECTORY_FILES_LISTED).min(*remaining);
+    *remaining -= listed;
+    listing.left_out = (names.len() - listed) as u64;
+    listing.files = names
         .into_iter()
         .take(listed)
-        .map(|(name, len)| file(name, len))
+        .map(|(name, len)| describe_file(name, len))
         .collect();
-    ends(dir, &mut found);
-    Ok((found, directories))
+    fill_end_offsets(dir, &mut listing);
+    Ok((listing, directories))
 }
 
-fn file(name: String, len: io::Result<u64>) -> LeftFile {
-    let kind = FileKind::of(&name);
+fn describe_file(name: String, len: io::Result<u64>) -> BrokerFile {
+    let kind = FileKind::from_name(&name);
     let base = name.split('.').next().and_then(|base| base.parse().ok());
     let base = base.filter(|_| kind == FileKind::Segment).map(Offset);
     let trouble = len.as_ref().err();
-    LeftFile {
+    BrokerFile {
         kind,
         bytes: *len.as_ref().unwrap_or(&0),
         offsets: base.map(|base| (base, None)),
-        trouble: trouble.map(|error| sentence(Path::new(&name), error)),
+        trouble: trouble.map(|error| error_message(Path::new(&name), error)),
         name,
     }
 }
 
-/// Where each segment of a log ends: at the next one's first offset, and the last where its whole batches do.
-fn ends(dir: &Path, found: &mut DirectoryFiles) {
+/// Sets each segment's end offset: the base offset of the next segment or, for the last one, the end of its complete
+/// batches.
+fn fill_end_offsets(dir: &Path, listing: &mut DirectoryFiles) {
     let mut next = None;
-    let all_listed = found.left_out == 0;
-    let segments = found.files.iter_mut().rev();
+    let all_listed = listing.left_out == 0;
+    let segments = listing.files.iter_mut().rev();
     for file in segments.filter(|file| file.kind == FileKind::Segment) {
         let Some((base, end)) = &mut file.offsets else {
             continue;
         };
         *end = next;
         if next.is_none() && all_listed {
-            match survey(&mut RealDisk::default(), dir) {
+            match read_log_extent(&mut RealDisk::default(), dir) {
                 Ok(log) => *end = Some(log.log_end),
-                Err(error) => file.trouble = Some(sentence(Path::new(&file.name), &error)),
+                Err(error) => file.trouble = Some(error_message(Path::new(&file.name), &error)),
             }
         }
         next = Some(*base);
     }
 }
 
-fn sentence(path: &Path, error: &io::Error) -> String {
+fn error_message(path: &Path, error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::NotFound => format!("{} is not there.", path.display()),
         io::ErrorKind::PermissionDenied => {
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn every_file_is_listed_with_what_it_is() {
+    fn every_file_is_listed_with_its_kind() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("orders-0");
         std::fs::create_dir(&log).unwrap();
@@ -163,7 +164,7 @@ mod tests {
         std::fs::write(log.join("00000000000000000000.log"), segment(3)).unwrap();
         std::fs::write(log.join("00000000000000000000.index"), b"1234").unwrap();
         std::fs::write(log.join("00000000000000000003.log"), b"").unwrap();
-        let files = files_of(BrokerId(2), dir.path());
+        let files = list_broker_files(BrokerId(2), dir.path());
         assert_eq!((files.trouble.as_ref(), files.count()), (None, 4));
         let own = named(&files, "");
         assert_eq!((own.files[0].kind, own.bytes), (FileKind::CleanStop, 5));
@@ -179,13 +180,13 @@ mod tests {
         );
     }
 
-    /// Links take a right on Windows that few users have.
+    /// Creating symbolic links on Windows needs a privilege that few users have.
     #[cfg(unix)]
     #[test]
-    fn what_is_missing_or_unreadable_is_a_sentence() {
+    fn missing_or_unreadable_files_get_an_error_message() {
         let dir = tempfile::tempdir().unwrap();
         let gone = dir.path().join("broker-9");
-        let files = files_of(BrokerId(9), &gone);
+        let files = list_broker_files(BrokerId(9), &gone);
         let said = files.trouble.unwrap();
         assert_eq!(said, format!("{} is not there.", gone.display()));
         // A segment that cannot be read: a link that leads nowhere.
@@ -194,7 +195,7 @@ mod tests {
         let broken = log.join("00000000000000000000.log");
         std::os::unix::fs::symlink(dir.path().join("nowhere"), &broken).unwrap();
         std::fs::write(log.join("leader-epoch-checkpoint"), b"1").unwrap();
-        let files = files_of(BrokerId(1), dir.path());
+        let files = list_broker_files(BrokerId(1), dir.path());
         let listed = &named(&files, "t-0").files;
         assert_eq!(listed.len(), 2, "the other one is listed all the same");
         let said = listed[0].trouble.as_deref();
@@ -203,14 +204,14 @@ mod tests {
     }
 
     #[test]
-    fn a_huge_directory_is_cut_and_says_so() {
+    fn huge_directory_is_truncated_and_the_rest_counted() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("t-0");
         std::fs::create_dir(&log).unwrap();
         for n in 0..DIRECTORY_FILES_LISTED + 7 {
             std::fs::write(log.join(format!("file-{n:04}")), b"ab").unwrap();
         }
-        let files = files_of(BrokerId(1), dir.path());
+        let files = list_broker_files(BrokerId(1), dir.path());
         let left = named(&files, "t-0");
         assert_eq!(left.files.len(), DIRECTORY_FILES_LISTED);
         assert_eq!(left.left_out, 7);

@@ -1,61 +1,61 @@
-//! One broker of this cluster, running or not: its thread, its ports, and its newest picture.
+//! One broker of this cluster, running or not: its thread, its ports and its latest snapshot.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
-use klar_broker::BrokerPicture;
-use klar_inspect::{BrokerState, PartitionSnapshot, TopicSnapshot, Totals};
-use klar_runtime::{BrokerThread, Ended, Listeners, Medium, Order, Port};
+use klar_broker::BrokerStateSnapshot;
+use klar_inspect::{BrokerState, ClusterTotals, PartitionSnapshot, TopicSnapshot};
+use klar_runtime::{
+    BrokerExit, BrokerThread, BrokerThreadCommand, ListenSockets, ReservedPort, StorageMode,
+};
 
-use super::murmur::{Murmur, asked_between, is_news};
-use super::remains::Remains;
+use super::idle_traffic::{IdleTraffic, count_peer_requests, has_visible_change};
+use super::offline_logs::OfflineLogs;
 
-/// One broker.
 #[derive(Debug)]
-pub struct Member {
-    /// One for each listener of the plan.
-    pub ports: Vec<Port>,
-    /// Which of them brokers and klar's own clients use.
-    between_brokers: usize,
-    /// Its thread while it has one.
+pub struct ManagedBroker {
+    /// One port for each configured listener.
+    pub ports: Vec<ReservedPort>,
+    /// The index in `ports` of the listener that brokers and klar's own clients use.
+    inter_broker_index: usize,
     pub thread: Option<BrokerThread>,
-    /// Which of its runs this is; reports of earlier ones are too late.
+    /// The number of the current run. Reports from earlier runs are ignored.
     pub run: u64,
     pub state: BrokerState,
-    /// It said that it has joined the cluster, or waited long enough for that.
+    /// The broker has reported that it joined the cluster, or timed out waiting to join.
     pub joined: bool,
-    /// The newest picture, also of a broker that has ended.
-    picture: Option<Box<BrokerPicture>>,
-    murmur: Murmur,
-    /// What it left on disk, once that was read after its end.
-    pub remains: Option<Arc<Remains>>,
-    /// What earlier runs counted.
-    past: Totals,
-    /// Starts again as soon as it has ended.
-    pub again: bool,
-    /// It was killed and has not ended yet.
+    /// The latest snapshot. It is kept after the broker stops.
+    snapshot: Option<Box<BrokerStateSnapshot>>,
+    idle_traffic: IdleTraffic,
+    /// The broker's logs on disk, once they have been read after it stopped.
+    pub offline_logs: Option<Arc<OfflineLogs>>,
+    /// The counters of earlier runs.
+    past_totals: ClusterTotals,
+    /// The broker restarts as soon as it has stopped.
+    pub restart_pending: bool,
+    /// The broker was killed and its thread has not exited yet.
     killed: bool,
-    /// Its files while it has no thread.
-    pub medium: Medium,
+    /// The broker's storage state while it has no thread.
+    pub storage: StorageMode,
 }
 
-/// What pictures show of one broker.
+/// The state of one broker, borrowed for building a cluster snapshot.
 #[derive(Debug, Clone, Copy)]
-pub struct Seen<'a> {
+pub struct BrokerView<'a> {
     pub id: BrokerId,
     pub listen: SocketAddr,
     pub state: &'a BrokerState,
-    pub picture: Option<&'a BrokerPicture>,
-    pub murmur: Option<&'a Murmur>,
-    /// What a dead one left on disk, if that was read.
-    pub remains: Option<&'a Arc<Remains>>,
-    /// What it counted before this run.
-    pub past: Totals,
+    pub snapshot: Option<&'a BrokerStateSnapshot>,
+    pub idle_traffic: Option<&'a IdleTraffic>,
+    /// The logs of a dead broker, if they have been read.
+    pub offline_logs: Option<&'a Arc<OfflineLogs>>,
+    /// The counters of earlier runs.
+    pub past_totals: ClusterTotals,
 }
 
-impl Seen<'_> {
-    /// Whether its thread runs and follows what happens.
+impl BrokerView<'_> {
+    /// Whether the broker is running, stopping or paused.
     pub fn is_alive(&self) -> bool {
         matches!(
             self.state,
@@ -64,101 +64,107 @@ impl Seen<'_> {
     }
 }
 
-impl Member {
+impl ManagedBroker {
     /// A broker that has not been started yet.
-    pub fn new(ports: Vec<Port>, between_brokers: usize, medium: Medium) -> Member {
-        Member {
+    pub fn new(
+        ports: Vec<ReservedPort>,
+        inter_broker_index: usize,
+        storage: StorageMode,
+    ) -> ManagedBroker {
+        ManagedBroker {
             ports,
-            between_brokers,
+            inter_broker_index,
             thread: None,
             run: 0,
             state: BrokerState::Starting,
             joined: false,
-            picture: None,
-            murmur: Murmur::default(),
-            remains: None,
-            past: Totals::default(),
-            again: false,
+            snapshot: None,
+            idle_traffic: IdleTraffic::default(),
+            offline_logs: None,
+            past_totals: ClusterTotals::default(),
+            restart_pending: false,
             killed: false,
-            medium,
+            storage,
         }
     }
 
-    /// Where brokers and klar's own clients find it.
-    pub fn listen(&self) -> SocketAddr {
-        self.ports[self.between_brokers].address()
+    /// The address that other brokers and klar's own clients connect to.
+    pub fn inter_broker_address(&self) -> SocketAddr {
+        self.ports[self.inter_broker_index].address()
     }
 
-    /// Listens on all its ports again.
+    /// Listens on all of the broker's ports again.
     ///
     /// # Errors
-    /// Somebody else listens on one.
-    pub fn listen_again(&mut self) -> std::io::Result<Listeners> {
-        let mut sockets = Listeners::new();
+    /// Another process listens on one of them.
+    pub fn listen_again(&mut self) -> std::io::Result<ListenSockets> {
+        let mut sockets = ListenSockets::new();
         for port in &mut self.ports {
             sockets.extend(port.listen()?);
         }
         Ok(sockets)
     }
 
-    /// Its thread runs, from now on under this number.
-    pub fn started(&mut self, run: u64, thread: BrokerThread) {
+    /// Records that the broker's thread has started with this run number.
+    pub fn on_started(&mut self, run: u64, thread: BrokerThread) {
         self.thread = Some(thread);
         self.run = run;
         self.state = BrokerState::Starting;
         self.joined = false;
-        self.again = false;
+        self.restart_pending = false;
         self.killed = false;
-        self.remains = None;
-        if let Some(picture) = &mut self.picture {
-            // The next picture counts from zero again.
-            self.past.add(std::mem::take(&mut picture.totals));
+        self.offline_logs = None;
+        if let Some(snapshot) = &mut self.snapshot {
+            // The next snapshot counts from zero again.
+            self.past_totals.add(std::mem::take(&mut snapshot.totals));
         }
     }
 
-    /// What it told last of the partitions it led.
-    pub fn led(&self) -> impl Iterator<Item = (&TopicSnapshot, &PartitionSnapshot)> {
-        let picture = self.picture.as_deref();
-        let own = picture.map(|picture| picture.broker.id);
-        let topics = picture
+    /// The partitions that the broker led according to its latest snapshot.
+    pub fn led_partitions(&self) -> impl Iterator<Item = (&TopicSnapshot, &PartitionSnapshot)> {
+        let snapshot = self.snapshot.as_deref();
+        let own = snapshot.map(|snapshot| snapshot.broker.id);
+        let topics = snapshot
             .into_iter()
-            .flat_map(|picture| picture.topics.iter());
+            .flat_map(|snapshot| snapshot.topics.iter());
         let partitions =
             topics.flat_map(|topic| topic.partitions.iter().map(move |p| (&**topic, p)));
         partitions.filter(move |(_, partition)| own.is_some() && partition.leader == own)
     }
 
-    /// Keeps its newest picture; false when that shows nothing but what brokers ask each other all the time.
-    pub fn show(
+    /// Stores the broker's latest snapshot. Returns false if the only change is idle traffic between brokers.
+    pub fn update_snapshot(
         &mut self,
-        mut picture: Box<BrokerPicture>,
+        mut snapshot: Box<BrokerStateSnapshot>,
         is_watched: impl Fn(BrokerId, BrokerId) -> bool,
     ) -> bool {
-        let before = self.picture.as_deref();
-        let news = before.is_none_or(|before| is_news(before, &picture, is_watched));
-        let asked = asked_between(before, &picture);
-        picture.totals.between_brokers =
-            before.map_or(0, |before| before.totals.between_brokers) + asked;
+        let before = self.snapshot.as_deref();
+        let changed = before.is_none_or(|before| has_visible_change(before, &snapshot, is_watched));
+        let requests = count_peer_requests(before, &snapshot);
+        snapshot.totals.between_brokers =
+            before.map_or(0, |before| before.totals.between_brokers) + requests;
         if let Some(before) = before {
-            self.murmur.count(before, &picture, news);
+            self.idle_traffic.count(before, &snapshot, changed);
         }
-        self.picture = Some(picture);
-        news
+        self.snapshot = Some(snapshot);
+        changed
     }
 
-    /// Its thread has said its last word.
-    pub fn ended(&mut self, ended: &Ended, medium: Medium) {
-        self.medium = medium;
+    /// Records that the broker's thread has sent its final report.
+    pub fn on_stopped(&mut self, ended: &BrokerExit, storage: StorageMode) {
+        self.storage = storage;
         if let Some(mut thread) = self.thread.take() {
             thread.join();
-            self.ports.iter_mut().for_each(Port::hold);
+            self.ports.iter_mut().for_each(ReservedPort::hold);
         }
         self.state = match ended {
-            Ended::Clean => BrokerState::Stopped,
-            Ended::Killed => BrokerState::Killed,
-            Ended::Crashed { message } | Ended::Failed { message } => BrokerState::Crashed {
-                message: message.clone(),
-            },
+            BrokerExit::Clean => BrokerState::Stopped,
+            BrokerExit::Killed => BrokerState::Killed,
+            BrokerExit::Crashed { message } | BrokerExit::Failed { message } => {
+                BrokerState::Crashed {
+                    message: message.clone(),
+                }
+            }
         };
     }
 
@@ -166,7 +172,7 @@ impl Member {
         self.thread.is_some()
     }
 
-    /// Ends it as `kill -9` ends a process; false when that was done before.
+    /// Kills the broker as `kill -9` kills a process. Returns false if it was already killed.
     pub fn kill(&mut self) -> bool {
         if let Some(thread) = &mut self.thread {
             thread.kill();
@@ -174,44 +180,48 @@ impl Member {
         !std::mem::replace(&mut self.killed, true)
     }
 
-    /// Orders a clean stop, while `others` go on or not. False when the thread does not take it.
-    pub fn stop(&mut self, cause: &str, others: bool) -> bool {
+    /// Orders a clean stop; `others` is whether other brokers keep running. Returns false if the thread does not accept
+    /// the order.
+    pub fn stop(&mut self, cause: &str, others_keep_running: bool) -> bool {
         let Some(thread) = &mut self.thread else {
             return false;
         };
         thread.resume();
         let cause = cause.to_owned();
-        let told = thread
-            .orders
-            .try_send(Order::Stop { cause, others })
+        let sent = thread
+            .commands
+            .try_send(BrokerThreadCommand::Stop {
+                cause,
+                others_keep_running,
+            })
             .is_ok();
-        if told && self.state == BrokerState::Running {
+        if sent && self.state == BrokerState::Running {
             self.state = BrokerState::Stopping;
         }
-        told
+        sent
     }
 
-    pub fn seen(&self, id: BrokerId) -> Seen<'_> {
-        Seen {
+    pub fn view(&self, id: BrokerId) -> BrokerView<'_> {
+        BrokerView {
             id,
-            listen: self.listen(),
+            listen: self.inter_broker_address(),
             state: &self.state,
-            picture: self.picture.as_deref(),
-            murmur: Some(&self.murmur),
-            remains: self.remains.as_ref(),
-            past: self.past,
+            snapshot: self.snapshot.as_deref(),
+            idle_traffic: Some(&self.idle_traffic),
+            offline_logs: self.offline_logs.as_ref(),
+            past_totals: self.past_totals,
         }
     }
 }
 
-/// What clients on this machine connect to: every broker, since any may be dead.
-pub fn bootstrap(seen: &[Seen<'_>]) -> String {
-    let addresses = seen.iter().map(|s| reachable(s.listen).to_string());
+/// Returns the bootstrap servers for clients on this machine. It lists every broker, because any of them may be down.
+pub fn bootstrap(views: &[BrokerView<'_>]) -> String {
+    let addresses = views.iter().map(|s| connect_address(s.listen).to_string());
     addresses.collect::<Vec<_>>().join(",")
 }
 
-/// Where klar's own clients reach a broker that listens here.
-pub fn reachable(listen: SocketAddr) -> SocketAddr {
+/// Returns the address at which klar's own clients reach a broker that listens on `listen`.
+pub fn connect_address(listen: SocketAddr) -> SocketAddr {
     let host = match listen.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
         IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
@@ -226,7 +236,7 @@ mod tests {
 
     #[test]
     fn a_broker_on_all_addresses_is_reached_on_loopback() {
-        let reach = |text: &str| reachable(text.parse().unwrap()).to_string();
+        let reach = |text: &str| connect_address(text.parse().unwrap()).to_string();
         assert_eq!(reach("0.0.0.0:9092"), "127.0.0.1:9092");
         assert_eq!(reach("[::]:9092"), "[::1]:9092");
         assert_eq!(reach("192.168.1.7:1"), "192.168.1.7:1");

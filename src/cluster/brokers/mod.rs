@@ -1,20 +1,20 @@
-//! All brokers of this cluster: starts and stops them, and takes their reports.
+//! Manages the brokers of this cluster: starts and stops them, and processes their reports.
 //!
-//! It tells each broker where the others are and what the links between them let through. The brokers make their own
-//! decisions. `commands` does what the window or `klar ctl` asks for.
+//! It gives each broker the addresses of the others and the state of the links between them; the brokers make their own
+//! decisions. `commands` executes the requests of the window and `klar ctl`.
 
+mod broadcast;
 mod commands;
-mod compacting;
-mod everywhere;
+mod compact_now;
+mod data_loss;
 mod files;
+pub mod idle_traffic;
 pub mod member;
-pub mod murmur;
-mod outage;
-pub mod pace;
-mod plug;
+pub mod offline_logs;
 pub mod ports;
-pub mod remains;
-mod retaining;
+mod power_loss;
+mod retention_now;
+pub mod time_control;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -22,324 +22,338 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use commands::BrokerCommand;
-use commands::{ASKED, Until, Wait, did_not_start, killed};
-pub use compacting::Compacted;
+use commands::{BrokerMilestone, PendingBrokerCommand, USER_REQUEST, killed_event, start_failure};
+pub use compact_now::CompactionResults;
 use klar_base::ids::{BrokerId, Time};
-use klar_base::links::{End, Links};
+use klar_base::links::{LinkEndpoint, LinkTable};
 use klar_broker::BrokerConfig;
-use klar_client::Address;
+use klar_client::BrokerAddress;
 use klar_inspect::{
-    BrokerFiles, BrokerState, CommandId, Durability, EventKind, Failure, Focus, LinkSnapshot,
-    ListenerSnapshot, PaceSnapshot,
+    BrokerFiles, BrokerState, CommandId, Durability, EventKind, Failure, LinkSnapshot,
+    ListenerSnapshot, PaceSnapshot, SnapshotFocus,
 };
 use klar_runtime::{
-    BrokerStart, BrokerThread, Course, Ended, Listeners, Medium, Neighbours, Order, Port, Report,
-    StallBoard, Told,
+    BrokerExit, BrokerReport, BrokerThread, BrokerThreadCommand, BrokerThreadConfig,
+    BrokerThreadEvent, ListenSockets, PeerDirectory, ReservedPort, StallBoard, StorageMode,
+    TimeScale,
 };
-use klar_storage::{MemoryFiles, Ports, RealDisk, Roster, StorageError, Unsynced};
-use member::{Member, Seen, bootstrap, reachable};
-use pace::{Changed, Pace, PaceCommand};
-use plug::Plug;
-use remains::{Found, list_for, look_for};
-pub use retaining::Retained;
+use klar_storage::{BrokerRoster, MemoryFiles, RealDisk, SavedPorts, StorageError, UnsyncedFiles};
+use member::{BrokerView, ManagedBroker, bootstrap, connect_address};
+use offline_logs::{BackgroundResult, spawn_file_listing, spawn_log_scan};
+use power_loss::PendingPowerLoss;
+pub use retention_now::RetentionResults;
+use time_control::{TimeChange, TimeCommand, TimeControl};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::chance;
-use super::concluded::Concluded;
-use super::listeners::Plan;
+use super::command_result::CommandResult;
+use super::entropy;
+use super::listeners::ListenerPlan;
 use crate::MAX_BROKERS;
 
-/// What every broker of the cluster is started with.
+/// The configuration that all brokers of the cluster share.
 #[derive(Debug, Clone)]
-pub struct Recipe {
+pub struct SharedBrokerConfig {
     pub cluster_id: String,
     pub dir: PathBuf,
     pub durability: Durability,
     pub settings: Vec<(String, String)>,
-    /// Who belongs to the cluster and who votes.
-    pub roster: Roster,
-    pub listeners: Plan,
-    /// Connections each broker may have at a time.
-    pub connections_allowed: usize,
+    /// The cluster's brokers and voters.
+    pub roster: BrokerRoster,
+    pub listeners: ListenerPlan,
+    /// The maximum number of concurrent connections per broker.
+    pub max_connections: usize,
 }
 
-impl Recipe {
-    /// The files of a broker of which nothing is known yet.
-    fn blank(&self) -> Medium {
+impl SharedBrokerConfig {
+    /// Returns the initial storage state for a broker.
+    fn new_storage(&self) -> StorageMode {
         match self.durability {
-            Durability::Memory => Medium::Memory(MemoryFiles::default()),
-            Durability::Os | Durability::Batch => Medium::Files(Unsynced::default()),
+            Durability::Memory => StorageMode::Memory(MemoryFiles::default()),
+            Durability::Os | Durability::Batch => StorageMode::Files(UnsyncedFiles::default()),
         }
     }
 }
 
 /// The cluster's brokers, running or not.
-pub struct Brokers {
-    recipe: Recipe,
-    members: BTreeMap<BrokerId, Member>,
-    neighbours: watch::Sender<Arc<Neighbours>>,
-    /// The wires between them.
-    links: Links,
-    pace: Pace,
+pub struct BrokerSupervisor {
+    config: SharedBrokerConfig,
+    members: BTreeMap<BrokerId, ManagedBroker>,
+    neighbours: watch::Sender<Arc<PeerDirectory>>,
+    /// The state of the links between brokers.
+    links: LinkTable,
+    time_control: TimeControl,
     stalls: Arc<StallBoard>,
-    reports: mpsc::Sender<Told>,
-    runs: u64,
-    waits: Vec<Wait>,
-    concluded: Vec<Concluded>,
-    /// Where it is told what dead brokers left on disk.
-    found: mpsc::Sender<Found>,
-    notes: Vec<(Option<BrokerId>, EventKind)>,
-    /// Brokers whose threads have started since the last [`Brokers::take_launched`].
+    reports: mpsc::Sender<BrokerReport>,
+    last_run: u64,
+    pending_commands: Vec<PendingBrokerCommand>,
+    results: Vec<CommandResult>,
+    /// Receives the results of background work, such as reading a dead broker's logs.
+    background_results: mpsc::Sender<BackgroundResult>,
+    events: Vec<(Option<BrokerId>, EventKind)>,
+    /// Brokers whose threads have started since the last [`BrokerSupervisor::take_launched`].
     launched: Vec<BrokerId>,
-    /// While the plug is out.
-    plug: Option<Plug>,
+    /// Set while a simulated power loss is in progress.
+    power_loss: Option<PendingPowerLoss>,
 }
 
-/// What a report came to.
+/// What a broker's report changed.
 #[derive(Debug)]
-pub enum News {
-    /// A broker of an earlier run said it.
-    Nothing,
+pub enum BrokerUpdate {
+    /// The report came from an earlier run of the broker.
+    Stale,
     Ready(BrokerId),
     Joined,
-    Note(BrokerId, Time, EventKind),
-    /// With the newest numbered look that it answers.
-    Picture(BrokerId, u64),
-    /// A picture that shows nothing but what brokers ask each other all the time.
-    Murmur(BrokerId, u64),
-    /// Its last picture shows what there is.
-    Same(BrokerId),
-    /// Other messages between brokers wait than did.
-    Held,
-    Ended(BrokerId, Ended),
+    Event(BrokerId, Time, EventKind),
+    /// A new snapshot, with the sequence number of the latest snapshot request that it satisfies.
+    Snapshot(BrokerId, u64),
+    /// A snapshot whose only change is idle traffic between brokers.
+    IdleTraffic(BrokerId, u64),
+    /// The broker's last snapshot is still current.
+    Unchanged(BrokerId),
+    /// The set of held messages between brokers has changed.
+    HeldMessagesChanged,
+    Stopped(BrokerId, BrokerExit),
 }
 
-impl Brokers {
-    /// No broker yet; what they will report goes to `reports`.
-    pub fn new(recipe: Recipe, reports: mpsc::Sender<Told>, found: mpsc::Sender<Found>) -> Brokers {
-        Brokers {
-            recipe,
+impl BrokerSupervisor {
+    /// Creates a supervisor without brokers. Brokers added later send their reports to `reports`.
+    pub fn new(
+        config: SharedBrokerConfig,
+        reports: mpsc::Sender<BrokerReport>,
+        background: mpsc::Sender<BackgroundResult>,
+    ) -> BrokerSupervisor {
+        BrokerSupervisor {
+            config,
             members: BTreeMap::new(),
             neighbours: watch::channel(Arc::default()).0,
-            links: Links::default(),
-            pace: Pace::new(),
+            links: LinkTable::default(),
+            time_control: TimeControl::new(),
             stalls: StallBoard::new(MAX_BROKERS as usize),
             reports,
-            runs: 0,
-            waits: Vec::new(),
-            concluded: Vec::new(),
-            found,
-            notes: Vec::new(),
+            last_run: 0,
+            pending_commands: Vec::new(),
+            results: Vec::new(),
+            background_results: background,
+            events: Vec::new(),
             launched: Vec::new(),
-            plug: None,
+            power_loss: None,
         }
     }
 
-    /// Makes a broker known to the others and keeps its ports; it does not run yet.
-    pub fn add(&mut self, id: BrokerId, ports: Vec<Port>) {
-        let medium = self.recipe.blank();
-        let between_brokers = self.recipe.listeners.between_brokers();
-        let member = Member::new(ports, between_brokers, medium);
+    /// Announces a broker to the others and reserves its ports, without starting it.
+    pub fn add(&mut self, id: BrokerId, ports: Vec<ReservedPort>) {
+        let storage = self.config.new_storage();
+        let between_brokers = self.config.listeners.inter_broker_index();
+        let member = ManagedBroker::new(ports, between_brokers, storage);
         self.members.insert(id, member);
-        self.tell_neighbours();
+        self.publish_peers();
     }
 
-    /// Tells every broker where the others are and how the wires between them are.
-    fn tell_neighbours(&self) {
+    /// Publishes the brokers' addresses and the link states to every broker.
+    fn publish_peers(&self) {
         let addresses = self.members.iter();
-        let addresses = addresses.map(|(id, member)| (*id, reachable(member.listen())));
-        self.neighbours.send_replace(Arc::new(Neighbours {
+        let addresses =
+            addresses.map(|(id, member)| (*id, connect_address(member.inter_broker_address())));
+        self.neighbours.send_replace(Arc::new(PeerDirectory {
             addresses: addresses.collect(),
             links: self.links.clone(),
-            gate: self.pace.gate(),
+            hold_policy: self.time_control.hold_policy(),
         }));
     }
 
-    /// Starts a broker that does not run; it has joined once the cluster counts on `awaits` brokers, itself too.
+    /// Starts a broker that is down. It counts as joined once `expected_brokers` brokers, including itself, are active
+    /// in the cluster.
     ///
     /// # Errors
-    /// The system refuses another thread.
+    /// The thread cannot be spawned.
     pub fn launch(
         &mut self,
         id: BrokerId,
-        listeners: Listeners,
-        awaits: usize,
+        listeners: ListenSockets,
+        expected_brokers: usize,
     ) -> std::io::Result<()> {
         let Some(member) = self.members.get_mut(&id) else {
             return Ok(());
         };
-        self.runs += 1;
-        self.pace.forget(id);
-        let recipe = &self.recipe;
-        let start = BrokerStart {
+        self.last_run += 1;
+        self.time_control.reset_broker(id);
+        let config = &self.config;
+        let start = BrokerThreadConfig {
             config: BrokerConfig {
                 id,
-                voters: recipe.roster.voters.clone(),
-                cluster_id: recipe.cluster_id.clone(),
-                listeners: recipe
+                voters: config.roster.voters.clone(),
+                cluster_id: config.cluster_id.clone(),
+                listeners: config
                     .listeners
-                    .opened(member.ports.iter().map(Port::address)),
-                data_dir: recipe.dir.clone(),
-                durability: recipe.durability,
-                settings: recipe.settings.clone(),
+                    .bound_listeners(member.ports.iter().map(ReservedPort::address)),
+                data_dir: config.dir.clone(),
+                durability: config.durability,
+                settings: config.settings.clone(),
             },
-            run: self.runs,
-            neighbours: self.neighbours.subscribe(),
-            courses: self.pace.courses(),
+            run: self.last_run,
+            peer_directory: self.neighbours.subscribe(),
+            time_scales: self.time_control.subscribe(),
             stalls: Arc::clone(&self.stalls),
             listeners,
-            medium: std::mem::replace(&mut member.medium, recipe.blank()),
-            seed: chance::number(),
-            connections_allowed: recipe.connections_allowed,
-            awaits,
+            storage: std::mem::replace(&mut member.storage, config.new_storage()),
+            seed: entropy::random_u64(),
+            connections_allowed: config.max_connections,
+            expected_brokers,
         };
         let thread = BrokerThread::start(start, self.reports.clone())?;
-        member.started(self.runs, thread);
+        member.on_started(self.last_run, thread);
         self.launched.push(id);
         Ok(())
     }
 
-    /// Takes what a broker says.
-    pub fn on_told(&mut self, told: Told) -> News {
-        let Told {
-            broker,
-            run,
-            report,
-        } = told;
+    pub fn on_report(&mut self, told: BrokerReport) -> BrokerUpdate {
+        let BrokerReport { broker, run, event } = told;
         let Some(member) = self.members.get_mut(&broker).filter(|m| m.run == run) else {
-            return News::Nothing;
+            return BrokerUpdate::Stale;
         };
-        match report {
-            Report::Ready => {
+        match event {
+            BrokerThreadEvent::Ready => {
                 member.state = BrokerState::Running;
-                News::Ready(broker)
+                BrokerUpdate::Ready(broker)
             }
-            Report::Joined { known } => {
+            BrokerThreadEvent::Joined { known } => {
                 member.joined = true;
-                self.settle(broker, Until::Joined { known });
-                News::Joined
+                self.complete_pending(broker, BrokerMilestone::Joined { known });
+                BrokerUpdate::Joined
             }
-            Report::Note { time, kind } => News::Note(broker, time, kind),
-            Report::Picture { picture, look } => {
-                let (links, real) = (&self.links, self.pace.is_real());
-                let wire = |from, to| links.wire(End::Broker(from), End::Broker(to));
+            BrokerThreadEvent::Event { time, kind } => BrokerUpdate::Event(broker, time, kind),
+            BrokerThreadEvent::Snapshot {
+                snapshot,
+                request_id,
+            } => {
+                let (links, is_real_time) = (&self.links, self.time_control.is_real_time());
+                let wire =
+                    |from, to| links.link(LinkEndpoint::Broker(from), LinkEndpoint::Broker(to));
                 let is_good = |a, b| wire(a, b).is_perfect() && wire(b, a).is_perfect();
-                if member.show(picture, |a, b| !real || !is_good(a, b)) {
-                    News::Picture(broker, look)
+                if member.update_snapshot(snapshot, |a, b| !is_real_time || !is_good(a, b)) {
+                    BrokerUpdate::Snapshot(broker, request_id)
                 } else {
-                    News::Murmur(broker, look)
+                    BrokerUpdate::IdleTraffic(broker, request_id)
                 }
             }
-            Report::Same => News::Same(broker),
-            Report::Held { ticket, message } => {
-                let let_through = self.pace.on_held(broker, ticket, message);
-                if let Some(changed) = let_through {
-                    self.changed_pace(changed);
+            BrokerThreadEvent::Unchanged => BrokerUpdate::Unchanged(broker),
+            BrokerThreadEvent::Held { ticket, message } => {
+                let released = self.time_control.on_held(broker, ticket, message);
+                if let Some(changed) = released {
+                    self.apply_time_change(changed);
                 }
-                News::Held
+                BrokerUpdate::HeldMessagesChanged
             }
-            Report::LetGo { ticket } => {
-                self.pace.on_let_go(broker, ticket);
-                News::Held
+            BrokerThreadEvent::Released { ticket } => {
+                self.time_control.on_released(broker, ticket);
+                BrokerUpdate::HeldMessagesChanged
             }
-            Report::Ended(ended, medium) => {
-                member.ended(&ended, medium);
-                self.on_ended(broker, &ended);
-                News::Ended(broker, ended)
+            BrokerThreadEvent::Exited(ended, storage) => {
+                member.on_stopped(&ended, storage);
+                self.on_stopped(broker, &ended);
+                BrokerUpdate::Stopped(broker, ended)
             }
         }
     }
 
-    /// Takes what was found on disk; false when the broker it is of runs again or has run meanwhile.
-    pub fn on_found(&mut self, found: Found) -> bool {
-        let (broker, run, remains) = match found {
-            Found::Remains {
+    /// Processes the result of background work. Returns false if it is stale because its broker has been restarted in
+    /// the meantime.
+    pub fn on_background_result(&mut self, background: BackgroundResult) -> bool {
+        let (broker, run, offline_logs) = match background {
+            BackgroundResult::OfflineLogs {
                 broker,
                 run,
-                remains,
-            } => (broker, run, remains),
-            Found::Loss(loss) => {
-                self.put_plug_in(&loss);
+                logs: offline_logs,
+            } => (broker, run, offline_logs),
+            BackgroundResult::PowerLoss(loss) => {
+                self.finish_power_loss(&loss);
                 return true;
             }
-            Found::Retained(retained) => {
-                self.on_retained(retained);
+            BackgroundResult::Retention(retained) => {
+                self.on_retention_results(retained);
                 return true;
             }
-            Found::Compacted(compacted) => {
-                self.concluded.push(compacted.concluded());
+            BackgroundResult::Compaction(compacted) => {
+                self.results.push(compacted.into_result());
                 return true;
             }
         };
         let member = self.members.get_mut(&broker);
-        let dead = |m: &&mut Member| m.run == run && !m.is_alive();
+        let dead = |m: &&mut ManagedBroker| m.run == run && !m.is_alive();
         let Some(member) = member.filter(dead) else {
             return false;
         };
-        member.remains = Some(remains);
+        member.offline_logs = Some(offline_logs);
         true
     }
 
-    /// Has the files of a broker that does not run listed.
+    /// Starts listing the files of a broker that is down.
     ///
     /// # Errors
-    /// It runs, there is no such broker, or nothing of it is in files.
-    pub fn files(&mut self, id: BrokerId) -> Result<oneshot::Receiver<BrokerFiles>, Failure> {
-        let durability = self.recipe.durability;
-        let dir = self.recipe.dir.join(format!("broker-{id}"));
+    /// The broker is running, does not exist, or stores its data in memory.
+    pub fn list_files(&mut self, id: BrokerId) -> Result<oneshot::Receiver<BrokerFiles>, Failure> {
+        let durability = self.config.durability;
+        let dir = self.config.dir.join(format!("broker-{id}"));
         if self.member(id)?.is_alive() {
-            return Err(files_change(id));
+            return Err(broker_running_failure(id));
         }
         if durability == Durability::Memory {
-            return Err(no_files(id));
+            return Err(no_files_failure(id));
         }
         let (reply, files) = oneshot::channel();
-        list_for(id, dir, reply);
+        spawn_file_listing(id, dir, reply);
         Ok(files)
     }
 
-    /// Orders pictures of all brokers that run.
-    pub fn look(&self, focus: Option<&Focus>, fresh: Option<u64>) {
+    /// Requests a snapshot from every running broker.
+    pub fn request_snapshots(&self, focus: Option<&SnapshotFocus>, fresh: Option<u64>) {
         for id in self.running() {
-            self.look_at(id, focus, fresh);
+            self.request_snapshot(id, focus, fresh);
         }
     }
 
-    /// Orders a picture of one broker.
-    pub fn look_at(&self, id: BrokerId, focus: Option<&Focus>, fresh: Option<u64>) {
+    pub fn request_snapshot(
+        &self,
+        id: BrokerId,
+        focus: Option<&SnapshotFocus>,
+        fresh: Option<u64>,
+    ) {
         let thread = self.members.get(&id).and_then(|m| m.thread.as_ref());
         let Some(thread) = thread else {
             return;
         };
         let focus = focus.cloned();
-        if let Err(error) = thread.orders.try_send(Order::Look { focus, fresh }) {
-            tracing::debug!("broker {id} was not looked at: {error}");
+        if let Err(error) = thread
+            .commands
+            .try_send(BrokerThreadCommand::RequestSnapshot { focus, fresh })
+        {
+            tracing::debug!("cannot request a snapshot from broker {id}: {error}");
         }
     }
 
-    /// Orders every broker to stop cleanly; false when none runs.
+    /// Orders every broker to stop cleanly. Returns false if none is running.
     pub fn stop_all(&mut self, cause: &str) -> bool {
         let mut any = false;
-        self.leave_plug_out();
+        self.cancel_power_loss_restart();
         for (id, member) in &mut self.members {
-            member.again = false;
+            member.restart_pending = false;
             if !member.is_alive() {
                 continue;
             }
             any = true;
             if !member.stop(cause, false) {
-                tracing::warn!("broker {id} does not listen, so it is ended");
+                tracing::warn!("broker {id} does not accept the stop order; killing it");
                 if member.kill() {
-                    self.notes.push((Some(*id), killed(ASKED)));
+                    self.events.push((Some(*id), killed_event(USER_REQUEST)));
                 }
             }
         }
         any
     }
 
-    /// Commands that ended since the last call.
-    pub fn take_concluded(&mut self) -> Vec<Concluded> {
-        std::mem::take(&mut self.concluded)
+    /// Returns the results of the commands that finished since the last call.
+    pub fn take_results(&mut self) -> Vec<CommandResult> {
+        std::mem::take(&mut self.results)
     }
 
     /// The brokers that were started since the last call. Their ports accept connections before they are ready.
@@ -347,187 +361,204 @@ impl Brokers {
         std::mem::take(&mut self.launched)
     }
 
-    /// What happened to brokers since the last call, besides what they say themselves, and to all of them together.
-    pub fn take_notes(&mut self) -> Vec<(Option<BrokerId>, EventKind)> {
-        std::mem::take(&mut self.notes)
+    /// Returns the events since the last call that the brokers do not report themselves. An event without a broker id
+    /// concerns the whole cluster.
+    pub fn take_events(&mut self) -> Vec<(Option<BrokerId>, EventKind)> {
+        std::mem::take(&mut self.events)
     }
 
-    /// What every clock of the cluster follows.
-    pub fn courses(&self) -> watch::Receiver<Course> {
-        self.pace.courses()
+    /// Subscribes to the time scale that all clocks of the cluster follow.
+    pub fn subscribe_time_scale(&self) -> watch::Receiver<TimeScale> {
+        self.time_control.subscribe()
     }
 
-    /// How time passes.
-    pub fn pace(&self) -> PaceSnapshot {
-        self.pace.snapshot()
+    pub fn pace_snapshot(&self) -> PaceSnapshot {
+        self.time_control.snapshot()
     }
 
-    /// Runs a command about time.
-    pub fn run_pace(&mut self, id: CommandId, command: PaceCommand) {
-        let is_still = |broker: BrokerId| {
+    /// Executes a time control command.
+    pub fn run_time_command(&mut self, id: CommandId, command: TimeCommand) {
+        let is_paused = |broker: BrokerId| {
             let member = self.members.get(&broker);
             member.is_some_and(|member| member.state == BrokerState::Paused)
         };
-        let talk = self.running().nth(1).is_some();
+        let has_peers = self.running().nth(1).is_some();
         let run = match command {
-            PaceCommand::Step if !talk => Err(alone()),
-            _ => self.pace.run(command, is_still, ASKED),
+            TimeCommand::Step if !has_peers => Err(single_broker_failure()),
+            _ => self.time_control.run(command, is_paused, USER_REQUEST),
         };
-        let concluded = match run {
-            Ok(changed) => Concluded::done(id, self.changed_pace(changed)),
-            Err(failure) => Concluded::failed(id, failure),
+        let result = match run {
+            Ok(changed) => CommandResult::done(id, self.apply_time_change(changed)),
+            Err(failure) => CommandResult::failed(id, failure),
         };
-        self.concluded.push(concluded);
+        self.results.push(result);
     }
 
-    fn changed_pace(&mut self, changed: Changed) -> String {
-        self.notes.extend(changed.noted);
-        self.tell_neighbours();
-        changed.sentence
+    fn apply_time_change(&mut self, changed: TimeChange) -> String {
+        self.events.extend(changed.event);
+        self.publish_peers();
+        changed.message
     }
 
-    /// Brokers that run and follow what happens.
+    /// The brokers that are running or stopping, and not paused.
     pub fn running(&self) -> impl Iterator<Item = BrokerId> {
-        let running = |(_, m): &(&BrokerId, &Member)| {
+        let running = |(_, m): &(&BrokerId, &ManagedBroker)| {
             matches!(m.state, BrokerState::Running | BrokerState::Stopping)
         };
         self.members.iter().filter(running).map(|(id, _)| *id)
     }
 
-    /// Whether every broker runs and is known to the cluster, or has waited long enough for that.
+    /// Whether every broker is running and has joined the cluster, or has timed out waiting to join.
     pub fn all_joined(&self) -> bool {
-        let ready = |m: &Member| m.joined && m.state == BrokerState::Running;
+        let ready = |m: &ManagedBroker| m.joined && m.state == BrokerState::Running;
         self.members.values().all(ready)
     }
 
     /// Whether any broker has a thread.
     pub fn any_alive(&self) -> bool {
-        self.members.values().any(Member::is_alive)
+        self.members.values().any(ManagedBroker::is_alive)
     }
 
-    /// What pictures show of each, by number.
-    pub fn seen(&self) -> Vec<Seen<'_>> {
-        self.members.iter().map(|(id, m)| m.seen(*id)).collect()
+    /// Returns the state of each broker for building a snapshot, ordered by id.
+    pub fn views(&self) -> Vec<BrokerView<'_>> {
+        self.members.iter().map(|(id, m)| m.view(*id)).collect()
     }
 
-    /// The directions between brokers that are not as good as new.
-    pub fn links(&self) -> Vec<LinkSnapshot> {
+    /// Returns the directed links between brokers that are cut or delayed.
+    pub fn faulty_links(&self) -> Vec<LinkSnapshot> {
         let faulty = self.links.faulty();
         let shown = faulty.filter_map(|(from, to, wire)| match (from, to) {
-            (End::Broker(from), End::Broker(to)) => Some(LinkSnapshot {
+            (LinkEndpoint::Broker(from), LinkEndpoint::Broker(to)) => Some(LinkSnapshot {
                 from,
                 to,
                 cut: wire.cut,
                 delay_ms: wire.delay_us / 1_000,
             }),
-            // Live clients have no wires of ours.
+            // Real clients do not connect through these links.
             _ => None,
         });
         shown.collect()
     }
 
-    /// The listeners of every broker, as pictures show them.
+    /// Returns the listeners of every broker, for the snapshot.
     pub fn listeners(&self) -> Vec<ListenerSnapshot> {
         let members = self.members.iter();
         let members = members.map(|(id, member)| (*id, member.ports.as_slice()));
-        self.recipe.listeners.shown(&members.collect::<Vec<_>>())
+        self.config
+            .listeners
+            .snapshots(&members.collect::<Vec<_>>())
     }
 
     /// Where clients on this machine reach each broker.
-    pub fn addresses(&self) -> Vec<Address> {
+    pub fn addresses(&self) -> Vec<BrokerAddress> {
         let members = self.members.values();
-        members.map(|m| reachable(m.listen()).into()).collect()
+        members
+            .map(|m| connect_address(m.inter_broker_address()).into())
+            .collect()
     }
 
-    /// Where a broker is told which connections are klar's own, by its port.
-    pub fn own(&self, id: BrokerId) -> Option<(u16, mpsc::Sender<SocketAddr>)> {
+    /// Returns a broker's port, and the channel that informs it which connections belong to klar's own clients.
+    pub fn own_connection_sender(&self, id: BrokerId) -> Option<(u16, mpsc::Sender<SocketAddr>)> {
         let member = self.members.get(&id)?;
         let thread = member.thread.as_ref()?;
-        Some((member.listen().port(), thread.own.clone()))
+        Some((
+            member.inter_broker_address().port(),
+            thread.own_clients.clone(),
+        ))
     }
 
-    fn on_ended(&mut self, id: BrokerId, ended: &Ended) {
+    fn on_stopped(&mut self, id: BrokerId, ended: &BrokerExit) {
         let Some(member) = self.members.get_mut(&id) else {
             return;
         };
         let crashed = match ended {
-            // It says so itself, and who was killed was told then.
-            Ended::Clean | Ended::Killed => None,
-            Ended::Crashed { message } | Ended::Failed { message } => Some(message.clone()),
+            // The broker reports a clean stop itself, and a kill was reported when it was ordered.
+            BrokerExit::Clean | BrokerExit::Killed => None,
+            BrokerExit::Crashed { message } | BrokerExit::Failed { message } => {
+                Some(message.clone())
+            }
         };
         let kind = crashed.clone();
         let kind = kind.map(|message| EventKind::BrokerCrashed { message });
-        self.notes.extend(kind.map(|kind| (Some(id), kind)));
-        let again = member.again && *ended == Ended::Clean;
-        if !again && self.plug.is_none() {
-            self.look_for_remains(id);
+        self.events.extend(kind.map(|kind| (Some(id), kind)));
+        let restart = member.restart_pending && *ended == BrokerExit::Clean;
+        if !restart && self.power_loss.is_none() {
+            self.scan_offline_logs(id);
         }
-        self.settle(id, Until::Ended);
-        if again {
-            if let Err(failure) = self.start_again(id, 1) {
-                self.fail(id, &failure);
+        self.complete_pending(id, BrokerMilestone::Stopped);
+        if restart {
+            if let Err(failure) = self.relaunch(id, 1) {
+                self.fail_pending(id, &failure);
             }
         } else {
-            let why = crashed.as_deref().unwrap_or("it ended before it was up");
-            self.fail(id, &did_not_start(id, why));
+            let reason = crashed.as_deref().unwrap_or("it ended before it was up");
+            self.fail_pending(id, &start_failure(id, reason));
         }
-        self.count_out(id);
+        self.advance_power_loss(id);
     }
 
-    /// Has somebody look into the files of a broker that does not run, if it has any.
-    fn look_for_remains(&self, id: BrokerId) {
+    /// Starts reading the logs of a broker that is down, if it stores them in files.
+    fn scan_offline_logs(&self, id: BrokerId) {
         let member = self.members.get(&id);
-        if let Some(member) = member.filter(|_| self.recipe.durability != Durability::Memory) {
-            look_for(id, member.run, self.dir_of(id), self.found.clone());
+        if let Some(member) = member.filter(|_| self.config.durability != Durability::Memory) {
+            spawn_log_scan(
+                id,
+                member.run,
+                self.broker_dir(id),
+                self.background_results.clone(),
+            );
         }
     }
 
-    /// Where a broker's files are.
-    fn dir_of(&self, id: BrokerId) -> PathBuf {
-        self.recipe.dir.join(format!("broker-{id}"))
+    fn broker_dir(&self, id: BrokerId) -> PathBuf {
+        self.config.dir.join(format!("broker-{id}"))
     }
 
-    /// Starts a broker that has ended, on the directory and port it had. `together` brokers start at once, this one included.
-    fn start_again(&mut self, id: BrokerId, together: usize) -> Result<(), Failure> {
+    /// Restarts a stopped broker with its previous directory and ports. `together` is the number of brokers that start
+    /// at once, including this one.
+    fn relaunch(&mut self, id: BrokerId, together: usize) -> Result<(), Failure> {
         let listeners = self.member(id)?.listen_again();
         let launched = listeners.and_then(|listeners| self.launch(id, listeners, together));
-        launched.map_err(|error| did_not_start(id, &error.to_string()))
+        launched.map_err(|error| start_failure(id, &error.to_string()))
     }
 
-    /// Remembers where the brokers listen, and reports wished ports that other programs hold.
-    pub fn settle_ports(&mut self, taken: Vec<u16>) {
+    /// Saves the brokers' ports, and reports the preferred ports that other programs occupy.
+    pub fn save_ports(&mut self, taken: Vec<u16>) {
         if !taken.is_empty() {
-            let bootstrap = bootstrap(&self.seen());
+            let bootstrap = bootstrap(&self.views());
             let kind = EventKind::PortsTaken {
                 ports: taken,
                 bootstrap,
             };
-            self.notes.push((None, kind));
+            self.events.push((None, kind));
         }
-        if self.recipe.durability == Durability::Memory || !self.recipe.listeners.keeps_ports() {
+        if self.config.durability == Durability::Memory || !self.config.listeners.keeps_ports() {
             return;
         }
         let ports = self.members.iter();
-        let ports = Ports(ports.map(|(id, m)| (*id, m.listen().port())).collect());
-        if let Err(error) = ports.save(&mut RealDisk::default(), &self.recipe.dir) {
-            tracing::warn!("the next start may listen on other ports: {error}");
+        let ports = SavedPorts(
+            ports
+                .map(|(id, m)| (*id, m.inter_broker_address().port()))
+                .collect(),
+        );
+        if let Err(error) = ports.save(&mut RealDisk::default(), &self.config.dir) {
+            tracing::warn!("cannot save the ports; the next start may use different ones: {error}");
         }
     }
 
-    /// Remembers who belongs to the cluster. Without files there is nothing to remember it for.
+    /// Saves the cluster's membership, unless the cluster stores its data in memory.
     fn save_roster(&self) -> Result<(), StorageError> {
-        match self.recipe.durability {
+        match self.config.durability {
             Durability::Memory => Ok(()),
             Durability::Os | Durability::Batch => {
-                let roster = &self.recipe.roster;
-                roster.save(&mut RealDisk::default(), &self.recipe.dir)
+                let roster = &self.config.roster;
+                roster.save(&mut RealDisk::default(), &self.config.dir)
             }
         }
     }
 }
 
-/// Why the files of a broker are not listed while it runs.
-fn files_change(id: BrokerId) -> Failure {
+fn broker_running_failure(id: BrokerId) -> Failure {
     Failure {
         name: "BROKER_RUNS".into(),
         what: format!("broker {id} runs, so its files change while they are read"),
@@ -535,8 +566,7 @@ fn files_change(id: BrokerId) -> Failure {
     }
 }
 
-/// Why there are no files to list.
-fn no_files(id: BrokerId) -> Failure {
+fn no_files_failure(id: BrokerId) -> Failure {
     Failure {
         name: "NO_FILES".into(),
         what: format!("this cluster keeps its records in memory, so broker {id} left no files"),
@@ -544,8 +574,8 @@ fn no_files(id: BrokerId) -> Failure {
     }
 }
 
-/// Why there is no message to wait for.
-fn alone() -> Failure {
+/// The failure of a step when fewer than two brokers are running.
+fn single_broker_failure() -> Failure {
     Failure {
         name: "NOTHING_WAITS".into(),
         what: "no two brokers run, so none sends another a message".into(),

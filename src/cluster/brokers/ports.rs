@@ -1,44 +1,48 @@
-//! Chooses each broker's ports: those its listeners name, those it had, or the next free ones.
+//! Chooses each broker's ports: the configured ones, the ones it used last, or the next free ones.
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 
 use klar_base::ids::BrokerId;
-use klar_runtime::{BindError, Listeners, Port, PortRow, bind_row};
-use klar_storage::Ports;
+use klar_runtime::{BindError, BoundPortRange, ListenSockets, ReservedPort, bind_port_range};
+use klar_storage::SavedPorts;
 
-use crate::listeners::{Plan, Planned, Wish};
+use crate::listeners::{ListenerPlan, PlannedListener, PortPreference};
 
-/// The ports of one broker, one for each listener of the plan, and all their sockets.
-pub type Opened = (Vec<Port>, Listeners);
+/// The ports of one broker, one per listener, and all their sockets.
+pub type BrokerPorts = (Vec<ReservedPort>, ListenSockets);
 
-/// What is open for brokers, in their order.
+/// The bound ports of all brokers, in broker order.
 #[derive(Debug)]
-pub struct AllOpened {
-    pub brokers: Vec<Opened>,
-    /// Wished ports that other programs have.
+pub struct ClusterPorts {
+    pub brokers: Vec<BrokerPorts>,
+    /// The preferred ports that other programs occupy.
     pub taken: Vec<u16>,
 }
 
-/// Opens every listener of these brokers. `had` is where they listened last, if that counts.
+/// Binds every listener of these brokers. `previous` holds the ports they used last, if those should be reused.
 ///
 /// # Errors
-/// A port that a listener needs is taken, an address is not this machine's, or there are no free ports left.
-pub fn open(plan: &Plan, brokers: &[BrokerId], had: &Ports) -> Result<AllOpened, BindError> {
-    let mut rows: Vec<Option<Vec<(Port, Listeners)>>> =
+/// A required port is in use, an address does not belong to this machine, or no free ports are left.
+pub fn open(
+    plan: &ListenerPlan,
+    brokers: &[BrokerId],
+    previous: &SavedPorts,
+) -> Result<ClusterPorts, BindError> {
+    let mut rows: Vec<Option<Vec<(ReservedPort, ListenSockets)>>> =
         plan.listeners.iter().map(|_| None).collect();
     let mut taken = Vec::new();
-    // Those that can have other ports go around the others.
-    for exactly in [true, false] {
+    // Listeners with fixed ports bind first, so that the others avoid those ports.
+    for fixed in [true, false] {
         for (row, listener) in rows.iter_mut().zip(&plan.listeners) {
-            if matches!(listener.port, Wish::Exactly(_)) != exactly {
+            if matches!(listener.port, PortPreference::Exactly(_)) != fixed {
                 continue;
             }
             *row = Some(match listener.port {
-                Wish::Exactly(first) => exact(listener, first, brokers)?,
-                Wish::Any => bind(listener.ip, brokers, &Ports::default(), 0)?.ports,
-                Wish::LastOr(first) => {
-                    let row = bind(listener.ip, brokers, had, first)?;
+                PortPreference::Exactly(first) => bind_fixed(listener, first, brokers)?,
+                PortPreference::Any => bind(listener.ip, brokers, &SavedPorts::default(), 0)?.ports,
+                PortPreference::LastOr(first) => {
+                    let row = bind(listener.ip, brokers, previous, first)?;
                     taken.extend(row.taken);
                     row.ports
                 }
@@ -46,26 +50,32 @@ pub fn open(plan: &Plan, brokers: &[BrokerId], had: &Ports) -> Result<AllOpened,
         }
     }
     let mut rows: Vec<_> = rows.into_iter().flatten().map(Vec::into_iter).collect();
-    let of_next = |_: &BrokerId| {
+    let next_broker_ports = |_: &BrokerId| {
         let own = rows.iter_mut().filter_map(Iterator::next);
-        let (ports, sockets): (Vec<Port>, Vec<Listeners>) = own.unzip();
+        let (ports, sockets): (Vec<ReservedPort>, Vec<ListenSockets>) = own.unzip();
         (ports, sockets.into_iter().flatten().collect())
     };
-    let brokers = brokers.iter().map(of_next).collect();
-    Ok(AllOpened { brokers, taken })
+    let brokers = brokers.iter().map(next_broker_ports).collect();
+    Ok(ClusterPorts { brokers, taken })
 }
 
-/// Opens every listener of one more broker. Where a listener names no port, it gets the next free one behind the `last`
-/// of the others, which are in the plan's order.
+/// Binds every listener of one additional broker. A listener without a fixed port gets the next free port after its
+/// entry in `last`, which is in listener order.
 ///
 /// # Errors
-/// As [`open`].
-pub fn open_another(plan: &Plan, broker: BrokerId, last: &[u16]) -> Result<Opened, BindError> {
-    let mut opened = Opened::default();
+/// Same as [`open`].
+pub fn open_another(
+    plan: &ListenerPlan,
+    broker: BrokerId,
+    last: &[u16],
+) -> Result<BrokerPorts, BindError> {
+    let mut opened = BrokerPorts::default();
     for (listener, last) in plan.listeners.iter().zip(last) {
         let ports = match listener.port {
-            Wish::Exactly(first) => exact(listener, first, &[broker])?,
-            Wish::Any | Wish::LastOr(_) => bind_row(listener.ip, last.saturating_add(1), 1)?.ports,
+            PortPreference::Exactly(first) => bind_fixed(listener, first, &[broker])?,
+            PortPreference::Any | PortPreference::LastOr(_) => {
+                bind_port_range(listener.ip, last.saturating_add(1), 1)?.ports
+            }
         };
         for (port, sockets) in ports {
             opened.0.push(port);
@@ -75,12 +85,12 @@ pub fn open_another(plan: &Plan, broker: BrokerId, last: &[u16]) -> Result<Opene
     Ok(opened)
 }
 
-/// The ports that a listener has to have, by the brokers' numbers.
-fn exact(
-    listener: &Planned,
+/// Binds a listener's fixed ports, which follow from the broker ids.
+fn bind_fixed(
+    listener: &PlannedListener,
     first: u16,
     brokers: &[BrokerId],
-) -> Result<Vec<(Port, Listeners)>, BindError> {
+) -> Result<Vec<(ReservedPort, ListenSockets)>, BindError> {
     let port = |broker: &BrokerId| {
         let port = u16::try_from(i32::from(first) + broker.0 - 1);
         let port = port.map_err(|_| BindError::NoRoom {
@@ -88,7 +98,7 @@ fn exact(
             count: u16::try_from(broker.0).unwrap_or(u16::MAX),
         })?;
         let address = SocketAddr::new(listener.ip, port);
-        Port::take(address).map_err(|cause| BindError::Listener {
+        ReservedPort::bind(address).map_err(|cause| BindError::Listener {
             listener: listener.name.clone(),
             broker: *broker,
             address,
@@ -98,26 +108,26 @@ fn exact(
     brokers.iter().map(port).collect()
 }
 
-/// A port for each of the brokers, in their order. Those that had one keep it; the others get the ports behind them,
-/// or where none had any a row that begins at `first`.
+/// Binds a port for each broker, in order. Brokers keep their previous ports and the others get the ports after those.
+/// If none had a port, they get consecutive ports starting at `first`.
 ///
 /// # Errors
-/// The address is not this machine's, or there are no free ports left.
+/// The address does not belong to this machine, or no free ports are left.
 fn bind(
     address: IpAddr,
     brokers: &[BrokerId],
-    had: &Ports,
+    previous: &SavedPorts,
     first: u16,
-) -> Result<PortRow, BindError> {
-    let Some(last) = had.0.values().max() else {
+) -> Result<BoundPortRange, BindError> {
+    let Some(last) = previous.0.values().max() else {
         let count = u16::try_from(brokers.len()).unwrap_or(u16::MAX);
-        return bind_row(address, first, count);
+        return bind_port_range(address, first, count);
     };
     let mut taken = Vec::new();
     let mut kept = Vec::new();
     for broker in brokers {
-        kept.push(match had.0.get(broker) {
-            Some(port) => again(address, *port, &mut taken)?,
+        kept.push(match previous.0.get(broker) {
+            Some(port) => rebind(address, *port, &mut taken)?,
             None => None,
         });
     }
@@ -127,25 +137,26 @@ fn bind(
         ports.push(match port {
             Some(port) => port,
             None => {
-                let one = bind_row(address, next, 1).or_else(|_| bind_row(address, 0, 1))?;
+                let one = bind_port_range(address, next, 1)
+                    .or_else(|_| bind_port_range(address, 0, 1))?;
                 let one = one.ports.into_iter().next();
-                let one = one.expect("a row of one port has one");
+                let one = one.expect("exactly one port was bound");
                 next = one.0.address().port().checked_add(1).unwrap_or(0);
                 one
             }
         });
     }
-    Ok(PortRow { ports, taken })
+    Ok(BoundPortRange { ports, taken })
 }
 
-/// The port a broker had, unless another program has it.
-fn again(
+/// Binds a broker's previous port. Returns `None` if another program occupies it.
+fn rebind(
     address: IpAddr,
     port: u16,
     taken: &mut Vec<u16>,
-) -> Result<Option<(Port, Listeners)>, BindError> {
+) -> Result<Option<(ReservedPort, ListenSockets)>, BindError> {
     let address = SocketAddr::new(address, port);
-    match Port::take(address) {
+    match ReservedPort::bind(address) {
         Ok(port) => Ok(Some(port)),
         Err(error) if error.kind() == ErrorKind::AddrInUse => {
             taken.push(port);
@@ -161,27 +172,27 @@ mod tests {
 
     use super::*;
 
-    fn numbers(row: &PortRow) -> Vec<u16> {
+    fn numbers(row: &BoundPortRange) -> Vec<u16> {
         let ports = row.ports.iter().map(|(port, _)| port.address().port());
         ports.collect()
     }
 
     #[test]
-    fn brokers_keep_their_ports_and_only_who_lost_one_moves() {
+    fn only_a_broker_whose_port_is_taken_gets_a_new_one() {
         let address = IpAddr::from(Ipv4Addr::LOCALHOST);
         let brokers = [BrokerId(1), BrokerId(2), BrokerId(3)];
-        let new = bind(address, &brokers[..2], &Ports::default(), 0).unwrap();
+        let new = bind(address, &brokers[..2], &SavedPorts::default(), 0).unwrap();
         let before = numbers(&new);
         assert_eq!(before[1], before[0] + 1);
         drop(new);
-        let had = Ports(brokers.into_iter().zip(before.iter().copied()).collect());
-        let again = bind(address, &brokers, &had, 9092).unwrap();
+        let previous = SavedPorts(brokers.into_iter().zip(before.iter().copied()).collect());
+        let again = bind(address, &brokers, &previous, 9092).unwrap();
         assert_eq!(numbers(&again)[..2], before);
         assert!(numbers(&again)[2] > before[1], "behind the others");
         assert!(again.taken.is_empty());
         drop(again);
         let _other = TcpListener::bind((address, before[0])).unwrap();
-        let moved = bind(address, &brokers, &had, 9092).unwrap();
+        let moved = bind(address, &brokers, &previous, 9092).unwrap();
         assert_eq!(moved.taken, [before[0]]);
         assert_ne!(numbers(&moved)[0], before[0]);
         assert_eq!(numbers(&moved)[1], before[1]);

@@ -1,7 +1,7 @@
-//! Searches a topic's records with klar's own consumer, over the wire.
+//! Searches a topic's records with klar's own consumer, over the Kafka protocol.
 //!
-//! It counts the records it has looked at and their total, rows are bounded, and the search can be paused, continued or
-//! dropped at any record. Each step looks at one fetched piece, so the cluster's loop stays quick.
+//! The search tracks its progress, keeps a bounded number of rows, and can be paused, resumed or dropped at any record.
+//! Each step processes one fetched chunk, so that the cluster's event loop stays responsive.
 
 mod row;
 mod scan;
@@ -10,42 +10,46 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::range_reader::{RangeChunk, RangeEvent, RangeReader};
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_client::{CallError, Consumer, ConsumerConfig, Fetched, LinksConfig, Machine as _, Start};
+use klar_client::{
+    ClientConfig, ClientError, ClientMachine as _, Consumer, ConsumerConfig, FetchedRecords,
+    OffsetSpec,
+};
 use klar_inspect::{
-    Browse, BrowseFrom, BrowseQuery, BrowseRow, BrowseState, Failure, MAX_BROWSE_ROWS,
+    BrowseFrom, BrowseQuery, BrowseRow, BrowseSnapshot, BrowseState, Failure, MAX_BROWSE_ROWS,
 };
 use klar_wire::records::{BatchError, MAX_DECOMPRESSED_BYTES};
-pub use row::Filter;
-use row::row_of;
-use scan::Scan;
+pub use row::RecordFilter;
+use row::to_row;
+use scan::PartitionScan;
 
-/// A topic that is not there is waited for this long, milliseconds.
-const TOPIC_PATIENCE_MS: i64 = 3_000;
+use crate::range_reader::{RangeChunk, RangeEvent, RangeReader};
 
-/// A running or finished browse.
-pub struct Browser {
+/// How long to wait for a topic that does not exist yet.
+const TOPIC_TIMEOUT_MS: i64 = 3_000;
+
+/// A running or finished record search.
+pub struct RecordBrowser {
     pub reader: RangeReader,
     query: BrowseQuery,
-    filter: Filter,
-    since: Time,
-    phase: Phase,
-    scans: BTreeMap<PartitionIndex, Scan>,
+    filter: RecordFilter,
+    started_at: Time,
+    phase: BrowsePhase,
+    scans: BTreeMap<PartitionIndex, PartitionScan>,
     rows: VecDeque<Arc<BrowseRow>>,
-    /// Matches beyond the limit, not shown yet, in order.
+    /// Matches that are not shown yet, in order.
     held: VecDeque<Arc<BrowseRow>>,
     limit: usize,
     scanned: u64,
     bytes_scanned: u64,
-    /// More events may wait in the consumer.
-    again: Option<Time>,
+    /// When to step again, because the consumer may have more events.
+    next_step_at: Option<Time>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-enum Phase {
+enum BrowsePhase {
     FindPartitions,
-    FindEnds,
+    FindBounds,
     Reading,
     Paused,
     LimitReached,
@@ -53,30 +57,30 @@ enum Phase {
     Failed(Failure),
 }
 
-impl Browser {
-    pub fn new(now: Time, query: BrowseQuery, links: LinksConfig) -> Browser {
+impl RecordBrowser {
+    pub fn new(now: Time, query: BrowseQuery, links: ClientConfig) -> RecordBrowser {
         let mut consumer = Consumer::new(ConsumerConfig::new(links));
         consumer.watch_topic(now, &query.topic);
-        Browser {
+        RecordBrowser {
             reader: RangeReader::new(consumer),
-            filter: Filter::new(&query),
+            filter: RecordFilter::new(&query),
             limit: query.limit.clamp(1, MAX_BROWSE_ROWS),
             query,
-            since: now,
-            phase: Phase::FindPartitions,
+            started_at: now,
+            phase: BrowsePhase::FindPartitions,
             scans: BTreeMap::new(),
             rows: VecDeque::new(),
             held: VecDeque::new(),
             scanned: 0,
             bytes_scanned: 0,
-            again: None,
+            next_step_at: None,
         }
     }
 
-    /// Goes on after a pause or at the limit.
-    pub fn more(&mut self, now: Time) {
+    /// Continues after a pause or after the row limit was reached.
+    pub fn resume(&mut self, now: Time) {
         match self.phase {
-            Phase::LimitReached => {
+            BrowsePhase::LimitReached => {
                 let step = self.query.limit.clamp(1, MAX_BROWSE_ROWS);
                 if self.limit + step > MAX_BROWSE_ROWS {
                     self.rows.clear();
@@ -84,98 +88,106 @@ impl Browser {
                 }
                 self.limit += step;
             }
-            Phase::Paused => {}
+            BrowsePhase::Paused => {}
             _ => return,
         }
-        self.phase = Phase::Reading;
+        self.phase = BrowsePhase::Reading;
         self.show_held();
-        if self.phase == Phase::Reading {
+        if self.phase == BrowsePhase::Reading {
             self.assign(now);
         }
     }
 
-    /// Stops reading until [`Browser::more`].
+    /// Stops reading until [`RecordBrowser::resume`].
     pub fn pause(&mut self) {
-        if self.phase == Phase::Reading {
-            self.halt(Phase::Paused);
+        if self.phase == BrowsePhase::Reading {
+            self.halt(BrowsePhase::Paused);
         }
     }
 
-    /// Takes what the consumer has; true when a picture would differ. Call around each pump of the machine.
+    /// Processes the consumer's events. Returns whether the snapshot has changed. Call it around each poll of the
+    /// consumer.
     pub fn step(&mut self, now: Time) -> bool {
-        self.again = None;
+        self.next_step_at = None;
         match self.phase {
-            Phase::FindPartitions => self.find_partitions(now),
-            Phase::FindEnds | Phase::Reading => self.take_event(now),
+            BrowsePhase::FindPartitions => self.find_partitions(now),
+            BrowsePhase::FindBounds | BrowsePhase::Reading => self.process_events(now),
             _ => false,
         }
     }
 
     pub fn next_wakeup(&self) -> Option<Time> {
-        let patience =
-            (self.phase == Phase::FindPartitions).then(|| self.since.plus_ms(TOPIC_PATIENCE_MS));
+        let timeout = (self.phase == BrowsePhase::FindPartitions)
+            .then(|| self.started_at.plus_ms(TOPIC_TIMEOUT_MS));
         let machine = self.reader.consumer.next_wakeup();
-        [patience, machine, self.again].into_iter().flatten().min()
+        [timeout, machine, self.next_step_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
-    pub fn picture(&self) -> Arc<Browse> {
-        let of: i64 = self.scans.values().map(Scan::of).sum();
-        Arc::new(Browse {
+    pub fn snapshot(&self) -> Arc<BrowseSnapshot> {
+        let total: i64 = self.scans.values().map(PartitionScan::total_offsets).sum();
+        Arc::new(BrowseSnapshot {
             query: self.query.clone(),
             rows: self.rows.iter().cloned().collect(),
             scanned: self.scanned,
-            of: u64::try_from(of).unwrap_or(0).max(self.scanned),
+            of: u64::try_from(total).unwrap_or(0).max(self.scanned),
             bytes_scanned: self.bytes_scanned,
             state: match &self.phase {
-                Phase::FindPartitions | Phase::FindEnds | Phase::Reading => BrowseState::Running,
-                Phase::Paused => BrowseState::Paused,
-                Phase::LimitReached => BrowseState::LimitReached,
-                Phase::Complete => BrowseState::Complete,
-                Phase::Failed(failure) => BrowseState::Failed(failure.clone()),
+                BrowsePhase::FindPartitions | BrowsePhase::FindBounds | BrowsePhase::Reading => {
+                    BrowseState::Running
+                }
+                BrowsePhase::Paused => BrowseState::Paused,
+                BrowsePhase::LimitReached => BrowseState::LimitReached,
+                BrowsePhase::Complete => BrowseState::Complete,
+                BrowsePhase::Failed(failure) => BrowseState::Failed(failure.clone()),
             },
         })
     }
 
     fn find_partitions(&mut self, now: Time) -> bool {
         let Some(topic) = self.reader.consumer.cluster().topics.get(&self.query.topic) else {
-            return self.lose_patience(now, None);
+            return self.fail_if_timed_out(now, None);
         };
         if topic.error != 0 || topic.partitions.is_empty() {
-            let error = CallError::broker(topic.error, None);
-            return self.lose_patience(now, Some(error));
+            let error = ClientError::broker(topic.error, None);
+            return self.fail_if_timed_out(now, Some(error));
         }
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         let partitions: Vec<PartitionIndex> = match self.query.partition {
             Some(one) => vec![one],
             None => (0..count).map(PartitionIndex).collect(),
         };
-        self.phase = Phase::FindEnds;
+        self.phase = BrowsePhase::FindBounds;
         let start = match self.query.from {
-            BrowseFrom::Newest | BrowseFrom::Earliest | BrowseFrom::Offset(_) => Start::Earliest,
-            BrowseFrom::TimeMs(ms) => Start::TimeMs(ms),
-            BrowseFrom::LiveTail => Start::Latest,
+            BrowseFrom::Newest | BrowseFrom::Earliest | BrowseFrom::Offset(_) => {
+                OffsetSpec::Earliest
+            }
+            BrowseFrom::TimeMs(ms) => OffsetSpec::TimeMs(ms),
+            BrowseFrom::LiveTail => OffsetSpec::Latest,
         };
         for partition in partitions {
             let place = (self.query.topic.clone(), partition);
-            self.reader.look_up(now, place, start..Start::Latest);
+            self.reader.look_up(now, place, start..OffsetSpec::Latest);
         }
         true
     }
 
-    fn lose_patience(&mut self, now: Time, error: Option<CallError>) -> bool {
-        if now < self.since.plus_ms(TOPIC_PATIENCE_MS) {
+    fn fail_if_timed_out(&mut self, now: Time, error: Option<ClientError>) -> bool {
+        if now < self.started_at.plus_ms(TOPIC_TIMEOUT_MS) {
             return false;
         }
-        let error = error.unwrap_or_else(|| CallError::TimedOut {
-            waited_ms: TOPIC_PATIENCE_MS,
+        let error = error.unwrap_or_else(|| ClientError::TimedOut {
+            waited_ms: TOPIC_TIMEOUT_MS,
             last: "the broker did not describe the topic".into(),
         });
         self.fail(error.to_failure());
         true
     }
 
-    /// Takes one piece of records, and everything smaller before it.
-    fn take_event(&mut self, now: Time) -> bool {
+    /// Processes events up to and including the next chunk of records.
+    fn process_events(&mut self, now: Time) -> bool {
         let mut changed = false;
         while let Some(event) = self.reader.poll() {
             changed = true;
@@ -186,7 +198,7 @@ impl Browser {
                     ..
                 }) => {
                     self.on_records(now, &fetched);
-                    self.again = Some(now);
+                    self.next_step_at = Some(now);
                     return true;
                 }
                 RangeEvent::Chunk(deleted) => {
@@ -209,112 +221,117 @@ impl Browser {
         Range { start, end }: Range<Offset>,
     ) {
         let scan = match self.query.from {
-            BrowseFrom::Newest => Scan::backward(start, end),
-            BrowseFrom::Offset(offset) => Scan::forward(offset.max(start), end),
-            BrowseFrom::LiveTail => Scan::tail(start),
-            BrowseFrom::Earliest | BrowseFrom::TimeMs(_) => Scan::forward(start, end),
+            BrowseFrom::Newest => PartitionScan::backward(start, end),
+            BrowseFrom::Offset(offset) => PartitionScan::forward(offset.max(start), end),
+            BrowseFrom::LiveTail => PartitionScan::tail(start),
+            BrowseFrom::Earliest | BrowseFrom::TimeMs(_) => PartitionScan::forward(start, end),
         };
         self.scans.insert(partition, scan);
-        if self.reader.is_idle() && self.phase == Phase::FindEnds {
-            self.phase = Phase::Reading;
+        if self.reader.is_idle() && self.phase == BrowsePhase::FindBounds {
+            self.phase = BrowsePhase::Reading;
             self.next_windows();
             self.assign(now);
             self.complete_if_done();
         }
     }
 
-    /// Reads every partition from where its scan stands.
+    /// Assigns every unfinished partition at the position of its scan.
     fn assign(&mut self, now: Time) {
         for (partition, scan) in &self.scans {
             let place = (self.query.topic.clone(), *partition);
-            self.reader.read(now, place, scan.next..scan.until);
+            self.reader
+                .handle_response(now, place, scan.next..scan.until);
         }
     }
 
-    fn on_records(&mut self, now: Time, fetched: &Fetched) {
+    fn on_records(&mut self, now: Time, fetched: &FetchedRecords) {
         let partition = fetched.partition;
         let Some(scan) = self.scans.get_mut(&partition) else {
             return;
         };
         self.bytes_scanned += fetched.batches.len() as u64;
-        scan.log_ends_at(fetched.high_watermark);
+        scan.on_high_watermark(fetched.high_watermark);
         let sorted = self.query.from == BrowseFrom::Newest;
         let tail = self.query.from == BrowseFrom::LiveTail;
-        let room = self.limit.saturating_sub(self.rows.len());
+        let free_rows = self.limit.saturating_sub(self.rows.len());
         let (mut found, mut scanned, mut stopped) = (Vec::new(), 0, None);
         let mut oldest_ms = i64::MAX;
         let visited = fetched.visit(MAX_DECOMPRESSED_BYTES, |record| {
             if stopped.is_some() {
                 return;
             }
-            // A forward search stops at its last row and goes on right behind it.
-            if !sorted && !tail && found.len() == room {
+            // A forward search stops after its last row and later resumes right after it.
+            if !sorted && !tail && found.len() == free_rows {
                 stopped = Some(record.offset);
                 return;
             }
             scanned += 1;
             oldest_ms = oldest_ms.min(record.timestamp_ms);
             if self.filter.matches(record) {
-                found.push(row_of(partition, record));
+                found.push(to_row(partition, record));
             }
         });
         self.scanned += scanned;
-        scan.saw(oldest_ms);
+        scan.record_timestamp(oldest_ms);
         scan.advance(stopped.unwrap_or(fetched.next));
-        self.keep(found);
+        self.add_rows(found);
         if let Err(error) = visited {
-            return self.fail(unreadable(partition, fetched.from, error));
+            return self.fail(unreadable_batch_failure(partition, fetched.from, error));
         }
         if stopped.is_some() {
-            return self.halt(Phase::LimitReached);
+            return self.halt(BrowsePhase::LimitReached);
         }
         self.on_progress(now);
     }
 
     /// Begins the next windows, or completes the search, when every partition is at the end of its window.
     fn on_progress(&mut self, now: Time) {
-        if self.scans.values().all(Scan::is_at_end) {
+        if self.scans.values().all(PartitionScan::is_at_end) {
             self.show_held();
-            if self.phase == Phase::Reading && self.next_windows() {
+            if self.phase == BrowsePhase::Reading && self.next_windows() {
                 self.assign(now);
             }
         }
         self.complete_if_done();
     }
 
-    /// Begins the next window of the partitions whose older records may come next, all of them at first.
-    /// Those that hold back more than a screen of older rows wait, so that what is held stays small.
+    /// Starts the next window in the partitions whose older records may come next; initially that is all of them. A
+    /// partition that already holds a screenful of older rows waits, which bounds the number of held rows.
     fn next_windows(&mut self) -> bool {
         let bound = self.newest_unread_ms();
-        let mut begun = false;
+        let mut started = false;
         for (partition, scan) in &mut self.scans {
-            let of_it = |row: &&Arc<BrowseRow>| row.partition == *partition;
-            let enough = self.held.iter().filter(of_it).count() >= self.query.limit;
+            let in_partition = |row: &&Arc<BrowseRow>| row.partition == *partition;
+            let enough = self.held.iter().filter(in_partition).count() >= self.query.limit;
             if !enough || scan.oldest_ms() >= bound {
-                begun |= scan.next_window();
+                started |= scan.next_window();
             }
         }
-        begun
+        started
     }
 
-    /// The latest timestamp an unread record may have, if times only grow within a partition.
+    /// The latest timestamp that an unread record can have, assuming that timestamps increase within a partition.
     fn newest_unread_ms(&self) -> i64 {
         let unread = self.scans.values().filter(|scan| !scan.is_complete());
-        unread.map(Scan::oldest_ms).max().unwrap_or(i64::MIN)
+        unread
+            .map(PartitionScan::oldest_ms)
+            .max()
+            .unwrap_or(i64::MIN)
     }
 
     fn complete_if_done(&mut self) {
-        if self.phase == Phase::Reading && self.scans.values().all(Scan::is_complete) {
+        if self.phase == BrowsePhase::Reading && self.scans.values().all(PartitionScan::is_complete)
+        {
             self.show_held();
-            if self.phase == Phase::Reading {
-                self.halt(Phase::Complete);
+            if self.phase == BrowsePhase::Reading {
+                self.halt(BrowsePhase::Complete);
             }
         }
     }
 
-    fn keep(&mut self, found: Vec<Arc<BrowseRow>>) {
+    fn add_rows(&mut self, found: Vec<Arc<BrowseRow>>) {
         match self.query.from {
-            // Shown when no partition can have newer ones any more.
+            // These rows are shown once no partition can have newer ones.
             BrowseFrom::Newest => self.held.extend(found),
             BrowseFrom::LiveTail => {
                 for row in found {
@@ -337,25 +354,25 @@ impl Browser {
         while let Some(row) = self.held.pop_front_if(|row| row.timestamp_ms >= bound) {
             if self.rows.len() == self.limit {
                 self.held.push_front(row);
-                return self.halt(Phase::LimitReached);
+                return self.halt(BrowsePhase::LimitReached);
             }
             self.rows.push_back(row);
         }
     }
 
     fn fail(&mut self, failure: Failure) {
-        self.halt(Phase::Failed(failure));
+        self.halt(BrowsePhase::Failed(failure));
         self.reader.consumer.unwatch_topic(&self.query.topic);
     }
 
-    /// Fetches nothing more in this phase.
-    fn halt(&mut self, phase: Phase) {
+    /// Enters `phase` and stops fetching.
+    fn halt(&mut self, phase: BrowsePhase) {
         self.phase = phase;
         self.reader.stop();
     }
 }
 
-fn unreadable(partition: PartitionIndex, from: Offset, why: BatchError) -> Failure {
+fn unreadable_batch_failure(partition: PartitionIndex, from: Offset, why: BatchError) -> Failure {
     Failure {
         name: why.failure_name().into(),
         what: format!("what partition {partition} sent from offset {from} on cannot be read: {why}"),

@@ -1,14 +1,14 @@
-//! What a search looks for in a record, and what it keeps of a match.
+//! The filter of a record search, and the conversion of a matching record to a row.
 
 use std::sync::Arc;
 
 use klar_base::ids::PartitionIndex;
 use klar_inspect::{BrowseQuery, BrowseRow, ROW_BYTES};
-use klar_wire::records::{Record, murmur2};
+use klar_wire::records::{RecordView, murmur2};
 
 /// A filter, prepared once for many records.
 #[derive(Debug, Clone)]
-pub struct Filter {
+pub struct RecordFilter {
     /// Lower case; empty matches everything.
     needle: String,
     in_key: bool,
@@ -16,11 +16,11 @@ pub struct Filter {
     in_headers: bool,
 }
 
-impl Filter {
-    /// What the query looks for. Looking nowhere is looking everywhere.
-    pub fn new(query: &BrowseQuery) -> Filter {
+impl RecordFilter {
+    /// Builds the query's filter. If the query selects no field, all fields are searched.
+    pub fn new(query: &BrowseQuery) -> RecordFilter {
         let nowhere = !(query.in_key || query.in_value || query.in_headers);
-        Filter {
+        RecordFilter {
             needle: query.filter.to_lowercase(),
             in_key: query.in_key || nowhere,
             in_value: query.in_value || nowhere,
@@ -28,23 +28,24 @@ impl Filter {
         }
     }
 
-    pub fn matches(&self, record: &Record<'_>) -> bool {
+    pub fn matches(&self, record: &RecordView<'_>) -> bool {
         if self.needle.is_empty() {
             return true;
         }
-        let holds = |bytes: Option<&[u8]>| bytes.is_some_and(|bytes| self.holds(bytes));
-        (self.in_key && holds(record.key))
-            || (self.in_value && holds(record.value))
+        let contains =
+            |bytes: Option<&[u8]>| bytes.is_some_and(|bytes| self.contains_needle(bytes));
+        (self.in_key && contains(record.key))
+            || (self.in_value && contains(record.value))
             || (self.in_headers
                 && record
                     .headers()
-                    .any(|(key, value)| holds(Some(key)) || holds(value)))
+                    .any(|(key, value)| contains(Some(key)) || contains(value)))
     }
 
-    /// Whether the text is in these bytes, whatever the case of its letters.
-    fn holds(&self, bytes: &[u8]) -> bool {
+    /// Whether `bytes` contains the search text, ignoring case.
+    fn contains_needle(&self, bytes: &[u8]) -> bool {
         if self.needle.is_ascii() {
-            return holds_ascii(bytes, self.needle.as_bytes());
+            return contains_ascii(bytes, self.needle.as_bytes());
         }
         String::from_utf8_lossy(bytes)
             .to_lowercase()
@@ -52,7 +53,7 @@ impl Filter {
     }
 }
 
-fn holds_ascii(bytes: &[u8], needle: &[u8]) -> bool {
+fn contains_ascii(bytes: &[u8], needle: &[u8]) -> bool {
     let first = needle[0];
     let other = first.to_ascii_uppercase();
     let Some(last_start) = bytes.len().checked_sub(needle.len()) else {
@@ -64,18 +65,17 @@ fn holds_ascii(bytes: &[u8], needle: &[u8]) -> bool {
     })
 }
 
-/// The row of a record.
-pub fn row_of(partition: PartitionIndex, record: &Record<'_>) -> Arc<BrowseRow> {
-    let begin =
+pub fn to_row(partition: PartitionIndex, record: &RecordView<'_>) -> Arc<BrowseRow> {
+    let prefix =
         |bytes: Option<&[u8]>| bytes.map(|bytes| bytes[..bytes.len().min(ROW_BYTES)].to_vec());
     let len = |bytes: Option<&[u8]>| bytes.map_or(0, |bytes| bytes.len() as u64);
     Arc::new(BrowseRow {
         partition,
         offset: record.offset,
         timestamp_ms: record.timestamp_ms,
-        key: begin(record.key),
+        key: prefix(record.key),
         key_len: len(record.key),
-        value: begin(record.value),
+        value: prefix(record.value),
         value_len: len(record.value),
         headers: u32::try_from(record.headers().count()).unwrap_or(u32::MAX),
         key_hash: record.key.map(murmur2),
@@ -86,8 +86,8 @@ pub fn row_of(partition: PartitionIndex, record: &Record<'_>) -> Arc<BrowseRow> 
 mod tests {
     use super::*;
 
-    fn filter(text: &str) -> Filter {
-        Filter::new(&BrowseQuery {
+    fn filter(text: &str) -> RecordFilter {
+        RecordFilter::new(&BrowseQuery {
             filter: text.into(),
             ..BrowseQuery::default()
         })
@@ -103,12 +103,12 @@ mod tests {
             ("GRÜN", "ganz grün".as_bytes(), true),
             ("x", b"", false),
         ] {
-            assert_eq!(filter(text).holds(bytes), expected, "{text}");
+            assert_eq!(filter(text).contains_needle(bytes), expected, "{text}");
         }
     }
 
     #[test]
-    fn looking_nowhere_is_looking_everywhere() {
+    fn no_selected_field_searches_all_fields() {
         let everywhere = filter("a");
         assert!(everywhere.in_key && everywhere.in_value && everywhere.in_headers);
     }

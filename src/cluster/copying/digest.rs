@@ -8,12 +8,12 @@ use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Digest([u8; 32]);
+pub struct RecordDigest([u8; 32]);
 
-impl Digest {
-    pub fn of(bytes: &[u8]) -> Digest {
+impl RecordDigest {
+    pub fn from_bytes(bytes: &[u8]) -> RecordDigest {
         let hash = digest(&SHA256, bytes);
-        Digest(hash.as_ref().try_into().expect("SHA-256 has 32 bytes"))
+        RecordDigest(hash.as_ref().try_into().expect("SHA-256 has 32 bytes"))
     }
 
     pub fn add(&mut self, record: &FileRecord) {
@@ -30,11 +30,11 @@ impl Digest {
             put(Some(key));
             put(value.as_deref());
         }
-        *self = Digest::of(&bytes);
+        *self = RecordDigest::from_bytes(&bytes);
     }
 }
 
-impl fmt::Display for Digest {
+impl fmt::Display for RecordDigest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
     }

@@ -5,43 +5,45 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
-use klar_client::{Call, GroupChange};
-use klar_inspect::amounts::counted;
+use klar_client::{GroupChange, RawRequest};
+use klar_inspect::amounts::pluralize;
 use klar_inspect::{CopyGroups, CopyReport, Failure, GroupForecast};
 use klar_wire::ApiKey;
 use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use klar_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
 
-use super::journal::Journal;
-use super::session::{Session, accepted};
-use super::{Job, at};
+use super::journal::CopyJournal;
+use super::session::{CopySession, check_error_code};
+use super::{CopyJob, with_location};
 use crate::admin::groups::group_failure;
-use crate::transfers::reading::length;
+use crate::transfers::reading::span_length;
 
 /// The last version of OffsetFetch that asks for one group.
-const LAST_OF_ONE_GROUP: i16 = 7;
+const MAX_SINGLE_GROUP_VERSION: i16 = 7;
 
-type Offsets = Vec<(String, PartitionIndex, Offset)>;
+type GroupOffsetList = Vec<(String, PartitionIndex, Offset)>;
 
-struct Listed {
+struct ListedGroupInfo {
     coordinator: BrokerId,
     has_members: bool,
 }
 
-async fn list(session: &mut Session) -> Result<BTreeMap<String, Listed>, Failure> {
+async fn list_groups(
+    session: &mut CopySession,
+) -> Result<BTreeMap<String, ListedGroupInfo>, Failure> {
     let mut groups = BTreeMap::new();
     for coordinator in session.brokers.clone() {
-        let ask = async |session: &mut Session| {
-            let call = Call::new(ApiKey::ListGroups, |w, v| {
+        let send = async |session: &mut CopySession| {
+            let call = RawRequest::new(ApiKey::ListGroups, |w, v| {
                 ListGroupsRequest::default().encode(w, v)
             });
-            let answer = session
+            let response = session
                 .connection
                 .call(call.to(coordinator), ListGroupsResponse::decode)
                 .await?;
-            accepted(answer.error_code).map(|()| answer.groups)
+            check_error_code(response.error_code).map(|()| response.groups)
         };
-        let listed = session.insist("groups", ask).await?;
+        let listed = session.with_retries("groups", send).await?;
         // Share groups commit no offsets (KIP-932).
         for group in listed
             .into_iter()
@@ -50,7 +52,7 @@ async fn list(session: &mut Session) -> Result<BTreeMap<String, Listed>, Failure
             let has_members = !["", "Empty", "Dead"].contains(&group.group_state.as_str());
             groups.insert(
                 group.group_id,
-                Listed {
+                ListedGroupInfo {
                     coordinator,
                     has_members,
                 },
@@ -60,24 +62,30 @@ async fn list(session: &mut Session) -> Result<BTreeMap<String, Listed>, Failure
     Ok(groups)
 }
 
-async fn fetch(session: &mut Session, group: &str, listed: &Listed) -> Result<Offsets, Failure> {
-    let ask = async |session: &mut Session| {
+async fn fetch_offsets(
+    session: &mut CopySession,
+    group: &str,
+    listed: &ListedGroupInfo,
+) -> Result<GroupOffsetList, Failure> {
+    let send = async |session: &mut CopySession| {
         let request = OffsetFetchRequest {
             group_id: group.to_owned(),
             topics: None,
             ..OffsetFetchRequest::default()
         };
-        let call = Call::new(ApiKey::OffsetFetch, move |w, v| request.encode(w, v));
-        let call = call.to(listed.coordinator).up_to_version(LAST_OF_ONE_GROUP);
-        let answer = session
+        let call = RawRequest::new(ApiKey::OffsetFetch, move |w, v| request.encode(w, v));
+        let call = call
+            .to(listed.coordinator)
+            .up_to_version(MAX_SINGLE_GROUP_VERSION);
+        let response = session
             .connection
             .call(call, OffsetFetchResponse::decode)
             .await?;
-        accepted(answer.error_code)?;
-        let mut offsets = Offsets::new();
-        for topic in answer.topics {
+        check_error_code(response.error_code)?;
+        let mut offsets = GroupOffsetList::new();
+        for topic in response.topics {
             for one in topic.partitions {
-                accepted(one.error_code)?;
+                check_error_code(one.error_code)?;
                 let partition = PartitionIndex(one.partition_index);
                 offsets.push((topic.name.clone(), partition, Offset(one.committed_offset)));
             }
@@ -85,34 +93,34 @@ async fn fetch(session: &mut Session, group: &str, listed: &Listed) -> Result<Of
         offsets.retain(|(.., offset)| *offset >= Offset::ZERO);
         Ok(offsets)
     };
-    session.insist(&format!("group {group}"), ask).await
+    session.with_retries(&format!("group {group}"), send).await
 }
 
-/// Puts the offsets that the plan asks for into the journal.
+/// Stores the source offsets of the plan's groups in the journal.
 pub async fn read_commits(
-    job: &mut Job<'_>,
-    journal: &mut Journal,
+    job: &mut CopyJob<'_>,
+    journal: &mut CopyJournal,
     obstacles: &mut Vec<String>,
 ) -> Result<(), Failure> {
-    let named = match &job.order.plan.groups {
+    let named = match &job.request.plan.groups {
         CopyGroups::None => return Ok(()),
         CopyGroups::All => None,
         CopyGroups::Named(names) => Some(names),
     };
-    let mut groups = list(&mut job.source).await?;
+    let mut groups = list_groups(&mut job.source).await?;
     groups.retain(|group, _| named.is_none_or(|names| names.contains(group)));
     for (group, listed) in groups {
-        for (name, partition, offset) in fetch(&mut job.source, &group, &listed).await? {
+        for (name, partition, offset) in fetch_offsets(&mut job.source, &group, &listed).await? {
             let topics = journal
                 .topics
                 .iter_mut()
-                .filter(|topic| topic.from() == name);
-            for lane in topics.filter_map(|topic| topic.lanes.get_mut(&partition)) {
-                lane.commits.entry(group.clone()).or_default().source = offset;
+                .filter(|topic| topic.source_name() == name);
+            for entry in topics.filter_map(|topic| topic.lanes.get_mut(&partition)) {
+                entry.commits.entry(group.clone()).or_default().source = offset;
             }
         }
     }
-    let found = translated(journal);
+    let found = translated_offsets(journal);
     for group in named.into_iter().flatten() {
         if !found.contains_key(group) {
             obstacles.push(format!(
@@ -124,14 +132,14 @@ pub async fn read_commits(
 }
 
 /// The target's offsets by group. A group that has read every copied record continues after the last one.
-fn translated(journal: &Journal) -> BTreeMap<String, Offsets> {
-    let mut groups: BTreeMap<String, Offsets> = BTreeMap::new();
+fn translated_offsets(journal: &CopyJournal) -> BTreeMap<String, GroupOffsetList> {
+    let mut groups: BTreeMap<String, GroupOffsetList> = BTreeMap::new();
     for topic in &journal.topics {
-        for (partition, lane) in &topic.lanes {
-            for (group, commit) in &lane.commits {
-                let offset = commit.target.unwrap_or(lane.written.1);
+        for (partition, entry) in &topic.lanes {
+            for (group, commit) in &entry.commits {
+                let offset = commit.target.unwrap_or(entry.written.1);
                 let offsets = groups.entry(group.clone()).or_default();
-                offsets.push((topic.to().to_owned(), *partition, offset));
+                offsets.push((topic.target_name().to_owned(), *partition, offset));
             }
         }
     }
@@ -139,23 +147,25 @@ fn translated(journal: &Journal) -> BTreeMap<String, Offsets> {
 }
 
 pub async fn forecast(
-    job: &mut Job<'_>,
-    journal: &Journal,
+    job: &mut CopyJob<'_>,
+    journal: &CopyJournal,
     obstacles: &mut Vec<String>,
 ) -> Result<Vec<GroupForecast>, Failure> {
-    let (groups, mut forecasts) = (translated(journal), Vec::new());
+    let (groups, mut forecasts) = (translated_offsets(journal), Vec::new());
     if groups.is_empty() {
         return Ok(forecasts);
     }
-    // A copy that has begun must be able to finish; it leaves such groups alone.
+    // A copy that has already begun must be able to finish, so it skips conflicting groups instead.
     if journal.topics.iter().all(|topic| topic.target_id.is_none()) {
-        let conflicts = conflicts(&mut job.target, journal).await?.into_values();
+        let conflicts = find_conflicts(&mut job.target, journal)
+            .await?
+            .into_values();
         obstacles.extend(conflicts.map(|conflict| {
             format!("{conflict}. Leave the group out, or copy records and offsets together into an empty topic.")
         }));
     }
-    let on_source = list(&mut job.source).await?;
-    let on_target = list(&mut job.target).await?;
+    let on_source = list_groups(&mut job.source).await?;
+    let on_target = list_groups(&mut job.target).await?;
     for (group, offsets) in groups {
         let (mut warnings, mut replaced) = (Vec::new(), 0);
         if on_source.get(&group).is_some_and(|one| one.has_members) {
@@ -163,19 +173,19 @@ pub async fn forecast(
         }
         if let Some(listed) = on_target.get(&group) {
             if listed.has_members {
-                let target = &job.order.to.name;
+                let target = &job.request.to.name;
                 obstacles.push(format!(
                     "Group {group} has members on {target}. Stop them, or leave the group out."
                 ));
             }
-            let places: BTreeSet<_> = offsets.iter().map(|one| (&one.0, one.1)).collect();
-            let old = fetch(&mut job.target, &group, listed).await?;
+            let partitions: BTreeSet<_> = offsets.iter().map(|one| (&one.0, one.1)).collect();
+            let old = fetch_offsets(&mut job.target, &group, listed).await?;
             replaced = old
                 .iter()
-                .filter(|one| places.contains(&(&one.0, one.1)))
+                .filter(|one| partitions.contains(&(&one.0, one.1)))
                 .count() as u64;
             if replaced > 0 {
-                let old = counted(replaced, "offset");
+                let old = pluralize(replaced, "offset");
                 warnings.push(format!(
                     "This replaces {old} that it has committed on the target."
                 ));
@@ -192,14 +202,14 @@ pub async fn forecast(
     Ok(forecasts)
 }
 
-/// Commits the translated offsets of every group that loses nothing by it, and reports the others.
+/// Commits the translated offsets of every group without a conflict, and reports the other groups.
 pub async fn commit(
-    target: &mut Session,
-    journal: &Journal,
+    target: &mut CopySession,
+    journal: &CopyJournal,
     report: &mut CopyReport,
 ) -> Result<(), Failure> {
-    let mut conflicts = conflicts(target, journal).await?;
-    for (group, offsets) in translated(journal) {
+    let mut conflicts = find_conflicts(target, journal).await?;
+    for (group, offsets) in translated_offsets(journal) {
         if let Some(conflict) = conflicts.remove(&group) {
             report
                 .warnings
@@ -207,29 +217,30 @@ pub async fn commit(
             continue;
         }
         report.offsets += offsets.len() as u64;
-        let place = format!("group {group} on {}", target.end.name);
+        let location = format!("group {group} on {}", target.endpoint.name);
         let committed = target
             .connection
             .change_group(group, GroupChange::CommitOffsets(offsets))
             .await;
-        committed.map_err(|error| at(&place, group_failure(&error)))?;
+        committed.map_err(|error| with_location(&location, group_failure(&error)))?;
     }
     Ok(())
 }
 
-/// The groups that a translated offset would move past the target's own records, or away from where they are reading.
-async fn conflicts(
-    target: &mut Session,
-    journal: &Journal,
+/// Finds the groups that a translated offset would move past unread records of the target, or away from their current
+/// position in the copied records.
+async fn find_conflicts(
+    target: &mut CopySession,
+    journal: &CopyJournal,
 ) -> Result<BTreeMap<String, String>, Failure> {
-    let (groups, mut conflicts) = (translated(journal), BTreeMap::new());
+    let (groups, mut conflicts) = (translated_offsets(journal), BTreeMap::new());
     if groups.is_empty() {
         return Ok(conflicts);
     }
     let mut committed = BTreeMap::new();
-    for (group, listed) in list(target).await? {
+    for (group, listed) in list_groups(target).await? {
         if groups.contains_key(&group) {
-            for (topic, partition, offset) in fetch(target, &group, &listed).await? {
+            for (topic, partition, offset) in fetch_offsets(target, &group, &listed).await? {
                 committed.insert((group.clone(), topic, partition), offset);
             }
         }
@@ -239,19 +250,19 @@ async fn conflicts(
         .iter()
         .filter(|topic| topic.forecast.exists || topic.target_id.is_some())
     {
-        let (name, cluster) = (topic.to(), &target.end.name);
-        let logs = target.logs(name).await?;
-        for ((partition, lane), (start, end)) in topic.lanes.iter().zip(logs.into_values()) {
-            let first_copied = topic.target_id.map_or(end, |_| lane.written.0);
-            for (group, commit) in &lane.commits {
+        let (name, cluster) = (topic.target_name(), &target.endpoint.name);
+        let logs = target.log_ranges(name).await?;
+        for ((partition, entry), (start, end)) in topic.lanes.iter().zip(logs.into_values()) {
+            let first_copied = topic.target_id.map_or(end, |_| entry.written.0);
+            for (group, commit) in &entry.commits {
                 let old = committed
                     .get(&(group.clone(), name.to_owned(), *partition))
                     .copied();
-                let unread = length(old.unwrap_or(start).max(start), first_copied);
+                let unread = span_length(old.unwrap_or(start).max(start), first_copied);
                 let what = if unread > 0 {
-                    format!("has not read {} of", counted(unread, "earlier record"))
+                    format!("has not read {} of", pluralize(unread, "earlier record"))
                 } else if old.is_some_and(|old| {
-                    old > first_copied && old != commit.target.unwrap_or(lane.written.1)
+                    old > first_copied && old != commit.target.unwrap_or(entry.written.1)
                 }) {
                     "is already reading the copied part of".to_owned()
                 } else {

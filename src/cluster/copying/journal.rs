@@ -11,83 +11,84 @@ use std::path::{Path, PathBuf};
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
 use klar_inspect::{CopyPlan, CopyProgress, Failure, TopicForecast, UnfinishedCopy};
-use klar_system::{make_private_dir, open_regular, patiently, sync_path};
+use klar_system::{make_private_dir, open_regular, retry_if_busy, sync_path};
 use serde::{Deserialize, Serialize};
 
-use super::digest::Digest;
+use super::digest::RecordDigest;
 use super::failure;
-use crate::transfers::reading::{Spans, length};
+use crate::transfers::reading::{PartitionSpans, span_length};
 
 const VERSION: u32 = 1;
-/// Below the data directory.
+/// The journals' directory within the data directory.
 const DIRECTORY: &str = "copies";
-/// No more of a journal is read, bytes.
+/// The maximum size of a journal that is read.
 const MAX_BYTES: u64 = 256 * 1024 * 1024;
-/// Unfinished copies that are listed.
-const MAX_LISTED: usize = 32;
+const MAX_LISTED_COPIES: usize = 32;
 
 #[derive(Serialize, Deserialize)]
-pub struct Journal {
+pub struct CopyJournal {
     pub from: String,
     pub to: String,
     pub plan: CopyPlan,
-    /// The key of the pseudonyms.
+    /// The key from which pseudonyms are derived.
     pub secret: [u8; 32],
-    /// The same in every run: the target recognises repeated batches by it, and klar its own records.
+    /// The producer id and epoch, which are the same in every run. The target uses them to deduplicate batches, and
+    /// klar to recognise its own records.
     pub producer: (ProducerId, ProducerEpoch),
-    pub topics: Vec<Topic>,
+    pub topics: Vec<JournalTopic>,
 }
 
 #[derive(Serialize, Deserialize)]
-pub struct Topic {
+pub struct JournalTopic {
     pub forecast: TopicForecast,
     pub source_id: TopicId,
     /// `None` until the topic is ready on the target.
     pub target_id: Option<TopicId>,
-    /// Settings that would have changed or refused old timestamps, applied at the end; `None` is the default.
+    /// Settings that would have changed or rejected old timestamps. They are applied at the end; `None` restores the
+    /// default.
     pub deferred: Vec<(String, Option<String>)>,
     /// The source deleted records before the copy reached them.
     pub lost_records: bool,
-    pub lanes: BTreeMap<PartitionIndex, Lane>,
+    pub lanes: BTreeMap<PartitionIndex, JournalPartition>,
 }
 
-/// One partition.
+/// The copy state of one partition.
 #[derive(Default, Serialize, Deserialize)]
-pub struct Lane {
+pub struct JournalPartition {
     /// The source offsets to copy; the end is not included.
     pub span: (Offset, Offset),
-    /// The target offsets that hold the copied records, and those of other writers between them.
+    /// The range of target offsets that holds the copied records, and any records of other producers between them.
     pub written: (Offset, Offset),
-    pub done: Position,
-    /// The position after the batch that may be on its way.
-    pub pending: Option<Position>,
-    /// By group.
-    pub commits: BTreeMap<String, Commit>,
+    pub done: CopyPosition,
+    /// The position after the batch that may be in flight.
+    pub pending: Option<CopyPosition>,
+    /// The committed offsets to translate, by group.
+    pub commits: BTreeMap<String, OffsetTranslation>,
 }
 
 /// How far a partition is copied.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-pub struct Position {
+pub struct CopyPosition {
     /// The next source offset.
     pub next: Offset,
     pub records: u64,
     /// Records left out because a rule could not be applied.
     pub skipped: u64,
-    pub digest: Digest,
+    pub digest: RecordDigest,
 }
 
 /// A group's offset. On the target it is that of the first copied record that the group has not read.
 #[derive(Default, Serialize, Deserialize)]
-pub struct Commit {
+pub struct OffsetTranslation {
     pub source: Offset,
     /// That record's index in the pending batch.
     pub in_pending: Option<i64>,
     pub target: Option<Offset>,
 }
 
-impl Lane {
-    /// A batch of the records at these source offsets is about to be sent.
-    pub fn announce(&mut self, after: Position, offsets: &[Offset]) {
+impl JournalPartition {
+    /// Records that a batch with these source offsets is about to be sent.
+    pub fn set_pending(&mut self, after: CopyPosition, offsets: &[Offset]) {
         self.pending = Some(after);
         for commit in self.commits.values_mut() {
             let index = offsets.partition_point(|offset| *offset < commit.source);
@@ -109,39 +110,42 @@ impl Lane {
     }
 }
 
-impl Topic {
-    pub fn from(&self) -> &str {
+impl JournalTopic {
+    pub fn source_name(&self) -> &str {
         &self.forecast.topic.from
     }
 
-    pub fn to(&self) -> &str {
+    pub fn target_name(&self) -> &str {
         &self.forecast.topic.to
     }
 
-    /// The spans that `of` gives, without the empty ones.
-    pub fn spans(&self, of: impl Fn(&Lane) -> Option<(Offset, Offset)>) -> Spans {
-        let lanes = self.lanes.iter();
-        let spans = lanes.filter_map(|(partition, lane)| Some((*partition, of(lane)?)));
+    /// Collects the offset range that `select` returns for each partition, without the empty ones.
+    pub fn spans(
+        &self,
+        select: impl Fn(&JournalPartition) -> Option<(Offset, Offset)>,
+    ) -> PartitionSpans {
+        let entries = self.lanes.iter();
+        let spans = entries.filter_map(|(partition, entry)| Some((*partition, select(entry)?)));
         spans.filter(|(_, (from, end))| from < end).collect()
     }
 }
 
-impl Journal {
-    pub fn lanes(&self) -> impl Iterator<Item = &Lane> {
+impl CopyJournal {
+    pub fn partitions(&self) -> impl Iterator<Item = &JournalPartition> {
         self.topics.iter().flat_map(|topic| topic.lanes.values())
     }
 
     pub fn progress(&self) -> CopyProgress {
         let mut progress = CopyProgress::default();
-        for lane in self.lanes() {
-            progress.records += lane.done.records;
-            progress.done += length(lane.span.0, lane.done.next);
-            progress.of += length(lane.span.0, lane.span.1);
+        for entry in self.partitions() {
+            progress.records += entry.done.records;
+            progress.done += span_length(entry.span.0, entry.done.next);
+            progress.of += span_length(entry.span.0, entry.span.1);
         }
         progress
     }
 
-    fn decode(bytes: &[u8]) -> io::Result<Journal> {
+    fn decode(bytes: &[u8]) -> io::Result<CopyJournal> {
         let text = String::from_utf8_lossy(bytes);
         match text.split_once('\n') {
             Some((first, json)) if first == header(json) => Ok(serde_json::from_str(json)?),
@@ -159,8 +163,8 @@ fn header(json: &str) -> String {
 pub struct JournalFile {
     dir: PathBuf,
     path: PathBuf,
-    /// Its content when the copy was planned.
-    found: Option<Vec<u8>>,
+    /// The file's content when the copy was planned.
+    planned_content: Option<Vec<u8>>,
     lock: Option<File>,
 }
 
@@ -171,39 +175,44 @@ impl JournalFile {
         clusters: [&str; 2],
         plan: &CopyPlan,
     ) -> Result<JournalFile, Failure> {
-        // A copy that stopped at an unreadable record resumes with this changed.
+        // `skip_unreadable` is not part of the identity, so that a copy that stopped at an unreadable record can resume
+        // with it set.
         let plan = CopyPlan {
             skip_unreadable: false,
             ..plan.clone()
         };
         let identity = serde_json::to_vec(&(clusters, plan)).expect("a plan is plain data");
-        let name = Digest::of(&identity).to_string();
+        let name = RecordDigest::from_bytes(&identity).to_string();
         let dir = data_dir.join(DIRECTORY);
         let path = dir.join(&name[..16]).with_extension("journal");
-        let found = read(&path).map_err(|error| unusable(&path, &error))?;
+        let planned_content = read(&path).map_err(|error| journal_failure(&path, &error))?;
         Ok(JournalFile {
             dir,
             path,
-            found,
+            planned_content,
             lock: None,
         })
     }
 
-    pub fn journal(&self) -> Result<Option<Journal>, Failure> {
-        let journal = self.found.as_deref().map(Journal::decode).transpose();
+    pub fn journal(&self) -> Result<Option<CopyJournal>, Failure> {
+        let journal = self
+            .planned_content
+            .as_deref()
+            .map(CopyJournal::decode)
+            .transpose();
         journal.map_err(|error| Failure {
             what_to_do: "Delete this file and the copied topics, then copy again".into(),
-            ..unusable(&self.path, &error)
+            ..journal_failure(&self.path, &error)
         })
     }
 
     /// Keeps other runs of the same copy out until this is dropped.
     pub fn lock(&mut self) -> Result<(), Failure> {
-        let failed = |error: io::Error| unusable(&self.path, &error);
+        let failed = |error: io::Error| journal_failure(&self.path, &error);
         make_private_dir(&self.dir).map_err(failed)?;
         let lock = File::create(self.path.with_extension("lock")).map_err(failed)?;
         match lock.try_lock() {
-            Ok(()) if read(&self.path).map_err(failed)? == self.found => {
+            Ok(()) if read(&self.path).map_err(failed)? == self.planned_content => {
                 self.lock = Some(lock);
                 Ok(())
             }
@@ -217,7 +226,7 @@ impl JournalFile {
     }
 
     /// Replaces the journal and syncs it.
-    pub fn save(&self, journal: &Journal) -> Result<(), Failure> {
+    pub fn save(&self, journal: &CopyJournal) -> Result<(), Failure> {
         let write = || {
             let json = serde_json::to_string(journal)?;
             let new = self.path.with_extension("tmp");
@@ -225,14 +234,14 @@ impl JournalFile {
             write!(file, "{}\n{json}", header(&json))?;
             file.sync_all()?;
             drop(file);
-            patiently(|| fs::rename(&new, &self.path))?;
+            retry_if_busy(|| fs::rename(&new, &self.path))?;
             sync_path(&self.dir)
         };
-        write().map_err(|error| unusable(&self.path, &error))
+        write().map_err(|error| journal_failure(&self.path, &error))
     }
 
     pub fn delete(self) -> Result<(), Failure> {
-        fs::remove_file(&self.path).map_err(|error| unusable(&self.path, &error))?;
+        fs::remove_file(&self.path).map_err(|error| journal_failure(&self.path, &error))?;
         // An empty lock file that stays behind does no harm.
         let _ = fs::remove_file(self.path.with_extension("lock"));
         Ok(())
@@ -257,32 +266,38 @@ fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(bytes))
 }
 
-fn unusable(path: &Path, error: &io::Error) -> Failure {
+fn journal_failure(path: &Path, error: &io::Error) -> Failure {
     let what = format!("the journal {}: {error}", path.display());
     let what_to_do = "Check the space and the permissions of the data directory";
     failure("JOURNAL_UNUSABLE", what, what_to_do)
 }
 
 /// The readable journals below a data directory, the newest first.
-pub fn journals(data_dir: &Path) -> impl Iterator<Item = Journal> {
+pub fn read_journals(data_dir: &Path) -> impl Iterator<Item = CopyJournal> {
     let entries = fs::read_dir(data_dir.join(DIRECTORY)).into_iter().flatten();
     let paths = entries.flatten().map(|entry| entry.path());
-    let paths = paths.filter(|path| path.extension().is_some_and(|ending| ending == "journal"));
+    let paths = paths.filter(|path| {
+        path.extension()
+            .is_some_and(|extension| extension == "journal")
+    });
     let mut paths: Vec<PathBuf> = paths.collect();
     paths.sort_by_cached_key(|path| path.metadata().and_then(|file| file.modified()).ok());
     paths
         .into_iter()
         .rev()
-        .filter_map(|path| Journal::decode(&read(&path).ok()??).ok())
+        .filter_map(|path| CopyJournal::decode(&read(&path).ok()??).ok())
 }
 
 /// The newest copies that can be resumed.
 pub fn unfinished_copies(data_dir: &Path) -> Vec<UnfinishedCopy> {
-    let describe = |journal: Journal| UnfinishedCopy {
+    let describe = |journal: CopyJournal| UnfinishedCopy {
         progress: journal.progress(),
         from: journal.from,
         to: journal.to,
         plan: journal.plan,
     };
-    journals(data_dir).take(MAX_LISTED).map(describe).collect()
+    read_journals(data_dir)
+        .take(MAX_LISTED_COPIES)
+        .map(describe)
+        .collect()
 }

@@ -1,8 +1,8 @@
-//! Copies topics, records and groups' offsets between two clusters, over Kafka's protocol and on its own thread.
+//! Copies topics, records and group offsets between two clusters, over the Kafka protocol and on its own thread.
 //!
-//! A copy plans, waits for confirmation, writes, checks, and commits offsets. It only reads from the source, and writes
-//! nothing anywhere before the confirmation. Cancelling drops the work wherever it is, as a crash would, so both resume the
-//! same way.
+//! A copy plans, waits for confirmation, writes, verifies, and commits offsets. It only reads from the source, and
+//! writes nothing anywhere before the confirmation. Cancelling abandons the work at any point, as a crash would, so
+//! both are resumed in the same way.
 //!
 //! Reading order: `journal`, `planning`, `running`, `writing`, `checking`.
 
@@ -11,7 +11,7 @@ mod digest;
 mod groups;
 mod journal;
 mod planning;
-mod refusals;
+mod preflight;
 mod running;
 mod session;
 mod settings;
@@ -23,19 +23,19 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use klar_inspect::{CopyReport, CopyState, Failure};
-pub use klar_source::copying::{CopyEnd, CopyOrder, Copying};
+pub use klar_source::copying::{CopyEndpoint, CopyHandle, CopyRequest};
 use klar_source::copying::{CopyWorker, RequestedStage};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::watch;
 
 pub use self::journal::unfinished_copies;
-use self::session::Session;
+use self::session::CopySession;
 
-/// Between two looks at the deadline.
-const DEADLINE_LOOK: Duration = Duration::from_millis(50);
+/// How often the deadline is checked.
+const DEADLINE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Begins to plan a copy. `wake` is called from another thread whenever the state changes.
-pub fn plan_copy(order: CopyOrder, wake: Box<dyn Fn() + Send>) -> Copying {
+pub fn plan_copy(request: CopyRequest, wake: Box<dyn Fn() + Send>) -> CopyHandle {
     let (
         copying,
         CopyWorker {
@@ -43,42 +43,44 @@ pub fn plan_copy(order: CopyOrder, wake: Box<dyn Fn() + Send>) -> Copying {
             deadlines,
             states,
         },
-    ) = Copying::channel();
-    let shown = states.clone();
-    let show = move |state: CopyState| {
-        if **shown.borrow() != state {
-            shown.send_replace(Arc::new(state));
+    ) = CopyHandle::channel();
+    let published = states.clone();
+    let report_state = move |state: CopyState| {
+        if **published.borrow() != state {
+            published.send_replace(Arc::new(state));
             wake();
         }
     };
     let thread = std::thread::Builder::new().name("klar-copy".into());
     let spawned = thread.spawn(move || {
-        let ended = catch_unwind(AssertUnwindSafe(|| work(&order, stages, &deadlines, &show)));
-        show(ended.unwrap_or_else(|_| broken("its thread panicked")));
+        let result = catch_unwind(AssertUnwindSafe(|| {
+            run_on_thread(&request, stages, &deadlines, &report_state)
+        }));
+        report_state(result.unwrap_or_else(|_| internal_failure("its thread panicked")));
     });
     if let Err(error) = spawned {
-        states.send_replace(Arc::new(broken(error)));
+        states.send_replace(Arc::new(internal_failure(error)));
     }
     copying
 }
 
-/// What every stage works with.
-struct Job<'a> {
-    order: &'a CopyOrder,
-    source: Session,
-    target: Session,
-    show: &'a dyn Fn(CopyState),
+/// The context that all stages of a copy share.
+struct CopyJob<'a> {
+    request: &'a CopyRequest,
+    source: CopySession,
+    target: CopySession,
+    report_state: &'a dyn Fn(CopyState),
 }
 
-impl Job<'_> {
-    /// Fails if an address leads to another cluster than it did for the plan, as a reopened tunnel may.
-    async fn confirm_clusters(&self) -> Result<(), Failure> {
+impl CopyJob<'_> {
+    /// Fails if an address now leads to a different cluster than during planning, as can happen with a reopened tunnel.
+    async fn verify_cluster_ids(&self) -> Result<(), Failure> {
         for session in [&self.source, &self.target] {
-            // New connections, like those that the records take.
-            if Session::open(&session.end).await?.cluster_id != session.cluster_id {
+            // Uses new connections, as the records will.
+            if CopySession::open(&session.endpoint).await?.cluster_id != session.cluster_id {
                 let what = format!(
                     "{} is not the cluster that the plan was made for",
-                    session.end.name
+                    session.endpoint.name
                 );
                 return Err(failure("CANNOT_COPY", what, "Check its address"));
             }
@@ -87,50 +89,50 @@ impl Job<'_> {
     }
 }
 
-fn work(
-    order: &CopyOrder,
+fn run_on_thread(
+    request: &CopyRequest,
     mut stages: watch::Receiver<RequestedStage>,
     deadline: &watch::Receiver<Option<Instant>>,
-    show: &dyn Fn(CopyState),
+    report_state: &dyn Fn(CopyState),
 ) -> CopyState {
     let mut runtime = Builder::new_current_thread();
     let runtime = match runtime.enable_all().build_local(LocalOptions::default()) {
         Ok(runtime) => runtime,
-        Err(error) => return broken(error),
+        Err(error) => return internal_failure(error),
     };
-    let copied = Box::pin(copy(order, stages.clone(), show));
+    let copied = Box::pin(copy(request, stages.clone(), report_state));
     let expired = async {
         while deadline.borrow().is_none_or(|at| Instant::now() < at) {
-            tokio::time::sleep(DEADLINE_LOOK).await;
+            tokio::time::sleep(DEADLINE_POLL_INTERVAL).await;
         }
     };
-    let ended = runtime.block_on(async {
+    let result = runtime.block_on(async {
         tokio::select! {
             biased;
             _ = stages.wait_for(|stage| *stage == RequestedStage::Cancel) => CopyState::Cancelled,
             () = expired => CopyState::Cancelled,
-            ended = copied => ended.map_or_else(CopyState::Failed, CopyState::Complete),
+            result = copied => result.map_or_else(CopyState::Failed, CopyState::Complete),
         }
     });
     // A name lookup that hangs must not delay a cancellation.
     runtime.shutdown_background();
-    ended
+    result
 }
 
 async fn copy(
-    order: &CopyOrder,
+    request: &CopyRequest,
     mut stages: watch::Receiver<RequestedStage>,
-    show: &dyn Fn(CopyState),
+    report_state: &dyn Fn(CopyState),
 ) -> Result<CopyReport, Failure> {
-    let mut job = Job {
-        order,
-        source: Session::open(&order.from).await?,
-        target: Session::open(&order.to).await?,
-        show,
+    let mut job = CopyJob {
+        request,
+        source: CopySession::open(&request.from).await?,
+        target: CopySession::open(&request.to).await?,
+        report_state,
     };
     let (forecast, journal, file) = planning::plan(&mut job).await?;
     let obstacles = forecast.obstacles.join(" ");
-    show(CopyState::Planned(forecast));
+    report_state(CopyState::Planned(forecast));
     if stages
         .wait_for(|stage| *stage == RequestedStage::Run)
         .await
@@ -144,7 +146,7 @@ async fn copy(
     running::run(&mut job, journal, file).await
 }
 
-fn broken(why: impl std::fmt::Display) -> CopyState {
+fn internal_failure(why: impl std::fmt::Display) -> CopyState {
     let what = format!("the copy broke off: {why}");
     CopyState::Failed(failure("NOT_COPIED", what, "Try again"))
 }
@@ -157,10 +159,10 @@ fn failure(name: &str, what: impl Into<String>, what_to_do: &str) -> Failure {
     }
 }
 
-/// Adds where a failure happened.
-fn at(place: &str, failure: Failure) -> Failure {
+/// Prefixes a failure with where it happened.
+fn with_location(location: &str, failure: Failure) -> Failure {
     Failure {
-        what: format!("{place}: {}", failure.what),
+        what: format!("{location}: {}", failure.what),
         ..failure
     }
 }

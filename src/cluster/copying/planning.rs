@@ -3,49 +3,54 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::{ProducerEpoch, ProducerId};
-use klar_inspect::amounts::{count, counted};
+use klar_inspect::amounts::{count, pluralize};
 use klar_inspect::{CopyForecast, CopyTopic, Failure, TopicForecast};
 use ring::rand::{SecureRandom as _, SystemRandom};
 
-use super::journal::{Journal, JournalFile, Lane, Topic, journals};
-use super::{Job, failure, groups, refusals, settings, slicing};
-use crate::transfers::reading::length;
+use super::journal::{CopyJournal, JournalFile, JournalPartition, JournalTopic, read_journals};
+use super::{CopyJob, failure, groups, preflight, settings, slicing};
+use crate::transfers::reading::span_length;
 
-/// Partitions in one copy: the whole journal is written for every round of batches.
+/// The maximum number of partitions in one copy, because the whole journal is rewritten for every round of batches.
 const MAX_PARTITIONS: usize = 10_000;
 /// Brokers create these when they first need them, so a target may not have them yet.
-const INTERNAL: [&str; 3] = [
+const INTERNAL_TOPICS: [&str; 3] = [
     "__consumer_offsets",
     "__transaction_state",
     "__share_group_state",
 ];
 
-pub async fn plan(job: &mut Job<'_>) -> Result<(CopyForecast, Journal, JournalFile), Failure> {
+pub async fn plan(
+    job: &mut CopyJob<'_>,
+) -> Result<(CopyForecast, CopyJournal, JournalFile), Failure> {
     let clusters = [&*job.source.cluster_id, &*job.target.cluster_id];
-    let file = JournalFile::find(&job.order.data_dir, clusters, &job.order.plan)?;
-    let unfinished = if job.order.start_over {
+    let file = JournalFile::find(&job.request.data_dir, clusters, &job.request.plan)?;
+    let unfinished = if job.request.start_over {
         None
     } else {
         file.journal()?
     };
     let mut forecast = CopyForecast::default();
     let mut journal = match unfinished {
-        Some(journal) => resume(job, journal, &mut forecast).await?,
-        None => begin(job, &mut forecast).await?,
+        Some(journal) => plan_resumed(job, journal, &mut forecast).await?,
+        None => plan_new(job, &mut forecast).await?,
     };
-    journal.plan.skip_unreadable = job.order.plan.skip_unreadable;
+    journal.plan.skip_unreadable = job.request.plan.skip_unreadable;
     forecast.groups = groups::forecast(job, &journal, &mut forecast.obstacles).await?;
     Ok((forecast, journal, file))
 }
 
-async fn begin(job: &mut Job<'_>, forecast: &mut CopyForecast) -> Result<Journal, Failure> {
+async fn plan_new(
+    job: &mut CopyJob<'_>,
+    forecast: &mut CopyForecast,
+) -> Result<CopyJournal, Failure> {
     let mut secret = [0; 32];
     let filled = SystemRandom::new().fill(&mut secret);
     filled.map_err(|_| failure("NOT_COPIED", "the system gave no random bytes", "Try again"))?;
-    let mut journal = Journal {
-        from: job.order.from.name.clone(),
-        to: job.order.to.name.clone(),
-        plan: job.order.plan.clone(),
+    let mut journal = CopyJournal {
+        from: job.request.from.name.clone(),
+        to: job.request.to.name.clone(),
+        plan: job.request.plan.clone(),
         secret,
         producer: (ProducerId::NONE, ProducerEpoch(0)),
         topics: Vec::new(),
@@ -55,9 +60,9 @@ async fn begin(job: &mut Job<'_>, forecast: &mut CopyForecast) -> Result<Journal
         journal
             .topics
             .extend(plan_topic(job, names, obstacles).await?);
-        if journal.lanes().count() > MAX_PARTITIONS {
-            let most = count(MAX_PARTITIONS as u64);
-            let what = format!("one copy takes at most {most} partitions");
+        if journal.partitions().count() > MAX_PARTITIONS {
+            let limit = count(MAX_PARTITIONS as u64);
+            let what = format!("one copy takes at most {limit} partitions");
             return Err(failure("CANNOT_COPY", what, "Copy fewer topics at a time"));
         }
     }
@@ -65,16 +70,20 @@ async fn begin(job: &mut Job<'_>, forecast: &mut CopyForecast) -> Result<Journal
     slicing::try_rules(job, &mut journal, obstacles).await?;
     let topics = journal.topics.iter();
     forecast.topics = topics.map(|topic| topic.forecast.clone()).collect();
-    if !job.order.start_over {
+    if !job.request.start_over {
         find_unfinished(job, forecast).await?;
     }
     Ok(journal)
 }
 
-/// A changed option makes another plan. Appending that to the first one's records would double them.
-async fn find_unfinished(job: &mut Job<'_>, forecast: &mut CopyForecast) -> Result<(), Failure> {
-    for other in journals(&job.order.data_dir).flat_map(|journal| journal.topics) {
-        let name = other.to();
+/// Looks for an unfinished copy to the same topics. A changed option makes a different plan, and appending to the
+/// earlier copy's records would duplicate them.
+async fn find_unfinished(
+    job: &mut CopyJob<'_>,
+    forecast: &mut CopyForecast,
+) -> Result<(), Failure> {
+    for other in read_journals(&job.request.data_dir).flat_map(|journal| journal.topics) {
+        let name = other.target_name();
         let is_shared = forecast
             .topics
             .iter()
@@ -92,10 +101,10 @@ async fn find_unfinished(job: &mut Job<'_>, forecast: &mut CopyForecast) -> Resu
 }
 
 async fn topic_names(
-    job: &mut Job<'_>,
+    job: &mut CopyJob<'_>,
     obstacles: &mut Vec<String>,
 ) -> Result<Vec<CopyTopic>, Failure> {
-    let mut topics = job.order.plan.topics.clone();
+    let mut topics = job.request.plan.topics.clone();
     if topics.is_empty() {
         let all = job.source.metadata(None).await?.topics.into_iter();
         let all = all.filter(|topic| !topic.is_internal);
@@ -103,7 +112,7 @@ async fn topic_names(
         topics.extend(names.iter().map(|name| CopyTopic::named(name)));
     }
     if topics.is_empty() {
-        obstacles.push(format!("{} has no topics.", job.order.from.name));
+        obstacles.push(format!("{} has no topics.", job.request.from.name));
     }
     let is_one_cluster = job.source.cluster_id == job.target.cluster_id;
     let mut targets = BTreeSet::new();
@@ -127,20 +136,20 @@ async fn topic_names(
 }
 
 async fn plan_topic(
-    job: &mut Job<'_>,
+    job: &mut CopyJob<'_>,
     names: CopyTopic,
     obstacles: &mut Vec<String>,
-) -> Result<Option<Topic>, Failure> {
+) -> Result<Option<JournalTopic>, Failure> {
     let Some(source) = job.source.topic(&names.from).await? else {
         obstacles.push(format!(
             "{} has no topic {}.",
-            job.order.from.name, names.from
+            job.request.from.name, names.from
         ));
         return Ok(None);
     };
     let target = job.target.topic(&names.to).await?;
     if source.is_internal
-        || INTERNAL.contains(&names.to.as_str())
+        || INTERNAL_TOPICS.contains(&names.to.as_str())
         || target.as_ref().is_some_and(|topic| topic.is_internal)
     {
         obstacles.push(format!("{names}: internal topics cannot be copied."));
@@ -153,18 +162,18 @@ async fn plan_topic(
         ..TopicForecast::default()
     };
     let readable = async {
-        let spans = slicing::choose(job, &source, &mut forecast).await?;
-        refusals::read_ends(job, &forecast.topic.from, &spans).await?;
+        let spans = slicing::select_spans(job, &source, &mut forecast).await?;
+        preflight::check_record_format(job, &forecast.topic.from, &spans).await?;
         Ok::<_, Failure>(spans)
     };
     let spans = match readable.await {
         Ok(spans) => spans,
         Err(failure) => {
-            obstacles.push(refusals::old_format_obstacle(failure)?);
+            obstacles.push(preflight::old_format_obstacle(failure)?);
             return Ok(None);
         }
     };
-    let mut topic = Topic {
+    let mut topic = JournalTopic {
         forecast,
         source_id: source.topic_id,
         target_id: None,
@@ -173,56 +182,61 @@ async fn plan_topic(
         lanes: Default::default(),
     };
     for (partition, span) in spans {
-        let lane: &mut Lane = topic.lanes.entry(partition).or_default();
-        (lane.span, lane.done.next) = (span, span.0);
+        let entry: &mut JournalPartition = topic.lanes.entry(partition).or_default();
+        (entry.span, entry.done.next) = (span, span.0);
     }
-    let in_force = match &target {
-        Some(target) => settings::of_existing(job, &mut topic, target, obstacles).await?,
-        None => settings::of_new(job, &mut topic, &source, obstacles).await?,
+    let effective = match &target {
+        Some(target) => settings::check_existing_topic(job, &mut topic, target, obstacles).await?,
+        None => settings::plan_new_topic(job, &mut topic, &source, obstacles).await?,
     };
-    if settings::is_compacted(&in_force) {
-        refusals::check_compacted(job, &mut topic, obstacles).await?;
+    if settings::is_compacted(&effective) {
+        preflight::check_compacted(job, &mut topic, obstacles).await?;
     }
-    settings::warn_of_retention(job, &mut topic, &in_force).await?;
+    settings::warn_of_retention(job, &mut topic, &effective).await?;
     Ok(Some(topic))
 }
 
 /// Offsets mean nothing in a topic that was deleted and created again, so its id must be the same (KIP-516).
-async fn resume(
-    job: &mut Job<'_>,
-    journal: Journal,
+async fn plan_resumed(
+    job: &mut CopyJob<'_>,
+    journal: CopyJournal,
     forecast: &mut CopyForecast,
-) -> Result<Journal, Failure> {
+) -> Result<CopyJournal, Failure> {
     forecast.resumes_after = Some(journal.progress().records);
     for topic in &journal.topics {
         for (session, name, id) in [
-            (&mut job.source, topic.from(), Some(topic.source_id)),
-            (&mut job.target, topic.to(), topic.target_id),
+            (&mut job.source, topic.source_name(), Some(topic.source_id)),
+            (&mut job.target, topic.target_name(), topic.target_id),
         ] {
             if id.is_some() && session.topic(name).await?.map(|now| now.topic_id) != id {
                 forecast.obstacles.push(format!(
                     "{name} was deleted on {} after this copy began. Start over (--start-over).",
-                    session.end.name
+                    session.endpoint.name
                 ));
             }
         }
         let mut shown = topic.forecast.clone();
         shown.exists |= topic.target_id.is_some();
         if forecast.obstacles.is_empty() {
-            shown.warnings.extend(expired(job, topic).await?);
+            shown
+                .warnings
+                .extend(expired_records_warning(job, topic).await?);
         }
         forecast.topics.push(shown);
     }
     Ok(journal)
 }
 
-async fn expired(job: &Job<'_>, topic: &Topic) -> Result<Option<String>, Failure> {
-    let logs = job.source.logs(topic.from()).await?;
-    let lanes = topic.lanes.values().zip(logs.values());
-    let lost = lanes.map(|(lane, log)| length(lane.done.next, log.0.min(lane.span.1)));
+async fn expired_records_warning(
+    job: &CopyJob<'_>,
+    topic: &JournalTopic,
+) -> Result<Option<String>, Failure> {
+    let logs = job.source.log_ranges(topic.source_name()).await?;
+    let entries = topic.lanes.values().zip(logs.values());
+    let lost = entries.map(|(entry, log)| span_length(entry.done.next, log.0.min(entry.span.1)));
     let lost = Some(lost.sum()).filter(|lost| *lost > 0);
     Ok(lost.map(|lost| {
-        let lost = counted(lost, "record");
+        let lost = pluralize(lost, "record");
         format!("The source has deleted up to {lost} that this copy had not reached.")
     }))
 }

@@ -1,59 +1,58 @@
-//! One cluster of a copy, and the questions that all stages ask it. Every failure names the cluster.
+//! The connection to one cluster of a copy, with the requests that all stages use. Every failure names the cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klar_base::ids::{BrokerId, Time};
-use klar_client::{AdminAnswer, AdminRequest, CallError, ConfigEntry};
+use klar_client::{AdminRequest, AdminResponse, ClientError, ConfigEntry};
 use klar_inspect::{BrowseQuery, ExportEnd, ExportPlan, Failure, Isolation};
 use klar_wire::ErrorCode;
 use klar_wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 use tokio::time::{Instant, sleep};
 
-use super::{CopyEnd, at, failure};
+use super::{CopyEndpoint, failure, with_location};
 use crate::admin::connection::{AdminConnection, CallTimeout};
-use crate::browse::Filter;
-use crate::transfers::reading::{Source, Spans, find_spans};
-use crate::way::Driver;
+use crate::browse::RecordFilter;
+use crate::job::ClientDriver;
+use crate::transfers::reading::{PartitionSpans, TopicRangeReader, find_spans};
 
 pub const CLIENT_ID: &str = "klar-copy";
-/// How long a question is tried.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Between two tries.
-const PAUSE: Duration = Duration::from_millis(100);
+/// How long a request is retried.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// A topic's settings by name.
-pub type Settings = BTreeMap<String, String>;
+pub type TopicSettingsMap = BTreeMap<String, String>;
 
-pub struct Session {
-    pub end: CopyEnd,
+pub struct CopySession {
+    pub endpoint: CopyEndpoint,
     pub cluster_id: String,
     pub brokers: Vec<BrokerId>,
     pub connection: AdminConnection,
 }
 
-impl Session {
-    pub async fn open(end: &CopyEnd) -> Result<Session, Failure> {
-        knock(end).await?;
+impl CopySession {
+    pub async fn open(endpoint: &CopyEndpoint) -> Result<CopySession, Failure> {
+        check_connection(endpoint).await?;
         let timeout = CallTimeout {
-            duration: PATIENCE,
+            duration: REQUEST_TIMEOUT,
             shared_since: None,
             hint: "the broker was not reached",
         };
-        let mut session = Session {
-            end: end.clone(),
+        let mut session = CopySession {
+            endpoint: endpoint.clone(),
             cluster_id: String::new(),
             brokers: Vec::new(),
-            connection: AdminConnection::new(&end.access, CLIENT_ID, timeout),
+            connection: AdminConnection::new(&endpoint.access, CLIENT_ID, timeout),
         };
         let metadata = session.metadata(Some(&[])).await?;
-        session.cluster_id = metadata.cluster_id.unwrap_or_else(|| end.name.clone());
+        session.cluster_id = metadata.cluster_id.unwrap_or_else(|| endpoint.name.clone());
         Ok(session)
     }
 
-    /// Separate connections to this cluster.
-    pub fn driver(&self) -> Driver {
-        Driver::to(self.end.access.clone())
+    /// Creates a driver with its own connections to this cluster.
+    pub fn driver(&self) -> ClientDriver {
+        ClientDriver::for_access(self.endpoint.access.clone())
     }
 
     pub fn now(&self) -> Time {
@@ -61,40 +60,40 @@ impl Session {
     }
 
     /// A failure about `subject` on this cluster.
-    pub fn failed(&self, subject: &str, error: &CallError) -> Failure {
-        at(
-            &format!("{subject} on {}", self.end.name),
+    pub fn failure_for(&self, subject: &str, error: &ClientError) -> Failure {
+        with_location(
+            &format!("{subject} on {}", self.endpoint.name),
             error.to_failure(),
         )
     }
 
-    /// Repeats a question while the broker answers with a temporary error.
-    pub async fn insist<T>(
+    /// Retries a request while the broker responds with a retriable error.
+    pub async fn with_retries<T>(
         &mut self,
         subject: &str,
-        ask: impl AsyncFn(&mut Session) -> Result<T, CallError>,
+        send: impl AsyncFn(&mut CopySession) -> Result<T, ClientError>,
     ) -> Result<T, Failure> {
-        let deadline = Instant::now() + PATIENCE;
-        let passes = |code| ErrorCode::from_code(code).is_some_and(|code| code.retriable());
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        let is_retriable = |code| ErrorCode::from_code(code).is_some_and(|code| code.retriable());
         loop {
-            match ask(self).await {
-                Err(CallError::Broker { code, .. })
-                    if passes(code) && Instant::now() < deadline =>
+            match send(self).await {
+                Err(ClientError::Broker { code, .. })
+                    if is_retriable(code) && Instant::now() < deadline =>
                 {
-                    sleep(PAUSE).await;
+                    sleep(RETRY_BACKOFF).await;
                 }
-                ended => return ended.map_err(|error| self.failed(subject, &error)),
+                result => return result.map_err(|error| self.failure_for(subject, &error)),
             }
         }
     }
 
-    /// Of these topics, or of all. It creates none.
+    /// Fetches the metadata of these topics, or of all topics. It never auto-creates a topic.
     pub async fn metadata(&mut self, names: Option<&[&str]>) -> Result<MetadataResponse, Failure> {
-        let answer = self.connection.metadata(names).await;
-        let answer = answer.map_err(|error| self.failed("metadata", &error))?;
-        let brokers = answer.brokers.iter();
+        let response = self.connection.metadata(names).await;
+        let response = response.map_err(|error| self.failure_for("metadata", &error))?;
+        let brokers = response.brokers.iter();
         self.brokers = brokers.map(|broker| BrokerId(broker.node_id)).collect();
-        Ok(answer)
+        Ok(response)
     }
 
     /// `None` if there is no such topic.
@@ -103,45 +102,45 @@ impl Session {
         let unknown = ErrorCode::UnknownTopicOrPartition.code();
         let topic = topic.filter(|topic| topic.error_code != unknown);
         let code = topic.as_ref().map_or(0, |topic| topic.error_code);
-        accepted(code).map_err(|error| self.failed(name, &error))?;
+        check_error_code(code).map_err(|error| self.failure_for(name, &error))?;
         Ok(topic)
     }
 
     /// Waits for a topic that was just created.
     pub async fn await_topic(&mut self, name: &str) -> Result<MetadataResponseTopic, Failure> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
         while Instant::now() < deadline {
             let topic = self.metadata(Some(&[name])).await?.topics.pop();
             if let Some(topic) = topic.filter(|topic| topic.error_code == 0) {
                 return Ok(topic);
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_BACKOFF).await;
         }
-        let unknown = CallError::broker(ErrorCode::UnknownTopicOrPartition.code(), None);
-        Err(self.failed(name, &unknown))
+        let unknown = ClientError::broker(ErrorCode::UnknownTopicOrPartition.code(), None);
+        Err(self.failure_for(name, &unknown))
     }
 
-    /// `None` if this user may not read them: many may only read or write records.
+    /// Returns a topic's configs, or `None` if this user may not read them. Many users may only produce or consume.
     pub async fn configs(&mut self, topic: &str) -> Result<Option<Vec<ConfigEntry>>, Failure> {
         let denied = ErrorCode::TopicAuthorizationFailed.code();
-        let describe = async |session: &mut Session| {
+        let describe = async |session: &mut CopySession| {
             let topic = topic.to_owned();
             match session
                 .connection
                 .request(AdminRequest::DescribeConfigs { topic })
                 .await
             {
-                Ok(AdminAnswer::Configs(configs)) => Ok(Some(configs)),
-                Err(CallError::Broker { code, .. }) if code == denied => Ok(None),
-                Ok(_) | Err(CallError::Unsupported { .. }) => Ok(None),
+                Ok(AdminResponse::Configs(configs)) => Ok(Some(configs)),
+                Err(ClientError::Broker { code, .. }) if code == denied => Ok(None),
+                Ok(_) | Err(ClientError::Unsupported { .. }) => Ok(None),
                 Err(error) => Err(error),
             }
         };
-        self.insist(topic, describe).await
+        self.with_retries(topic, describe).await
     }
 
-    /// The settings in force, defaults included; empty if they cannot be read.
-    pub async fn settings(&mut self, topic: &str) -> Result<Settings, Failure> {
+    /// Returns a topic's effective settings, including defaults. They are empty if they cannot be read.
+    pub async fn settings(&mut self, topic: &str) -> Result<TopicSettingsMap, Failure> {
         let configs = self.configs(topic).await?.into_iter().flatten();
         Ok(configs
             .filter_map(|one| Some((one.name, one.value?)))
@@ -154,7 +153,7 @@ impl Session {
         topic: &str,
         times_ms: [Option<i64>; 2],
         isolation: Isolation,
-    ) -> Result<Spans, Failure> {
+    ) -> Result<PartitionSpans, Failure> {
         let [from, until] = times_ms.map(|ms| ms.map_or(ExportEnd::Log, ExportEnd::TimeMs));
         let range = ExportPlan {
             topic: topic.to_owned(),
@@ -163,53 +162,64 @@ impl Session {
             ..ExportPlan::default()
         };
         let spans = find_spans(&mut self.driver(), CLIENT_ID, &range, isolation).await;
-        spans.map_err(|failure| at(&self.end.name, failure))
+        spans.map_err(|failure| with_location(&self.endpoint.name, failure))
     }
 
-    /// From each partition's log start to its high watermark.
-    pub async fn logs(&self, topic: &str) -> Result<Spans, Failure> {
+    /// Returns each partition's range from the log start offset to the high watermark.
+    pub async fn log_ranges(&self, topic: &str) -> Result<PartitionSpans, Failure> {
         self.spans(topic, [None; 2], Isolation::ReadUncommitted)
             .await
     }
 
     /// Reads the records that contain `find`.
-    pub fn read(&self, topic: &str, spans: Spans, find: &str, isolation: Isolation) -> Source {
-        let filter = Filter::new(&BrowseQuery {
+    pub fn read(
+        &self,
+        topic: &str,
+        spans: PartitionSpans,
+        find: &str,
+        isolation: Isolation,
+    ) -> TopicRangeReader {
+        let filter = RecordFilter::new(&BrowseQuery {
             filter: find.to_owned(),
             ..BrowseQuery::default()
         });
-        Source::over(self.driver(), CLIENT_ID, (topic, spans), filter, isolation)
+        TopicRangeReader::with_spans(self.driver(), CLIENT_ID, (topic, spans), filter, isolation)
     }
 
-    /// [`Source::wait_showing`] on records of this cluster.
-    pub async fn wait(&self, records: &mut Source, show: impl Fn(u64)) -> Result<bool, Failure> {
-        let has_more = records.wait_showing(show).await;
-        has_more.map_err(|failure| at(&self.end.name, failure))
+    /// Calls [`TopicRangeReader::wait_with_progress`] and adds this cluster's name to a failure.
+    pub async fn wait_for_records(
+        &self,
+        records: &mut TopicRangeReader,
+        on_progress: impl Fn(u64),
+    ) -> Result<bool, Failure> {
+        let has_more = records.wait_with_progress(on_progress).await;
+        has_more.map_err(|failure| with_location(&self.endpoint.name, failure))
     }
 }
 
-pub fn accepted(code: i16) -> Result<(), CallError> {
+pub fn check_error_code(code: i16) -> Result<(), ClientError> {
     match code {
         0 => Ok(()),
-        _ => Err(CallError::broker(code, None)),
+        _ => Err(ClientError::broker(code, None)),
     }
 }
 
-/// Dials once: the clients would retry a wrong password or address until they time out, and lose the reason.
-async fn knock(end: &CopyEnd) -> Result<(), Failure> {
+/// Connects once to detect a wrong password or address. The clients would retry until they time out, and lose the
+/// reason.
+async fn check_connection(endpoint: &CopyEndpoint) -> Result<(), Failure> {
     let what_to_do = "Check the address, and that the cluster is running";
     let mut last = failure("UNREACHABLE", "it has no address", what_to_do);
-    for server in &end.access.servers {
-        let Err(error) = end.access.dial(server).await else {
+    for server in &endpoint.access.servers {
+        let Err(error) = endpoint.access.dial(server).await else {
             return Ok(());
         };
-        match klar_access::failure(&error) {
+        match klar_access::dial_error(&error) {
             Some(trouble) if trouble.is_final => {
-                return Err(at(&end.name, trouble.failure.clone()));
+                return Err(with_location(&endpoint.name, trouble.failure.clone()));
             }
             Some(trouble) => last = trouble.failure.clone(),
             None => last = failure("UNREACHABLE", error.to_string(), what_to_do),
         }
     }
-    Err(at(&end.name, last))
+    Err(with_location(&endpoint.name, last))
 }

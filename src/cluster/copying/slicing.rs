@@ -1,77 +1,80 @@
-//! Which records of the source a copy takes, how large they are, and whether the rules fit them.
+//! Selects the source records of a copy, estimates their size, and checks the field rules against them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
-use klar_client::Call;
+use klar_client::RawRequest;
 use klar_client::admin_requests::describe_log_dirs;
 use klar_formats::{FieldRules, FileRecord};
-use klar_inspect::amounts::{count, counted};
+use klar_inspect::amounts::{count, pluralize};
 use klar_inspect::{CopyState, Failure, Isolation, MAX_LAST_RECORDS, TopicForecast, one_line};
 use klar_wire::ApiKey;
 use klar_wire::messages::describe_log_dirs::DescribeLogDirsResponse;
 use klar_wire::messages::metadata::MetadataResponseTopic;
 
-use super::journal::Journal;
-use super::session::Session;
-use super::{Job, failure};
-use crate::transfers::reading::{Source, Spans, length};
+use super::journal::CopyJournal;
+use super::session::CopySession;
+use super::{CopyJob, failure};
+use crate::transfers::reading::{PartitionSpans, TopicRangeReader, span_length};
 
 /// Offsets that one step of the search for the newest records reads, all partitions together.
 const MAX_STEP_OFFSETS: u64 = 1_000_000;
-/// Records of each topic that the rules are tried on, at least.
-const TRIED_RECORDS: u64 = 1_000;
-/// Of the example's key, value and headers, each.
+/// The minimum number of records per topic that the rules are tried on.
+const MIN_SAMPLE_RECORDS: u64 = 1_000;
+/// The maximum length of each of the example's key, value and headers.
 const EXAMPLE_CHARS: usize = 240;
 
-impl Job<'_> {
+impl CopyJob<'_> {
     /// Reads the committed source records that the slice's filter finds.
-    pub fn read_slice(&self, topic: &str, spans: Spans) -> Source {
-        let find = &self.order.plan.slice.find;
+    pub fn read_slice(&self, topic: &str, spans: PartitionSpans) -> TopicRangeReader {
+        let find = &self.request.plan.slice.find;
         self.source
             .read(topic, spans, find, Isolation::ReadCommitted)
     }
 }
 
-pub fn offsets_in(spans: &Spans) -> u64 {
-    spans.values().map(|(from, end)| length(*from, *end)).sum()
+pub fn count_offsets(spans: &PartitionSpans) -> u64 {
+    spans
+        .values()
+        .map(|(from, end)| span_length(*from, *end))
+        .sum()
 }
 
 /// The source offsets to copy. Fills in the forecast's amounts.
-pub async fn choose(
-    job: &mut Job<'_>,
+pub async fn select_spans(
+    job: &mut CopyJob<'_>,
     topic: &MetadataResponseTopic,
     forecast: &mut TopicForecast,
-) -> Result<Spans, Failure> {
-    let (name, slice) = (&forecast.topic.from, &job.order.plan.slice);
+) -> Result<PartitionSpans, Failure> {
+    let (name, slice) = (&forecast.topic.from, &job.request.plan.slice);
     // High watermarks first: a last stable offset that is still below them proves an open transaction.
-    let logs = job.source.logs(name).await?;
+    let logs = job.source.log_ranges(name).await?;
     let times = [slice.from_ms, slice.until_ms];
     let mut spans = job
         .source
         .spans(name, times, Isolation::ReadCommitted)
         .await?;
     let ends = spans.values().zip(logs.values());
-    let unstable: u64 = ends.map(|(span, log)| length(span.1, log.1)).sum();
+    let unstable: u64 = ends.map(|(span, log)| span_length(span.1, log.1)).sum();
     if unstable > 0 && slice.until_ms.is_none() {
         forecast.warnings.push(format!(
             "A transaction is open. The copy ends before it and leaves out up to {}.",
-            counted(unstable, "record")
+            pluralize(unstable, "record")
         ));
     }
     forecast.records = match slice.last {
-        Some(most) => keep_newest(job, name, &mut spans, most).await?,
-        None => offsets_in(&spans),
+        Some(limit) => keep_newest(job, name, &mut spans, limit).await?,
+        None => count_offsets(&spans),
     };
-    let share = forecast.records as f64 / offsets_in(&logs).max(1) as f64;
+    let share = forecast.records as f64 / count_offsets(&logs).max(1) as f64;
     let bytes = log_bytes(&mut job.source, topic).await;
     forecast.bytes = bytes.map(|bytes| (bytes as f64 * share) as u64);
     Ok(spans)
 }
 
 /// The size of the leaders' logs, if every leader reports it.
-async fn log_bytes(source: &mut Session, topic: &MetadataResponseTopic) -> Option<u64> {
+async fn log_bytes(source: &mut CopySession, topic: &MetadataResponseTopic) -> Option<u64> {
     let mut by_leader: BTreeMap<BrokerId, Vec<i32>> = BTreeMap::new();
     for partition in &topic.partitions {
         let leader = Some(BrokerId(partition.leader_id)).filter(|leader| leader.0 >= 0)?;
@@ -84,12 +87,12 @@ async fn log_bytes(source: &mut Session, topic: &MetadataResponseTopic) -> Optio
     for (leader, partitions) in by_leader {
         let topic = topic.name.clone()?;
         let request = describe_log_dirs(Some(vec![(topic, partitions)]));
-        let call = Call::new(ApiKey::DescribeLogDirs, move |w, v| request.encode(w, v));
-        let answer = source
+        let call = RawRequest::new(ApiKey::DescribeLogDirs, move |w, v| request.encode(w, v));
+        let response = source
             .connection
             .call(call.to(leader), DescribeLogDirsResponse::decode)
             .await;
-        let dirs = Some(answer.ok()?.results).filter(|dirs| !dirs.is_empty())?;
+        let dirs = Some(response.ok()?.results).filter(|dirs| !dirs.is_empty())?;
         let topics = dirs.iter().flat_map(|dir| &dir.topics);
         for log in topics.flat_map(|topic| &topic.partitions) {
             bytes = bytes.saturating_add(u64::try_from(log.partition_size).ok()?);
@@ -98,17 +101,17 @@ async fn log_bytes(source: &mut Session, topic: &MetadataResponseTopic) -> Optio
     Some(bytes)
 }
 
-/// Shortens the spans to their `most` newest records, and returns how many there are.
+/// Shortens the spans to their `limit` newest records, and returns how many there are.
 ///
-/// Offsets cannot be counted off, because compaction, transactions and the filter leave gaps. So this reads backwards in
-/// growing steps, and leaves a partition once it has only older records to offer.
+/// Offsets cannot simply be subtracted, because compaction, transactions and the filter leave gaps. So this reads
+/// backwards in growing steps, and drops a partition once it has only older records left.
 async fn keep_newest(
-    job: &Job<'_>,
+    job: &CopyJob<'_>,
     topic: &str,
-    spans: &mut Spans,
-    most: u64,
+    spans: &mut PartitionSpans,
+    limit: u64,
 ) -> Result<u64, Failure> {
-    if most > MAX_LAST_RECORDS {
+    if limit > MAX_LAST_RECORDS {
         let what = format!(
             "at most the last {} records can be chosen",
             count(MAX_LAST_RECORDS)
@@ -118,24 +121,24 @@ async fn keep_newest(
     let mut newest = BinaryHeap::new();
     let mut oldest_ms: BTreeMap<PartitionIndex, i64> = BTreeMap::new();
     let mut unread = spans.clone();
-    let (mut width, mut looked_at) = (most.div_ceil(spans.len().max(1) as u64), 0);
-    while most > 0 && !unread.is_empty() {
+    let (mut width, mut looked_at) = (limit.div_ceil(spans.len().max(1) as u64), 0);
+    while limit > 0 && !unread.is_empty() {
         width = width.min(MAX_STEP_OFFSETS.div_ceil(unread.len() as u64));
         let step = split_off_ends(&mut unread, width);
-        let read = timestamps(job, topic, step, &mut looked_at).await?;
+        let read = read_timestamps(job, topic, step, &mut looked_at).await?;
         for (timestamp_ms, offset, partition) in read.into_iter().rev() {
             // A record never counts as newer than its successor, so each partition keeps an unbroken tail.
             let oldest = oldest_ms.entry(partition).or_insert(timestamp_ms);
             *oldest = timestamp_ms.min(*oldest);
             newest.push(Reverse((*oldest, offset, partition)));
-            if newest.len() as u64 > most {
+            if newest.len() as u64 > limit {
                 newest.pop();
             }
         }
-        let bar = newest.peek().filter(|_| newest.len() as u64 == most);
+        let cutoff = newest.peek().filter(|_| newest.len() as u64 == limit);
         unread.retain(|partition, (from, end)| {
             let ms = oldest_ms.get(partition).copied().unwrap_or(i64::MAX);
-            from < end && bar.is_none_or(|bar| (ms, *end, *partition) > bar.0)
+            from < end && cutoff.is_none_or(|cutoff| (ms, *end, *partition) > cutoff.0)
         });
         width *= 4;
     }
@@ -150,8 +153,8 @@ async fn keep_newest(
     Ok(newest.len() as u64)
 }
 
-pub fn split_off_ends(spans: &mut Spans, width: u64) -> Spans {
-    let mut ends = Spans::new();
+pub fn split_off_ends(spans: &mut PartitionSpans, width: u64) -> PartitionSpans {
+    let mut ends = PartitionSpans::new();
     for (partition, (from, end)) in spans {
         let cut = Offset(end.0 - width as i64).max(*from);
         ends.insert(*partition, (cut, std::mem::replace(end, cut)));
@@ -159,21 +162,25 @@ pub fn split_off_ends(spans: &mut Spans, width: u64) -> Spans {
     ends
 }
 
-async fn timestamps(
-    job: &Job<'_>,
+async fn read_timestamps(
+    job: &CopyJob<'_>,
     topic: &str,
-    spans: Spans,
+    spans: PartitionSpans,
     looked_at: &mut u64,
 ) -> Result<Vec<(i64, Offset, PartitionIndex)>, Failure> {
     let before = *looked_at;
-    *looked_at += offsets_in(&spans);
-    let show = |passed| {
-        (job.show)(CopyState::Planning {
+    *looked_at += count_offsets(&spans);
+    let on_progress = |passed| {
+        (job.report_state)(CopyState::Planning {
             looked_at: before + passed,
         })
     };
     let (mut records, mut found) = (job.read_slice(topic, spans), Vec::new());
-    while job.source.wait(&mut records, show).await? {
+    while job
+        .source
+        .wait_for_records(&mut records, on_progress)
+        .await?
+    {
         while let Some((offset, record)) = records.next() {
             let partition = record.partition.unwrap_or_default();
             found.push((record.timestamp_ms.unwrap_or(-1), offset, partition));
@@ -182,22 +189,28 @@ async fn timestamps(
     Ok(found)
 }
 
-/// Reads on until every rule has met its field. A misspelt field would let the real one through.
+/// Applies the rules to source records until every rule has matched a field. A misspelt field name would otherwise let
+/// the real field be copied unchanged.
 pub async fn try_rules(
-    job: &Job<'_>,
-    journal: &mut Journal,
+    job: &CopyJob<'_>,
+    journal: &mut CopyJournal,
     obstacles: &mut Vec<String>,
 ) -> Result<(), Failure> {
-    let plan = &job.order.plan;
+    let plan = &job.request.plan;
     if plan.rules.is_empty() {
         return Ok(());
     }
     let mut rules = FieldRules::new(&plan.rules, &journal.secret);
-    let show = |looked_at| (job.show)(CopyState::Planning { looked_at });
+    let on_progress = |looked_at| (job.report_state)(CopyState::Planning { looked_at });
     for topic in &mut journal.topics {
-        let mut records = job.read_slice(topic.from(), topic.spans(|lane| Some(lane.span)));
+        let mut records =
+            job.read_slice(topic.source_name(), topic.spans(|entry| Some(entry.span)));
         let mut tried = 0;
-        'topic: while job.source.wait(&mut records, show).await? {
+        'topic: while job
+            .source
+            .wait_for_records(&mut records, on_progress)
+            .await?
+        {
             while let Some((offset, record)) = records.next() {
                 let partition = record.partition.unwrap_or_default();
                 match rules.apply(record) {
@@ -205,17 +218,18 @@ pub async fn try_rules(
                         _ = topic
                             .forecast
                             .example
-                            .get_or_insert_with(|| example(&record))
+                            .get_or_insert_with(|| format_example(&record))
                     }
                     Err(_) if plan.skip_unreadable => {}
                     Err(why) => {
-                        obstacles
-                            .push(unreadable(topic.from(), partition, offset, &why).sentence());
+                        obstacles.push(
+                            rule_failure(topic.source_name(), partition, offset, &why).sentence(),
+                        );
                         break 'topic;
                     }
                 }
                 tried += 1;
-                if tried >= TRIED_RECORDS && rules.unmatched().next().is_none() {
+                if tried >= MIN_SAMPLE_RECORDS && rules.unmatched().next().is_none() {
                     break 'topic;
                 }
             }
@@ -226,7 +240,7 @@ pub async fn try_rules(
             |field| format!("No record of the slice has {field}. Correct the rule or remove it.");
         obstacles.extend(rules.unmatched().map(missing));
     }
-    // It may show the very field that a rule has missed.
+    // The example might reveal the very field that a rule failed to match.
     if !obstacles.is_empty() {
         for topic in &mut journal.topics {
             topic.forecast.example = None;
@@ -235,8 +249,8 @@ pub async fn try_rules(
     Ok(())
 }
 
-/// A rule cannot be applied to this record.
-pub fn unreadable(topic: &str, partition: PartitionIndex, offset: Offset, why: &str) -> Failure {
+/// The failure for a record to which a rule cannot be applied.
+pub fn rule_failure(topic: &str, partition: PartitionIndex, offset: Offset, why: &str) -> Failure {
     failure(
         "RULE_NOT_APPLIED",
         format!("{topic}-{partition}, offset {offset}: {why}"),
@@ -244,7 +258,7 @@ pub fn unreadable(topic: &str, partition: PartitionIndex, offset: Offset, why: &
     )
 }
 
-fn example(record: &FileRecord) -> String {
+fn format_example(record: &FileRecord) -> String {
     let text =
         |bytes: Option<&[u8]>| String::from_utf8_lossy(bytes.unwrap_or(b"null")).into_owned();
     let short = |text: String| match text.char_indices().nth(EXAMPLE_CHARS) {

@@ -1,14 +1,16 @@
-//! Writes one topic's records in rounds: at most one batch for each partition, first to the journal, then to the target.
+//! Writes one topic's records in rounds: at most one batch per partition, first to the journal, then to the target.
 //!
-//! A resumed copy looks for each pending batch on the target, by its producer id. One that is not there may still be on its
-//! way, so it is sent again with the same records and sequence, and the broker keeps only one of the two (KIP-98).
+//! A resumed copy looks for each pending batch on the target by its producer id. A batch that is not there may still be
+//! in flight, so it is sent again with the same records and sequence number, and the broker keeps only one of the two
+//! (KIP-98).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_client::{
-    CallError, Codec, Producer, ProducerConfig, ProducerRecord, Stamp, record_bytes,
+    ClientError, CompressionCodec, Producer, ProducerConfig, ProducerRecord, SequenceStamp,
+    record_bytes,
 };
 use klar_formats::{FieldRules, FileRecord};
 use klar_inspect::{
@@ -18,42 +20,44 @@ use klar_wire::ErrorCode;
 use klar_wire::records::{BatchBuilder, BatchHeader};
 use tokio::time::{Instant, sleep_until};
 
-use super::journal::{Journal, JournalFile, Lane, Position, Topic};
-use super::session::{CLIENT_ID, Session};
-use super::settings::{MAX_MESSAGE_BYTES, number};
-use super::slicing::unreadable;
-use super::{Job, failure};
-use crate::transfers::reading::{Spans, length};
-use crate::way::Driver;
+use super::journal::{CopyJournal, CopyPosition, JournalFile, JournalPartition, JournalTopic};
+use super::session::{CLIENT_ID, CopySession};
+use super::settings::{MAX_MESSAGE_BYTES, numeric_setting};
+use super::slicing::rule_failure;
+use super::{CopyJob, failure};
+use crate::job::ClientDriver;
+use crate::transfers::reading::{PartitionSpans, span_length};
 
-/// Records of one round, bytes before compression. A larger record is a round by itself.
+/// The maximum uncompressed size of a round. A larger record forms a round by itself.
 const ROUND_BYTES: usize = 8 * 1024 * 1024;
-/// The same for one batch; also assumed for a target that hides its `max.message.bytes`.
+/// The maximum uncompressed size of a batch. It is also assumed for a target that hides its `max.message.bytes`.
 const BATCH_BYTES: usize = 1_000_000;
-/// Rounds a second under a rate limit.
-const PACED_ROUNDS: u32 = 4;
+const THROTTLED_ROUNDS_PER_S: u32 = 4;
 
 pub async fn write_topic(
-    job: &mut Job<'_>,
-    journal: &mut Journal,
+    job: &mut CopyJob<'_>,
+    journal: &mut CopyJournal,
     file: &JournalFile,
     index: usize,
 ) -> Result<(), Failure> {
     let topic = &mut journal.topics[index];
     find_pending(&job.target, topic, journal.producer.0).await?;
-    let limit = number(&job.target.settings(topic.to()).await?, MAX_MESSAGE_BYTES);
+    let limit = numeric_setting(
+        &job.target.settings(topic.target_name()).await?,
+        MAX_MESSAGE_BYTES,
+    );
     let limit = limit.and_then(|bytes| usize::try_from(bytes).ok());
-    let pending = topic.spans(|lane| Some((lane.done.next, lane.pending?.next)));
+    let pending = topic.spans(|entry| Some((entry.done.next, entry.pending?.next)));
     let driver = job.target.driver();
     let settings = ProducerSettings {
-        compression: job.order.compression.unwrap_or(Compression::Lz4),
+        compression: job.request.compression.unwrap_or(Compression::Lz4),
         acks: Acks::All,
         idempotence: true,
         ..ProducerSettings::default()
     };
-    let config = ProducerConfig::new(driver.links(CLIENT_ID), &settings);
+    let config = ProducerConfig::new(driver.links_config(CLIENT_ID), &settings);
     let config = config.expect("acks=all allows idempotence");
-    let mut writer = Writer {
+    let mut writer = TopicCopyWriter {
         job,
         rules: FieldRules::new(&journal.plan.rules, &journal.secret),
         journal,
@@ -65,46 +69,47 @@ pub async fn write_topic(
         max_message_bytes: limit.unwrap_or(BATCH_BYTES),
         records_per_s: None,
         not_before: Instant::now(),
-        round: Round::default(),
+        round: WriteRound::default(),
     };
     // Without the rate limit, which would cut these batches differently.
     writer.write(pending).await?;
-    writer.records_per_s = job.order.max_records_per_s.map(u32::from);
+    writer.records_per_s = job.request.max_records_per_s.map(u32::from);
     let rest = writer
         .topic()
-        .spans(|lane| Some((lane.done.next, lane.span.1)));
+        .spans(|entry| Some((entry.done.next, entry.span.1)));
     writer.write(rest).await?;
     file.save(journal)
 }
 
-/// Confirms the pending batches that the target has. Repeating them would not do: brokers forget a producer after a while.
+/// Confirms the pending batches that the target has stored. Resending them is not enough, because brokers expire
+/// producer state.
 async fn find_pending(
-    target: &Session,
-    topic: &mut Topic,
+    target: &CopySession,
+    topic: &mut JournalTopic,
     producer: ProducerId,
 ) -> Result<(), Failure> {
-    if topic.lanes.values().all(|lane| lane.pending.is_none()) {
+    if topic.lanes.values().all(|entry| entry.pending.is_none()) {
         return Ok(());
     }
-    let mut tails = Spans::new();
-    for (partition, (_, end)) in target.logs(topic.to()).await? {
-        let lane = topic
+    let mut tails = PartitionSpans::new();
+    for (partition, (_, end)) in target.log_ranges(topic.target_name()).await? {
+        let entry = topic
             .lanes
             .get(&partition)
-            .filter(|lane| lane.pending.is_some());
-        tails.extend(lane.map(|lane| (partition, (lane.written.1, end))));
+            .filter(|entry| entry.pending.is_some());
+        tails.extend(entry.map(|entry| (partition, (entry.written.1, end))));
     }
-    let tails = target.read(topic.to(), tails, "", Isolation::ReadUncommitted);
-    let mut tails = tails.of_producer(producer);
-    while target.wait(&mut tails, |_| {}).await? {
+    let tails = target.read(topic.target_name(), tails, "", Isolation::ReadUncommitted);
+    let mut tails = tails.only_producer(producer);
+    while target.wait_for_records(&mut tails, |_| {}).await? {
         while tails.next().is_some() {}
     }
     let name = &topic.forecast.topic.to;
-    for (partition, lane) in &mut topic.lanes {
-        let Some((after, (base, end))) = lane.pending.zip(tails.producers_span(*partition)) else {
+    for (partition, entry) in &mut topic.lanes {
+        let Some((after, (base, end))) = entry.pending.zip(tails.producer_span(*partition)) else {
             continue;
         };
-        if length(base, end) != after.records - lane.done.records {
+        if span_length(base, end) != after.records - entry.done.records {
             let what = format!(
                 "{name}-{partition} has records of this copy that its journal does not know"
             );
@@ -114,91 +119,94 @@ async fn find_pending(
                 "Delete the copied topics, and start over",
             ));
         }
-        lane.confirm(base);
+        entry.confirm(base);
     }
     Ok(())
 }
 
-struct Writer<'a> {
-    job: &'a Job<'a>,
-    journal: &'a mut Journal,
+struct TopicCopyWriter<'a> {
+    job: &'a CopyJob<'a>,
+    journal: &'a mut CopyJournal,
     file: &'a JournalFile,
-    /// Of the topic in the journal.
+    /// The topic's index in the journal.
     index: usize,
     rules: FieldRules,
-    driver: Driver,
+    driver: ClientDriver,
     producer: Producer,
-    codec: Codec,
+    codec: CompressionCodec,
     max_message_bytes: usize,
     records_per_s: Option<u32>,
     /// When the rate limit allows the next round.
     not_before: Instant,
-    round: Round,
+    round: WriteRound,
 }
 
 #[derive(Default)]
-struct Round {
-    batches: BTreeMap<PartitionIndex, Batch>,
+struct WriteRound {
+    batches: BTreeMap<PartitionIndex, CopyBatch>,
     bytes: usize,
     records: u32,
 }
 
 #[derive(Default)]
-struct Batch {
+struct CopyBatch {
     records: Vec<ProducerRecord>,
-    /// Of the records, on the source.
+    /// The records' source offsets.
     offsets: Vec<Offset>,
     bytes: usize,
-    after: Position,
+    after: CopyPosition,
 }
 
-impl Writer<'_> {
-    fn topic(&mut self) -> &mut Topic {
+impl TopicCopyWriter<'_> {
+    fn topic(&mut self) -> &mut JournalTopic {
         &mut self.journal.topics[self.index]
     }
 
-    fn lane(&mut self, partition: PartitionIndex) -> &mut Lane {
-        let lane = self.topic().lanes.get_mut(&partition);
-        lane.expect("only the journal's partitions are read")
+    fn journal_partition(&mut self, partition: PartitionIndex) -> &mut JournalPartition {
+        let entry = self.topic().lanes.get_mut(&partition);
+        entry.expect("only the journal's partitions are read")
     }
 
-    async fn write(&mut self, spans: Spans) -> Result<(), Failure> {
+    async fn write(&mut self, spans: PartitionSpans) -> Result<(), Failure> {
         let job = self.job;
-        let mut records = job.read_slice(self.topic().from(), spans.clone());
+        let mut records = job.read_slice(self.topic().source_name(), spans.clone());
         let before = self.journal.progress().done;
         loop {
             let progress = self.journal.progress();
             // A filter may read for a long time before it has anything to write.
-            let show = |passed| {
-                if !job.order.plan.slice.find.is_empty() {
-                    (job.show)(CopyState::Copying(CopyProgress {
+            let on_progress = |passed| {
+                if !job.request.plan.slice.find.is_empty() {
+                    (job.report_state)(CopyState::Copying(CopyProgress {
                         done: before + passed,
                         ..progress
                     }));
                 }
             };
-            let has_more = job.source.wait(&mut records, show).await?;
+            let has_more = job
+                .source
+                .wait_for_records(&mut records, on_progress)
+                .await?;
             self.topic().lost_records |= records.deleted() > 0;
             if !has_more {
                 break;
             }
             while let Some((offset, record)) = records.next() {
-                self.take(offset, record).await?;
+                self.process_record(offset, record).await?;
             }
         }
         self.send_round().await?;
         for (partition, (_, end)) in spans {
-            let lane = self.lane(partition);
-            (lane.done.next, lane.pending) = (end, None);
+            let entry = self.journal_partition(partition);
+            (entry.done.next, entry.pending) = (end, None);
         }
         Ok(())
     }
 
-    async fn take(&mut self, offset: Offset, record: FileRecord) -> Result<(), Failure> {
+    async fn process_record(&mut self, offset: Offset, record: FileRecord) -> Result<(), Failure> {
         let partition = record.partition.unwrap_or_default();
         let mut after = match self.round.batches.get(&partition) {
             Some(batch) => batch.after,
-            None => self.lane(partition).done,
+            None => self.journal_partition(partition).done,
         };
         after.next = offset + 1;
         match self.rules.apply(record) {
@@ -208,7 +216,14 @@ impl Writer<'_> {
                 self.add(partition, offset, record).await?;
             }
             Err(_) if self.journal.plan.skip_unreadable => after.skipped += 1,
-            Err(why) => return Err(unreadable(self.topic().from(), partition, offset, &why)),
+            Err(why) => {
+                return Err(rule_failure(
+                    self.topic().source_name(),
+                    partition,
+                    offset,
+                    &why,
+                ));
+            }
         }
         self.round.batches.entry(partition).or_default().after = after;
         Ok(())
@@ -230,13 +245,13 @@ impl Writer<'_> {
         };
         let (bytes, round) = (record_bytes(&record), &self.round);
         let filled = round.batches.get(&partition).map_or(0, |batch| batch.bytes);
-        let most = self
+        let max_records = self
             .records_per_s
             .unwrap_or(u32::MAX)
-            .div_ceil(PACED_ROUNDS);
+            .div_ceil(THROTTLED_ROUNDS_PER_S);
         let is_full = (filled > 0 && filled + bytes > self.batch_bytes())
             || round.bytes + bytes > ROUND_BYTES
-            || round.records >= most;
+            || round.records >= max_records;
         if is_full {
             self.send_round().await?;
         }
@@ -255,19 +270,20 @@ impl Writer<'_> {
         (self.max_message_bytes.min(BATCH_BYTES) / 100 * 99).saturating_sub(2 * BatchHeader::BYTES)
     }
 
-    /// A record above the limit fitted on the source only because it was compressed. It gets the strongest codec, unless
-    /// the user has chosen one that is enough.
-    fn codec(&self, batch: &Batch) -> Codec {
+    /// Chooses a batch's codec. A record above the limit fit on the source only because it was compressed. It gets the
+    /// strongest codec, unless the user has chosen one that is sufficient.
+    fn codec(&self, batch: &CopyBatch) -> CompressionCodec {
         match batch.bytes {
             bytes if bytes <= self.batch_bytes() => self.codec,
-            bytes if bytes + BatchHeader::BYTES <= self.max_message_bytes => Codec::None,
-            _ if self.job.order.compression.is_some() && self.fits(batch) => self.codec,
-            _ => Codec::Zstd,
+            bytes if bytes + BatchHeader::BYTES <= self.max_message_bytes => CompressionCodec::None,
+            _ if self.job.request.compression.is_some() && self.fits(batch) => self.codec,
+            _ => CompressionCodec::Zstd,
         }
     }
 
-    /// Compresses a batch on trial. Only a record that is a batch by itself comes here, so its timestamp takes no room.
-    fn fits(&self, batch: &Batch) -> bool {
+    /// Whether a batch fits the limit after a trial compression. Only single-record batches come here, so the timestamp
+    /// delta takes no space.
+    fn fits(&self, batch: &CopyBatch) -> bool {
         let mut builder = BatchBuilder::new().codec(self.codec);
         for record in &batch.records {
             let (key, value) = (record.key.as_deref(), record.value.as_deref());
@@ -286,9 +302,10 @@ impl Writer<'_> {
         let mut round = std::mem::take(&mut self.round);
         for (partition, batch) in &round.batches {
             if batch.records.is_empty() {
-                self.lane(*partition).done = batch.after
+                self.journal_partition(*partition).done = batch.after
             } else {
-                self.lane(*partition).announce(batch.after, &batch.offsets)
+                self.journal_partition(*partition)
+                    .set_pending(batch.after, &batch.offsets)
             }
         }
         round.batches.retain(|_, batch| !batch.records.is_empty());
@@ -301,16 +318,16 @@ impl Writer<'_> {
         }
         self.file.save(self.journal)?;
         self.deliver(&round).await?;
-        (self.job.show)(CopyState::Copying(self.journal.progress()));
+        (self.job.report_state)(CopyState::Copying(self.journal.progress()));
         Ok(())
     }
 
-    async fn deliver(&mut self, round: &Round) -> Result<(), Failure> {
-        let (name, (id, epoch)) = (self.topic().to().to_owned(), self.journal.producer);
+    async fn deliver(&mut self, round: &WriteRound) -> Result<(), Failure> {
+        let (name, (id, epoch)) = (self.topic().target_name().to_owned(), self.journal.producer);
         for (partition, batch) in &round.batches {
             // Sequences wrap at 2³¹.
-            let sequence = self.lane(*partition).done.records as i32 & i32::MAX;
-            let stamp = Stamp {
+            let sequence = self.journal_partition(*partition).done.records as i32 & i32::MAX;
+            let stamp = SequenceStamp {
                 id,
                 epoch,
                 sequence,
@@ -322,28 +339,28 @@ impl Writer<'_> {
         for _ in 0..round.batches.len() {
             let delivery = self
                 .driver
-                .until(&mut self.producer, Producer::poll_delivery)
+                .drive_until(&mut self.producer, Producer::poll_delivery)
                 .await;
             let partition = delivery.partition.unwrap_or_default();
             let error = match delivery.outcome {
                 Ok(base) if base >= Offset::ZERO => {
-                    self.lane(partition).confirm(base);
+                    self.journal_partition(partition).confirm(base);
                     continue;
                 }
-                Ok(_) => CallError::Malformed("the broker named no offset for the batch".into()),
+                Ok(_) => ClientError::Malformed("the broker named no offset for the batch".into()),
                 Err(error) => error,
             };
             let at_fault = delivery.at_fault.map_or(0, |id| id.0 as usize);
             let offset = round.batches[&partition].offsets[at_fault];
             let subject = format!("writing source offset {offset} to {name}-{partition}");
-            let mut refusal = self.job.target.failed(&subject, &error);
-            if matches!(error, CallError::Broker { code, .. } if code == ErrorCode::MessageTooLarge.code())
+            let mut write_failure = self.job.target.failure_for(&subject, &error);
+            if matches!(error, ClientError::Broker { code, .. } if code == ErrorCode::MessageTooLarge.code())
             {
-                // A copy already sends as little at once as it can.
-                refusal.what_to_do =
+                // A copy already sends the smallest batches it can, so only a higher limit helps.
+                write_failure.what_to_do =
                     format!("Raise {MAX_MESSAGE_BYTES} of the topic on the target.");
             }
-            return Err(refusal);
+            return Err(write_failure);
         }
         Ok(())
     }

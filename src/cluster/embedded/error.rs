@@ -1,4 +1,4 @@
-//! What a test shows when its cluster did not do what it was asked.
+//! The error that a test sees when an operation on its cluster fails.
 
 use std::fmt::{self, Write as _};
 use std::time::Duration;
@@ -7,14 +7,14 @@ use klar_inspect::{BrokerState, ClusterSnapshot, Failure, PartitionSnapshot};
 
 use crate::StartError;
 
-/// Events that an error has when something took too long.
-const EVENTS: usize = 8;
-/// Partitions it names.
-const PARTITIONS: usize = 8;
+/// How many recent events a timeout error lists.
+const MAX_LISTED_EVENTS: usize = 8;
+/// How many leaderless partitions a timeout error lists.
+const MAX_LISTED_PARTITIONS: usize = 8;
 
-/// Why a cluster did not do what it was asked, as text for people.
+/// A human-readable description of why an operation on a cluster failed.
 ///
-/// `Debug` prints the same as `Display`, because `unwrap`, `expect` and a test that returns an error show that.
+/// `Debug` prints the same as `Display`, because `unwrap`, `expect` and a test that returns an error use `Debug`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ClusterError {
     name: String,
@@ -22,9 +22,9 @@ pub struct ClusterError {
 }
 
 impl ClusterError {
-    pub(super) fn new(asked: &str, failure: Failure) -> ClusterError {
+    pub(super) fn new(action: &str, failure: Failure) -> ClusterError {
         let what = failure.what.trim_end_matches('.');
-        let mut text = format!("cannot {asked}: {what} ({})", failure.name);
+        let mut text = format!("cannot {action}: {what} ({})", failure.name);
         if !failure.what_to_do.is_empty() {
             let _ = write!(text, ". {}.", failure.what_to_do.trim_end_matches('.'));
         }
@@ -34,9 +34,13 @@ impl ClusterError {
         }
     }
 
-    /// `what` was not so within the limit, and this is how the cluster is instead.
-    pub(super) fn too_late(what: &str, limit: Duration, picture: &ClusterSnapshot) -> ClusterError {
-        let state = state_of(picture);
+    /// Reports that `what` timed out, and describes the cluster's state.
+    pub(super) fn timed_out(
+        what: &str,
+        limit: Duration,
+        snapshot: &ClusterSnapshot,
+    ) -> ClusterError {
+        let state = describe_cluster(snapshot);
         ClusterError {
             name: "TIMED_OUT".into(),
             text: format!("{what}, within {limit:?}\n{state}"),
@@ -73,34 +77,34 @@ impl From<StartError> for ClusterError {
     }
 }
 
-/// Brokers, faults and the newest events, a line each.
-fn state_of(picture: &ClusterSnapshot) -> String {
-    let brokers = picture.brokers.iter();
-    let brokers = brokers.map(|broker| format!("{} {}", broker.id, words(&broker.state)));
-    let mut lines = vec![format!("brokers: {}", listed(brokers))];
-    if !picture.links.is_empty() {
-        let links = picture.links.iter().map(|link| {
+/// Describes the brokers, the faults and the latest events, one line each.
+fn describe_cluster(snapshot: &ClusterSnapshot) -> String {
+    let brokers = snapshot.brokers.iter();
+    let brokers = brokers.map(|broker| format!("{} {}", broker.id, state_label(&broker.state)));
+    let mut lines = vec![format!("brokers: {}", join_commas(brokers))];
+    if !snapshot.links.is_empty() {
+        let links = snapshot.links.iter().map(|link| {
             if link.cut {
                 format!("{} → {} cut", link.from, link.to)
             } else {
                 format!("{} → {} {} ms slower", link.from, link.to, link.delay_ms)
             }
         });
-        lines.push(format!("links: {}", listed(links)));
+        lines.push(format!("links: {}", join_commas(links)));
     }
-    if picture.pace.paused {
+    if snapshot.pace.paused {
         lines.push("time stands still".into());
     }
-    let leaderless = picture.topics.iter().flat_map(|topic| {
-        let partitions = topic.partitions.iter().filter(|p| !p.is_led());
+    let leaderless = snapshot.topics.iter().flat_map(|topic| {
+        let partitions = topic.partitions.iter().filter(|p| !p.has_live_leader());
         partitions.map(|p: &PartitionSnapshot| format!("{}-{}", topic.name, p.index))
     });
-    let leaderless: Vec<String> = leaderless.take(PARTITIONS).collect();
+    let leaderless: Vec<String> = leaderless.take(MAX_LISTED_PARTITIONS).collect();
     if !leaderless.is_empty() {
         lines.push(format!("without a leader: {}", leaderless.join(", ")));
     }
-    let skipped = picture.events.len().saturating_sub(EVENTS);
-    lines.extend(picture.events.iter().skip(skipped).map(|event| {
+    let skipped = snapshot.events.len().saturating_sub(MAX_LISTED_EVENTS);
+    lines.extend(snapshot.events.iter().skip(skipped).map(|event| {
         let sentence = event.kind.sentence();
         match event.broker {
             Some(broker) => format!("broker {broker}: {sentence}"),
@@ -110,11 +114,11 @@ fn state_of(picture: &ClusterSnapshot) -> String {
     lines.iter().map(|line| format!("  {line}\n")).collect()
 }
 
-fn listed(items: impl Iterator<Item = String>) -> String {
+fn join_commas(items: impl Iterator<Item = String>) -> String {
     items.collect::<Vec<_>>().join(", ")
 }
 
-fn words(state: &BrokerState) -> &'static str {
+fn state_label(state: &BrokerState) -> &'static str {
     match state {
         BrokerState::Starting => "starts",
         BrokerState::Running => "runs",

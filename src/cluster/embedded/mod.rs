@@ -1,7 +1,8 @@
-//! A cluster for tests. Its methods return once the work is done, and their errors name what went wrong.
+//! The blocking API of a cluster embedded in a test. Its methods return once the work is done, and their errors
+//! describe what went wrong.
 //!
-//! They give the same commands and read the same pictures as the window. `error` has what a failure shows, `records`
-//! writes and reads records.
+//! They issue the same commands and read the same snapshots as the window. `error` formats failures; `records` produces
+//! and reads records.
 
 mod error;
 mod records;
@@ -14,49 +15,45 @@ pub use error::ClusterError;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_client::failure_name;
 use klar_inspect::{
-    ClusterSnapshot, Command, Done, Durability, Failure, PartitionSnapshot, StartFrom,
+    ClusterSnapshot, Command, CommandSuccess, Durability, Failure, PartitionSnapshot, StartFrom,
 };
 use klar_wire::ErrorCode;
 pub use records::TopicRecord;
 
 use super::blocking::wait_until;
-use super::link::{Request, going_down};
+use super::link::{ClusterRequest, stopping_failure};
 use super::{Cluster, ClusterConfig, MAX_BROKERS};
 
 /// How long a method of [`Cluster`] waits, unless [`Cluster::with_time_limit`] says otherwise.
 pub const TIME_LIMIT: Duration = Duration::from_secs(30);
-/// How long a failure waits for a picture to tell about.
-const LAST_LOOK: Duration = Duration::from_secs(2);
-/// Between two looks at a cluster.
-const PAUSE: Duration = Duration::from_millis(2);
-/// Replicas of a topic if there are enough brokers.
+/// How long a timeout error waits for a snapshot to describe.
+const ERROR_SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// A topic's replication factor, if there are enough brokers.
 const REPLICAS: usize = 3;
 
-/// What a broker answers if a topic is there already.
-const THERE: &str = "TOPIC_ALREADY_EXISTS";
-/// What a broker answers if a topic is not there.
-const UNKNOWN: &str = "UNKNOWN_TOPIC_OR_PARTITION";
+const TOPIC_EXISTS_ERROR: &str = "TOPIC_ALREADY_EXISTS";
+const UNKNOWN_TOPIC_ERROR: &str = "UNKNOWN_TOPIC_OR_PARTITION";
 
-/// A request whose answer was lost with its controller is sent again, and finds its own work done: an error of this name, if
-/// there was work to do.
-fn unless_repeated(
-    ended: Result<Done, ClusterError>,
+/// Treats the error `done_already` as success if there was work to do. A request whose response was lost in a
+/// controller change is retried, and then finds its own work done.
+fn ignore_retry_error(
+    result: Result<CommandSuccess, ClusterError>,
     done_already: &str,
     was_to_do: bool,
 ) -> Result<(), ClusterError> {
-    match ended {
+    match result {
         Err(error) if was_to_do && error.name().starts_with(done_already) => Ok(()),
-        ended => ended.map(drop),
+        result => result.map(drop),
     }
 }
 
-/// For tests.
 impl Cluster {
-    /// Starts so many brokers on free ports of 127.0.0.1, and returns when clients can connect. They keep everything in
-    /// memory: a broker that is killed has its records when it starts again, and nothing is left after the cluster's end.
+    /// Starts `count` brokers on free ports of 127.0.0.1, and returns when clients can connect. They store everything
+    /// in memory: a killed broker still has its records when it restarts, and nothing remains after the cluster stops.
     ///
     /// # Errors
-    /// There are 1 to [`MAX_BROKERS`] brokers, or as [`Cluster::start`].
+    /// `count` is not between 1 and [`MAX_BROKERS`], or [`Cluster::start`] fails.
     pub fn with_brokers(count: u32) -> Result<Cluster, ClusterError> {
         if !(1..=MAX_BROKERS).contains(&count) {
             let failure = Failure {
@@ -64,8 +61,8 @@ impl Cluster {
                 what: format!("a cluster has 1 to {MAX_BROKERS} brokers"),
                 what_to_do: String::new(),
             };
-            let asked = format!("start {count} brokers");
-            return Err(ClusterError::new(&asked, failure));
+            let action = format!("start {count} brokers");
+            return Err(ClusterError::new(&action, failure));
         }
         Ok(Cluster::start(ClusterConfig {
             brokers: Some(count),
@@ -74,23 +71,23 @@ impl Cluster {
         })?)
     }
 
-    /// Has every method wait for at most so long, instead of [`TIME_LIMIT`].
+    /// Sets how long each method waits, instead of [`TIME_LIMIT`].
     #[must_use]
     pub fn with_time_limit(mut self, limit: Duration) -> Cluster {
         self.time_limit = limit;
         self
     }
 
-    /// What clients get as `bootstrap.servers`: every broker the cluster started with.
+    /// The value for `bootstrap.servers`: every broker the cluster started with.
     pub fn bootstrap(&self) -> &str {
         &self.facts.bootstrap
     }
 
-    /// Makes a topic with three replicas, or one on each broker if there are fewer. Its partitions have leaders when this
-    /// returns. [`Command::CreateTopic`] has all there is to choose.
+    /// Creates a topic with three replicas, or one per broker if there are fewer brokers. Its partitions have leaders
+    /// when this returns. Use [`Command::CreateTopic`] for more options.
     ///
     /// # Errors
-    /// There is one with that name, or Kafka would refuse it, too.
+    /// The topic exists, or Kafka would reject it too.
     pub fn create_topic(&self, name: &str, partitions: i32) -> Result<(), ClusterError> {
         let before = self.snapshot()?;
         let brokers = before.brokers.len();
@@ -100,43 +97,48 @@ impl Cluster {
             replication_factor: i16::try_from(brokers.min(REPLICAS)).unwrap_or(1),
             configs: Vec::new(),
         };
-        let created = self.order(&format!("create topic {name}"), create);
-        unless_repeated(created, THERE, before.topic(name).is_none())?;
-        let is_there = |picture: &ClusterSnapshot| {
-            let topic = picture.topic(name);
-            topic.is_some_and(|topic| topic.partitions.iter().all(PartitionSnapshot::is_led))
+        let created = self.run_described(&format!("create topic {name}"), create);
+        ignore_retry_error(created, TOPIC_EXISTS_ERROR, before.topic(name).is_none())?;
+        let is_ready = |snapshot: &ClusterSnapshot| {
+            let topic = snapshot.topic(name);
+            topic.is_some_and(|topic| {
+                topic
+                    .partitions
+                    .iter()
+                    .all(PartitionSnapshot::has_live_leader)
+            })
         };
-        self.wait_until(&format!("topic {name} has its leaders"), is_there)
+        self.wait_until(&format!("topic {name} has its leaders"), is_ready)
             .map(drop)
     }
 
     /// Deletes a topic with its records.
     ///
     /// # Errors
-    /// There is none with that name.
+    /// The topic does not exist.
     pub fn delete_topic(&self, name: &str) -> Result<(), ClusterError> {
         let before = self.snapshot()?;
         let delete = Command::DeleteTopic {
             name: name.to_owned(),
             now: true,
         };
-        let deleted = self.order(&format!("delete topic {name}"), delete);
-        unless_repeated(deleted, UNKNOWN, before.topic(name).is_some())
+        let deleted = self.run_described(&format!("delete topic {name}"), delete);
+        ignore_retry_error(deleted, UNKNOWN_TOPIC_ERROR, before.topic(name).is_some())
     }
 
-    /// The broker that leads a partition, once there is one.
+    /// Waits until a partition has a leader, and returns it.
     ///
     /// # Errors
-    /// There is no such partition, or nobody leads it in time.
+    /// The partition does not exist, or has no leader within the time limit.
     pub fn leader(&self, topic: &str, partition: i32) -> Result<BrokerId, ClusterError> {
         let index = PartitionIndex(partition);
-        // A topic that is not there does not come by waiting.
-        let is_led = |picture: &ClusterSnapshot| {
-            let partition = picture.partition(topic, index);
-            partition.is_none_or(PartitionSnapshot::is_led)
+        // There is no point in waiting for a topic that does not exist.
+        let is_led = |snapshot: &ClusterSnapshot| {
+            let partition = snapshot.partition(topic, index);
+            partition.is_none_or(PartitionSnapshot::has_live_leader)
         };
-        let picture = self.wait_until(&format!("{topic}-{partition} has a leader"), is_led)?;
-        let leader = picture.partition(topic, index).and_then(|p| p.leader);
+        let snapshot = self.wait_until(&format!("{topic}-{partition} has a leader"), is_led)?;
+        let leader = snapshot.partition(topic, index).and_then(|p| p.leader);
         leader.ok_or_else(|| {
             let failure = Failure {
                 name: failure_name(ErrorCode::UnknownTopicOrPartition),
@@ -147,78 +149,78 @@ impl Cluster {
         })
     }
 
-    /// Ends a broker as `kill -9` ends a process. The others notice within a quarter of a second: see
+    /// Kills a broker as `kill -9` kills a process. The others notice within a quarter of a second; see
     /// [`Cluster::wait_until_led`].
     ///
     /// # Errors
-    /// It does not run.
+    /// The broker is not running.
     pub fn kill(&self, broker: impl Into<BrokerId>) -> Result<(), ClusterError> {
         let broker = broker.into();
-        self.order(
+        self.run_described(
             &format!("kill broker {broker}"),
             Command::KillBroker { broker },
         )
         .map(drop)
     }
 
-    /// Stops one broker cleanly: it hands its partitions over first. To end the whole cluster, drop it.
+    /// Stops one broker cleanly, after it has handed over its partitions. To stop the whole cluster, drop it.
     ///
     /// # Errors
-    /// It does not run.
+    /// The broker is not running.
     pub fn stop(&self, broker: impl Into<BrokerId>) -> Result<(), ClusterError> {
         let broker = broker.into();
-        self.order(
+        self.run_described(
             &format!("stop broker {broker}"),
             Command::StopBroker { broker },
         )
         .map(drop)
     }
 
-    /// Starts a broker again on its port, with its records. One that runs is stopped first. When this returns, the cluster
-    /// counts on it; it may still have to catch up: see [`Cluster::wait_until_in_sync`].
+    /// Restarts a broker on its port, with its records. A running broker is stopped first. When this returns, the
+    /// broker has rejoined the cluster but may still have to catch up; see [`Cluster::wait_until_in_sync`].
     ///
     /// # Errors
-    /// There is no such broker, or it does not start.
+    /// The broker does not exist or fails to start.
     pub fn restart(&self, broker: impl Into<BrokerId>) -> Result<(), ClusterError> {
         let broker = broker.into();
-        self.order(
+        self.run_described(
             &format!("restart broker {broker}"),
             Command::RestartBroker { broker },
         )
         .map(drop)
     }
 
-    /// Has a broker stand still as SIGSTOP does to a process: its connections stay open, and it answers nothing.
+    /// Pauses a broker as SIGSTOP pauses a process: its connections stay open, but it does not respond.
     ///
     /// # Errors
-    /// It does not run.
+    /// The broker is not running.
     pub fn pause(&self, broker: impl Into<BrokerId>) -> Result<(), ClusterError> {
         let broker = broker.into();
-        self.order(
+        self.run_described(
             &format!("pause broker {broker}"),
             Command::PauseBroker { broker },
         )
         .map(drop)
     }
 
-    /// Has a paused broker go on.
+    /// Resumes a paused broker.
     ///
     /// # Errors
-    /// It does not stand still.
+    /// The broker is not paused.
     pub fn resume(&self, broker: impl Into<BrokerId>) -> Result<(), ClusterError> {
         let broker = broker.into();
-        self.order(
+        self.run_described(
             &format!("resume broker {broker}"),
             Command::ResumeBroker { broker },
         )
         .map(drop)
     }
 
-    /// Lets nothing through between two brokers any more. Clients still reach both. [`Command::CutLink`] can cut one way
-    /// alone.
+    /// Blocks all traffic between two brokers. Clients still reach both. [`Command::CutLink`] can cut a single
+    /// direction.
     ///
     /// # Errors
-    /// There is no such broker.
+    /// One of the brokers does not exist.
     pub fn cut(&self, a: impl Into<BrokerId>, b: impl Into<BrokerId>) -> Result<(), ClusterError> {
         let (from, to) = (a.into(), b.into());
         let cut = Command::CutLink {
@@ -226,17 +228,17 @@ impl Cluster {
             to,
             both_ways: true,
         };
-        self.order(
+        self.run_described(
             &format!("cut the link between brokers {from} and {to}"),
             cut,
         )
         .map(drop)
     }
 
-    /// Makes everything between two brokers take so much longer, each way.
+    /// Delays all traffic between two brokers by `delay` in each direction.
     ///
     /// # Errors
-    /// There is no such broker, or the delay is over a minute.
+    /// One of the brokers does not exist, or the delay is over a minute.
     pub fn slow(
         &self,
         a: impl Into<BrokerId>,
@@ -245,74 +247,80 @@ impl Cluster {
     ) -> Result<(), ClusterError> {
         let (a, b) = (a.into(), b.into());
         let delay_ms = u32::try_from(delay.as_millis()).unwrap_or(u32::MAX);
-        self.order(
+        self.run_described(
             &format!("slow the link between brokers {a} and {b}"),
             Command::SlowLink { a, b, delay_ms },
         )
         .map(drop)
     }
 
-    /// Makes all links between brokers as good as new.
+    /// Removes all cuts and delays between brokers.
     ///
     /// # Errors
-    /// The cluster has ended.
+    /// The cluster has stopped.
     pub fn heal(&self) -> Result<(), ClusterError> {
-        self.order("heal the links", Command::HealLinks).map(drop)
+        self.run_described("heal the links", Command::HealLinks)
+            .map(drop)
     }
 
-    /// Makes what a start file describes and the cluster lacks: topics, records, groups. [`Cluster::reset`] goes back to it.
+    /// Creates the topics, records and groups that a start file describes and the cluster lacks. [`Cluster::reset`]
+    /// returns to this state.
     ///
     /// # Errors
-    /// The file, the line and what is wrong there; or what could not be made.
+    /// The file is invalid, in which case the error names the line, or something could not be created.
     pub fn apply(&self, start_file: impl AsRef<Path>) -> Result<(), ClusterError> {
         let path = start_file.as_ref();
-        let asked = format!("apply {}", path.display());
-        // One that cannot be made absolute does not open either, and that error names it.
+        let action = format!("apply {}", path.display());
+        // A path that cannot be made absolute cannot be opened either, and that error names it.
         let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
         let from = StartFrom::File(path);
-        self.order(&asked, Command::ApplyStart { from }).map(drop)
+        self.run_described(&action, Command::ApplyStart { from })
+            .map(drop)
     }
 
-    /// For the next test: ends all faults, starts brokers that do not run, and deletes every topic and group that the start
-    /// file applied last does not describe. Without one, that is all of them.
+    /// Prepares the cluster for the next test: clears all faults, starts the brokers that are down, and deletes every
+    /// topic and group that the most recently applied start file does not describe. Without a start file, it deletes
+    /// all of them.
     ///
     /// # Errors
-    /// What could not be done.
+    /// One of these steps failed.
     pub fn reset(&self) -> Result<(), ClusterError> {
-        let asked = "reset the cluster";
-        let to_file = self.order(asked, Command::ResetToStart { from: None });
+        let action = "reset the cluster";
+        let to_file = self.run_described(action, Command::ResetToStart { from: None });
         match to_file {
             Err(error) if error.name() == "NO_START_FILE" => {
                 let from = Some(StartFrom::Text {
                     name: "an empty cluster".into(),
                     text: String::new(),
                 });
-                self.order(asked, Command::ResetToStart { from }).map(drop)
+                self.run_described(action, Command::ResetToStart { from })
+                    .map(drop)
             }
             other => other.map(drop),
         }
     }
 
-    /// Runs any command there is, and waits for its end.
+    /// Runs any command and waits for its result.
     ///
     /// # Errors
-    /// Why it failed.
-    pub fn run(&self, command: Command) -> Result<Done, ClusterError> {
-        self.order(&format!("run {command:?}"), command)
+    /// The command failed.
+    pub fn run(&self, command: Command) -> Result<CommandSuccess, ClusterError> {
+        self.run_described(&format!("run {command:?}"), command)
     }
 
-    /// The cluster as it is now.
+    /// Returns a fresh snapshot of the cluster.
     ///
     /// # Errors
-    /// The cluster has ended.
+    /// The cluster has stopped.
     pub fn snapshot(&self) -> Result<Arc<ClusterSnapshot>, ClusterError> {
-        self.wait_until("the cluster shows itself", |_| true)
+        self.wait_until("a snapshot is available", |_| true)
     }
 
-    /// Waits for a state of the cluster, and returns the picture that shows it. `what` names it in the error.
+    /// Waits until `holds` is true of the cluster, and returns that snapshot. `what` describes the condition in the
+    /// error.
     ///
     /// # Errors
-    /// It does not come in time. The error says how the cluster is and what happened last.
+    /// The time limit is reached. The error includes the cluster's state and its latest events.
     pub fn wait_until(
         &self,
         what: &str,
@@ -320,18 +328,23 @@ impl Cluster {
     ) -> Result<Arc<ClusterSnapshot>, ClusterError> {
         let deadline = self.deadline();
         loop {
-            let picture = match wait_until(deadline, self.link.ask(Request::Snapshot)) {
-                Some(Some(picture)) => picture,
-                Some(None) => return Err(ClusterError::new("look at the cluster", going_down())),
-                None => return Err(self.too_late(&format!("never so: {what}"))),
+            let snapshot = match wait_until(deadline, self.link.call(ClusterRequest::Snapshot)) {
+                Some(Some(snapshot)) => snapshot,
+                Some(None) => {
+                    return Err(ClusterError::new(
+                        "get a snapshot of the cluster",
+                        stopping_failure(),
+                    ));
+                }
+                None => return Err(self.timeout_error(&format!("condition not met: {what}"))),
             };
-            if holds(&picture) {
-                return Ok(picture);
+            if holds(&snapshot) {
+                return Ok(snapshot);
             }
             if deadline.is_some_and(|deadline| deadline <= Instant::now()) {
-                return Err(self.too_late(&format!("never so: {what}")));
+                return Err(self.timeout_error(&format!("condition not met: {what}")));
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
@@ -340,8 +353,11 @@ impl Cluster {
     /// # Errors
     /// As [`Cluster::wait_until`].
     pub fn wait_until_led(&self) -> Result<(), ClusterError> {
-        let are_led =
-            |picture: &ClusterSnapshot| picture.partitions().all(PartitionSnapshot::is_led);
+        let are_led = |snapshot: &ClusterSnapshot| {
+            snapshot
+                .partitions()
+                .all(PartitionSnapshot::has_live_leader)
+        };
         self.wait_until("every partition has a leader", are_led)
             .map(drop)
     }
@@ -351,34 +367,38 @@ impl Cluster {
     /// # Errors
     /// As [`Cluster::wait_until`].
     pub fn wait_until_in_sync(&self) -> Result<(), ClusterError> {
-        let are_in_sync = |picture: &ClusterSnapshot| {
-            let mut partitions = picture.partitions();
-            partitions.all(|p| p.is_led() && p.isr.len() == p.replicas.len())
+        let are_in_sync = |snapshot: &ClusterSnapshot| {
+            let mut partitions = snapshot.partitions();
+            partitions.all(|p| p.has_live_leader() && p.isr.len() == p.replicas.len())
         };
         self.wait_until("every replica is in sync", are_in_sync)
             .map(drop)
     }
 
-    /// `None` is never.
+    /// `None` means that there is no deadline.
     fn deadline(&self) -> Option<Instant> {
         Instant::now().checked_add(self.time_limit)
     }
 
-    /// Runs a command; `asked` says in words what it does.
-    fn order(&self, asked: &str, command: Command) -> Result<Done, ClusterError> {
-        let run = |reply| Request::Run(command, reply);
-        match wait_until(self.deadline(), self.link.ask(run)) {
-            Some(Some(ended)) => ended.map_err(|failure| ClusterError::new(asked, failure)),
-            Some(None) => Err(ClusterError::new(asked, going_down())),
-            None => Err(self.too_late(&format!("cannot {asked}"))),
+    /// Runs a command; `action` describes it for error messages.
+    fn run_described(
+        &self,
+        action: &str,
+        command: Command,
+    ) -> Result<CommandSuccess, ClusterError> {
+        let run = |reply| ClusterRequest::Run(command, reply);
+        match wait_until(self.deadline(), self.link.call(run)) {
+            Some(Some(result)) => result.map_err(|failure| ClusterError::new(action, failure)),
+            Some(None) => Err(ClusterError::new(action, stopping_failure())),
+            None => Err(self.timeout_error(&format!("cannot {action}"))),
         }
     }
 
-    /// That something took too long, with what the cluster looks like.
-    fn too_late(&self, what: &str) -> ClusterError {
-        let soon = Instant::now().checked_add(LAST_LOOK);
-        let picture = wait_until(soon, self.link.ask(Request::Snapshot)).flatten();
-        let picture = picture.unwrap_or_else(|| self.link.latest());
-        ClusterError::too_late(what, self.time_limit, &picture)
+    /// Builds a timeout error that includes the cluster's current state.
+    fn timeout_error(&self, what: &str) -> ClusterError {
+        let soon = Instant::now().checked_add(ERROR_SNAPSHOT_TIMEOUT);
+        let snapshot = wait_until(soon, self.link.call(ClusterRequest::Snapshot)).flatten();
+        let snapshot = snapshot.unwrap_or_else(|| self.link.latest());
+        ClusterError::timed_out(what, self.time_limit, &snapshot)
     }
 }

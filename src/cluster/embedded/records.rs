@@ -1,4 +1,4 @@
-//! Records that a test writes to a topic and finds there.
+//! Produces records to an embedded cluster and reads them back.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use klar_inspect::{Acks, Command, ProduceOne, ProducerSettings};
 use super::ClusterError;
 use crate::{Cluster, start_file};
 
-/// A record as it is in its topic.
+/// A record as stored in its topic.
 #[derive(Clone, PartialEq, Eq)]
 pub struct TopicRecord {
     pub partition: PartitionIndex,
@@ -19,7 +19,7 @@ pub struct TopicRecord {
     pub key: Option<Vec<u8>>,
     /// `None` is a tombstone.
     pub value: Option<Vec<u8>>,
-    /// A name can come more than once.
+    /// A header name may occur more than once.
     pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
@@ -35,7 +35,7 @@ impl TopicRecord {
     }
 }
 
-/// With text instead of bytes, for the messages of assertions.
+/// Prints text instead of bytes, for assertion messages.
 impl fmt::Debug for TopicRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let shown = |bytes: &Option<Vec<u8>>| bytes.as_deref().map(|bytes| text(Some(bytes)));
@@ -56,13 +56,12 @@ fn text(bytes: Option<&[u8]>) -> String {
     String::from_utf8_lossy(bytes.unwrap_or_default()).into_owned()
 }
 
-/// Records.
 impl Cluster {
-    /// Writes a record with klar's own idempotent producer. When this returns, all in-sync replicas have it. A topic that is
-    /// not there is created as `auto.create.topics.enable` says.
+    /// Produces a record with klar's own idempotent producer. When this returns, all in-sync replicas have it. A
+    /// missing topic is created if `auto.create.topics.enable` allows it.
     ///
     /// # Errors
-    /// A broker refuses it, or none acknowledges it in time: then it may still be written.
+    /// A broker rejects the record, or none acknowledges it in time; in that case it may still be written.
     pub fn produce(
         &self,
         topic: &str,
@@ -80,17 +79,17 @@ impl Cluster {
             },
             ..ProduceOne::default()
         };
-        self.order(&format!("write to topic {topic}"), Command::Produce(record))
+        self.run_described(&format!("write to topic {topic}"), Command::Produce(record))
             .map(drop)
     }
 
-    /// Everything that consumers can read of a topic now, by partition and offset. At most 64 MiB.
+    /// Returns all records of a topic that consumers can read now, ordered by partition and offset, up to 64 MiB.
     ///
     /// # Errors
-    /// There is no such topic, it has too much, or a partition has no leader in time.
+    /// The topic does not exist or is too large, or a partition has no leader within the time limit.
     pub fn records(&self, topic: &str) -> Result<Vec<TopicRecord>, ClusterError> {
         let (requests, limit) = (self.link.requests(), self.time_limit);
-        // A runtime drives the consumer, and this thread may belong to another one.
+        // The consumer needs its own runtime, and this thread may already belong to one.
         let read = std::thread::scope(|scope| {
             let reader = scope.spawn(|| start_file::read_topic(requests, topic, limit));
             reader.join()

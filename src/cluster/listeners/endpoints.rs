@@ -1,27 +1,27 @@
-//! Kafka's syntax of listeners: `NAME://HOST:PORT,…` and `NAME:PROTOCOL,…`.
+//! Parses Kafka's listener syntax: `NAME://HOST:PORT,…` and `NAME:PROTOCOL,…`.
 
 use std::collections::BTreeMap;
 
-/// How an address is written, for those who wrote another one.
+/// The hint in syntax errors.
 const SYNTAX: &str = "write it as NAME://HOST:PORT, such as PLAINTEXT://127.0.0.1:9092";
-/// Security protocols of Kafka. Each is the protocol of a listener with its name, too, where no map says otherwise.
+/// Kafka's security protocols. Without a protocol map, a listener named after one of them uses it.
 const PROTOCOLS: &[&str] = &["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 
 /// One element of `listeners` or `advertised.listeners`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Endpoint {
-    /// In capitals, as Kafka compares names.
+pub struct ListenerEndpoint {
+    /// In upper case, which is how Kafka compares listener names.
     pub name: String,
     /// Empty for all addresses of the machine.
     pub host: String,
     pub port: u16,
 }
 
-/// The elements of a list; none of an empty one.
+/// Splits a comma-separated list. Blank text has no elements.
 ///
 /// # Errors
 /// An element is empty.
-pub fn elements(text: &str) -> Result<Vec<&str>, String> {
+pub fn split_list(text: &str) -> Result<Vec<&str>, String> {
     if text.trim().is_empty() {
         return Ok(Vec::new());
     }
@@ -33,13 +33,13 @@ pub fn elements(text: &str) -> Result<Vec<&str>, String> {
     }
 }
 
-/// Reads a list of addresses.
+/// Parses a list of endpoints.
 ///
 /// # Errors
-/// One that is not written so, or a name that comes twice.
-pub fn endpoints(text: &str) -> Result<Vec<Endpoint>, String> {
-    let endpoints = elements(text)?.into_iter().map(endpoint);
-    let endpoints: Vec<Endpoint> = endpoints.collect::<Result<_, _>>()?;
+/// An endpoint is malformed, or a name occurs twice.
+pub fn parse_endpoints(text: &str) -> Result<Vec<ListenerEndpoint>, String> {
+    let endpoints = split_list(text)?.into_iter().map(parse_endpoint);
+    let endpoints: Vec<ListenerEndpoint> = endpoints.collect::<Result<_, _>>()?;
     if endpoints.is_empty() {
         return Err(format!("it names no listener; {SYNTAX}"));
     }
@@ -47,48 +47,51 @@ pub fn endpoints(text: &str) -> Result<Vec<Endpoint>, String> {
         if endpoints[..at].iter().any(|other| other.name == one.name) {
             let name = &one.name;
             return Err(format!(
-                "{name} is there twice; each listener needs a name of its own"
+                "{name} occurs twice; each listener needs a unique name"
             ));
         }
     }
     Ok(endpoints)
 }
 
-fn endpoint(text: &str) -> Result<Endpoint, String> {
+fn parse_endpoint(text: &str) -> Result<ListenerEndpoint, String> {
     let parts = text.rsplit_once("://").and_then(|(name, address)| {
         let (host, port) = address.rsplit_once(':')?;
         (!name.is_empty()).then_some((name, host, port))
     });
-    let (name, host, port) = parts.ok_or_else(|| format!("{text} is no listener; {SYNTAX}"))?;
+    let (name, host, port) =
+        parts.ok_or_else(|| format!("{text} is not a valid listener; {SYNTAX}"))?;
     let host = host.strip_prefix('[').unwrap_or(host);
     let host = host.strip_suffix(']').unwrap_or(host);
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-%._:".contains(c);
     if !host.chars().all(is_plain) {
-        return Err(format!("{host} is no host name or address; {SYNTAX}"));
+        return Err(format!(
+            "{host} is not a valid host name or address; {SYNTAX}"
+        ));
     }
     let digits = Some(port).filter(|port| port.chars().all(|c| c.is_ascii_digit()));
     let number = digits.and_then(|port| port.parse().ok());
     let port = number.ok_or_else(|| {
-        format!("{port} in {text} is no port: those go from 1 to 65535, and 0 takes any free one")
+        format!("{port} in {text} is not a valid port: ports range from 1 to 65535, and 0 takes any free one")
     })?;
-    Ok(Endpoint {
+    Ok(ListenerEndpoint {
         name: name.to_uppercase(),
         host: host.to_owned(),
         port,
     })
 }
 
-/// The security protocol of each listener by `listener.security.protocol.map`, or by Kafka's default for it.
+/// Parses `listener.security.protocol.map`, or returns Kafka's default for it.
 ///
 /// # Errors
-/// It is not written so, or names a protocol that Kafka does not have.
-pub fn protocols(map: Option<&str>) -> Result<BTreeMap<String, String>, String> {
+/// The map is malformed, or names a protocol that Kafka does not have.
+pub fn parse_protocol_map(map: Option<&str>) -> Result<BTreeMap<String, String>, String> {
     let Some(map) = map else {
         let same = |name: &&str| ((*name).to_owned(), (*name).to_owned());
         return Ok(PROTOCOLS.iter().map(same).collect());
     };
     let mut protocols = BTreeMap::new();
-    for element in elements(map)? {
+    for element in split_list(map)? {
         let Some((name, protocol)) = element.rsplit_once(':') else {
             return Err(format!(
                 "{element} gives no protocol; write it as NAME:PLAINTEXT"

@@ -1,8 +1,8 @@
-//! Which listeners every broker has, from Kafka's settings for them and klar's own options.
+//! Derives every broker's listeners from Kafka's listener settings and klar's own options.
 //!
-//! Syntax and verdicts are Apache Kafka's. Three things differ. All brokers share one configuration, so broker n takes
-//! the port n − 1 above the one that is named. Only PLAINTEXT works. And a listener of controllers takes no port, because
-//! controllers use the listener between brokers.
+//! Syntax and validation follow Apache Kafka, with three differences. All brokers share one configuration, so broker n
+//! uses the configured port plus n − 1. Only PLAINTEXT is supported. A controller listener binds no port, because
+//! controllers use the inter-broker listener.
 
 mod endpoints;
 #[cfg(test)]
@@ -11,49 +11,48 @@ mod tests;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
-use endpoints::{Endpoint, elements, endpoints, protocols};
+use endpoints::{ListenerEndpoint, parse_endpoints, parse_protocol_map, split_list};
 use klar_base::ids::BrokerId;
-use klar_broker::{Advertised, Listener};
+use klar_broker::{AdvertisedListener, BrokerListener};
 use klar_inspect::{ListenerPort, ListenerSnapshot};
-use klar_runtime::Port;
+use klar_runtime::ReservedPort;
 
-use super::{Advertise, ClusterConfig};
+use super::{ClusterConfig, ExternalListener};
 
 const LISTENERS: &str = "listeners";
 const ADVERTISED: &str = "advertised.listeners";
-const BETWEEN_BROKERS: &str = "inter.broker.listener.name";
-const PROTOCOL_BETWEEN_BROKERS: &str = "security.inter.broker.protocol";
-const OF_CONTROLLERS: &str = "controller.listener.names";
-const PROTOCOLS: &str = "listener.security.protocol.map";
+const INTER_BROKER_LISTENER: &str = "inter.broker.listener.name";
+const INTER_BROKER_PROTOCOL: &str = "security.inter.broker.protocol";
+const CONTROLLER_LISTENERS: &str = "controller.listener.names";
+const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
-/// Settings that say where brokers listen. They count when klar starts.
+/// The settings that determine where brokers listen. They are read only at startup.
 pub const SETTINGS: &[&str] = &[
     LISTENERS,
     ADVERTISED,
-    BETWEEN_BROKERS,
-    PROTOCOL_BETWEEN_BROKERS,
-    OF_CONTROLLERS,
-    PROTOCOLS,
+    INTER_BROKER_LISTENER,
+    INTER_BROKER_PROTOCOL,
+    CONTROLLER_LISTENERS,
+    PROTOCOL_MAP,
 ];
 
-/// Listeners a broker may have.
 const MAX_LISTENERS: usize = 16;
-/// The listener of a broker that nothing was said about.
+/// The name of the default listener.
 const PLAINTEXT: &str = "PLAINTEXT";
-/// The one that `--advertise` adds.
+/// The name of the listener that `--advertise` adds.
 const EXTERNAL: &str = "EXTERNAL";
 
-/// Why settings about listeners are refused.
+/// An invalid listener setting.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{setting}{}: {why}", shown(value))]
-pub struct Refused {
+#[error("{setting}{}: {why}", value_suffix(value))]
+pub struct ListenerConfigError {
     pub setting: &'static str,
-    /// Empty where it was not set.
+    /// Empty if the setting was not set.
     value: String,
     why: String,
 }
 
-fn shown(value: &str) -> String {
+fn value_suffix(value: &str) -> String {
     match value {
         "" => String::new(),
         value => format!("={value}"),
@@ -62,38 +61,38 @@ fn shown(value: &str) -> String {
 
 /// The listeners of every broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Plan {
-    /// At least one, and exactly one of them between brokers.
-    pub listeners: Vec<Planned>,
-    /// What `listeners` was set to, for errors.
-    given: String,
+pub struct ListenerPlan {
+    /// There is at least one, and exactly one is the inter-broker listener.
+    pub listeners: Vec<PlannedListener>,
+    /// The value of the `listeners` setting, for error messages.
+    configured_value: String,
 }
 
-/// One listener before it has its ports.
+/// A listener whose ports are not bound yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Planned {
+pub struct PlannedListener {
     pub name: String,
     pub ip: IpAddr,
-    pub port: Wish,
-    pub advertised: Option<Advertised>,
-    pub between_brokers: bool,
+    pub port: PortPreference,
+    pub advertised: Option<AdvertisedListener>,
+    pub is_inter_broker: bool,
 }
 
 /// Which ports a listener gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wish {
-    /// This one on broker 1, and on broker n exactly the one n − 1 above.
+pub enum PortPreference {
+    /// Broker 1 uses exactly this port, and broker n this port plus n − 1.
     Exactly(u16),
-    /// Those it had last, or a free row from this one on; 0 is anywhere.
+    /// The ports used last, or else consecutive free ports from this one on; 0 means anywhere.
     LastOr(u16),
     /// Any free ones.
     Any,
 }
 
 /// The settings about listeners, by name.
-struct Given<'a>(BTreeMap<&'a str, &'a str>);
+struct ListenerSettings<'a>(BTreeMap<&'a str, &'a str>);
 
-impl Given<'_> {
+impl ListenerSettings<'_> {
     fn get(&self, setting: &str) -> Option<&str> {
         self.0.get(setting).copied()
     }
@@ -103,20 +102,20 @@ impl Given<'_> {
         &self,
         setting: &'static str,
         controllers: &[&str],
-    ) -> Result<Option<Vec<Endpoint>>, Refused> {
+    ) -> Result<Option<Vec<ListenerEndpoint>>, ListenerConfigError> {
         let Some(text) = self.get(setting) else {
             return Ok(None);
         };
-        let all = endpoints(text).map_err(|why| self.refuse(setting, why))?;
-        let is_of_brokers = |endpoint: &Endpoint| {
+        let all = parse_endpoints(text).map_err(|why| self.error(setting, why))?;
+        let is_broker_listener = |endpoint: &ListenerEndpoint| {
             let mut names = controllers.iter();
             !names.any(|name| name.to_uppercase() == endpoint.name)
         };
-        Ok(Some(all.into_iter().filter(is_of_brokers).collect()))
+        Ok(Some(all.into_iter().filter(is_broker_listener).collect()))
     }
 
-    fn refuse(&self, setting: &'static str, why: String) -> Refused {
-        Refused {
+    fn error(&self, setting: &'static str, why: String) -> ListenerConfigError {
+        ListenerConfigError {
             setting,
             value: self.get(setting).unwrap_or_default().to_owned(),
             why,
@@ -124,120 +123,142 @@ impl Given<'_> {
     }
 }
 
-impl Plan {
-    /// Reads the settings.
+impl ListenerPlan {
+    /// Builds the plan from the settings.
     ///
     /// # Errors
-    /// What Apache Kafka refuses, too, and protocols that klar does not speak.
-    pub fn new(config: &ClusterConfig, advertise: Option<&Advertise>) -> Result<Plan, Refused> {
+    /// Apache Kafka would reject the settings too, or they name a protocol that klar does not support.
+    pub fn new(
+        config: &ClusterConfig,
+        advertise: Option<&ExternalListener>,
+    ) -> Result<ListenerPlan, ListenerConfigError> {
         let settings = config.settings.iter();
         let settings = settings.map(|(name, value)| (name.as_str(), value.as_str()));
-        let given = Given(settings.filter(|(n, _)| SETTINGS.contains(n)).collect());
-        let controllers = elements(given.get(OF_CONTROLLERS).unwrap_or_default());
-        let controllers = controllers.map_err(|why| given.refuse(OF_CONTROLLERS, why))?;
-        // First: without `listeners`, a variable's mistake is in both, and only this name is the user's.
-        let advertised = given.endpoints(ADVERTISED, &controllers)?;
-        let mut listeners = match given.endpoints(LISTENERS, &controllers)? {
-            Some(listeners) => open(&given, listeners)?,
-            None => vec![Planned::by_options(config)],
+        let configured_value =
+            ListenerSettings(settings.filter(|(n, _)| SETTINGS.contains(n)).collect());
+        let controllers = split_list(
+            configured_value
+                .get(CONTROLLER_LISTENERS)
+                .unwrap_or_default(),
+        );
+        let controllers =
+            controllers.map_err(|why| configured_value.error(CONTROLLER_LISTENERS, why))?;
+        // Parse this first: if `listeners` was derived from it, a mistake appears in both settings, but the user set
+        // only this one.
+        let advertised = configured_value.endpoints(ADVERTISED, &controllers)?;
+        let mut listeners = match configured_value.endpoints(LISTENERS, &controllers)? {
+            Some(listeners) => plan_listeners(&configured_value, listeners)?,
+            None => vec![PlannedListener::from_options(config)],
         };
         if let Some(advertised) = advertised {
-            tell(&given, &mut listeners, advertised)?;
+            apply_advertised(&configured_value, &mut listeners, advertised)?;
         }
-        check_protocols(&given, &listeners)?;
-        choose_between_brokers(&given, &mut listeners)?;
+        check_protocols(&configured_value, &listeners)?;
+        choose_inter_broker_listener(&configured_value, &mut listeners)?;
         if let Some(advertise) = advertise {
-            listeners.push(Planned::elsewhere(advertise));
+            listeners.push(PlannedListener::external(advertise));
             if listeners.iter().filter(|l| l.name == EXTERNAL).count() > 1 {
-                let why = format!("--advertise adds a listener {EXTERNAL}: name yours otherwise");
-                return Err(given.refuse(LISTENERS, why));
+                let why = format!(
+                    "--advertise adds a listener named {EXTERNAL}; give yours a different name"
+                );
+                return Err(configured_value.error(LISTENERS, why));
             }
         }
         if listeners.len() > MAX_LISTENERS {
             let why = format!("a broker of klar has at most {MAX_LISTENERS} listeners");
-            return Err(given.refuse(LISTENERS, why));
+            return Err(configured_value.error(LISTENERS, why));
         }
-        let given = given.get(LISTENERS).unwrap_or_default().to_owned();
-        Ok(Plan { listeners, given })
+        let configured_value = configured_value
+            .get(LISTENERS)
+            .unwrap_or_default()
+            .to_owned();
+        Ok(ListenerPlan {
+            listeners,
+            configured_value,
+        })
     }
 
-    /// Refuses ports that two of these brokers would both need, or that do not exist.
+    /// Rejects ports that two of these brokers would both need, or that exceed 65535.
     ///
     /// # Errors
-    /// Names both listeners and their ports.
-    pub fn check_ports(&self, brokers: &[BrokerId]) -> Result<(), Refused> {
-        let most = brokers.iter().map(|broker| broker.0).max().unwrap_or(1);
+    /// The error names both listeners and their ports.
+    pub fn check_ports(&self, brokers: &[BrokerId]) -> Result<(), ListenerConfigError> {
+        let max_broker_id = brokers.iter().map(|broker| broker.0).max().unwrap_or(1);
         let opened = self.listeners.iter();
         let opened = opened.filter_map(|listener| match listener.port {
-            Wish::Exactly(first) => Some((&*listener.name, String::new(), first)),
+            PortPreference::Exactly(first) => Some((&*listener.name, String::new(), first)),
             _ => None,
         });
-        let told = self.listeners.iter().filter_map(|listener| {
+        let announced = self.listeners.iter().filter_map(|listener| {
             let advertised = listener.advertised.as_ref()?;
             let host = advertised.host.clone().unwrap_or_default();
             Some((&*listener.name, host, advertised.first_port?))
         });
-        check_rows(most, opened.collect(), false).map_err(|why| Refused {
-            setting: LISTENERS,
-            value: self.given.clone(),
-            why,
+        check_port_ranges(max_broker_id, opened.collect(), false).map_err(|why| {
+            ListenerConfigError {
+                setting: LISTENERS,
+                value: self.configured_value.clone(),
+                why,
+            }
         })?;
-        check_rows(most, told.collect(), true).map_err(|why| Refused {
-            setting: ADVERTISED,
-            value: self.told(),
-            why,
+        check_port_ranges(max_broker_id, announced.collect(), true).map_err(|why| {
+            ListenerConfigError {
+                setting: ADVERTISED,
+                value: self.advertised_value(),
+                why,
+            }
         })
     }
 
-    fn told(&self) -> String {
-        let told = self.listeners.iter().filter_map(|listener| {
+    fn advertised_value(&self) -> String {
+        let announced = self.listeners.iter().filter_map(|listener| {
             let advertised = listener.advertised.as_ref()?;
             let host = advertised.host.as_deref().unwrap_or_default();
             let port = advertised.first_port.unwrap_or(0);
             Some(format!("{}://{host}:{port}", listener.name))
         });
-        told.collect::<Vec<_>>().join(",")
+        announced.collect::<Vec<_>>().join(",")
     }
 
-    /// The place of the listener between brokers.
-    pub fn between_brokers(&self) -> usize {
+    /// The index of the inter-broker listener.
+    pub fn inter_broker_index(&self) -> usize {
         let mut listeners = self.listeners.iter();
-        let found = listeners.position(|listener| listener.between_brokers);
-        found.expect("every plan has one")
+        let found = listeners.position(|listener| listener.is_inter_broker);
+        found.expect("every plan has an inter-broker listener")
     }
 
-    /// Whether other machines reach any of them.
+    /// Whether any listener is reachable from other machines.
     pub fn is_beyond_loopback(&self) -> bool {
         let mut listeners = self.listeners.iter();
         listeners.any(|listener| !listener.ip.is_loopback())
     }
 
-    /// Gives free ports to the listeners that need no certain ones, for this start only.
+    /// Lets the listeners without fixed ports take any free ones, for this start only.
     pub fn take_any_ports(&mut self) {
         for listener in &mut self.listeners {
-            if let Wish::LastOr(_) = listener.port {
-                listener.port = Wish::Any;
+            if let PortPreference::LastOr(_) = listener.port {
+                listener.port = PortPreference::Any;
             }
         }
     }
 
-    /// Whether the next start looks for the ports of this one.
+    /// Whether the ports are saved for the next start.
     pub fn keeps_ports(&self) -> bool {
-        let between_brokers = &self.listeners[self.between_brokers()];
-        matches!(between_brokers.port, Wish::LastOr(_))
+        let between_brokers = &self.listeners[self.inter_broker_index()];
+        matches!(between_brokers.port, PortPreference::LastOr(_))
     }
 
-    /// What pictures show of the listeners, for brokers with these ports.
-    pub fn shown(&self, brokers: &[(BrokerId, &[Port])]) -> Vec<ListenerSnapshot> {
+    /// Returns the snapshots of the listeners, for brokers with these ports.
+    pub fn snapshots(&self, brokers: &[(BrokerId, &[ReservedPort])]) -> Vec<ListenerSnapshot> {
         let shown = self.listeners.iter().enumerate().map(|(at, listener)| {
             let advertised = listener.advertised.as_ref();
-            let port = |(broker, ports): &(BrokerId, &[Port])| {
+            let port = |(broker, ports): &(BrokerId, &[ReservedPort])| {
                 let opened = ports.get(at)?.address().port();
-                let told = advertised.and_then(|advertised| advertised.port_of(*broker));
+                let announced = advertised.and_then(|advertised| advertised.port_for(*broker));
                 Some(ListenerPort {
                     broker: *broker,
                     opened,
-                    told: told.unwrap_or(opened),
+                    told: announced.unwrap_or(opened),
                 })
             };
             ListenerSnapshot {
@@ -245,89 +266,95 @@ impl Plan {
                 host: listener.ip.to_string(),
                 beyond_loopback: !listener.ip.is_loopback(),
                 advertised_host: advertised.and_then(|advertised| advertised.host.clone()),
-                between_brokers: listener.between_brokers,
+                between_brokers: listener.is_inter_broker,
                 ports: brokers.iter().filter_map(port).collect(),
             }
         });
         shown.collect()
     }
 
-    /// The listeners of a broker that has these addresses for them.
-    pub fn opened(&self, addresses: impl Iterator<Item = SocketAddr>) -> Vec<Listener> {
+    /// Returns the listeners of a broker that has bound these addresses.
+    pub fn bound_listeners(
+        &self,
+        addresses: impl Iterator<Item = SocketAddr>,
+    ) -> Vec<BrokerListener> {
         let listeners = self.listeners.iter().zip(addresses);
-        let opened = listeners.map(|(planned, address)| Listener {
+        let opened = listeners.map(|(planned, address)| BrokerListener {
             name: planned.name.clone(),
             address,
             advertised: planned.advertised.clone(),
-            between_brokers: planned.between_brokers,
+            is_inter_broker: planned.is_inter_broker,
         });
         opened.collect()
     }
 }
 
-impl Planned {
-    /// The one that `--listen` and `--port` describe.
-    fn by_options(config: &ClusterConfig) -> Planned {
-        Planned {
+impl PlannedListener {
+    /// The listener that `--listen` and `--port` describe.
+    fn from_options(config: &ClusterConfig) -> PlannedListener {
+        PlannedListener {
             name: PLAINTEXT.to_owned(),
             ip: config.listen,
-            port: Wish::LastOr(config.port),
+            port: PortPreference::LastOr(config.port),
             advertised: None,
-            between_brokers: false,
+            is_inter_broker: false,
         }
     }
 
-    fn elsewhere(advertise: &Advertise) -> Planned {
+    fn external(advertise: &ExternalListener) -> PlannedListener {
         let is_v6 = advertise.host.parse::<Ipv6Addr>().is_ok();
-        Planned {
+        PlannedListener {
             name: EXTERNAL.to_owned(),
             ip: if is_v6 {
                 Ipv6Addr::UNSPECIFIED.into()
             } else {
                 Ipv4Addr::UNSPECIFIED.into()
             },
-            port: exactly(advertise.port),
-            advertised: Some(Advertised {
+            port: fixed_or_any(advertise.port),
+            advertised: Some(AdvertisedListener {
                 host: Some(advertise.host.clone()),
                 first_port: None,
             }),
-            between_brokers: false,
+            is_inter_broker: false,
         }
     }
 }
 
-fn exactly(port: u16) -> Wish {
+fn fixed_or_any(port: u16) -> PortPreference {
     match port {
-        0 => Wish::Any,
-        port => Wish::Exactly(port),
+        0 => PortPreference::Any,
+        port => PortPreference::Exactly(port),
     }
 }
 
-/// The listeners that `listeners` names.
-fn open(given: &Given<'_>, endpoints: Vec<Endpoint>) -> Result<Vec<Planned>, Refused> {
-    let refuse = |why| given.refuse(LISTENERS, why);
+/// Plans the listeners named in the `listeners` setting.
+fn plan_listeners(
+    given: &ListenerSettings<'_>,
+    endpoints: Vec<ListenerEndpoint>,
+) -> Result<Vec<PlannedListener>, ListenerConfigError> {
+    let refuse = |why| given.error(LISTENERS, why);
     if endpoints.is_empty() {
         return Err(refuse(
-            "it has none for clients, only those of controllers".to_owned(),
+            "it has only controller listeners and none for clients".to_owned(),
         ));
     }
     let planned = endpoints.into_iter().map(|endpoint| {
-        Ok(Planned {
+        Ok(PlannedListener {
             ip: resolve(&endpoint.host).map_err(refuse)?,
             name: endpoint.name,
-            port: exactly(endpoint.port),
+            port: fixed_or_any(endpoint.port),
             advertised: None,
-            between_brokers: false,
+            is_inter_broker: false,
         })
     });
     planned.collect()
 }
 
-/// The address of a host of this machine.
+/// Resolves a listener's host to the address to bind.
 fn resolve(host: &str) -> Result<IpAddr, String> {
     match host {
         "" => return Ok(Ipv4Addr::UNSPECIFIED.into()),
-        // `::1` may come first, and clients are told the address they must dial.
+        // The resolver may return `::1` first, and the bound address is the one advertised to clients.
         "localhost" => return Ok(Ipv4Addr::LOCALHOST.into()),
         _ => {}
     }
@@ -344,36 +371,36 @@ fn resolve(host: &str) -> Result<IpAddr, String> {
     first.ok_or_else(|| format!("the host {host} has no address"))
 }
 
-/// Takes in what `advertised.listeners` says.
-fn tell(
-    given: &Given<'_>,
-    listeners: &mut [Planned],
-    advertised: Vec<Endpoint>,
-) -> Result<(), Refused> {
+/// Applies `advertised.listeners`.
+fn apply_advertised(
+    given: &ListenerSettings<'_>,
+    listeners: &mut [PlannedListener],
+    advertised: Vec<ListenerEndpoint>,
+) -> Result<(), ListenerConfigError> {
     let names: Vec<String> = listeners.iter().map(|l| l.name.clone()).collect();
     for endpoint in advertised {
-        let Endpoint { name, host, port } = endpoint;
+        let ListenerEndpoint { name, host, port } = endpoint;
         let listener = listeners.iter_mut().find(|listener| listener.name == name);
         let Some(listener) = listener else {
             let names = names.join(", ");
             let why = format!(
-                "{name} is no listener; there are {names}. Correct the name, or add it to listeners"
+                "{name} is not a listener; the listeners are {names}. Correct the name, or add it to listeners"
             );
-            return Err(given.refuse(ADVERTISED, why));
+            return Err(given.error(ADVERTISED, why));
         };
         if host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
             let why = format!(
                 "nobody can connect to {host}; name a host or an address that clients reach"
             );
-            return Err(given.refuse(ADVERTISED, why));
+            return Err(given.error(ADVERTISED, why));
         }
-        // Clients are sent to a certain port, so klar must not move to another one.
-        if let Wish::LastOr(first) = listener.port
+        // A specific port is advertised, so klar must not fall back to another one.
+        if let PortPreference::LastOr(first) = listener.port
             && port != 0
         {
-            listener.port = exactly(first);
+            listener.port = fixed_or_any(first);
         }
-        listener.advertised = Some(Advertised {
+        listener.advertised = Some(AdvertisedListener {
             host: Some(host).filter(|host| !host.is_empty()),
             first_port: Some(port).filter(|port| *port != 0),
         });
@@ -381,68 +408,78 @@ fn tell(
     Ok(())
 }
 
-fn check_protocols(given: &Given<'_>, listeners: &[Planned]) -> Result<(), Refused> {
-    let protocols = protocols(given.get(PROTOCOLS));
-    let protocols = protocols.map_err(|why| given.refuse(PROTOCOLS, why))?;
-    for Planned { name, .. } in listeners {
+fn check_protocols(
+    given: &ListenerSettings<'_>,
+    listeners: &[PlannedListener],
+) -> Result<(), ListenerConfigError> {
+    let protocols = parse_protocol_map(given.get(PROTOCOL_MAP));
+    let protocols = protocols.map_err(|why| given.error(PROTOCOL_MAP, why))?;
+    for PlannedListener { name, .. } in listeners {
         match protocols.get(name).map(String::as_str) {
             Some("PLAINTEXT") => {}
             Some(protocol) => {
                 let why = format!(
-                    "klar has neither TLS nor authentication, so {name} cannot speak {protocol}; map it with {PROTOCOLS}={name}:PLAINTEXT"
+                    "klar has neither TLS nor authentication, so {name} cannot speak {protocol}; map it with {PROTOCOL_MAP}={name}:PLAINTEXT"
                 );
-                return Err(given.refuse(LISTENERS, why));
+                return Err(given.error(LISTENERS, why));
             }
             None => {
-                let why =
-                    format!("{name} has no security protocol; add {name}:PLAINTEXT to {PROTOCOLS}");
-                return Err(given.refuse(LISTENERS, why));
+                let why = format!(
+                    "{name} has no security protocol; add {name}:PLAINTEXT to {PROTOCOL_MAP}"
+                );
+                return Err(given.error(LISTENERS, why));
             }
         }
     }
     Ok(())
 }
 
-fn choose_between_brokers(given: &Given<'_>, listeners: &mut [Planned]) -> Result<(), Refused> {
-    let named = given.get(BETWEEN_BROKERS);
-    if named.is_some() && given.get(PROTOCOL_BETWEEN_BROKERS).is_some() {
-        let why = format!("{PROTOCOL_BETWEEN_BROKERS} says it, too; leave one of them out");
-        return Err(given.refuse(BETWEEN_BROKERS, why));
+fn choose_inter_broker_listener(
+    given: &ListenerSettings<'_>,
+    listeners: &mut [PlannedListener],
+) -> Result<(), ListenerConfigError> {
+    let named = given.get(INTER_BROKER_LISTENER);
+    if named.is_some() && given.get(INTER_BROKER_PROTOCOL).is_some() {
+        let why = format!("{INTER_BROKER_PROTOCOL} is also set; remove one of them");
+        return Err(given.error(INTER_BROKER_LISTENER, why));
     }
-    let wanted = named.or(given.get(PROTOCOL_BETWEEN_BROKERS));
+    let wanted = named.or(given.get(INTER_BROKER_PROTOCOL));
     let wanted = wanted.unwrap_or(PLAINTEXT).trim().to_uppercase();
     let names: Vec<&str> = listeners.iter().map(|l| l.name.as_str()).collect();
     let names = names.join(", ");
-    let told = given.get(ADVERTISED).is_some();
+    let announced = given.get(ADVERTISED).is_some();
     let Some(listener) = listeners.iter_mut().find(|l| l.name == wanted) else {
-        let why = format!(
-            "brokers need a listener among themselves, and there is no {wanted}; set it to one of {names}"
-        );
-        return Err(given.refuse(BETWEEN_BROKERS, why));
+        let why =
+            format!("the inter-broker listener {wanted} does not exist; set it to one of {names}");
+        return Err(given.error(INTER_BROKER_LISTENER, why));
     };
-    if told && listener.advertised.is_none() {
-        let why = format!("the listener between brokers, {wanted}, has to be in it, too");
-        return Err(given.refuse(ADVERTISED, why));
+    if announced && listener.advertised.is_none() {
+        let why = format!("it must also include the inter-broker listener, {wanted}");
+        return Err(given.error(ADVERTISED, why));
     }
-    listener.between_brokers = true;
+    listener.is_inter_broker = true;
     Ok(())
 }
 
-/// Refuses rows of ports, one port for each broker, that have a port in common on one host or go past the last one.
-/// The very same row may be `shared`: each port still leads to one broker.
-fn check_rows(brokers: i32, rows: Vec<(&str, String, u16)>, shared: bool) -> Result<(), String> {
+/// Rejects port ranges (one port per broker) that overlap on one host or exceed 65535. With `shared`, identical ranges
+/// are allowed, because each port still leads to a single broker.
+fn check_port_ranges(
+    brokers: i32,
+    ranges: Vec<(&str, String, u16)>,
+    shared: bool,
+) -> Result<(), String> {
     let last = |first: u16| i32::from(first) + brokers - 1;
-    for (at, (name, host, first)) in rows.iter().enumerate() {
+    for (at, (name, host, first)) in ranges.iter().enumerate() {
         if last(*first) > i32::from(u16::MAX) {
             return Err(format!(
                 "{name} leaves no room for {brokers} brokers: there is no port after 65535"
             ));
         }
-        let meets = |(_, there, other): &&(&str, String, u16)| {
-            let meet = i32::from(*other) <= last(*first) && i32::from(*first) <= last(*other);
-            there == host && meet && !(shared && first == other)
+        let overlaps = |(_, other_host, other): &&(&str, String, u16)| {
+            let overlap = i32::from(*other) <= last(*first) && i32::from(*first) <= last(*other);
+            other_host == host && overlap && !(shared && first == other)
         };
-        let Some((other, _, port)) = rows[..at].iter().find(meets) else {
+        let Some((other, _, port)) = ranges[..at].iter().find(overlaps) else {
             continue;
         };
         return Err(match brokers {

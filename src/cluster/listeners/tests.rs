@@ -1,4 +1,5 @@
-//! Verdicts on settings: what Apache Kafka 4.4 says of them, and what several brokers and klar's own limits add.
+//! Tests the validation of listener settings: Apache Kafka 4.4's rules, and those that several brokers and klar's own
+//! limits add.
 
 use super::*;
 
@@ -13,20 +14,20 @@ fn config(settings: &[(&str, &str)]) -> ClusterConfig {
     }
 }
 
-fn plan(settings: &[(&str, &str)]) -> Result<Plan, String> {
-    let plan = Plan::new(&config(settings), None).map_err(|refused| refused.to_string())?;
+fn plan(settings: &[(&str, &str)]) -> Result<ListenerPlan, String> {
+    let plan = ListenerPlan::new(&config(settings), None).map_err(|refused| refused.to_string())?;
     let one = plan.check_ports(&[BrokerId(1)]);
     one.map_err(|refused| refused.to_string())?;
     Ok(plan)
 }
 
-/// `NAME ip:port host:port`, with a star for the one between brokers.
-fn words(plan: &Plan) -> String {
+/// Formats each listener as `NAME ip:port host:port`, with a star for the inter-broker listener.
+fn describe(plan: &ListenerPlan) -> String {
     let words = plan.listeners.iter().map(|listener| {
         let port = match listener.port {
-            Wish::Exactly(port) => port.to_string(),
-            Wish::LastOr(port) => format!("{port}+"),
-            Wish::Any => "any".to_owned(),
+            PortPreference::Exactly(port) => port.to_string(),
+            PortPreference::LastOr(port) => format!("{port}+"),
+            PortPreference::Any => "any".to_owned(),
         };
         let told = listener.advertised.as_ref().map(|advertised| {
             let host = advertised.host.as_deref().unwrap_or("-");
@@ -36,7 +37,7 @@ fn words(plan: &Plan) -> String {
                 port.map_or("-".to_owned(), |port| port.to_string())
             )
         });
-        let star = if listener.between_brokers { "*" } else { "" };
+        let star = if listener.is_inter_broker { "*" } else { "" };
         let (name, ip) = (&listener.name, listener.ip);
         format!("{name}{star} {ip}:{port}{}", told.unwrap_or_default())
     });
@@ -44,13 +45,13 @@ fn words(plan: &Plan) -> String {
 }
 
 #[test]
-fn without_settings_klar_listens_as_its_options_say() {
-    assert_eq!(words(&plan(&[]).unwrap()), "PLAINTEXT* 127.0.0.1:9092+");
+fn without_settings_the_options_decide_the_listener() {
+    assert_eq!(describe(&plan(&[]).unwrap()), "PLAINTEXT* 127.0.0.1:9092+");
 }
 
 /// What Testcontainers' `KafkaContainer` sets.
 #[test]
-fn a_listener_of_controllers_takes_no_port() {
+fn controller_listener_takes_no_port() {
     let plan = plan(&[
         (
             LISTENERS,
@@ -58,15 +59,15 @@ fn a_listener_of_controllers_takes_no_port() {
         ),
         (ADVERTISED, "PLAINTEXT://localhost:32781,BROKER://1fa:9093"),
         (
-            PROTOCOLS,
+            PROTOCOL_MAP,
             "BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
         ),
-        (BETWEEN_BROKERS, "BROKER"),
-        (OF_CONTROLLERS, "CONTROLLER"),
+        (INTER_BROKER_LISTENER, "BROKER"),
+        (CONTROLLER_LISTENERS, "CONTROLLER"),
     ]);
     let plan = plan.unwrap();
     assert_eq!(
-        words(&plan),
+        describe(&plan),
         "PLAINTEXT 0.0.0.0:9092 localhost:32781, BROKER* 0.0.0.0:9093 1fa:9093"
     );
     let three = [1, 2, 3].map(BrokerId);
@@ -76,48 +77,52 @@ fn a_listener_of_controllers_takes_no_port() {
 }
 
 #[test]
-fn an_advertised_port_holds_klar_to_its_own() {
+fn advertised_port_fixes_the_bound_port() {
     let told = plan(&[(ADVERTISED, "PLAINTEXT://kafka:9092")]).unwrap();
-    assert_eq!(words(&told), "PLAINTEXT* 127.0.0.1:9092 kafka:9092");
+    assert_eq!(describe(&told), "PLAINTEXT* 127.0.0.1:9092 kafka:9092");
     let any = plan(&[(ADVERTISED, "PLAINTEXT://kafka:0")]).unwrap();
-    assert_eq!(words(&any), "PLAINTEXT* 127.0.0.1:9092+ kafka:-");
+    assert_eq!(describe(&any), "PLAINTEXT* 127.0.0.1:9092+ kafka:-");
 }
 
 #[test]
-fn a_short_form_adds_a_listener_for_others() {
-    let advertise = Advertise {
+fn advertise_option_adds_an_external_listener() {
+    let advertise = ExternalListener {
         host: "host.docker.internal".to_owned(),
         port: 19092,
     };
-    let plan = Plan::new(&config(&[]), Some(&advertise)).unwrap();
+    let plan = ListenerPlan::new(&config(&[]), Some(&advertise)).unwrap();
     assert_eq!(
-        words(&plan),
+        describe(&plan),
         "PLAINTEXT* 127.0.0.1:9092+, EXTERNAL 0.0.0.0:19092 host.docker.internal:-"
     );
     assert!(plan.is_beyond_loopback());
 }
 
-const MAP: (&str, &str) = (PROTOCOLS, "A:PLAINTEXT,B:PLAINTEXT,S:SSL");
+const MAP: (&str, &str) = (PROTOCOL_MAP, "A:PLAINTEXT,B:PLAINTEXT,S:SSL");
 
-/// Settings, and what is said of them.
+/// Invalid settings, and the expected error message.
 const REFUSED: &[(&[(&str, &str)], &str)] = &[
     (
         &[(LISTENERS, "PLAINTEXT:9092")],
-        "listeners=PLAINTEXT:9092: PLAINTEXT:9092 is no listener; write it as NAME://HOST:PORT",
+        "listeners=PLAINTEXT:9092: PLAINTEXT:9092 is not a valid listener; write it as NAME://HOST:PORT",
     ),
     (&[(LISTENERS, "PLAINTEXT://:99999")], "no port"),
     (&[(LISTENERS, "PLAINTEXT://:-1")], "no port"),
     (&[(LISTENERS, "PLAINTEXT://:+1")], "no port"),
-    (&[(LISTENERS, "://:1")], "is no listener"),
+    (&[(LISTENERS, "://:1")], "is not a valid listener"),
     (&[(LISTENERS, "PLAINTEXT://a b:1")], "no host name"),
     (&[(LISTENERS, "")], "names no listener"),
     (&[(LISTENERS, "PLAINTEXT://:1,,")], "remove the comma"),
     (
         &[(LISTENERS, "PLAINTEXT://:1,plaintext://:2")],
-        "PLAINTEXT is there twice",
+        "PLAINTEXT occurs twice",
     ),
     (
-        &[(LISTENERS, "A://:1,B://:1"), MAP, (BETWEEN_BROKERS, "A")],
+        &[
+            (LISTENERS, "A://:1,B://:1"),
+            MAP,
+            (INTER_BROKER_LISTENER, "A"),
+        ],
         "A and B both have port 1",
     ),
     (&[(LISTENERS, "SSL://:1")], "neither TLS nor authentication"),
@@ -126,11 +131,11 @@ const REFUSED: &[(&[(&str, &str)], &str)] = &[
         "add A:PLAINTEXT to listener.security.protocol.map",
     ),
     (
-        &[(LISTENERS, "A://:1"), (PROTOCOLS, "A:TLS")],
+        &[(LISTENERS, "A://:1"), (PROTOCOL_MAP, "A:TLS")],
         "no security protocol TLS",
     ),
     (
-        &[(LISTENERS, "A://:1"), (PROTOCOLS, "A")],
+        &[(LISTENERS, "A://:1"), (PROTOCOL_MAP, "A")],
         "A gives no protocol",
     ),
     (
@@ -138,20 +143,20 @@ const REFUSED: &[(&[(&str, &str)], &str)] = &[
         "there is no PLAINTEXT; set it to one of A, B",
     ),
     (
-        &[(LISTENERS, "A://:1"), MAP, (BETWEEN_BROKERS, "B")],
+        &[(LISTENERS, "A://:1"), MAP, (INTER_BROKER_LISTENER, "B")],
         "inter.broker.listener.name=B: brokers need",
     ),
     (
-        &[(LISTENERS, "C://:1"), (OF_CONTROLLERS, "C")],
+        &[(LISTENERS, "C://:1"), (CONTROLLER_LISTENERS, "C")],
         "none for clients",
     ),
     (
         &[(ADVERTISED, "A://kafka:1")],
-        "advertised.listeners=A://kafka:1: A is no listener; there are PLAINTEXT",
+        "advertised.listeners=A://kafka:1: A is not a listener; the listeners are PLAINTEXT",
     ),
     (
         &[(LISTENERS, "kafka:1"), (ADVERTISED, "kafka:1")],
-        "advertised.listeners=kafka:1: kafka:1 is no listener; write it as",
+        "advertised.listeners=kafka:1: kafka:1 is not a valid listener; write it as",
     ),
     (
         &[(ADVERTISED, "PLAINTEXT://0.0.0.0:1")],
@@ -161,15 +166,15 @@ const REFUSED: &[(&[(&str, &str)], &str)] = &[
         &[
             (LISTENERS, "A://:1,B://:2"),
             MAP,
-            (BETWEEN_BROKERS, "A"),
+            (INTER_BROKER_LISTENER, "A"),
             (ADVERTISED, "B://kafka:2"),
         ],
-        "the listener between brokers, A, has to be in it",
+        "must also include the inter-broker listener, A",
     ),
     (
         &[
-            (BETWEEN_BROKERS, "PLAINTEXT"),
-            (PROTOCOL_BETWEEN_BROKERS, "PLAINTEXT"),
+            (INTER_BROKER_LISTENER, "PLAINTEXT"),
+            (INTER_BROKER_PROTOCOL, "PLAINTEXT"),
         ],
         "leave one of them out",
     ),
@@ -184,9 +189,9 @@ fn what_is_refused_names_the_setting_the_value_and_the_fix() {
 }
 
 #[test]
-fn rows_of_ports_keep_out_of_each_others_way() {
-    let map = (PROTOCOLS, "A:PLAINTEXT,B:PLAINTEXT");
-    let between = (BETWEEN_BROKERS, "A");
+fn port_ranges_must_not_overlap() {
+    let map = (PROTOCOL_MAP, "A:PLAINTEXT,B:PLAINTEXT");
+    let between = (INTER_BROKER_LISTENER, "A");
     let three = [1, 2, 3].map(BrokerId);
     for (listeners, told, fits) in [
         ("A://:9092,B://:9095", "A://h:9092,B://h:9095", true),

@@ -1,26 +1,26 @@
-//! What each command may do to a remote cluster. Everything that writes is refused until the user unlocks it.
+//! The write lock of a remote cluster. Every command that writes is rejected until the user unlocks the cluster.
 
 use klar_base::ids::Time;
 use klar_inspect::{Command, Failure, MAX_UNLOCKED_MIN};
 
 /// What a command does to a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Effect {
-    /// It reads, or ends something that klar began.
+pub enum CommandEffect {
+    /// The command only reads, or stops something that klar started.
     Reads,
     Writes,
-    /// It needs brokers inside this program.
-    Local,
+    /// The command needs brokers that run inside this program.
+    LocalOnly,
 }
 
 #[derive(Default)]
-pub struct Lock {
-    pub open_until: Option<Time>,
+pub struct WriteLock {
+    pub unlocked_until: Option<Time>,
 }
 
-impl Lock {
-    /// Opens it for so many minutes; 0 closes it. Returns the sentence that says so.
-    pub fn turn(&mut self, now: Time, minutes: u32) -> Result<String, Failure> {
+impl WriteLock {
+    /// Unlocks the cluster for `minutes`; 0 locks it. Returns the success message.
+    pub fn unlock_for(&mut self, now: Time, minutes: u32) -> Result<String, Failure> {
         if minutes > MAX_UNLOCKED_MIN {
             return Err(Failure {
                 name: "TOO_LONG".into(),
@@ -30,32 +30,34 @@ impl Lock {
                 what_to_do: "Choose a shorter time, and unlock it again when that is over.".into(),
             });
         }
-        self.open_until = Some(now.plus_ms(i64::from(minutes) * 60_000));
+        self.unlocked_until = Some(now.plus_ms(i64::from(minutes) * 60_000));
         Ok(match minutes {
             0 => "The cluster is read-only again.".to_owned(),
             _ => format!("klar may change the cluster for {minutes} min."),
         })
     }
 
-    /// True once when its time is over.
-    pub fn falls_shut(&mut self, now: Time) -> bool {
-        self.open_until.take_if(|until| *until <= now).is_some()
+    /// Locks the cluster if the unlocked period is over. Returns true if it did.
+    pub fn relock_if_expired(&mut self, now: Time) -> bool {
+        self.unlocked_until.take_if(|until| *until <= now).is_some()
     }
 
-    pub fn check(&self, now: Time, effect: Effect) -> Result<(), Failure> {
+    pub fn check(&self, now: Time, effect: CommandEffect) -> Result<(), Failure> {
         match effect {
-            Effect::Writes if self.open_until.is_none_or(|until| until <= now) => Err(Failure {
-                name: "LOCKED".into(),
-                what: "this cluster is open read-only".into(),
-                what_to_do: "Unlock it first.".into(),
-            }),
-            Effect::Local => Err(only_local()),
-            Effect::Reads | Effect::Writes => Ok(()),
+            CommandEffect::Writes if self.unlocked_until.is_none_or(|until| until <= now) => {
+                Err(Failure {
+                    name: "LOCKED".into(),
+                    what: "this cluster is open read-only".into(),
+                    what_to_do: "Unlock it first.".into(),
+                })
+            }
+            CommandEffect::LocalOnly => Err(local_only_failure()),
+            CommandEffect::Reads | CommandEffect::Writes => Ok(()),
         }
     }
 }
 
-pub fn only_local() -> Failure {
+pub fn local_only_failure() -> Failure {
     Failure {
         name: "NOT_KLARS_CLUSTER".into(),
         what: "klar does that only to brokers that it runs itself".into(),
@@ -63,8 +65,8 @@ pub fn only_local() -> Failure {
     }
 }
 
-/// It has no wildcard, so that whoever adds a command has to decide.
-pub fn effect(command: &Command) -> Effect {
+/// Classifies a command. The match has no wildcard, so that every new command must be classified.
+pub fn command_effect(command: &Command) -> CommandEffect {
     use Command::*;
     match command {
         Browse(_)
@@ -80,7 +82,7 @@ pub fn effect(command: &Command) -> Effect {
         | PauseConsumer { .. }
         | CrashConsumer { .. }
         | StopConsumer { .. }
-        | Unlock { .. } => Effect::Reads,
+        | Unlock { .. } => CommandEffect::Reads,
         CreateTopic { .. }
         | DeleteTopic { .. }
         | EmptyTopic { .. }
@@ -104,7 +106,7 @@ pub fn effect(command: &Command) -> Effect {
         | EndTransaction { .. }
         | StartIsolated { .. }
         | AbortTransaction { .. }
-        | AbortHanging { .. } => Effect::Writes,
+        | AbortHanging { .. } => CommandEffect::Writes,
         UndoDelete { .. }
         | ApplyRetention { .. }
         | KillBroker { .. }
@@ -130,7 +132,7 @@ pub fn effect(command: &Command) -> Effect {
         | ExportStart { .. }
         | RemoveMade { .. }
         | CompactNow { .. }
-        | Stop => Effect::Local,
+        | Stop => CommandEffect::LocalOnly,
     }
 }
 
@@ -139,16 +141,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_open_for_exactly_the_time_asked_for() {
-        let mut lock = Lock::default();
-        let writes = |lock: &Lock, ms| lock.check(Time::from_ms(ms), Effect::Writes).is_ok();
+    fn unlock_lasts_exactly_the_requested_time() {
+        let mut lock = WriteLock::default();
+        let writes =
+            |lock: &WriteLock, ms| lock.check(Time::from_ms(ms), CommandEffect::Writes).is_ok();
         assert!(!writes(&lock, 0));
-        assert!(lock.turn(Time(0), MAX_UNLOCKED_MIN + 1).is_err());
+        assert!(lock.unlock_for(Time(0), MAX_UNLOCKED_MIN + 1).is_err());
         assert!(!writes(&lock, 0));
-        lock.turn(Time(0), 1).unwrap();
+        lock.unlock_for(Time(0), 1).unwrap();
         assert!(writes(&lock, 59_999) && !writes(&lock, 60_000));
-        assert!(lock.check(Time(0), Effect::Local).is_err());
-        let shut = [59_999, 60_000, 60_001].map(|ms| lock.falls_shut(Time::from_ms(ms)));
+        assert!(lock.check(Time(0), CommandEffect::LocalOnly).is_err());
+        let shut = [59_999, 60_000, 60_001].map(|ms| lock.relock_if_expired(Time::from_ms(ms)));
         assert_eq!(shut, [false, true, false]);
     }
 }

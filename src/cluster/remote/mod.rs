@@ -1,9 +1,9 @@
 //! A cluster that klar does not run, behind the same [`ClusterLink`] as its own.
 //!
-//! One thread drives a `survey` for the pictures and klar's own clients for the commands. The cluster is read-only until
-//! it is unlocked, and only for a time (`lock`).
+//! One thread drives a `survey` for the snapshots and klar's own clients for the commands. The cluster is read-only
+//! unless it is unlocked, which lasts for a limited time (`lock`).
 
-mod attachment;
+mod event_loop;
 mod lock;
 
 use std::io;
@@ -13,17 +13,17 @@ use std::sync::atomic::AtomicU64;
 
 use klar_base::ids::Time;
 use klar_inspect::{ClusterSnapshot, Failure, RemoteSnapshot, RemoteState};
-use klar_runtime::Clock;
-use klar_source::remote::Remote;
+use klar_runtime::ClusterClock;
+use klar_source::remote::RemoteClusterConfig;
 use klar_survey::Survey;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use self::attachment::Attachment;
-use super::callers::Callers;
-use super::link::{ClusterLink, REQUESTS_QUEUED};
-use super::picture::show::Show;
-use super::transfers::Transfers;
+use self::event_loop::RemoteLoop;
+use super::link::{ClusterLink, REQUEST_QUEUE_CAPACITY};
+use super::snapshot::publisher::SnapshotPublisher;
+use super::transfers::TransferManager;
+use super::waiters::CommandWaiters;
 
 /// An open remote cluster. Dropping it stops klar's clients there and closes all connections, without waiting for that.
 #[derive(Debug)]
@@ -33,26 +33,29 @@ pub struct RemoteCluster {
 }
 
 impl RemoteCluster {
-    /// Returns at once. Pictures report how connecting goes.
+    /// Returns immediately; snapshots report the progress of connecting.
     ///
     /// # Errors
-    /// There is no thread for it.
-    pub fn open(remote: Remote) -> io::Result<RemoteCluster> {
-        let now = Clock::new().now();
+    /// The thread cannot be spawned.
+    pub fn open(remote: RemoteClusterConfig) -> io::Result<RemoteCluster> {
+        let now = ClusterClock::new().now();
         let mut survey = Survey::new(now, remote.access.servers.clone());
-        let (shown, pictures) = watch::channel(Arc::new(picture(&remote, &mut survey, now, None)));
-        let (requests, queue) = mpsc::channel(REQUESTS_QUEUED);
-        let (looking, next_command) = (Arc::default(), Arc::new(AtomicU64::new(1)));
-        let show = Show::new(shown.clone(), Arc::clone(&looking));
-        let callers = Callers::new(Arc::clone(&next_command));
-        let transfers = Transfers::new(requests.clone());
+        let (snapshot_sender, snapshots) =
+            watch::channel(Arc::new(snapshot(&remote, &mut survey, now, None)));
+        let (requests, queue) = mpsc::channel(REQUEST_QUEUE_CAPACITY);
+        let (snapshot_requested, next_command) = (Arc::default(), Arc::new(AtomicU64::new(1)));
+        let publisher =
+            SnapshotPublisher::new(snapshot_sender.clone(), Arc::clone(&snapshot_requested));
+        let waiters = CommandWaiters::new(Arc::clone(&next_command));
+        let transfers = TransferManager::new(requests.clone());
         let (open, closed) = oneshot::channel();
         let serve = move || -> io::Result<()> {
             let runtime = Builder::new_current_thread()
                 .enable_all()
                 .build_local(LocalOptions::default())?;
-            let (attachment, events) = Attachment::new(remote, survey, show, callers, transfers);
-            runtime.block_on(attachment.run(queue, events, closed));
+            let (event_loop, events) =
+                RemoteLoop::new(remote, survey, publisher, waiters, transfers);
+            runtime.block_on(event_loop.run(queue, events, closed));
             Ok(())
         };
         std::thread::Builder::new()
@@ -62,23 +65,24 @@ impl RemoteCluster {
                 if let Err(error) =
                     ended.unwrap_or_else(|_| Err(io::Error::other("its thread panicked")))
                 {
-                    shown.send_modify(|picture| show_broken(Arc::make_mut(picture), &error));
+                    snapshot_sender
+                        .send_modify(|picture| mark_failed(Arc::make_mut(picture), &error));
                 }
             })?;
         Ok(RemoteCluster {
-            link: ClusterLink::new(requests, pictures, looking, next_command),
+            link: ClusterLink::new(requests, snapshots, snapshot_requested, next_command),
             _open: open,
         })
     }
 }
 
-fn picture(
-    cluster: &Remote,
+fn snapshot(
+    cluster: &RemoteClusterConfig,
     survey: &mut Survey,
     now: Time,
     unlocked_until: Option<Time>,
 ) -> ClusterSnapshot {
-    let (picture, remote) = survey.picture(now);
+    let (snapshot, remote) = survey.snapshot(now);
     let servers: Vec<String> = cluster
         .access
         .servers
@@ -95,13 +99,13 @@ fn picture(
     ClusterSnapshot {
         bootstrap: servers.join(","),
         remote: Some(remote),
-        ..picture
+        ..snapshot
     }
 }
 
-/// The last picture must not go on saying that klar is connected.
-fn show_broken(picture: &mut ClusterSnapshot, error: &io::Error) {
-    if let Some(remote) = &mut picture.remote {
+/// Marks the last snapshot as failed, so that it no longer claims that klar is connected.
+fn mark_failed(snapshot: &mut ClusterSnapshot, error: &io::Error) {
+    if let Some(remote) = &mut snapshot.remote {
         remote.unlocked_until = None;
         remote.state = RemoteState::Refused(Failure {
             name: "STOPPED".into(),

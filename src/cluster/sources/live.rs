@@ -1,13 +1,12 @@
-//! The embedded cluster as a source of pictures.
+//! The embedded cluster as a source of snapshots.
 //!
-//! Guarantees that no call blocks: pictures are read from a watch, everything else goes through a
-//! bounded queue. Reading a picture is what asks for the next one, so a window that does not look
-//! costs the brokers nothing.
+//! No call blocks: snapshots are read from a watch channel, and everything else goes through a bounded queue. Reading a
+//! snapshot requests the next one, so an idle window costs the brokers nothing.
 
 use std::sync::Arc;
 
-use klar_inspect::{ClusterSnapshot, Command, CommandId, Focus};
-use klar_source::{Abilities, Source};
+use klar_inspect::{ClusterSnapshot, Command, CommandId, SnapshotFocus};
+use klar_source::{SnapshotSource, SourceCapabilities};
 
 use crate::ClusterLink;
 
@@ -23,12 +22,12 @@ impl LiveSource {
     }
 }
 
-impl Source for LiveSource {
+impl SnapshotSource for LiveSource {
     fn latest(&self) -> Arc<ClusterSnapshot> {
         self.link.latest()
     }
 
-    fn set_focus(&self, focus: Focus) {
+    fn set_focus(&self, focus: SnapshotFocus) {
         self.link.set_focus(focus);
     }
 
@@ -36,8 +35,8 @@ impl Source for LiveSource {
         self.link.send(command)
     }
 
-    fn abilities(&self) -> Abilities {
-        Abilities::ALL
+    fn abilities(&self) -> SourceCapabilities {
+        SourceCapabilities::ALL
     }
 
     fn on_news(&self, wake: Box<dyn Fn() + Send + Sync>) {

@@ -3,8 +3,8 @@
 mod live;
 mod remote;
 
-pub use klar_source::remote::Remote;
 use klar_source::remote::RemoteBackend;
+pub use klar_source::remote::RemoteClusterConfig;
 pub use live::LiveSource;
 pub use remote::RemoteSource;
 

@@ -1,13 +1,14 @@
-//! Any cluster that speaks Kafka's protocol, as a source of pictures.
+//! Any cluster that speaks the Kafka protocol, as a source of snapshots.
 //!
-//! No call blocks. Reading a picture asks for the next one, so a locked cluster that nobody looks at gets no requests.
+//! No call blocks. Reading a snapshot requests the next one, so a locked cluster that is not being viewed gets no
+//! requests.
 
 use std::io;
 use std::sync::Arc;
 
-use klar_inspect::{ClusterSnapshot, Command, CommandId, Focus, Sight};
-use klar_source::remote::Remote;
-use klar_source::{Abilities, Source};
+use klar_inspect::{ClusterSnapshot, Command, CommandId, SnapshotFocus, VisibleRows};
+use klar_source::remote::RemoteClusterConfig;
+use klar_source::{SnapshotSource, SourceCapabilities};
 
 use crate::remote::RemoteCluster;
 
@@ -18,43 +19,43 @@ pub struct RemoteSource {
 }
 
 impl RemoteSource {
-    /// Returns at once. [`ClusterSnapshot::remote`] reports how connecting goes.
+    /// Returns at once; [`ClusterSnapshot::remote`] reports the state of the connection.
     ///
     /// # Errors
-    /// There is no thread for it.
-    pub fn open(remote: Remote) -> io::Result<RemoteSource> {
+    /// The thread could not be started.
+    pub fn open(remote: RemoteClusterConfig) -> io::Result<RemoteSource> {
         RemoteCluster::open(remote).map(|cluster| RemoteSource { cluster })
     }
 }
 
-impl Source for RemoteSource {
+impl SnapshotSource for RemoteSource {
     fn latest(&self) -> Arc<ClusterSnapshot> {
         self.cluster.link.latest()
     }
 
-    fn set_focus(&self, focus: Focus) {
+    fn set_focus(&self, focus: SnapshotFocus) {
         self.cluster.link.set_focus(focus);
     }
 
-    fn set_sight(&self, sight: Sight) {
-        self.cluster.link.set_sight(sight);
+    fn set_sight(&self, sight: VisibleRows) {
+        self.cluster.link.set_visible_rows(sight);
     }
 
     fn send(&self, command: Command) -> Option<CommandId> {
         self.cluster.link.send(command)
     }
 
-    /// As of the last picture. Asking does not count as looking.
-    fn abilities(&self) -> Abilities {
-        let picture = self.cluster.link.peek();
-        let is_unlocked = picture
+    /// Based on the last snapshot. This does not request a new one.
+    fn abilities(&self) -> SourceCapabilities {
+        let snapshot = self.cluster.link.peek();
+        let is_unlocked = snapshot
             .remote
             .as_ref()
             .is_some_and(|remote| remote.unlocked_until.is_some());
-        Abilities {
+        SourceCapabilities {
             change_topics: is_unlocked,
             produce: is_unlocked,
-            ..Abilities::NONE
+            ..SourceCapabilities::NONE
         }
     }
 

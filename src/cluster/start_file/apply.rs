@@ -5,140 +5,142 @@ use std::sync::Arc;
 
 use klar_base::ids::PartitionIndex;
 use klar_inspect::{
-    ClusterSnapshot, Command, Done, Failure, IsolatedPlan, ReplicaState, TopicSnapshot,
+    ClusterSnapshot, Command, CommandSuccess, Failure, IsolatedPlan, ReplicaState, TopicSnapshot,
 };
 use klar_wire::ErrorCode;
 
 use super::format::StartFile;
-use super::load::{MissingRecords, load};
-use super::plan::{self, Step};
-use super::report::Report;
-use crate::transfers::{TopicLimits, left_out};
-use crate::way::Way;
+use super::plan::{self, ApplyStep};
+use super::report::StartFileReport;
+use super::write_records::{MissingRecords, produce_records};
+use crate::job::JobContext;
+use crate::transfers::{TopicLimits, skipped_note};
 
-/// Applies a file to a cluster that looks like this, and notes in `report` what was done and what failed. An error ended
-/// the errand.
+/// Applies a file to the cluster in `snapshot`, and records successes and failures in `report`. An error aborts the
+/// job.
 pub async fn apply(
-    way: &Way,
+    context: &JobContext,
     file: &StartFile,
-    mut picture: Arc<ClusterSnapshot>,
-    report: &mut Report,
+    mut snapshot: Arc<ClusterSnapshot>,
+    report: &mut StartFileReport,
 ) -> Result<(), Failure> {
-    if picture.pace.paused {
+    if snapshot.pace.paused {
         return Err(Failure {
             name: "TIME_STANDS_STILL".into(),
             what: "nothing can be made while the cluster's time stands still".into(),
             what_to_do: "Let it go on: `klar ctl time resume`".into(),
         });
     }
-    let unknown = plan::unknown_topics(file, &picture);
+    let unknown = plan::unknown_topics(file, &snapshot);
     if !unknown.is_empty() {
-        for (about, failure) in unknown {
-            report.fail(&about, failure);
+        for (subject, failure) in unknown {
+            report.fail(&subject, failure);
         }
         return Ok(());
     }
-    report.made.groups = plan::new_groups(file, &picture);
-    if add_brokers(way, file, &picture, report).await {
-        picture = way.picture().await?;
+    report.created.groups = plan::new_groups(file, &snapshot);
+    if add_brokers(context, file, &snapshot, report).await {
+        snapshot = context.snapshot().await?;
     }
-    let mut picture = bring_topics(way, file, picture, report).await?;
-    let are_led = |picture: &ClusterSnapshot| plan::are_led(file, picture);
-    if !are_led(&picture) {
-        picture = way.until_led(are_led).await?;
+    let mut snapshot = apply_topics(context, file, snapshot, report).await?;
+    let are_led = |snapshot: &ClusterSnapshot| plan::used_topics_have_leaders(file, snapshot);
+    if !are_led(&snapshot) {
+        snapshot = context.wait_for_leaders(are_led).await?;
     }
-    let Some(missing) = missing_records(file, &picture, report) else {
+    let Some(missing) = missing_records(file, &snapshot, report) else {
         return Ok(());
     };
-    write_records(way, missing, report).await?;
-    place_groups(way, file, report).await?;
-    start_clients(way, file, report).await
+    write_records(context, missing, report).await?;
+    commit_group_offsets(context, file, report).await?;
+    start_clients(context, file, report).await
 }
 
-/// True when there are more brokers now.
+/// Adds the missing brokers. Returns true if any were missing.
 async fn add_brokers(
-    way: &Way,
+    context: &JobContext,
     file: &StartFile,
-    picture: &ClusterSnapshot,
-    report: &mut Report,
+    snapshot: &ClusterSnapshot,
+    report: &mut StartFileReport,
 ) -> bool {
-    let there = u32::try_from(picture.brokers.len()).unwrap_or(u32::MAX);
-    let missing = file.brokers.unwrap_or(0).saturating_sub(there);
+    let existing = u32::try_from(snapshot.brokers.len()).unwrap_or(u32::MAX);
+    let missing = file.brokers.unwrap_or(0).saturating_sub(existing);
     for number in 1..=missing {
-        let about = format!("broker {}", there + number);
-        let added = way.run(Command::AddBroker).await;
-        if report.take(&about, "added", added).is_none() {
+        let subject = format!("broker {}", existing + number);
+        let added = context.run(Command::AddBroker).await;
+        if report.record(&subject, "added", added).is_none() {
             break;
         }
     }
     missing > 0
 }
 
-/// Makes and changes topics. Returns a picture in which the new ones have leaders.
-async fn bring_topics(
-    way: &Way,
+/// Creates and alters topics. Returns a snapshot in which the new ones have leaders.
+async fn apply_topics(
+    context: &JobContext,
     file: &StartFile,
     before: Arc<ClusterSnapshot>,
-    report: &mut Report,
+    report: &mut StartFileReport,
 ) -> Result<Arc<ClusterSnapshot>, Failure> {
     let (mut steps, conflicts) = plan::topics(file, &before);
     steps.extend(plan::settings(file, &before));
-    for (about, failure) in conflicts {
-        report.fail(&about, failure);
+    for (subject, failure) in conflicts {
+        report.fail(&subject, failure);
     }
     if steps.is_empty() {
         return Ok(before);
     }
-    let ended = way
+    let results = context
         .run_all(steps.iter().map(|step| step.command.clone()))
         .await;
-    let mut made = Vec::new();
+    let mut created = Vec::new();
     for (
-        Step {
-            about,
+        ApplyStep {
+            subject,
             done,
             command,
         },
         result,
-    ) in steps.iter().zip(ended)
+    ) in steps.iter().zip(results)
     {
         let result = match command {
-            Command::CreateTopic { name, .. } => made_before(way, file, name, result).await,
+            Command::CreateTopic { name, .. } => {
+                accept_retried_creation(context, file, name, result).await
+            }
             _ => result,
         };
-        let is_done = report.take(about, done, result).is_some();
+        let is_done = report.record(subject, done, result).is_some();
         if let Command::CreateTopic { name, .. } | Command::AddPartitions { name, .. } = command
             && is_done
         {
-            made.push(name.as_str());
+            created.push(name.as_str());
         }
     }
-    let is_led = |picture: &ClusterSnapshot, name: &str| {
+    let is_led = |snapshot: &ClusterSnapshot, name: &str| {
         let wanted = file.topics.iter().find(|topic| topic.name == name);
         let wanted = wanted.and_then(|topic| usize::try_from(topic.partitions).ok());
-        picture
+        snapshot
             .topic(name)
             .is_some_and(|topic| Some(topic.partitions.len()) == wanted && has_leaders(topic))
     };
-    let all_led = |picture: &ClusterSnapshot| made.iter().all(|name| is_led(picture, name));
-    let picture = way.until_led(all_led).await?;
+    let all_led = |snapshot: &ClusterSnapshot| created.iter().all(|name| is_led(snapshot, name));
+    let snapshot = context.wait_for_leaders(all_led).await?;
     let is_new = |topic: &&Arc<TopicSnapshot>| {
-        made.contains(&topic.name.as_str()) && before.topic(&topic.name).is_none()
+        created.contains(&topic.name.as_str()) && before.topic(&topic.name).is_none()
     };
-    let new = picture.topics.iter().filter(is_new);
+    let new = snapshot.topics.iter().filter(is_new);
     let new = new.map(|topic| (topic.name.clone(), topic.id));
-    report.made.topics.extend(new);
-    Ok(picture)
+    report.created.topics.extend(new);
+    Ok(snapshot)
 }
 
-/// A request whose answer was lost with its controller is sent again, and finds the topic that it made. So a topic that
-/// appeared meanwhile counts as made if it is as the file describes it.
-async fn made_before(
-    way: &Way,
+/// Treats `TOPIC_ALREADY_EXISTS` as success if the topic matches the file. A request whose response was lost in a
+/// controller change is retried, and then finds the topic that it created.
+async fn accept_retried_creation(
+    context: &JobContext,
     file: &StartFile,
     name: &str,
-    result: Result<Done, Failure>,
-) -> Result<Done, Failure> {
+    result: Result<CommandSuccess, Failure>,
+) -> Result<CommandSuccess, Failure> {
     let is_there = |failure: &Failure| {
         failure
             .name
@@ -148,9 +150,9 @@ async fn made_before(
     let Some(wanted) = wanted.filter(|_| result.as_ref().is_err_and(is_there)) else {
         return result;
     };
-    let shown = way.until(name, |picture| picture.topic(name).is_some());
+    let shown = context.wait_until(name, |snapshot| snapshot.topic(name).is_some());
     match shown.await?.topic(name) {
-        Some(there) if plan::is_as_described(wanted, there) => Ok(Done::default()),
+        Some(existing) if plan::is_as_described(wanted, existing) => Ok(CommandSuccess::default()),
         _ => result,
     }
 }
@@ -158,19 +160,19 @@ async fn made_before(
 /// Every partition has a leader that serves it, and all brokers that hold it have reported it.
 fn has_leaders(topic: &TopicSnapshot) -> bool {
     let mut replicas = topic.partitions.iter().flat_map(|p| &p.replicas);
-    plan::is_led(topic) && replicas.all(|r| r.state != ReplicaState::Unknown)
+    plan::has_all_leaders(topic) && replicas.all(|r| r.state != ReplicaState::Unknown)
 }
 
 /// The records to write; `None` if a topic would refuse one of them and `skip_wrong` is not set.
 fn missing_records<'a>(
     file: &'a StartFile,
     snapshot: &ClusterSnapshot,
-    report: &mut Report,
+    report: &mut StartFileReport,
 ) -> Option<Vec<MissingRecords<'a>>> {
     let mut missing = Vec::new();
     for topic in &file.topics {
         let origin = &topic.origin;
-        let place = origin.file.as_deref().unwrap_or("the start file");
+        let location = origin.file.as_deref().unwrap_or("the start file");
         let mut limits =
             TopicLimits::after_changes(snapshot, &topic.name, &topic.settings, &file.settings);
         limits.compression = origin.compression;
@@ -180,20 +182,20 @@ fn missing_records<'a>(
         });
         let (mut skipped, mut first_skipped) = (0, None);
         let records = plan::records(topic, snapshot, |record| {
-            let Some(Err(refusal)) = origin.skip_wrong.then(|| limits.check(record)) else {
+            let Some(Err(rejection)) = origin.skip_wrong.then(|| limits.check(record)) else {
                 return true;
             };
             skipped += 1;
-            first_skipped.get_or_insert(refusal.wrong);
+            first_skipped.get_or_insert(rejection.error);
             false
         });
-        if let Some(note) = left_out(skipped, first_skipped.as_ref()) {
-            report.notes.push(format!("{place}: {note}"));
+        if let Some(note) = skipped_note(skipped, first_skipped.as_ref()) {
+            report.notes.push(format!("{location}: {note}"));
         }
-        if let Some(refusal) = records.iter().find_map(|record| limits.check(record).err()) {
+        if let Some(rejection) = records.iter().find_map(|record| limits.check(record).err()) {
             let failure = Failure {
-                name: refusal.name.into(),
-                what: format!("{place}, {}", refusal.wrong),
+                name: rejection.name.into(),
+                what: format!("{location}, {}", rejection.error),
                 what_to_do: "No record was written".into(),
             };
             report.fail(&format!("records of topic {}", topic.name), failure);
@@ -211,51 +213,55 @@ fn missing_records<'a>(
 }
 
 async fn write_records(
-    way: &Way,
+    context: &JobContext,
     mut missing: Vec<MissingRecords<'_>>,
-    report: &mut Report,
+    report: &mut StartFileReport,
 ) -> Result<(), Failure> {
     let mut results = BTreeMap::new();
     // A producer has one codec.
     while let Some(compression) = missing.first().map(|topic| topic.limits.compression) {
         let alike = missing.extract_if(.., |topic| topic.limits.compression == compression);
         let alike: Vec<_> = alike.collect();
-        results.extend(load(way.driver().await?, compression, &alike).await?);
+        results.extend(produce_records(context.driver().await?, compression, &alike).await?);
     }
     for (topic, loaded) in results {
         if loaded.written > 0 {
             let s = if loaded.written == 1 { "" } else { "s" };
-            report.say(format!("{} record{s} written to {topic}", loaded.written));
+            report.add_done(format!("{} record{s} written to {topic}", loaded.written));
         }
-        if let Some(failure) = loaded.failed {
+        if let Some(failure) = loaded.failure {
             report.fail(&format!("records of topic {topic}"), failure);
         }
     }
     Ok(())
 }
 
-async fn place_groups(way: &Way, file: &StartFile, report: &mut Report) -> Result<(), Failure> {
+async fn commit_group_offsets(
+    context: &JobContext,
+    file: &StartFile,
+    report: &mut StartFileReport,
+) -> Result<(), Failure> {
     if file.groups.is_empty() {
         return Ok(());
     }
-    let picture = way.picture().await?;
+    let snapshot = context.snapshot().await?;
     let mut commits = Vec::new();
     for wanted in &file.groups {
-        let offsets = plan::offsets(wanted, &picture);
+        let offsets = plan::offsets(wanted, &snapshot);
         if !offsets.is_empty() {
             let group = wanted.name.clone();
             commits.push(Command::CommitOffsets { group, offsets });
         }
     }
-    let ended = way.run_all(commits.iter().cloned()).await;
-    for (command, result) in commits.iter().zip(ended) {
+    let results = context.run_all(commits.iter().cloned()).await;
+    for (command, result) in commits.iter().zip(results) {
         if let Command::CommitOffsets { group, .. } = command {
-            report.take(&format!("group {group}"), "placed", result);
+            report.record(&format!("group {group}"), "placed", result);
         }
     }
-    let is_there = |picture: &ClusterSnapshot, command: &Command| match command {
+    let is_there = |snapshot: &ClusterSnapshot, command: &Command| match command {
         Command::CommitOffsets { group, offsets } => {
-            let group = picture.group(group);
+            let group = snapshot.group(group);
             let has = |(topic, partition, _): &(String, PartitionIndex, _)| {
                 group.is_some_and(|group| group.offset(topic, *partition).is_some())
             };
@@ -266,18 +272,25 @@ async fn place_groups(way: &Way, file: &StartFile, report: &mut Report) -> Resul
     if report.has_failed() {
         return Ok(());
     }
-    // Applying the file again must find them.
-    let all_there = |picture: &ClusterSnapshot| commits.iter().all(|c| is_there(picture, c));
-    way.until("the groups' offsets", all_there).await.map(drop)
+    // Wait until the offsets are visible, so that applying the file again finds them.
+    let all_there = |snapshot: &ClusterSnapshot| commits.iter().all(|c| is_there(snapshot, c));
+    context
+        .wait_until("the groups' offsets", all_there)
+        .await
+        .map(drop)
 }
 
-async fn start_clients(way: &Way, file: &StartFile, report: &mut Report) -> Result<(), Failure> {
+async fn start_clients(
+    context: &JobContext,
+    file: &StartFile,
+    report: &mut StartFileReport,
+) -> Result<(), Failure> {
     if file.producers.is_empty() && file.consumers.is_empty() {
         return Ok(());
     }
-    let picture = way.picture().await?;
-    for missing in plan::consumers(file, &picture) {
-        let about = match missing.plan.group() {
+    let snapshot = context.snapshot().await?;
+    for missing in plan::consumers(file, &snapshot) {
+        let subject = match missing.plan.group() {
             Some(group) => format!("{} × consumer of group {group}", missing.members),
             None => format!("consumer of {}", missing.plan.subject()),
         };
@@ -285,24 +298,25 @@ async fn start_clients(way: &Way, file: &StartFile, report: &mut Report) -> Resu
             consumer: missing.plan,
             isolation: missing.isolation,
         };
-        let started = way.run(plan.start(missing.members));
-        if let Some(done) = report.take(&about, "started", started.await) {
-            report.made.consumers.extend(done.consumers);
+        let started = context.run(plan.start(missing.members));
+        if let Some(done) = report.record(&subject, "started", started.await) {
+            report.created.consumers.extend(done.consumers);
         }
     }
-    let made = if report.cleared {
+    let created = if report.cleared {
         &[]
     } else {
-        picture.made.as_slice()
+        snapshot.made.as_slice()
     };
-    let (start, stop) = plan::producers(file, &picture, made);
-    way.run_all(stop.into_iter().map(|id| Command::StopProducer { id }))
+    let (start, stop) = plan::producers(file, &snapshot, created);
+    context
+        .run_all(stop.into_iter().map(|id| Command::StopProducer { id }))
         .await;
     for producer in start {
-        let started = way.run(producer.start()).await;
-        let about = format!("producer {}", producer.plan.name);
-        if let Some(done) = report.take(&about, "started", started) {
-            report.made.producers.extend(done.producer);
+        let started = context.run(producer.start_command()).await;
+        let subject = format!("producer {}", producer.plan.name);
+        if let Some(done) = report.record(&subject, "started", started) {
+            report.created.producers.extend(done.producer);
         }
     }
     Ok(())

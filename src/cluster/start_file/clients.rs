@@ -9,31 +9,31 @@ use jiff::tz::TimeZone;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::typed_time::parse_time;
 use klar_inspect::{
-    Acks, AutoOffsetReset, ClassicAssignor, Command, CommitWhen, Compression, ConsumerPlan,
-    ConsumerReads, Isolation, MemberPlan, MemberProtocol, PartitionBy, ProducerPlan,
-    ProducerSettings, ProducerSnapshot, ReadFrom, Subscribed, TRANSACTION_TIMEOUT_MS,
+    Acks, AutoOffsetReset, ClassicAssignor, Command, CommitWhen, Compression, ConsumerMode,
+    ConsumerPlan, Isolation, MemberPlan, MemberProtocol, PartitionBy, ProducerPlan,
+    ProducerSettings, ProducerSnapshot, ReadFrom, TRANSACTION_TIMEOUT_MS, TopicSubscription,
     TransactionalPlan,
 };
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::format::{StartConsumers, Wrong};
-use super::values::{Pairs, Setting};
+use super::format::{StartConsumers, StartFileError};
+use super::values::{OrderedPairs, SettingValue};
 
-/// Kafka's `session.timeout.ms`, milliseconds.
+/// Kafka's default `session.timeout.ms`.
 pub const SESSION_TIMEOUT_MS: i32 = 45_000;
-/// Kafka's `max.poll.records`.
-pub const POLL_RECORDS: u32 = 500;
+/// Kafka's default `max.poll.records`.
+pub const DEFAULT_MAX_POLL_RECORDS: u32 = 500;
 
 /// One of klar's own producers.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StartProducer {
     pub plan: ProducerPlan,
-    /// It writes in transactions.
+    /// Set if the producer is transactional.
     pub transactions: Option<StartTransactions>,
 }
 
-/// How a producer writes in transactions: as [`TransactionalPlan`] has it.
+/// A producer's transaction settings; see [`TransactionalPlan`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartTransactions {
     pub id: String,
@@ -43,8 +43,8 @@ pub struct StartTransactions {
 }
 
 impl StartProducer {
-    /// What would start such a producer again.
-    pub fn of(running: &ProducerSnapshot) -> StartProducer {
+    /// Describes a running producer, so that it can be started again.
+    pub fn from_snapshot(running: &ProducerSnapshot) -> StartProducer {
         let transactions = running.transactional.as_ref();
         StartProducer {
             plan: running.plan.clone(),
@@ -57,7 +57,7 @@ impl StartProducer {
         }
     }
 
-    pub fn start(&self) -> Command {
+    pub fn start_command(&self) -> Command {
         let producer = self.plan.clone();
         let Some(transactions) = self.transactions.clone() else {
             return Command::StartProducer(producer);
@@ -80,18 +80,18 @@ pub struct RawProducer {
     key: Option<String>,
     value: Option<String>,
     #[serde(default)]
-    headers: Pairs<String>,
+    headers: OrderedPairs<String>,
     /// Records a second.
     rate: f64,
     count: Option<u64>,
     partition: Option<i32>,
-    acks: Option<Spanned<Setting>>,
+    acks: Option<Spanned<SettingValue>>,
     #[serde(default)]
     compression: Compression,
     idempotence: Option<bool>,
     transactional_id: Option<Spanned<String>>,
     transaction_timeout_ms: Option<i32>,
-    /// Without it, somebody ends each transaction.
+    /// Without it, each transaction is ended by a command.
     commit_after_ms: Option<u32>,
     abort_one_in: Option<u32>,
 }
@@ -107,30 +107,30 @@ pub struct RawConsumer {
     #[serde(default)]
     rate: f64,
     members: Option<Spanned<u32>>,
-    // Of a consumer without a group.
+    // Only for a consumer without a group.
     partition: Option<i32>,
-    from: Option<Spanned<Setting>>,
-    // Of members.
+    from: Option<Spanned<SettingValue>>,
+    // Only for group members.
     group_protocol: Option<Spanned<String>>,
     assignor: Option<Spanned<String>>,
     session_timeout_ms: Option<i32>,
     group_instance_id: Option<String>,
     auto_offset_reset: Option<AutoOffsetReset>,
-    commit: Option<Spanned<Setting>>,
+    commit: Option<Spanned<SettingValue>>,
     max_poll_records: Option<u32>,
-    // Of every consumer.
+    // For every consumer.
     #[serde(default)]
     isolation_level: Isolation,
 }
 
-fn wrong(at: Range<usize>, why: impl Into<String>) -> Wrong {
-    let why = why.into();
-    Wrong { at, why }
+fn error_at(span: Range<usize>, message: impl Into<String>) -> StartFileError {
+    let message = message.into();
+    StartFileError { span, message }
 }
 
 impl RawProducer {
-    /// The producer, and where in the text it stands.
-    pub(super) fn checked(self) -> Result<(Range<usize>, StartProducer), Wrong> {
+    /// Validates the producer, and returns it with its position in the text.
+    pub(super) fn validate(self) -> Result<(Range<usize>, StartProducer), StartFileError> {
         let transactions = self.transactions()?;
         let acks = match self.acks {
             None => Acks::All,
@@ -140,7 +140,7 @@ impl RawProducer {
                 "0" => Acks::None,
                 other => {
                     let why = format!("acks is \"all\", 1 or 0, not {other}");
-                    return Err(wrong(acks.span(), why));
+                    return Err(error_at(acks.span(), why));
                 }
             },
         };
@@ -163,7 +163,7 @@ impl RawProducer {
             count: self.count,
         };
         if transactions.is_some() && !plan.settings.idempotence {
-            return Err(wrong(
+            return Err(error_at(
                 at,
                 "transactions need acks = \"all\" and idempotence",
             ));
@@ -171,7 +171,7 @@ impl RawProducer {
         Ok((at, StartProducer { plan, transactions }))
     }
 
-    fn transactions(&self) -> Result<Option<StartTransactions>, Wrong> {
+    fn transactions(&self) -> Result<Option<StartTransactions>, StartFileError> {
         let Some(id) = &self.transactional_id else {
             let others = self.transaction_timeout_ms.is_some()
                 || self.commit_after_ms.is_some()
@@ -179,7 +179,7 @@ impl RawProducer {
             let why =
                 "transaction_timeout_ms, commit_after_ms and abort_one_in need a transactional_id";
             return if others {
-                Err(wrong(self.topic.span(), why))
+                Err(error_at(self.topic.span(), why))
             } else {
                 Ok(None)
             };
@@ -188,13 +188,12 @@ impl RawProducer {
             .transaction_timeout_ms
             .unwrap_or(TRANSACTION_TIMEOUT_MS);
         if id.get_ref().is_empty() || timeout_ms < 1 || self.commit_after_ms == Some(0) {
-            let why = "a transactional_id is not empty, and its milliseconds are above 0";
-            return Err(wrong(id.span(), why));
+            let why = "transactional_id must not be empty, and transaction_timeout_ms and commit_after_ms must be above 0";
+            return Err(error_at(id.span(), why));
         }
         if self.abort_one_in.is_some() && self.commit_after_ms.is_none() {
-            let why =
-                "abort_one_in is for transactions that end by themselves: set commit_after_ms";
-            return Err(wrong(id.span(), why));
+            let why = "abort_one_in applies only to transactions that end automatically: set commit_after_ms";
+            return Err(error_at(id.span(), why));
         }
         Ok(Some(StartTransactions {
             id: id.get_ref().clone(),
@@ -206,7 +205,7 @@ impl RawProducer {
 }
 
 impl RawConsumer {
-    /// How many consumers it stands for, and where the text says so.
+    /// Returns the number of consumers in this entry, and its position in the text.
     pub(super) fn members(&self) -> (u32, Range<usize>) {
         match &self.members {
             Some(members) => (*members.get_ref(), members.span()),
@@ -214,14 +213,14 @@ impl RawConsumer {
         }
     }
 
-    pub(super) fn checked(mut self) -> Result<StartConsumers, Wrong> {
+    pub(super) fn validate(mut self) -> Result<StartConsumers, StartFileError> {
         let (members, at) = self.members();
         if members == 0 {
-            return Err(wrong(at, "0 members: leave the consumer out"));
+            return Err(error_at(at, "0 members: leave the consumer out"));
         }
         let (rate, isolation) = (self.rate, self.isolation_level);
         let reads = match self.group.take() {
-            Some(group) => ConsumerReads::Group(self.member(group)?),
+            Some(group) => ConsumerMode::Group(self.member(group)?),
             None => self.standalone()?,
         };
         Ok(StartConsumers {
@@ -231,7 +230,7 @@ impl RawConsumer {
         })
     }
 
-    /// Where its entry stands, as far as that is known.
+    /// The entry's position in the text, if it is known.
     fn span(&self) -> Range<usize> {
         let topic = self.topic.as_ref().map(Spanned::span);
         let rest =
@@ -239,7 +238,7 @@ impl RawConsumer {
         topic.or(rest.into_iter().flatten().next()).unwrap_or(0..0)
     }
 
-    fn standalone(self) -> Result<ConsumerReads, Wrong> {
+    fn standalone(self) -> Result<ConsumerMode, StartFileError> {
         let at = self.span();
         let members_only = self.group_protocol.is_some()
             || self.assignor.is_some()
@@ -254,47 +253,47 @@ impl RawConsumer {
             _ => {
                 let why = "a consumer without a group has one topic, and may have partition and from; \
                            everything else is for members of a group";
-                return Err(wrong(at, why));
+                return Err(error_at(at, why));
             }
         };
         let from = match self.from {
             None => ReadFrom::Earliest,
             Some(from) => {
                 let at = from.span();
-                read_from(&from.into_inner().0).map_err(|why| wrong(at, why))?
+                parse_read_from(&from.into_inner().0).map_err(|why| error_at(at, why))?
             }
         };
-        Ok(ConsumerReads::Standalone {
+        Ok(ConsumerMode::Standalone {
             topic,
             partition: self.partition.map(PartitionIndex),
             from,
         })
     }
 
-    fn member(self, group: String) -> Result<MemberPlan, Wrong> {
+    fn member(self, group: String) -> Result<MemberPlan, StartFileError> {
         let at = self.span();
         if self.partition.is_some() || self.from.is_some() {
             let why = format!(
                 "the group decides what members of {group} read: leave partition and from out"
             );
-            return Err(wrong(at, why));
+            return Err(error_at(at, why));
         }
         let protocol = self.protocol()?;
         let mut topics = self.topics;
         topics.extend(self.topic.map(Spanned::into_inner));
         let subscription = match self.pattern {
-            None if !topics.is_empty() => Subscribed::Topics(topics),
-            Some(pattern) if topics.is_empty() => Subscribed::Pattern(pattern),
+            None if !topics.is_empty() => TopicSubscription::Topics(topics),
+            Some(pattern) if topics.is_empty() => TopicSubscription::Pattern(pattern),
             _ => {
                 let why = format!("members of {group} need either topics or a pattern");
-                return Err(wrong(at, why));
+                return Err(error_at(at, why));
             }
         };
         let commit = match self.commit {
             None => CommitWhen::After,
-            Some(commit) => commit_when(&commit.get_ref().0).ok_or_else(|| {
-                let why = "commit is \"after\", \"before\", \"never\", or so many milliseconds";
-                wrong(commit.span(), why)
+            Some(commit) => parse_commit(&commit.get_ref().0).ok_or_else(|| {
+                let why = "commit is \"after\", \"before\", \"never\", or a number of milliseconds";
+                error_at(commit.span(), why)
             })?,
         };
         Ok(MemberPlan {
@@ -304,11 +303,11 @@ impl RawConsumer {
             instance: self.group_instance_id,
             reset: self.auto_offset_reset.unwrap_or_default(),
             commit,
-            max_poll_records: self.max_poll_records.unwrap_or(POLL_RECORDS),
+            max_poll_records: self.max_poll_records.unwrap_or(DEFAULT_MAX_POLL_RECORDS),
         })
     }
 
-    fn protocol(&self) -> Result<MemberProtocol, Wrong> {
+    fn protocol(&self) -> Result<MemberProtocol, StartFileError> {
         let named = self.group_protocol.as_ref();
         let assignor = self.assignor.as_ref();
         match named.map_or("classic", |name| name.get_ref()) {
@@ -318,7 +317,7 @@ impl RawConsumer {
             "classic" => Ok(MemberProtocol::Classic {
                 assignor: match assignor {
                     None => ClassicAssignor::Range,
-                    Some(name) => classic(name)?,
+                    Some(name) => parse_classic_assignor(name)?,
                 },
                 session_timeout_ms: self.session_timeout_ms.unwrap_or(SESSION_TIMEOUT_MS),
             }),
@@ -327,22 +326,22 @@ impl RawConsumer {
                     "consumer" => "in the protocol \"consumer\" the group sets the session timeout",
                     _ => "group_protocol is \"classic\" or \"consumer\"",
                 };
-                Err(wrong(named.map_or(0..0, Spanned::span), why))
+                Err(error_at(named.map_or(0..0, Spanned::span), why))
             }
         }
     }
 }
 
-fn classic(name: &Spanned<String>) -> Result<ClassicAssignor, Wrong> {
+fn parse_classic_assignor(name: &Spanned<String>) -> Result<ClassicAssignor, StartFileError> {
     let mut all = ClassicAssignor::ALL.into_iter();
     let found = all.find(|assignor| assignor.name() == name.get_ref());
     found.ok_or_else(|| {
         let names = ClassicAssignor::ALL.map(ClassicAssignor::name).join(", ");
-        wrong(name.span(), format!("the assignors are {names}"))
+        error_at(name.span(), format!("the assignors are {names}"))
     })
 }
 
-fn commit_when(text: &str) -> Option<CommitWhen> {
+fn parse_commit(text: &str) -> Option<CommitWhen> {
     Some(match text {
         "after" => CommitWhen::After,
         "before" => CommitWhen::Before,
@@ -353,7 +352,7 @@ fn commit_when(text: &str) -> Option<CommitWhen> {
     })
 }
 
-fn read_from(text: &str) -> Result<ReadFrom, String> {
+fn parse_read_from(text: &str) -> Result<ReadFrom, String> {
     Ok(match text {
         "earliest" => ReadFrom::Earliest,
         "latest" => ReadFrom::Latest,

@@ -4,58 +4,65 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use klar_broker::without_effect;
+use klar_broker::ignored_with_reasons;
 use klar_formats::{FileRecord, RecordWriter};
-use klar_inspect::{ClusterSnapshot, Done, Failure, FileFormat, GroupSnapshot, TopicSnapshot};
-use klar_system::NewFile;
+use klar_inspect::{
+    ClusterSnapshot, CommandSuccess, Failure, FileFormat, GroupSnapshot, TopicSnapshot,
+};
+use klar_system::AtomicFile;
 
 use super::clients::StartProducer;
-use super::format::{At, RecordsOrigin, StartConsumers, StartFile, StartGroup, StartTopic};
+use super::format::{
+    GroupStartPosition, RecordsOrigin, StartConsumers, StartFile, StartGroup, StartTopic,
+};
 use super::plan;
-use super::unload::{Unloaded, spans, unload};
+use super::read_records::{RecordsByPartition, read_spans, spans};
+use crate::job::JobContext;
 use crate::listeners::SETTINGS;
-use crate::way::Way;
 
 /// What to write, and where.
-pub struct Order {
+pub struct StartFileExport {
     /// `None` returns the text.
     pub file: Option<PathBuf>,
     /// How many of each topic's newest records go into a file beside it.
     pub records: u32,
-    /// Write over what is there.
+    /// Overwrites existing files.
     pub replace: bool,
 }
 
-/// Writes the cluster down.
-pub async fn export(way: &Way, order: Order) -> Result<Done, Failure> {
-    let with_records = order.records > 0 && order.file.is_some();
-    let is_whole = |picture: &ClusterSnapshot| {
-        let mut topics = picture.topics.iter();
-        !with_records || topics.all(|topic| !is_exported(topic, picture) || plan::is_led(topic))
+pub async fn export(
+    context: &JobContext,
+    request: StartFileExport,
+) -> Result<CommandSuccess, Failure> {
+    let with_records = request.records > 0 && request.file.is_some();
+    let is_whole = |snapshot: &ClusterSnapshot| {
+        let mut topics = snapshot.topics.iter();
+        !with_records
+            || topics.all(|topic| !is_exported(topic, snapshot) || plan::has_all_leaders(topic))
     };
-    let picture = way.until_led(is_whole).await?;
-    let topics = picture
+    let snapshot = context.wait_for_leaders(is_whole).await?;
+    let topics = snapshot
         .topics
         .iter()
-        .filter(|topic| is_exported(topic, &picture));
-    let mut unloaded = Unloaded::new();
+        .filter(|topic| is_exported(topic, &snapshot));
+    let mut exported = RecordsByPartition::new();
     if with_records {
-        let most = u64::from(order.records);
-        let all = topics.clone().flat_map(|topic| spans(topic, most));
-        unloaded = unload(way.driver().await?, all.collect()).await?;
+        let max_records = u64::from(request.records);
+        let all = topics.clone().flat_map(|topic| spans(topic, max_records));
+        exported = read_spans(context.driver().await?, all.collect()).await?;
     }
-    let file = describe(&picture, &unloaded);
-    let Some(path) = order.file else {
-        return Ok(Done {
+    let file = describe(&snapshot, &exported);
+    let Some(path) = request.file else {
+        return Ok(CommandSuccess {
             sentence: "The cluster as a start file.".into(),
-            text: Some(file.text(&BTreeMap::new())),
-            ..Done::default()
+            text: Some(file.to_toml(&BTreeMap::new())),
+            ..CommandSuccess::default()
         });
     };
     let mut records: BTreeMap<String, String> = BTreeMap::new();
     let mut files: Vec<(PathBuf, Vec<u8>)> = Vec::new();
     for topic in topics {
-        let lines = lines(topic, &unloaded);
+        let lines = to_json_lines(topic, &exported);
         if !lines.is_empty() {
             let stem = path.file_stem().unwrap_or_default().to_string_lossy();
             let name = format!("{stem}.{}.jsonl", topic.name);
@@ -64,9 +71,9 @@ pub async fn export(way: &Way, order: Order) -> Result<Done, Failure> {
         }
     }
     // The file that names the others is written last: once it is there, the others are.
-    files.push((path.clone(), file.text(&records).into_bytes()));
-    write(&files, order.replace)?;
-    let count: usize = unloaded.values().map(Vec::len).sum();
+    files.push((path.clone(), file.to_toml(&records).into_bytes()));
+    write_files(&files, request.replace)?;
+    let count: usize = exported.values().map(Vec::len).sum();
     let counted = |number: usize, one: &str| match number {
         1 => format!("1 {one}"),
         many => format!("{many} {one}s"),
@@ -78,44 +85,49 @@ pub async fn export(way: &Way, order: Order) -> Result<Done, Failure> {
         counted(count, "record"),
         path.display()
     );
-    Ok(Done {
+    Ok(CommandSuccess {
         sentence,
-        ..Done::default()
+        ..CommandSuccess::default()
     })
 }
 
-fn is_exported(topic: &TopicSnapshot, picture: &ClusterSnapshot) -> bool {
-    !topic.internal && !picture.deleting.iter().any(|(name, _)| *name == topic.name)
+fn is_exported(topic: &TopicSnapshot, snapshot: &ClusterSnapshot) -> bool {
+    !topic.internal
+        && !snapshot
+            .deleting
+            .iter()
+            .any(|(name, _)| *name == topic.name)
 }
 
-fn lines(topic: &TopicSnapshot, unloaded: &Unloaded) -> Vec<u8> {
-    let of_topic = unloaded.iter().filter(|((name, _), _)| *name == topic.name);
+fn to_json_lines(topic: &TopicSnapshot, exported: &RecordsByPartition) -> Vec<u8> {
+    let of_topic = exported.iter().filter(|((name, _), _)| *name == topic.name);
     let records = of_topic.flat_map(|(_, records)| records);
     let (mut writer, mut lines) = (RecordWriter::new(FileFormat::JsonLines, ','), Vec::new());
     records.for_each(|(offset, record)| writer.write(record, *offset, &mut lines));
     lines
 }
 
-fn write(files: &[(PathBuf, Vec<u8>)], replace: bool) -> Result<(), Failure> {
+fn write_files(files: &[(PathBuf, Vec<u8>)], replace: bool) -> Result<(), Failure> {
     let taken = files.iter().find(|(path, _)| !replace && path.exists());
     if let Some((path, _)) = taken {
-        return Err(not_written(
+        return Err(export_failure(
             path,
             "it is there already",
             "Choose another name, or replace it (in a shell, say --replace)",
         ));
     }
     for (path, text) in files {
-        let written = NewFile::create(path, replace).and_then(|mut file| {
+        let written = AtomicFile::create(path, replace).and_then(|mut file| {
             file.write_all(text)?;
             file.finish()
         });
-        written.map_err(|error| not_written(path, &error.to_string(), "Choose another place"))?;
+        written
+            .map_err(|error| export_failure(path, &error.to_string(), "Choose another place"))?;
     }
     Ok(())
 }
 
-fn not_written(path: &Path, why: &str, what_to_do: &str) -> Failure {
+fn export_failure(path: &Path, why: &str, what_to_do: &str) -> Failure {
     Failure {
         name: "NOT_EXPORTED".into(),
         what: format!("{}: {why}", path.display()),
@@ -123,40 +135,40 @@ fn not_written(path: &Path, why: &str, what_to_do: &str) -> Failure {
     }
 }
 
-/// The cluster of a picture. The groups' offsets count from the first record that is exported.
-fn describe(picture: &ClusterSnapshot, unloaded: &Unloaded) -> StartFile {
-    let topics = picture
+/// Describes the cluster in a snapshot. The groups' offsets are relative to the first exported record.
+fn describe(snapshot: &ClusterSnapshot, exported: &RecordsByPartition) -> StartFile {
+    let topics = snapshot
         .topics
         .iter()
-        .filter(|topic| is_exported(topic, picture));
-    let groups = picture.groups.iter();
-    let groups = groups.map(|group| described_group(group, picture, unloaded));
+        .filter(|topic| is_exported(topic, snapshot));
+    let groups = snapshot.groups.iter();
+    let groups = groups.map(|group| described_group(group, snapshot, exported));
     StartFile {
-        brokers: u32::try_from(picture.brokers.len()).ok(),
-        settings: settings(picture),
+        brokers: u32::try_from(snapshot.brokers.len()).ok(),
+        settings: settings(snapshot),
         topics: topics.map(|topic| described_topic(topic)).collect(),
         groups: groups.filter(|group| !group.at.is_empty()).collect(),
-        producers: producers(picture),
-        consumers: consumers(picture),
+        producers: producers(snapshot),
+        consumers: consumers(snapshot),
         notes: Vec::new(),
     }
 }
 
-/// Broker configurations that were set, on all brokers to the same. What klar's own options decide is not among them, nor
-/// is where this machine's brokers listen.
-fn settings(picture: &ClusterSnapshot) -> BTreeMap<String, String> {
-    let Some(first) = picture.brokers.first() else {
+/// Returns the broker configs that are set to the same value on all brokers. It omits those that klar's own options
+/// determine, and the listener settings of this machine.
+fn settings(snapshot: &ClusterSnapshot) -> BTreeMap<String, String> {
+    let Some(first) = snapshot.brokers.first() else {
         return BTreeMap::new();
     };
     let set = first.settings.iter().filter(|(.., default)| !default);
     let on_all = set.filter(|setting| {
-        let mut others = picture.brokers.iter();
+        let mut others = snapshot.brokers.iter();
         others.all(|broker| broker.settings.contains(setting))
     });
-    let works = on_all.filter(|(name, ..)| {
-        without_effect([name.as_str()]).is_empty() && !SETTINGS.contains(&name.as_str())
+    let effective = on_all.filter(|(name, ..)| {
+        ignored_with_reasons([name.as_str()]).is_empty() && !SETTINGS.contains(&name.as_str())
     });
-    works
+    effective
         .map(|(name, value, _)| (name.clone(), value.clone()))
         .collect()
 }
@@ -175,18 +187,18 @@ fn described_topic(topic: &TopicSnapshot) -> StartTopic {
 
 fn described_group(
     group: &GroupSnapshot,
-    picture: &ClusterSnapshot,
-    unloaded: &Unloaded,
+    snapshot: &ClusterSnapshot,
+    exported: &RecordsByPartition,
 ) -> StartGroup {
     let mut at = BTreeMap::new();
-    for topic in picture
+    for topic in snapshot
         .topics
         .iter()
-        .filter(|topic| is_exported(topic, picture))
+        .filter(|topic| is_exported(topic, snapshot))
     {
         let position = |partition: &klar_inspect::PartitionSnapshot| {
             let committed = group.offset(&topic.name, partition.index)?.committed;
-            let records = unloaded.get(&(topic.name.clone(), partition.index));
+            let records = exported.get(&(topic.name.clone(), partition.index));
             let before = |records: &Vec<(_, FileRecord)>| {
                 records.partition_point(|(offset, _)| *offset < committed)
             };
@@ -202,15 +214,15 @@ fn described_group(
                 .iter()
                 .all(|position| position.as_ref().is_some_and(is))
         };
-        let place = if all(|(_, read_all)| *read_all) {
-            At::Latest
+        let start_position = if all(|(_, read_all)| *read_all) {
+            GroupStartPosition::Latest
         } else if all(|(position, _)| *position == 0) {
-            At::Earliest
+            GroupStartPosition::Earliest
         } else {
             let offset = |position: &Option<(i64, bool)>| position.map_or(-1, |(offset, _)| offset);
-            At::Each(positions.iter().map(offset).collect())
+            GroupStartPosition::Each(positions.iter().map(offset).collect())
         };
-        at.insert(topic.name.clone(), place);
+        at.insert(topic.name.clone(), start_position);
     }
     StartGroup {
         name: group.group.clone(),
@@ -218,24 +230,24 @@ fn described_group(
     }
 }
 
-/// Running ones. A start file tells them apart by name.
-fn producers(picture: &ClusterSnapshot) -> Vec<StartProducer> {
+/// Returns the running producers, with the unique names that a start file requires.
+fn producers(snapshot: &ClusterSnapshot) -> Vec<StartProducer> {
     let mut all: Vec<StartProducer> = Vec::new();
-    for producer in picture.producers.iter().filter(|p| p.running) {
-        let mut one = StartProducer::of(producer);
+    for producer in snapshot.producers.iter().filter(|p| p.running) {
+        let mut one = StartProducer::from_snapshot(producer);
         let is_taken = |name: &str| all.iter().any(|other| other.plan.name == name);
         let mut names = (2..).map(|n| format!("{} {n}", producer.plan.name));
         while is_taken(&one.plan.name) {
-            one.plan.name = names.next().expect("numbers do not end");
+            one.plan.name = names.next().expect("the range is infinite");
         }
         all.push(one);
     }
     all
 }
 
-fn consumers(picture: &ClusterSnapshot) -> Vec<StartConsumers> {
+fn consumers(snapshot: &ClusterSnapshot) -> Vec<StartConsumers> {
     let mut all: Vec<StartConsumers> = Vec::new();
-    for consumer in picture.consumers.iter().filter(|c| c.state.is_alive()) {
+    for consumer in snapshot.consumers.iter().filter(|c| c.state.is_alive()) {
         let is_alike = |other: &&mut StartConsumers| {
             other.plan == consumer.plan && other.isolation == consumer.isolation
         };

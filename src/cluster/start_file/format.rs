@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use klar_formats::FileRecord;
-use klar_inspect::{CONSUMERS_RUNNING, Column, Compression, ConsumerPlan, Isolation};
+use klar_inspect::{Compression, ConsumerPlan, ImportColumn, Isolation, MAX_RUNNING_CONSUMERS};
 use serde::de::{Deserializer, SeqAccess, Visitor};
 use serde::{Deserialize, de};
 use toml::Spanned;
@@ -16,17 +16,17 @@ use toml::de::{DeTable, DeValue};
 
 use super::clients::{RawConsumer, RawProducer, StartProducer};
 use super::records::{self, RecordsLoader};
-use super::values::Setting;
-use super::{ENTRIES, in_words};
+use super::values::SettingValue;
+use super::{MAX_ENTRIES, reword_serde_error};
 use crate::MAX_BROKERS;
 
-/// Partitions that the brokers allow a topic.
+/// The maximum number of partitions that the brokers allow per topic.
 pub(super) const MAX_PARTITIONS: i32 = 10_000;
 
 /// A cluster as a start file describes it.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct StartFile {
-    /// How many brokers at least; `None` leaves that open.
+    /// The minimum number of brokers, if the file sets one.
     pub brokers: Option<u32>,
     /// Broker configurations by Kafka's names.
     pub settings: BTreeMap<String, String>,
@@ -34,7 +34,7 @@ pub struct StartFile {
     pub groups: Vec<StartGroup>,
     pub producers: Vec<StartProducer>,
     pub consumers: Vec<StartConsumers>,
-    /// What the user should know about how its files of records were read, as sentences.
+    /// Notes for the user about how the records files were read.
     pub notes: Vec<String>,
 }
 
@@ -43,7 +43,7 @@ pub struct StartFile {
 pub struct StartTopic {
     pub name: String,
     pub partitions: i32,
-    /// −1 leaves it to the brokers.
+    /// −1 means the brokers' default.
     pub replication_factor: i16,
     /// Topic configurations by Kafka's names.
     pub settings: BTreeMap<String, String>,
@@ -55,25 +55,25 @@ pub struct StartTopic {
 /// Where the records of a topic come from, and how they are sent.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RecordsOrigin {
-    /// The file that their lines count in; `None` is the start file.
+    /// The file that the records' line numbers refer to; `None` is the start file itself.
     pub file: Option<String>,
     pub compression: Compression,
     /// Records that the topic would refuse are left out.
     pub skip_wrong: bool,
     /// The columns of the file, which errors name.
-    pub columns: Vec<Column>,
+    pub columns: Vec<ImportColumn>,
 }
 
-/// Where a group begins, by topic.
+/// A group's starting offsets, by topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartGroup {
     pub name: String,
-    pub at: BTreeMap<String, At>,
+    pub at: BTreeMap<String, GroupStartPosition>,
 }
 
-/// Where a group begins in a topic.
+/// A group's starting position in a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum At {
+pub enum GroupStartPosition {
     /// The log start.
     Earliest,
     /// The high watermark, once the records of the start file are written.
@@ -84,7 +84,7 @@ pub enum At {
     Each(Vec<i64>),
 }
 
-/// So many consumers that follow one plan.
+/// A number of consumers with the same plan.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StartConsumers {
     pub plan: ConsumerPlan,
@@ -92,17 +92,17 @@ pub struct StartConsumers {
     pub members: u32,
 }
 
-/// What is wrong, and where in the text.
-pub(super) struct Wrong {
-    pub at: Range<usize>,
-    pub why: String,
+/// An error in a start file, with its position in the text.
+pub(super) struct StartFileError {
+    pub span: Range<usize>,
+    pub message: String,
 }
 
 #[derive(Deserialize, Default)]
 #[serde(deny_unknown_fields, default)]
-struct Raw {
+struct RawStartFile {
     brokers: Option<Spanned<u32>>,
-    settings: BTreeMap<String, Setting>,
+    settings: BTreeMap<String, SettingValue>,
     topic: Vec<RawTopic>,
     group: Vec<RawGroup>,
     producer: Vec<RawProducer>,
@@ -118,9 +118,9 @@ struct RawTopic {
     #[serde(default)]
     replication_factor: Option<i16>,
     #[serde(default)]
-    settings: BTreeMap<String, Setting>,
+    settings: BTreeMap<String, SettingValue>,
     #[serde(default)]
-    /// Always taken out beforehand; it is here to be among the keys that an error lists.
+    /// Always removed before deserializing. It is declared so that errors list it among the valid keys.
     #[serde(rename = "records")]
     _records: Option<de::IgnoredAny>,
 }
@@ -130,28 +130,28 @@ struct RawTopic {
 struct RawGroup {
     name: Spanned<String>,
     #[serde(default)]
-    at: BTreeMap<String, At>,
+    at: BTreeMap<String, GroupStartPosition>,
 }
 
-/// Reads a start file's text. Records files are found from `dir`; without one there may be none.
+/// Parses a start file. Records files are resolved relative to `dir`; without a `dir`, they are not allowed.
 ///
 /// # Errors
-/// The first thing that is wrong, with its line.
+/// The first error, with its line number.
 pub(super) fn parse(text: &str, dir: Option<&Path>) -> Result<StartFile, String> {
     let line = |at: usize| 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
-    let checked = read(text, dir);
-    checked.map_err(|wrong| format!("line {}: {}", line(wrong.at.start), wrong.why))
+    let checked = parse_document(text, dir);
+    checked.map_err(|wrong| format!("line {}: {}", line(wrong.span.start), wrong.message))
 }
 
-fn read(text: &str, dir: Option<&Path>) -> Result<StartFile, Wrong> {
+fn parse_document(text: &str, dir: Option<&Path>) -> Result<StartFile, StartFileError> {
     let wrong = |error| toml_error(&error, text.len()..text.len());
     let mut document = DeTable::parse(text).map_err(wrong)?;
     let records = take_records(document.get_mut());
-    let raw = Raw::deserialize(toml::Deserializer::from(document)).map_err(wrong)?;
-    raw.checked(records, RecordsLoader::new(text, dir))
+    let raw = RawStartFile::deserialize(toml::Deserializer::from(document)).map_err(wrong)?;
+    raw.validate(records, RecordsLoader::new(text, dir))
 }
 
-/// Takes the `records` out of each topic, as they are written: serde would round their numbers.
+/// Removes the `records` from each topic in their original form, because serde would round their numbers.
 fn take_records<'a>(document: &mut DeTable<'a>) -> Vec<Option<Spanned<DeValue<'a>>>> {
     let Some(DeValue::Array(topics)) = document.get_mut("topic").map(Spanned::get_mut) else {
         return Vec::new();
@@ -163,28 +163,28 @@ fn take_records<'a>(document: &mut DeTable<'a>) -> Vec<Option<Spanned<DeValue<'a
     topics.iter_mut().map(take).collect()
 }
 
-/// An error of the TOML reader, at its own place or else at this one.
-pub(super) fn toml_error(error: &toml::de::Error, at: Range<usize>) -> Wrong {
-    Wrong {
-        at: error.span().unwrap_or(at),
-        why: in_words(error.message()),
+/// Converts a TOML error, using `at` if it has no position of its own.
+pub(super) fn toml_error(error: &toml::de::Error, at: Range<usize>) -> StartFileError {
+    StartFileError {
+        span: error.span().unwrap_or(at),
+        message: reword_serde_error(error.message()),
     }
 }
 
-impl Raw {
-    fn checked(
+impl RawStartFile {
+    fn validate(
         self,
         records: Vec<Option<Spanned<DeValue<'_>>>>,
         mut loader: RecordsLoader<'_>,
-    ) -> Result<StartFile, Wrong> {
+    ) -> Result<StartFile, StartFileError> {
         self.check_counts()?;
-        let brokers = self.brokers.map(checked_brokers).transpose()?;
+        let brokers = self.brokers.map(validate_brokers).transpose()?;
         let topics = self.topic.into_iter().zip(records);
-        let topics = topics.map(|(topic, records)| topic.checked(records, &mut loader));
-        let topics: Vec<_> = topics.collect::<Result<_, Wrong>>()?;
-        let producers = self.producer.into_iter().map(RawProducer::checked);
-        let producers: Vec<_> = producers.collect::<Result<_, Wrong>>()?;
-        let consumers = self.consumer.into_iter().map(RawConsumer::checked);
+        let topics = topics.map(|(topic, records)| topic.validate(records, &mut loader));
+        let topics: Vec<_> = topics.collect::<Result<_, StartFileError>>()?;
+        let producers = self.producer.into_iter().map(RawProducer::validate);
+        let producers: Vec<_> = producers.collect::<Result<_, StartFileError>>()?;
+        let consumers = self.consumer.into_iter().map(RawConsumer::validate);
         let groups = self.group.into_iter().map(|group| {
             (
                 group.name.span(),
@@ -196,70 +196,73 @@ impl Raw {
         });
         Ok(StartFile {
             brokers,
-            settings: texts(self.settings),
-            topics: once_each("topic", topics.into_iter(), |topic| &topic.name)?,
-            groups: once_each("group", groups, |group| &group.name)?,
-            producers: once_each("producer", producers.into_iter(), |one| &one.plan.name)?,
-            consumers: consumers.collect::<Result<_, Wrong>>()?,
+            settings: to_string_map(self.settings),
+            topics: collect_unique("topic", topics.into_iter(), |topic| &topic.name)?,
+            groups: collect_unique("group", groups, |group| &group.name)?,
+            producers: collect_unique("producer", producers.into_iter(), |one| &one.plan.name)?,
+            consumers: consumers.collect::<Result<_, StartFileError>>()?,
             notes: loader.notes,
         })
     }
 
-    /// Runs before anything is read or allocated for what the file counts.
-    fn check_counts(&self) -> Result<(), Wrong> {
+    /// Checks the limits, before anything is read or allocated for the entries.
+    fn check_counts(&self) -> Result<(), StartFileError> {
         let counts = [
             ("topics", self.topic.len()),
             ("groups", self.group.len()),
             ("producers", self.producer.len()),
         ];
-        if let Some((kind, count)) = counts.iter().find(|(_, count)| *count > ENTRIES) {
-            let why = format!("{count} {kind}: a start file has at most {ENTRIES}");
-            return Err(Wrong { at: 0..0, why });
+        if let Some((kind, count)) = counts.iter().find(|(_, count)| *count > MAX_ENTRIES) {
+            let message = format!("{count} {kind}: a start file has at most {MAX_ENTRIES}");
+            return Err(StartFileError {
+                span: 0..0,
+                message,
+            });
         }
         let mut consumers = 0;
-        for (members, at) in self.consumer.iter().map(RawConsumer::members) {
+        for (members, span) in self.consumer.iter().map(RawConsumer::members) {
             consumers += u64::from(members);
-            if consumers > CONSUMERS_RUNNING as u64 {
-                let why = format!(
-                    "{consumers} consumers: klar runs at most {CONSUMERS_RUNNING}, all members counted"
+            if consumers > MAX_RUNNING_CONSUMERS as u64 {
+                let message = format!(
+                    "{consumers} consumers: klar runs at most {MAX_RUNNING_CONSUMERS}, all members counted"
                 );
-                return Err(Wrong { at, why });
+                return Err(StartFileError { span, message });
             }
         }
         Ok(())
     }
 }
 
-fn checked_brokers(brokers: Spanned<u32>) -> Result<u32, Wrong> {
+fn validate_brokers(brokers: Spanned<u32>) -> Result<u32, StartFileError> {
     match *brokers.get_ref() {
         count @ 1..=MAX_BROKERS => Ok(count),
-        count => Err(Wrong {
-            at: brokers.span(),
-            why: format!("{count} brokers: a cluster has 1 to {MAX_BROKERS}"),
+        count => Err(StartFileError {
+            span: brokers.span(),
+            message: format!("{count} brokers: a cluster has 1 to {MAX_BROKERS}"),
         }),
     }
 }
 
-fn texts(settings: BTreeMap<String, Setting>) -> BTreeMap<String, String> {
+fn to_string_map(settings: BTreeMap<String, SettingValue>) -> BTreeMap<String, String> {
     let settings = settings.into_iter();
     settings
-        .map(|(name, Setting(value))| (name, value))
+        .map(|(name, SettingValue(value))| (name, value))
         .collect()
 }
 
-/// The entries, none of which may have the name of another.
-fn once_each<T>(
+/// Collects the entries and rejects duplicate names.
+fn collect_unique<T>(
     kind: &str,
     entries: impl Iterator<Item = (Range<usize>, T)>,
     name: impl Fn(&T) -> &str,
-) -> Result<Vec<T>, Wrong> {
+) -> Result<Vec<T>, StartFileError> {
     let mut names = BTreeSet::new();
     let mut all = Vec::new();
-    for (at, entry) in entries {
+    for (span, entry) in entries {
         let name = name(&entry).to_owned();
         if !names.insert(name.clone()) {
-            let why = format!("{kind} {name} is described a second time");
-            return Err(Wrong { at, why });
+            let message = format!("{kind} {name} is described a second time");
+            return Err(StartFileError { span, message });
         }
         all.push(entry);
     }
@@ -267,31 +270,31 @@ fn once_each<T>(
 }
 
 impl RawTopic {
-    /// The topic, and where in the text it stands.
-    fn checked(
+    /// Validates the topic, and returns it with its position in the text.
+    fn validate(
         self,
         records: Option<Spanned<DeValue<'_>>>,
         loader: &mut RecordsLoader<'_>,
-    ) -> Result<(Range<usize>, StartTopic), Wrong> {
-        let at = self.name.span();
+    ) -> Result<(Range<usize>, StartTopic), StartFileError> {
+        let span = self.name.span();
         let name = self.name.into_inner();
         let partitions = self.partitions.unwrap_or(1);
         let replication_factor = self.replication_factor.unwrap_or(-1);
         if partitions < 1 || replication_factor < 1 && replication_factor != -1 {
-            let why = format!("topic {name} needs at least one partition and one replica");
-            return Err(Wrong { at, why });
+            let message = format!("topic {name} needs at least one partition and one replica");
+            return Err(StartFileError { span, message });
         }
         if partitions > MAX_PARTITIONS {
-            let why = format!("{partitions} partitions: a topic has at most {MAX_PARTITIONS}");
-            return Err(Wrong { at, why });
+            let message = format!("{partitions} partitions: a topic has at most {MAX_PARTITIONS}");
+            return Err(StartFileError { span, message });
         }
         let (records, origin) = match records {
             None => Default::default(),
             Some(written) => {
-                let at = written.span();
+                let span = written.span();
                 let (mut records, origin) = loader.read(written)?;
-                records::place(&mut records, partitions, origin.skip_wrong)
-                    .map_err(|why| Wrong { at, why })?;
+                records::assign_partitions(&mut records, partitions, origin.skip_wrong)
+                    .map_err(|message| StartFileError { span, message })?;
                 (records, origin)
             }
         };
@@ -299,43 +302,46 @@ impl RawTopic {
             name,
             partitions,
             replication_factor,
-            settings: texts(self.settings),
+            settings: to_string_map(self.settings),
             records,
             origin,
         };
-        Ok((at, topic))
+        Ok((span, topic))
     }
 }
 
-impl<'de> Deserialize<'de> for At {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<At, D::Error> {
-        struct Place;
-        impl<'de> Visitor<'de> for Place {
-            type Value = At;
+impl<'de> Deserialize<'de> for GroupStartPosition {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<GroupStartPosition, D::Error> {
+        struct PositionVisitor;
+        impl<'de> Visitor<'de> for PositionVisitor {
+            type Value = GroupStartPosition;
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.write_str("\"earliest\", \"latest\", an offset, or an offset for each partition")
             }
-            fn visit_str<E: de::Error>(self, word: &str) -> Result<At, E> {
+            fn visit_str<E: de::Error>(self, word: &str) -> Result<GroupStartPosition, E> {
                 match word {
-                    "earliest" => Ok(At::Earliest),
-                    "latest" => Ok(At::Latest),
+                    "earliest" => Ok(GroupStartPosition::Earliest),
+                    "latest" => Ok(GroupStartPosition::Latest),
                     other => Err(E::invalid_value(de::Unexpected::Str(other), &self)),
                 }
             }
-            fn visit_i64<E: de::Error>(self, offset: i64) -> Result<At, E> {
+            fn visit_i64<E: de::Error>(self, offset: i64) -> Result<GroupStartPosition, E> {
                 match offset {
-                    0.. => Ok(At::Offset(offset)),
+                    0.. => Ok(GroupStartPosition::Offset(offset)),
                     _ => Err(E::invalid_value(de::Unexpected::Signed(offset), &self)),
                 }
             }
-            fn visit_seq<A: SeqAccess<'de>>(self, mut offsets: A) -> Result<At, A::Error> {
+            fn visit_seq<A: SeqAccess<'de>>(
+                self,
+                mut offsets: A,
+            ) -> Result<GroupStartPosition, A::Error> {
                 let mut all = Vec::new();
                 while let Some(offset) = offsets.next_element()? {
                     all.push(offset);
                 }
-                Ok(At::Each(all))
+                Ok(GroupStartPosition::Each(all))
             }
         }
-        deserializer.deserialize_any(Place)
+        deserializer.deserialize_any(PositionVisitor)
     }
 }

@@ -1,21 +1,21 @@
-//! Start files: one readable file describes a cluster. klar applies it, brings a cluster back to it, and writes it from
-//! a running one.
+//! Start files: a readable file that describes a cluster. klar can apply one, reset a cluster to it, and export one
+//! from a running cluster.
 //!
-//! Each errand runs on a separate thread (`way`), one at a time. It changes the cluster as any user would, by commands and
-//! by klar's own clients, and has one outcome.
+//! Each job runs on a separate thread (`job`), one at a time. It changes the cluster as any user would, through
+//! commands and klar's own clients, and has one result.
 
 mod apply;
 mod clear;
 mod clients;
 mod export;
 mod format;
-mod load;
 mod plan;
+mod read_records;
 mod records;
 mod report;
 mod text;
-mod unload;
 mod values;
+mod write_records;
 
 use std::collections::VecDeque;
 use std::io::Read as _;
@@ -23,26 +23,28 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 pub use format::StartFile;
-use klar_inspect::{CommandId, Done, Failure, MADE_KEPT, Made, StartFrom};
+use klar_inspect::{
+    CommandId, CommandSuccess, CreatedResources, Failure, MAX_APPLIED_START_FILES, StartFrom,
+};
 use klar_system::open_regular;
 use tokio::sync::mpsc;
 
-use self::report::Report;
-use self::unload::Unloaded;
-use super::concluded::Concluded;
-use super::link::{ErrandEnd, Request};
-use super::way::{Way, set_out};
+use self::read_records::RecordsByPartition;
+use self::report::StartFileReport;
+use super::command_result::CommandResult;
+use super::job::{JobContext, spawn_job};
+use super::link::{ClusterRequest, StartFileJobResult};
 
-/// Bytes a start file may have, without the records in other files.
-const FILE_BYTES: u64 = 1024 * 1024;
-/// Topics a start file may have; as many groups and producers.
-const ENTRIES: usize = 1_000;
+/// The maximum size of a start file, not counting records in separate files.
+const MAX_FILE_BYTES: u64 = 1024 * 1024;
+/// The maximum number of topics in a start file, and likewise of groups and of producers.
+const MAX_ENTRIES: usize = 1_000;
 
-/// What brokers know klar by while it reads and writes a start file's records.
+/// The client id for reading and writing a start file's records.
 const CLIENT_ID: &str = "klar-start-file";
 
-/// Errands that may wait for the one under way.
-const ERRANDS_QUEUED: usize = 16;
+/// How many jobs may wait behind the running one.
+const MAX_QUEUED_JOBS: usize = 16;
 
 /// A command as it waits in the queue. What it refers to is looked up when its turn comes.
 pub enum StartFileCommand {
@@ -58,87 +60,86 @@ pub enum StartFileCommand {
     Remove(String),
 }
 
-/// Something to do with start files.
-enum Errand {
+enum StartFileJob {
     Apply(StartFrom),
     Reset(StartFrom),
-    Export(export::Order),
-    Remove(Made),
+    Export(export::StartFileExport),
+    Remove(CreatedResources),
 }
 
-/// What the cluster knows of start files.
-pub struct StartFiles {
-    requests: mpsc::Sender<Request>,
-    /// An errand is under way.
+/// Queues start-file jobs and tracks what they have created.
+pub struct StartFileRunner {
+    requests: mpsc::Sender<ClusterRequest>,
     is_busy: bool,
     waiting: VecDeque<(CommandId, StartFileCommand)>,
-    /// The one applied last: what a reset goes back to.
-    last: Option<StartFrom>,
-    made: VecDeque<Made>,
+    /// The most recently applied file, which a reset returns to.
+    last_applied: Option<StartFrom>,
+    created: VecDeque<CreatedResources>,
 }
 
-impl StartFiles {
-    pub fn new(requests: mpsc::Sender<Request>) -> StartFiles {
-        StartFiles {
+impl StartFileRunner {
+    pub fn new(requests: mpsc::Sender<ClusterRequest>) -> StartFileRunner {
+        StartFileRunner {
             requests,
             is_busy: false,
             waiting: VecDeque::new(),
-            last: None,
-            made: VecDeque::new(),
+            last_applied: None,
+            created: VecDeque::new(),
         }
     }
 
-    /// What applied files made, the oldest first.
-    pub fn made(&self) -> Vec<Made> {
-        self.made.iter().cloned().collect()
+    /// The resources that applied files have created, oldest first.
+    pub fn created(&self) -> Vec<CreatedResources> {
+        self.created.iter().cloned().collect()
     }
 
-    /// Runs a command after those before it; its end comes as [`Request::ErrandEnded`]. Commands that ended at once are
-    /// returned.
-    pub fn run(&mut self, id: CommandId, command: StartFileCommand) -> Vec<Concluded> {
-        if self.waiting.len() == ERRANDS_QUEUED {
+    /// Queues a command; its result arrives as [`ClusterRequest::StartFileJobFinished`]. Returns the results of
+    /// commands that failed immediately.
+    pub fn run(&mut self, id: CommandId, command: StartFileCommand) -> Vec<CommandResult> {
+        if self.waiting.len() == MAX_QUEUED_JOBS {
             let failure = Failure {
                 name: "BUSY".into(),
-                what: format!("{ERRANDS_QUEUED} start files wait to be applied or written"),
+                what: format!("{MAX_QUEUED_JOBS} start files wait to be applied or written"),
                 what_to_do: "Wait until they are".into(),
             };
-            return vec![Concluded::failed(id, failure)];
+            return vec![CommandResult::failed(id, failure)];
         }
         self.waiting.push_back((id, command));
-        self.go_on()
+        self.start_next()
     }
 
-    fn go_on(&mut self) -> Vec<Concluded> {
-        let mut refused = Vec::new();
+    fn start_next(&mut self) -> Vec<CommandResult> {
+        let mut failures = Vec::new();
         while !self.is_busy
             && let Some((id, command)) = self.waiting.pop_front()
         {
-            if let Err(failure) = self.begin(id, command) {
-                refused.push(Concluded::failed(id, failure));
+            if let Err(failure) = self.start_scans(id, command) {
+                failures.push(CommandResult::failed(id, failure));
             }
         }
-        refused
+        failures
     }
 
-    fn begin(&mut self, id: CommandId, command: StartFileCommand) -> Result<(), Failure> {
-        let errand = self.errand(command)?;
-        let report = move |ended: Result<ErrandEnd, String>| {
-            let ended = ended.unwrap_or_else(|why| ErrandEnd::failed(broke(&why)));
-            Request::ErrandEnded(id, ended)
+    fn start_scans(&mut self, id: CommandId, command: StartFileCommand) -> Result<(), Failure> {
+        let job = self.to_job(command)?;
+        let report = move |finished: Result<StartFileJobResult, String>| {
+            let finished =
+                finished.unwrap_or_else(|why| StartFileJobResult::failed(internal_failure(&why)));
+            ClusterRequest::StartFileJobFinished(id, finished)
         };
-        let errand = async move |way: &Way| run(errand, way).await;
-        set_out("start file", self.requests.clone(), errand, report)
-            .map_err(|error| broke(&error.to_string()))?;
+        let job = async move |context: &JobContext| run_job(job, context).await;
+        spawn_job("start file", self.requests.clone(), job, report)
+            .map_err(|error| internal_failure(&error.to_string()))?;
         self.is_busy = true;
         Ok(())
     }
 
-    fn errand(&self, command: StartFileCommand) -> Result<Errand, Failure> {
+    fn to_job(&self, command: StartFileCommand) -> Result<StartFileJob, Failure> {
         Ok(match command {
-            StartFileCommand::Apply(from) => Errand::Apply(from),
+            StartFileCommand::Apply(from) => StartFileJob::Apply(from),
             StartFileCommand::Reset(from) => {
-                let from = from.or_else(|| self.last.clone());
-                Errand::Reset(from.ok_or_else(|| Failure {
+                let from = from.or_else(|| self.last_applied.clone());
+                StartFileJob::Reset(from.ok_or_else(|| Failure {
                     name: "NO_START_FILE".into(),
                     what: "no start file was applied since klar started".into(),
                     what_to_do: "Name the file to go back to".into(),
@@ -148,14 +149,14 @@ impl StartFiles {
                 file,
                 records,
                 replace,
-            } => Errand::Export(export::Order {
+            } => StartFileJob::Export(export::StartFileExport {
                 file,
                 records,
                 replace,
             }),
             StartFileCommand::Remove(name) => {
-                let made = self.made.iter().find(|made| made.name == name);
-                Errand::Remove(made.cloned().ok_or_else(|| Failure {
+                let created = self.created.iter().find(|created| created.name == name);
+                StartFileJob::Remove(created.cloned().ok_or_else(|| Failure {
                     name: "NOTHING_MADE".into(),
                     what: format!("nothing is known to be made by {name}"),
                     what_to_do: "Delete its topics one by one".into(),
@@ -164,46 +165,50 @@ impl StartFiles {
         })
     }
 
-    /// Takes in how an errand ended, and begins the next one. Returns the commands that ended.
-    pub fn on_ended(&mut self, id: CommandId, ended: ErrandEnd) -> Vec<Concluded> {
+    /// Records a job's result and starts the next job. Returns the results of the finished commands.
+    pub fn on_job_finished(
+        &mut self,
+        id: CommandId,
+        finished: StartFileJobResult,
+    ) -> Vec<CommandResult> {
         self.is_busy = false;
-        if ended.cleared {
-            self.made.clear();
+        if finished.cleared {
+            self.created.clear();
         }
-        self.made
-            .retain(|made| Some(&made.name) != ended.removed.as_ref());
-        if ended.applied.is_some() {
-            self.last = ended.applied;
+        self.created
+            .retain(|created| Some(&created.name) != finished.removed.as_ref());
+        if finished.applied.is_some() {
+            self.last_applied = finished.applied;
         }
-        if !ended.made.is_empty() {
+        if !finished.created.is_empty() {
             match self
-                .made
+                .created
                 .iter_mut()
-                .find(|made| made.name == ended.made.name)
+                .find(|created| created.name == finished.created.name)
             {
-                Some(made) => made.extend(ended.made),
-                None => self.made.push_back(ended.made),
+                Some(created) => created.extend(finished.created),
+                None => self.created.push_back(finished.created),
             }
-            if self.made.len() > MADE_KEPT {
-                self.made.pop_front();
+            if self.created.len() > MAX_APPLIED_START_FILES {
+                self.created.pop_front();
             }
         }
-        let result = ended.result;
-        let mut concluded = vec![Concluded { id, result }];
-        concluded.extend(self.go_on());
-        concluded
+        let result = finished.result;
+        let mut results = vec![CommandResult { id, result }];
+        results.extend(self.start_next());
+        results
     }
 }
 
-impl ErrandEnd {
-    fn failed(failure: Failure) -> ErrandEnd {
-        ErrandEnd::of(Err(failure))
+impl StartFileJobResult {
+    fn failed(failure: Failure) -> StartFileJobResult {
+        StartFileJobResult::from_result(Err(failure))
     }
 
-    fn of(result: Result<Done, Failure>) -> ErrandEnd {
-        ErrandEnd {
+    fn from_result(result: Result<CommandSuccess, Failure>) -> StartFileJobResult {
+        StartFileJobResult {
             result,
-            made: Made::default(),
+            created: CreatedResources::default(),
             applied: None,
             cleared: false,
             removed: None,
@@ -211,7 +216,7 @@ impl ErrandEnd {
     }
 }
 
-fn broke(why: &str) -> Failure {
+fn internal_failure(why: &str) -> Failure {
     Failure {
         name: "NOT_DONE".into(),
         what: format!("the start file was given up: {why}"),
@@ -219,41 +224,46 @@ fn broke(why: &str) -> Failure {
     }
 }
 
-/// Every record of a topic that consumers can read now. Blocks its thread, which must not be a runtime's.
+/// Reads every record of a topic that consumers can read now. It blocks, so it must not be called on a runtime's
+/// thread.
 pub fn read_topic(
-    requests: mpsc::Sender<Request>,
+    requests: mpsc::Sender<ClusterRequest>,
     topic: &str,
     limit: Duration,
-) -> Result<Unloaded, Failure> {
-    let read = async |way: &Way| tokio::time::timeout(limit, unload::whole(way, topic)).await;
-    let read = Way { requests }.block_on(read);
-    let read = read.map_err(|error| broke(&error.to_string()))?;
+) -> Result<RecordsByPartition, Failure> {
+    let read = async |context: &JobContext| {
+        tokio::time::timeout(limit, read_records::read_whole_topic(context, topic)).await
+    };
+    let read = JobContext { requests }.block_on(read);
+    let read = read.map_err(|error| internal_failure(&error.to_string()))?;
     read.unwrap_or_else(|_| {
         Err(Failure {
             name: "TIMED_OUT".into(),
-            what: format!("{limit:?} were not enough"),
+            what: format!("timed out after {limit:?}"),
             what_to_do: "See whether its partitions have leaders".into(),
         })
     })
 }
 
-async fn run(errand: Errand, way: &Way) -> ErrandEnd {
-    match errand {
-        Errand::Apply(from) => apply(way, from).await,
-        Errand::Reset(from) => reset(way, from).await,
-        Errand::Export(order) => ErrandEnd::of(export::export(way, order).await),
-        Errand::Remove(made) => remove(way, made).await,
+async fn run_job(job: StartFileJob, context: &JobContext) -> StartFileJobResult {
+    match job {
+        StartFileJob::Apply(from) => apply(context, from).await,
+        StartFileJob::Reset(from) => reset(context, from).await,
+        StartFileJob::Export(request) => {
+            StartFileJobResult::from_result(export::export(context, request).await)
+        }
+        StartFileJob::Remove(created) => remove(context, created).await,
     }
 }
 
-async fn apply(way: &Way, from: StartFrom) -> ErrandEnd {
+async fn apply(context: &JobContext, from: StartFrom) -> StartFileJobResult {
     let file = match StartFile::read(&from) {
         Ok(file) => file,
-        Err(failure) => return ErrandEnd::failed(failure),
+        Err(failure) => return StartFileJobResult::failed(failure),
     };
-    let mut report = Report::default();
-    let applied = match way.picture().await {
-        Ok(picture) => apply::apply(way, &file, picture, &mut report).await,
+    let mut report = StartFileReport::default();
+    let applied = match context.snapshot().await {
+        Ok(snapshot) => apply::apply(context, &file, snapshot, &mut report).await,
         Err(failure) => Err(failure),
     };
     if let Err(failure) = applied {
@@ -261,36 +271,36 @@ async fn apply(way: &Way, from: StartFrom) -> ErrandEnd {
     }
     let name = from.name();
     let result = if report.is_empty() {
-        Ok(Done {
+        Ok(CommandSuccess {
             sentence: format!("Nothing to change: everything in {name} is there."),
-            ..Done::default()
+            ..CommandSuccess::default()
         })
     } else {
-        let done = report.conclude(&format!("The cluster has what {name} describes"));
+        let done = report.to_result(&format!("The cluster has what {name} describes"));
         done.map(|done| with_notes(done, &file))
     };
-    ErrandEnd {
-        made: Made {
+    StartFileJobResult {
+        created: CreatedResources {
             name,
-            ..report.made
+            ..report.created
         },
-        // A scene is no file to come back to.
+        // A demo scene is not a file that a reset should return to.
         applied: matches!(from, StartFrom::File(_)).then_some(from),
-        ..ErrandEnd::of(result)
+        ..StartFileJobResult::from_result(result)
     }
 }
 
-async fn reset(way: &Way, from: StartFrom) -> ErrandEnd {
+async fn reset(context: &JobContext, from: StartFrom) -> StartFileJobResult {
     let begun = Instant::now();
     let file = match StartFile::read(&from) {
         Ok(file) => file,
-        Err(failure) => return ErrandEnd::failed(failure),
+        Err(failure) => return StartFileJobResult::failed(failure),
     };
-    let mut report = Report::default();
-    let cleared = clear::clear(way, &file, &mut report).await;
+    let mut report = StartFileReport::default();
+    let cleared = clear::clear(context, &file, &mut report).await;
     report.cleared = cleared.is_ok();
     let applied = match cleared {
-        Ok(picture) => apply::apply(way, &file, picture, &mut report).await,
+        Ok(snapshot) => apply::apply(context, &file, snapshot, &mut report).await,
         Err(failure) => Err(failure),
     };
     if let Err(failure) = applied {
@@ -300,57 +310,57 @@ async fn reset(way: &Way, from: StartFrom) -> ErrandEnd {
     let name = from.name();
     let took_ms = begun.elapsed().as_millis();
     let result = if report.is_empty() {
-        Ok(Done {
+        Ok(CommandSuccess {
             sentence: format!("Nothing to change: the cluster is as {name} describes it."),
-            ..Done::default()
+            ..CommandSuccess::default()
         })
     } else {
-        let done = report.conclude(&format!("Back to {name} after {took_ms} ms"));
+        let done = report.to_result(&format!("Back to {name} after {took_ms} ms"));
         done.map(|done| with_notes(done, &file))
     };
-    ErrandEnd {
-        made: Made {
+    StartFileJobResult {
+        created: CreatedResources {
             name,
-            ..report.made
+            ..report.created
         },
         applied: Some(from),
         cleared: is_cleared,
-        ..ErrandEnd::of(result)
+        ..StartFileJobResult::from_result(result)
     }
 }
 
-fn with_notes(mut done: Done, file: &StartFile) -> Done {
+fn with_notes(mut done: CommandSuccess, file: &StartFile) -> CommandSuccess {
     for note in &file.notes {
         done.sentence += &format!(" {note}");
     }
     done
 }
 
-async fn remove(way: &Way, made: Made) -> ErrandEnd {
-    let mut report = Report::default();
-    if let Err(failure) = clear::remove(way, &made, &mut report).await {
+async fn remove(context: &JobContext, created: CreatedResources) -> StartFileJobResult {
+    let mut report = StartFileReport::default();
+    if let Err(failure) = clear::remove(context, &created, &mut report).await {
         report.fail("the rest", failure);
     }
     let result = if report.is_empty() {
-        Ok(Done {
-            sentence: format!("Nothing of {} was left.", made.name),
-            ..Done::default()
+        Ok(CommandSuccess {
+            sentence: format!("Nothing of {} was left.", created.name),
+            ..CommandSuccess::default()
         })
     } else {
-        report.conclude(&format!("{} is gone", made.name))
+        report.to_result(&format!("{} is gone", created.name))
     };
-    let removed = result.is_ok().then_some(made.name);
-    ErrandEnd {
+    let removed = result.is_ok().then_some(created.name);
+    StartFileJobResult {
         removed,
-        ..ErrandEnd::of(result)
+        ..StartFileJobResult::from_result(result)
     }
 }
 
 impl StartFile {
-    /// Reads a start file with the records it names.
+    /// Reads a start file and the records files that it names.
     ///
     /// # Errors
-    /// It cannot be read, or something in it is wrong: the file, the line, and what.
+    /// The file is unreadable or invalid. The error names the file, the line and the problem.
     pub fn read(from: &StartFrom) -> Result<StartFile, Failure> {
         let bad = |what: String| Failure {
             name: "BAD_START_FILE".into(),
@@ -363,7 +373,7 @@ impl StartFile {
             }
             StartFrom::File(path) => {
                 let shown = path.display();
-                let text = text_of(path).map_err(|why| bad(format!("{shown}: {why}")))?;
+                let text = read_text(path).map_err(|why| bad(format!("{shown}: {why}")))?;
                 let dir = path.parent().unwrap_or(Path::new(""));
                 format::parse(&text, Some(dir)).map_err(|why| bad(format!("{shown}, {why}")))
             }
@@ -371,22 +381,22 @@ impl StartFile {
     }
 }
 
-fn text_of(path: &Path) -> Result<String, String> {
+fn read_text(path: &Path) -> Result<String, String> {
     let mut bytes = Vec::new();
     let read =
-        open_regular(path).and_then(|file| file.take(FILE_BYTES + 1).read_to_end(&mut bytes));
+        open_regular(path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes));
     read.map_err(|error| error.to_string())?;
-    if bytes.len() as u64 > FILE_BYTES {
-        let limit = FILE_BYTES / 1024;
+    if bytes.len() as u64 > MAX_FILE_BYTES {
+        let limit = MAX_FILE_BYTES / 1024;
         return Err(format!(
             "a start file has at most {limit} KiB; records can be in a file beside it"
         ));
     }
-    String::from_utf8(bytes).map_err(|_| "it is no text in UTF-8".to_owned())
+    String::from_utf8(bytes).map_err(|_| "it is not UTF-8 text".to_owned())
 }
 
-/// A reader's message in the words of the manual.
-fn in_words(message: &str) -> String {
+/// Rewords a serde error message in the manual's terms.
+fn reword_serde_error(message: &str) -> String {
     let message = message.replace("unknown field", "unknown key");
     message.replace("missing field", "missing key")
 }

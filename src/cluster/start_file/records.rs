@@ -1,30 +1,29 @@
-//! The records of a topic in a start file: inline, or in a file. `formats` reads them all.
+//! The records of a topic in a start file, either inline or in a separate file. The `formats` module parses both.
 
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::{PartitionIndex, partition_for_key};
 use klar_formats::{
-    ColumnOptions, FileRecord, PreparedReader, ReadOptions, RecordReader, UNKNOWN_KEY,
+    ColumnOptions, FileReadOptions, FileRecord, PreparedReader, RecordReader, UNKNOWN_KEY,
     exact_record, reader_by_name,
 };
-use klar_inspect::{Compression, DateOrder, FileReading};
+use klar_inspect::{Compression, DateOrder, FileReadSettings};
 use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeValue, ValueDeserializer};
 
-use super::format::{MAX_PARTITIONS, RecordsOrigin, Wrong, toml_error};
-use super::values::{OneOrMany, json_of};
-use crate::transfers::{End, OpenFile, PieceReader, RecordSelection, left_out};
+use super::format::{MAX_PARTITIONS, RecordsOrigin, StartFileError, toml_error};
+use super::values::{OneOrMany, to_json};
+use crate::transfers::{ChunkReader, ReadEnd, RecordSelection, SampledFile, skipped_note};
 
-/// Bytes that the records of one start file may have together.
-pub const RECORDS_BYTES: u64 = 64 * 1024 * 1024;
-/// Records one start file may have.
-pub const RECORDS: usize = 1_000_000;
+/// The maximum total size of a start file's records.
+pub const MAX_RECORDS_BYTES: u64 = 64 * 1024 * 1024;
+pub const MAX_RECORDS: usize = 1_000_000;
 
 /// `records = { file = "FILE", … }`, with the options of `klar ctl produce --file`.
 #[derive(Deserialize, Default)]
 #[serde(deny_unknown_fields)]
-struct FileOptions {
+struct RecordsFileOptions {
     file: PathBuf,
     format: Option<String>,
     encoding: Option<String>,
@@ -49,8 +48,8 @@ struct FileOptions {
     skip_wrong: bool,
 }
 
-impl FileOptions {
-    fn reading(&self) -> Result<ReadOptions, String> {
+impl RecordsFileOptions {
+    fn read_options(&self) -> Result<FileReadOptions, String> {
         let date_order = match self.date_order.as_deref() {
             None => None,
             Some("day-first") => Some(DateOrder::DayFirst),
@@ -60,24 +59,24 @@ impl FileOptions {
         let separator = self
             .separator
             .as_deref()
-            .map(klar_formats::separator)
+            .map(klar_formats::parse_separator)
             .transpose();
         fn many(names: &Option<OneOrMany>) -> &[String] {
             names.as_ref().map_or(&[], OneOrMany::as_slice)
         }
-        Ok(ReadOptions {
+        Ok(FileReadOptions {
             form: self
                 .format
                 .as_deref()
-                .map(klar_formats::file_form)
+                .map(klar_formats::parse_file_format)
                 .transpose()?,
-            reading: FileReading {
+            reading: FileReadSettings {
                 encoding: self.encoding.clone(),
                 separator: separator.map_err(|why| format!("separator: {why}"))?,
                 has_header: self.header_row,
                 date_order,
                 time_zone: self.time_zone.clone(),
-                ..FileReading::default()
+                ..FileReadSettings::default()
             },
             columns: ColumnOptions {
                 key: self.key_column.as_slice(),
@@ -97,11 +96,11 @@ impl FileOptions {
 /// Reads the records of all topics of one start file, within its limits.
 pub struct RecordsLoader<'a> {
     text: &'a str,
-    /// Where files are found; without it there may be none.
+    /// The base directory for records files. Without it, they are not allowed.
     dir: Option<&'a Path>,
     bytes_left: u64,
     records_left: usize,
-    /// What the user should know about how files were read.
+    /// Notes for the user about how the files were read.
     pub notes: Vec<String>,
 }
 
@@ -110,80 +109,85 @@ impl<'a> RecordsLoader<'a> {
         RecordsLoader {
             text,
             dir,
-            bytes_left: RECORDS_BYTES,
-            records_left: RECORDS,
+            bytes_left: MAX_RECORDS_BYTES,
+            records_left: MAX_RECORDS,
             notes: Vec::new(),
         }
     }
 
-    /// Reads what a topic's `records` has or names.
+    /// Reads the value of a topic's `records` key.
     pub(super) fn read(
         &mut self,
-        written: Spanned<DeValue<'_>>,
-    ) -> Result<(Vec<FileRecord>, RecordsOrigin), Wrong> {
-        let at = written.span();
-        let read = match written.get_ref() {
+        value: Spanned<DeValue<'_>>,
+    ) -> Result<(Vec<FileRecord>, RecordsOrigin), StartFileError> {
+        let span = value.span();
+        let read = match value.get_ref() {
             DeValue::Array(records) => {
-                return Ok((self.inline(records)?, RecordsOrigin::default()));
+                return Ok((self.read_inline(records)?, RecordsOrigin::default()));
             }
             DeValue::String(name) => {
                 let file = PathBuf::from(&**name);
-                self.file(
-                    &FileOptions {
+                self.read_file(
+                    &RecordsFileOptions {
                         file,
-                        ..FileOptions::default()
+                        ..RecordsFileOptions::default()
                     },
                     None,
                 )
             }
             DeValue::Table(_) => {
-                let options = FileOptions::deserialize(ValueDeserializer::from(written));
-                let options = options.map_err(|error| toml_error(&error, at.clone()))?;
+                let options = RecordsFileOptions::deserialize(ValueDeserializer::from(value));
+                let options = options.map_err(|error| toml_error(&error, span.clone()))?;
                 options
-                    .reading()
-                    .and_then(|reading| self.file(&options, Some(&reading)))
+                    .read_options()
+                    .and_then(|reading| self.read_file(&options, Some(&reading)))
             }
             _ => Err(
                 "records is a list of records, the name of a file, or { file = \"NAME\" }".into(),
             ),
         };
-        read.map_err(|why| Wrong { at, why })
+        read.map_err(|message| StartFileError { span, message })
     }
 
-    fn inline(&mut self, written: &[Spanned<DeValue<'_>>]) -> Result<Vec<FileRecord>, Wrong> {
+    fn read_inline(
+        &mut self,
+        value: &[Spanned<DeValue<'_>>],
+    ) -> Result<Vec<FileRecord>, StartFileError> {
         let (mut records, mut line, mut counted) = (Vec::new(), 1, 0);
-        for one in written {
-            let at = one.span();
-            let between = self.text.get(counted..at.start).unwrap_or_default();
+        for one in value {
+            let span = one.span();
+            let between = self.text.get(counted..span.start).unwrap_or_default();
             line += between.matches('\n').count() as u64;
-            counted = counted.max(at.start);
-            let record = json_of(one.get_ref()).and_then(|json| {
+            counted = counted.max(span.start);
+            let record = to_json(one.get_ref()).and_then(|json| {
                 let record = exact_record(json, line);
-                record.map_err(|wrong| klar_formats::Wrong { line: 0, ..wrong }.to_string())
+                record.map_err(|wrong| {
+                    klar_formats::RecordFormatError { line: 0, ..wrong }.to_string()
+                })
             });
             let record = record.and_then(|record| self.charge(1, 0).map(|()| record));
-            records.push(record.map_err(|why| Wrong { at, why })?);
+            records.push(record.map_err(|message| StartFileError { span, message })?);
         }
         Ok(records)
     }
 
     /// Without `reading`, the file's name decides its format.
-    fn file(
+    fn read_file(
         &mut self,
-        options: &FileOptions,
-        reading: Option<&ReadOptions>,
+        options: &RecordsFileOptions,
+        reading: Option<&FileReadOptions>,
     ) -> Result<(Vec<FileRecord>, RecordsOrigin), String> {
         let name = options.file.to_string_lossy();
         let dir = self
             .dir
-            .ok_or_else(|| format!("{name} is beside no file: write the records inline"))?;
+            .ok_or_else(|| format!("{name} cannot be found, because the start file has no directory: write the records inline"))?;
         let path = dir.join(&options.file);
         let shown = path.display();
-        let file = OpenFile::open(&path).map_err(|error| format!("{shown}: {error}"))?;
+        let file = SampledFile::open(&path).map_err(|error| format!("{shown}: {error}"))?;
         self.charge(0, file.bytes)
             .map_err(|why| format!("{shown}: {why}"))?;
         let prepared =
-            prepare(&path, &file, reading).map_err(|wrong| format!("{shown}, {wrong}"))?;
+            prepare_reader(&path, &file, reading).map_err(|wrong| format!("{shown}, {wrong}"))?;
         let mut notes = prepared.notes;
         if prepared.looks_like_table {
             notes.push(format!(
@@ -196,8 +200,8 @@ impl<'a> RecordsLoader<'a> {
             partition: options.partition.map(PartitionIndex),
             limits: None,
         };
-        let pieces = PieceReader::new(file.file, prepared.reader, selection);
-        let records = self.collect(&name, pieces, file.bytes, &mut notes);
+        let chunks = ChunkReader::new(file.file, prepared.reader, selection);
+        let records = self.collect(&name, chunks, file.bytes, &mut notes);
         let records = records.map_err(|why| format!("{shown}, {why}"))?;
         if !notes.is_empty() {
             self.notes.push(format!("{name}: {}", notes.join(" ")));
@@ -211,37 +215,40 @@ impl<'a> RecordsLoader<'a> {
         Ok((records, origin))
     }
 
-    /// The size of the file has been charged. Records that are larger than their rows are charged the difference.
+    /// Collects a file's records. The file's size is already charged to the limit; records larger than their rows are
+    /// charged the difference.
     fn collect(
         &mut self,
         name: &str,
-        mut pieces: PieceReader,
+        mut chunks: ChunkReader,
         mut charged: u64,
         notes: &mut Vec<String>,
     ) -> Result<Vec<FileRecord>, String> {
         let (mut records, mut wrong, mut first_wrong) = (Vec::new(), 0, None);
         loop {
-            let piece = pieces.next_piece();
-            let bytes = piece.records.iter().map(FileRecord::bytes).sum::<usize>() as u64;
-            self.charge(piece.records.len(), bytes.saturating_sub(charged))?;
+            let chunk = chunks.next_chunk();
+            let bytes = chunk.records.iter().map(FileRecord::bytes).sum::<usize>() as u64;
+            self.charge(chunk.records.len(), bytes.saturating_sub(charged))?;
             charged = charged.saturating_sub(bytes);
-            records.extend(piece.records);
-            wrong += piece.wrong;
-            first_wrong = first_wrong.or(piece.first_wrong);
-            match piece.end {
+            records.extend(chunk.records);
+            wrong += chunk.invalid_count;
+            first_wrong = first_wrong.or(chunk.first_invalid);
+            match chunk.end {
                 None => {}
-                Some(End::Wrong(refusal)) if refusal.wrong.why.starts_with(UNKNOWN_KEY) => {
+                Some(ReadEnd::InvalidRecord(refusal))
+                    if refusal.error.why.starts_with(UNKNOWN_KEY) =>
+                {
                     return Err(format!(
                         "{}. To import other objects, write records = {{ file = {name:?} }}",
-                        refusal.wrong
+                        refusal.error
                     ));
                 }
-                Some(End::Wrong(refusal)) => return Err(refusal.wrong.to_string()),
-                Some(End::Unreadable(error)) => return Err(error.to_string()),
-                Some(End::Whole(more)) => {
+                Some(ReadEnd::InvalidRecord(refusal)) => return Err(refusal.error.to_string()),
+                Some(ReadEnd::Unreadable(error)) => return Err(error.to_string()),
+                Some(ReadEnd::EndOfFile(more)) => {
                     notes.extend(
                         more.into_iter()
-                            .chain(left_out(wrong, first_wrong.as_ref())),
+                            .chain(skipped_note(wrong, first_wrong.as_ref())),
                     );
                     return Ok(records);
                 }
@@ -250,24 +257,23 @@ impl<'a> RecordsLoader<'a> {
     }
 
     fn charge(&mut self, records: usize, bytes: u64) -> Result<(), String> {
-        let limit = RECORDS_BYTES / 1024 / 1024;
+        let limit = MAX_RECORDS_BYTES / 1024 / 1024;
         let left = self.bytes_left.checked_sub(bytes);
         self.bytes_left = left.ok_or_else(|| {
-            format!("the records of a start file may have {limit} MiB, and here are more")
+            format!("the records of a start file exceed the limit of {limit} MiB")
         })?;
         let left = self.records_left.checked_sub(records);
-        self.records_left = left.ok_or_else(|| {
-            format!("a start file has at most {RECORDS} records, and here are more")
-        })?;
+        self.records_left = left
+            .ok_or_else(|| format!("the start file exceeds the limit of {MAX_RECORDS} records"))?;
         Ok(())
     }
 }
 
-fn prepare(
+fn prepare_reader(
     path: &Path,
-    file: &OpenFile,
-    options: Option<&ReadOptions>,
-) -> Result<PreparedReader, klar_formats::Wrong> {
+    file: &SampledFile,
+    options: Option<&FileReadOptions>,
+) -> Result<PreparedReader, klar_formats::RecordFormatError> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let Some(options) = options else {
         return reader_by_name(&name, &file.beginning, file.is_whole);
@@ -282,25 +288,29 @@ fn prepare(
     })
 }
 
-/// Gives each record its partition: the one it names, that of its key as Kafka's clients choose it, or by turns.
+/// Assigns each record a partition: the one it names, the one Kafka's partitioner chooses for its key, or round-robin.
 ///
 /// # Errors
-/// A record names a partition that does not exist. With `skip_wrong`, one beyond the last is left out later instead, together
-/// with the other records that the topic would refuse.
-pub fn place(records: &mut [FileRecord], partitions: i32, skip_wrong: bool) -> Result<(), String> {
+/// A record names a partition that does not exist. With `skip_wrong`, a partition beyond the last is skipped later
+/// instead, together with the other records that the topic would reject.
+pub fn assign_partitions(
+    records: &mut [FileRecord],
+    partitions: i32,
+    skip_wrong: bool,
+) -> Result<(), String> {
     let named = records.iter().filter_map(|record| record.partition);
     let needed = named
         .map(|named| named.0.saturating_add(1))
         .max()
         .unwrap_or(0);
-    let mut turn = 0;
+    let mut round_robin = 0;
     for (number, record) in (1..).zip(records) {
         let partition = match (record.partition, &record.key) {
             (Some(partition), _) => partition,
             (None, Some(key)) => partition_for_key(key, partitions),
             (None, None) => {
-                turn += 1;
-                PartitionIndex((turn - 1) % partitions)
+                round_robin += 1;
+                PartitionIndex((round_robin - 1) % partitions)
             }
         };
         if partition.0 < 0 || (partition.0 >= partitions && !skip_wrong) {

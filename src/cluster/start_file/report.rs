@@ -1,43 +1,47 @@
-//! Collects what an errand did and what failed, for its one outcome.
+//! Collects a job's successes and failures into its single result.
 
-use klar_inspect::{Done, Failure, Made};
+use klar_inspect::{CommandSuccess, CreatedResources, Failure};
 
-/// Things done that an outcome names; beyond them it counts.
-const NAMED: usize = 8;
+/// How many items a result lists by name; the rest are counted.
+const MAX_LISTED: usize = 8;
 
-/// An errand's account.
 #[derive(Debug, Default)]
-pub struct Report {
+pub struct StartFileReport {
     done: Vec<String>,
     failed: Vec<(String, Failure)>,
-    pub made: Made,
+    pub created: CreatedResources,
     /// Sentences that follow a successful outcome.
     pub notes: Vec<String>,
-    /// All that was made before is gone.
+    /// All previously created resources were removed.
     pub cleared: bool,
 }
 
-impl Report {
-    /// Notes how something ended, and returns its result if it went well.
-    pub fn take(&mut self, about: &str, done: &str, result: Result<Done, Failure>) -> Option<Done> {
+impl StartFileReport {
+    /// Records the result of a step, and returns it if it succeeded.
+    pub fn record(
+        &mut self,
+        subject: &str,
+        done: &str,
+        result: Result<CommandSuccess, Failure>,
+    ) -> Option<CommandSuccess> {
         match result {
             Ok(outcome) => {
-                self.done.push(format!("{about} {done}"));
+                self.done.push(format!("{subject} {done}"));
                 Some(outcome)
             }
             Err(failure) => {
-                self.fail(about, failure);
+                self.fail(subject, failure);
                 None
             }
         }
     }
 
-    pub fn say(&mut self, done: String) {
+    pub fn add_done(&mut self, done: String) {
         self.done.push(done);
     }
 
-    pub fn fail(&mut self, about: &str, failure: Failure) {
-        self.failed.push((about.to_owned(), failure));
+    pub fn fail(&mut self, subject: &str, failure: Failure) {
+        self.failed.push((subject.to_owned(), failure));
     }
 
     pub fn has_failed(&self) -> bool {
@@ -49,25 +53,25 @@ impl Report {
         self.done.is_empty() && self.failed.is_empty()
     }
 
-    /// One sentence about everything. `whole` begins it if all went well; a failure also names what was done.
-    pub fn conclude(&self, whole: &str) -> Result<Done, Failure> {
-        let done = listed(&self.done);
-        let Some((about, first)) = self.failed.first() else {
-            let mut sentence = format!("{whole}: {done}.");
+    /// Summarises the job in one sentence, which begins with `headline` on success. A failure also lists what was done.
+    pub fn to_result(&self, headline: &str) -> Result<CommandSuccess, Failure> {
+        let done = format_list(&self.done);
+        let Some((subject, first)) = self.failed.first() else {
+            let mut sentence = format!("{headline}: {done}.");
             for note in &self.notes {
                 sentence += &format!(" {note}");
             }
-            return Ok(Done {
+            return Ok(CommandSuccess {
                 sentence,
-                ..Done::default()
+                ..CommandSuccess::default()
             });
         };
         let others = match self.failed.len() {
             1 => String::new(),
             many => {
                 let others = self.failed[1..].iter();
-                let others: Vec<String> = others.map(|(about, _)| about.clone()).collect();
-                format!(" ({many} things failed, also {})", listed(&others))
+                let others: Vec<String> = others.map(|(subject, _)| subject.clone()).collect();
+                format!(" ({many} things failed, also {})", format_list(&others))
             }
         };
         let what_to_do = first.what_to_do.trim_end_matches('.');
@@ -78,16 +82,16 @@ impl Report {
         };
         Err(Failure {
             name: first.name.clone(),
-            what: format!("{about}: {}{others}", first.what.trim_end_matches('.')),
+            what: format!("{subject}: {}{others}", first.what.trim_end_matches('.')),
             what_to_do: format!("{what_to_do}. {already}."),
         })
     }
 }
 
-/// `a, b, c and 4 more`.
-fn listed(all: &[String]) -> String {
-    let shown = all[..all.len().min(NAMED)].join(", ");
-    match all.len().saturating_sub(NAMED) {
+/// Formats a list as `a, b, c and 4 more`.
+fn format_list(all: &[String]) -> String {
+    let shown = all[..all.len().min(MAX_LISTED)].join(", ");
+    match all.len().saturating_sub(MAX_LISTED) {
         0 => shown,
         more => format!("{shown} and {more} more"),
     }
@@ -99,10 +103,10 @@ mod tests {
 
     #[test]
     fn an_outcome_names_what_was_done_and_what_was_not() {
-        let mut report = Report::default();
-        report.take("topic a", "made", Ok(Done::default()));
+        let mut report = StartFileReport::default();
+        report.record("topic a", "made", Ok(CommandSuccess::default()));
         assert_eq!(
-            report.conclude("As a.toml says").unwrap().sentence,
+            report.to_result("As a.toml says").unwrap().sentence,
             "As a.toml says: topic a made."
         );
         for topic in ["topic b", "topic c"] {
@@ -111,9 +115,9 @@ mod tests {
                 what: "there are 3 brokers.".into(),
                 what_to_do: "Choose fewer.".into(),
             };
-            report.take(topic, "made", Err(failure));
+            report.record(topic, "made", Err(failure));
         }
-        let failure = report.conclude("").unwrap_err();
+        let failure = report.to_result("").unwrap_err();
         assert_eq!(
             failure.sentence(),
             "topic b: there are 3 brokers (2 things failed, also topic c). Choose fewer. Done were: topic a made."

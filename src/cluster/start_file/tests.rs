@@ -1,4 +1,4 @@
-//! Start files as text: what is read, what is refused, what a cluster lacks, and that an exported file reads back.
+//! Tests parsing and validating start files, planning what a cluster lacks, and reading an exported file back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,15 +6,15 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerId};
 use klar_inspect::{
     Acks, AutoOffsetReset, BrokerSnapshot, BrokerState, ClassicAssignor, ClusterSnapshot, Command,
-    CommitWhen, Compression, ConfigValue, ConsumerPlan, ConsumerReads, Isolation, Made, MemberPlan,
-    MemberProtocol, PartitionBy, PartitionSnapshot, ProducerPlan, ProducerSettings,
+    CommitWhen, Compression, ConfigValue, ConsumerMode, ConsumerPlan, CreatedResources, Isolation,
+    MemberPlan, MemberProtocol, PartitionBy, PartitionSnapshot, ProducerPlan, ProducerSettings,
     ProducerSnapshot, ReadFrom, RegistrationSnapshot, ReplicaSnapshot, ReplicaState, StartFrom,
-    Subscribed, TopicSnapshot,
+    TopicSnapshot, TopicSubscription,
 };
 use proptest::prelude::*;
 
 use super::clients::{StartProducer, StartTransactions};
-use super::format::{At, StartConsumers, StartFile, StartGroup, StartTopic, parse};
+use super::format::{GroupStartPosition, StartConsumers, StartFile, StartGroup, StartTopic, parse};
 use super::plan;
 
 const ORDERS: &str = r#"
@@ -43,7 +43,7 @@ members = 2
 "#;
 
 #[test]
-fn a_file_says_what_there_is_and_leaves_kafkas_defaults() {
+fn file_is_parsed_with_kafkas_defaults() {
     let file = parse(ORDERS, None).unwrap();
     assert_eq!(file.brokers, Some(3));
     assert_eq!(file.settings["min.insync.replicas"], "2");
@@ -56,7 +56,7 @@ fn a_file_says_what_there_is_and_leaves_kafkas_defaults() {
     assert_eq!((producer.name.as_str(), producer.rate), ("orders", 5.0));
     assert!(producer.settings.idempotence && producer.settings.acks == Acks::All);
     assert_eq!(file.consumers[0].members, 2);
-    let ConsumerReads::Group(member) = &file.consumers[0].plan.reads else {
+    let ConsumerMode::Group(member) = &file.consumers[0].plan.reads else {
         panic!("a member");
     };
     assert_eq!(
@@ -66,7 +66,7 @@ fn a_file_says_what_there_is_and_leaves_kafkas_defaults() {
 }
 
 #[test]
-fn what_is_wrong_is_named_with_its_line() {
+fn errors_name_their_line() {
     for (text, expected) in [
         (
             "[[topic]]\nname = \"a\"\npartitoins = 3\n",
@@ -87,7 +87,7 @@ fn what_is_wrong_is_named_with_its_line() {
         ),
         (
             "[[topic]]\nname = \"a\"\nrecords = \"r.txt\"",
-            "line 3: r.txt is beside no file",
+            "line 3: r.txt cannot be found, because the start file has no directory",
         ),
         (
             "[[group]]\nname = \"g\"\nat = { a = \"first\" }",
@@ -125,8 +125,8 @@ fn what_is_wrong_is_named_with_its_line() {
     }
 }
 
-/// A picture of a cluster with one topic, its log ends and what it sets.
-fn picture(name: &str, ends: &[i64], set: &[(&'static str, &str)]) -> ClusterSnapshot {
+/// The snapshot of a cluster with one topic, given its log end offsets and config overrides.
+fn snapshot_with_topic(name: &str, ends: &[i64], set: &[(&'static str, &str)]) -> ClusterSnapshot {
     let partition = |(index, end): (usize, &i64)| PartitionSnapshot {
         index: PartitionIndex(index as i32),
         high_watermark: Offset(*end),
@@ -153,10 +153,10 @@ fn picture(name: &str, ends: &[i64], set: &[(&'static str, &str)]) -> ClusterSna
 }
 
 #[test]
-fn a_cluster_lacks_what_is_not_there_and_nothing_else() {
+fn plan_contains_only_what_the_cluster_lacks() {
     let file = parse(ORDERS, None).unwrap();
-    let commands = |picture: &ClusterSnapshot| {
-        let (steps, conflicts) = plan::topics(&file, picture);
+    let commands = |snapshot: &ClusterSnapshot| {
+        let (steps, conflicts) = plan::topics(&file, snapshot);
         let steps = steps.into_iter().map(|step| step.command);
         (steps.collect::<Vec<_>>(), conflicts.len())
     };
@@ -168,25 +168,25 @@ fn a_cluster_lacks_what_is_not_there_and_nothing_else() {
         configs: vec![("retention.ms".into(), "60000".into())],
     };
     assert_eq!(commands(&ClusterSnapshot::default()), (vec![made], 0));
-    let whole = picture("orders", &[0, 1, 1], &[("retention.ms", "60000")]);
+    let whole = snapshot_with_topic("orders", &[0, 1, 1], &[("retention.ms", "60000")]);
     assert_eq!(commands(&whole), (vec![], 0));
     let configs = vec![("retention.ms".into(), Some("60000".into()))];
     let altered = Command::AlterTopic {
         name: name(),
         configs,
     };
-    let small = picture("orders", &[0, 0], &[]);
+    let small = snapshot_with_topic("orders", &[0, 0], &[]);
     let grown = Command::AddPartitions {
         name: name(),
         total: 3,
     };
     assert_eq!(commands(&small), (vec![grown, altered], 0));
-    let large = picture("orders", &[0; 4], &[("retention.ms", "60000")]);
+    let large = snapshot_with_topic("orders", &[0; 4], &[("retention.ms", "60000")]);
     assert_eq!(commands(&large), (vec![], 1));
 }
 
 #[test]
-fn records_are_written_once_and_an_interrupted_load_goes_on() {
+fn records_are_written_once_and_an_interrupted_load_resumes() {
     let file = parse(ORDERS, None).unwrap();
     let placed: Vec<i32> = file.topics[0]
         .records
@@ -194,7 +194,12 @@ fn records_are_written_once_and_an_interrupted_load_goes_on() {
         .map(|r| r.partition.unwrap().0)
         .collect();
     let lacking = |ends: &[i64]| {
-        plan::records(&file.topics[0], &picture("orders", ends, &[]), |_| true).len()
+        plan::records(
+            &file.topics[0],
+            &snapshot_with_topic("orders", ends, &[]),
+            |_| true,
+        )
+        .len()
     };
     assert_eq!(lacking(&[0, 0, 0]), 3);
     let mut ends = [0; 3];
@@ -204,7 +209,7 @@ fn records_are_written_once_and_an_interrupted_load_goes_on() {
         ends[*partition as usize] += 1;
     }
     assert_eq!(lacking(&ends), 0);
-    // Nobody knows where the records of another number of partitions went.
+    // With a different partition count, it is unknown where the records went.
     assert_eq!(lacking(&[0, 0]), 0);
 }
 
@@ -226,15 +231,15 @@ fn a_producer_that_has_sent_everything_starts_again_once_that_was_removed() {
             producer_id: ProducerId(7),
             latency_ms: 1.0,
         };
-        let picture = ClusterSnapshot {
+        let snapshot = ClusterSnapshot {
             producers: vec![ended],
-            ..picture("orders", ends, &[])
+            ..snapshot_with_topic("orders", ends, &[])
         };
-        let made = Made {
+        let made = CreatedResources {
             producers: made.to_vec(),
-            ..Made::default()
+            ..CreatedResources::default()
         };
-        plan::producers(&file, &picture, &[made]).0.len()
+        plan::producers(&file, &snapshot, &[made]).0.len()
     };
     assert_eq!(started(&[3], &[7]), 0);
     assert_eq!(started(&[0], &[7]), 1, "its topic is a new one");
@@ -246,20 +251,23 @@ fn a_producer_that_has_sent_everything_starts_again_once_that_was_removed() {
 }
 
 #[test]
-fn how_many_records_there_are_is_known_once_their_partitions_are_led() {
+fn record_counts_are_known_once_partitions_have_leaders() {
     let file = parse(ORDERS, None).unwrap();
-    let mut picture = picture("orders", &[2, 0, 1], &[]);
-    assert!(!plan::are_led(&file, &picture));
+    let mut snapshot = snapshot_with_topic("orders", &[2, 0, 1], &[]);
+    assert!(!plan::used_topics_have_leaders(&file, &snapshot));
     let leader = BrokerId(1);
-    for partition in &mut Arc::make_mut(&mut picture.topics[0]).partitions {
+    for partition in &mut Arc::make_mut(&mut snapshot.topics[0]).partitions {
         partition.leader = Some(leader);
         partition.replicas = vec![ReplicaSnapshot {
             state: ReplicaState::Leader,
             ..ReplicaSnapshot::unknown(leader)
         }];
     }
-    assert!(plan::are_led(&file, &picture));
-    assert!(plan::are_led(&file, &ClusterSnapshot::default()));
+    assert!(plan::used_topics_have_leaders(&file, &snapshot));
+    assert!(plan::used_topics_have_leaders(
+        &file,
+        &ClusterSnapshot::default()
+    ));
 }
 
 #[test]
@@ -283,11 +291,11 @@ fn a_broker_that_has_just_started_knows_no_topic() {
         (vec![(Running, None), (Starting, Some(false))], false),
         (vec![(Running, Some(true))], false),
         (vec![(Running, Some(true)), (Running, Some(false))], true),
-        // Nobody will ever tell.
+        // With no broker up, there is nothing to wait for.
         (vec![(Killed, Some(false))], true),
     ] {
-        let picture = cluster(&brokers);
-        assert_eq!(plan::knows_topics(&picture), expected, "{brokers:?}");
+        let snapshot = cluster(&brokers);
+        assert_eq!(plan::knows_topics(&snapshot), expected, "{brokers:?}");
     }
 }
 
@@ -300,23 +308,23 @@ fn what_cannot_be_read_again_is_refused() {
 
 #[test]
 fn groups_begin_within_the_log() {
-    let picture = picture("orders", &[4, 9], &[]);
-    let offsets = |at: At| {
+    let snapshot = snapshot_with_topic("orders", &[4, 9], &[]);
+    let offsets = |at: GroupStartPosition| {
         let at = BTreeMap::from([("orders".to_owned(), at)]);
         let group = StartGroup {
             name: "g".into(),
             at,
         };
-        let offsets = plan::offsets(&group, &picture);
+        let offsets = plan::offsets(&group, &snapshot);
         offsets
             .into_iter()
             .map(|(_, p, o)| (p.0, o.0))
             .collect::<Vec<_>>()
     };
-    assert_eq!(offsets(At::Earliest), [(0, 0), (1, 0)]);
-    assert_eq!(offsets(At::Latest), [(0, 4), (1, 9)]);
-    assert_eq!(offsets(At::Offset(7)), [(0, 4), (1, 7)]);
-    assert_eq!(offsets(At::Each(vec![-1, 2])), [(1, 2)]);
+    assert_eq!(offsets(GroupStartPosition::Earliest), [(0, 0), (1, 0)]);
+    assert_eq!(offsets(GroupStartPosition::Latest), [(0, 4), (1, 9)]);
+    assert_eq!(offsets(GroupStartPosition::Offset(7)), [(0, 4), (1, 7)]);
+    assert_eq!(offsets(GroupStartPosition::Each(vec![-1, 2])), [(1, 2)]);
 }
 
 fn name() -> impl Strategy<Value = String> {
@@ -324,16 +332,16 @@ fn name() -> impl Strategy<Value = String> {
 }
 
 /// Anything people may type, quotes, braces and hidden characters among it.
-fn words() -> impl Strategy<Value = String> {
+fn user_text() -> impl Strategy<Value = String> {
     prop_oneof!["[a-z{} \"'\\\\]{0,12}", any::<String>()]
 }
 
-fn at() -> impl Strategy<Value = At> {
+fn at() -> impl Strategy<Value = GroupStartPosition> {
     prop_oneof![
-        Just(At::Earliest),
-        Just(At::Latest),
-        (0..1_000_i64).prop_map(At::Offset),
-        prop::collection::vec(-1..1_000_i64, 0..4).prop_map(At::Each),
+        Just(GroupStartPosition::Earliest),
+        Just(GroupStartPosition::Latest),
+        (0..1_000_i64).prop_map(GroupStartPosition::Offset),
+        prop::collection::vec(-1..1_000_i64, 0..4).prop_map(GroupStartPosition::Each),
     ]
 }
 
@@ -355,8 +363,8 @@ fn producer() -> impl Strategy<Value = StartProducer> {
 }
 
 fn plan() -> impl Strategy<Value = ProducerPlan> {
-    let texts = (prop::option::of(words()), prop::option::of(words()));
-    let headers = prop::collection::vec((words(), words()), 0..3);
+    let texts = (prop::option::of(user_text()), prop::option::of(user_text()));
+    let headers = prop::collection::vec((user_text(), user_text()), 0..3);
     let acks = prop_oneof![Just(Acks::All), Just(Acks::Leader), Just(Acks::None)];
     let codec = prop_oneof![
         Just(Compression::None),
@@ -366,7 +374,7 @@ fn plan() -> impl Strategy<Value = ProducerPlan> {
     let partition = prop::option::of(0..9_i32);
     let numbers = (0.1..1e5_f64, prop::option::of(any::<u32>()), any::<bool>());
     (
-        words(),
+        user_text(),
         name(),
         texts,
         headers,
@@ -398,7 +406,7 @@ fn plan() -> impl Strategy<Value = ProducerPlan> {
         )
 }
 
-fn reads() -> impl Strategy<Value = ConsumerReads> {
+fn reads() -> impl Strategy<Value = ConsumerMode> {
     let from = prop_oneof![
         Just(ReadFrom::Earliest),
         Just(ReadFrom::Latest),
@@ -406,14 +414,14 @@ fn reads() -> impl Strategy<Value = ConsumerReads> {
         (0..4_000_000_000_000_i64).prop_map(ReadFrom::TimeMs),
     ];
     let alone = (name(), prop::option::of(0..9_i32), from);
-    let alone = alone.prop_map(|(topic, partition, from)| ConsumerReads::Standalone {
+    let alone = alone.prop_map(|(topic, partition, from)| ConsumerMode::Standalone {
         topic,
         partition: partition.map(PartitionIndex),
         from,
     });
     let subscription = prop_oneof![
-        prop::collection::vec(name(), 1..3).prop_map(Subscribed::Topics),
-        words().prop_map(Subscribed::Pattern),
+        prop::collection::vec(name(), 1..3).prop_map(TopicSubscription::Topics),
+        user_text().prop_map(TopicSubscription::Pattern),
     ];
     let assignor = (0..ClassicAssignor::ALL.len()).prop_map(|at| ClassicAssignor::ALL[at]);
     let protocol = prop_oneof![
@@ -432,9 +440,9 @@ fn reads() -> impl Strategy<Value = ConsumerReads> {
         any::<u32>().prop_map(|ms| CommitWhen::Interval { ms }),
     ];
     let more = (prop::option::of(name()), any::<bool>(), 1..10_000_u32);
-    let member = (words(), subscription, protocol, commit, more);
+    let member = (user_text(), subscription, protocol, commit, more);
     let member = member.prop_map(|(group, subscription, protocol, commit, more)| {
-        ConsumerReads::Group(MemberPlan {
+        ConsumerMode::Group(MemberPlan {
             group,
             subscription,
             protocol,
@@ -452,11 +460,11 @@ fn reads() -> impl Strategy<Value = ConsumerReads> {
 }
 
 fn file() -> impl Strategy<Value = StartFile> {
-    let settings = || prop::collection::btree_map("[a-z.]{1,9}", words(), 0..3);
+    let settings = || prop::collection::btree_map("[a-z.]{1,9}", user_text(), 0..3);
     let topic = (1..9_i32, prop_oneof![Just(-1_i16), 1..4_i16], settings());
     let topics = prop::collection::btree_map(name(), topic, 0..4);
     let places = prop::collection::btree_map(name(), at(), 0..3);
-    let groups = prop::collection::btree_map(words(), places, 0..3);
+    let groups = prop::collection::btree_map(user_text(), places, 0..3);
     let producers = prop::collection::vec(producer(), 0..3);
     let isolation = prop_oneof![
         Just(Isolation::ReadUncommitted),
@@ -507,8 +515,8 @@ fn file() -> impl Strategy<Value = StartFile> {
 
 proptest! {
     #[test]
-    fn a_file_written_down_reads_back_as_the_same(file in file()) {
-        let text = file.text(&BTreeMap::new());
+    fn exported_file_round_trips(file in file()) {
+        let text = file.to_toml(&BTreeMap::new());
         prop_assert_eq!(parse(&text, None), Ok(file), "{}", text);
     }
 }

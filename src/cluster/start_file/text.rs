@@ -1,25 +1,27 @@
-//! Writes a start file as text, which `format` reads back as the same.
+//! Serializes a start file as TOML that `format` parses back to the same value.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use klar_base::ids::Time;
 use klar_inspect::{
-    Acks, AutoOffsetReset, ClassicAssignor, CommitWhen, Compression, ConsumerReads, Isolation,
-    MemberPlan, MemberProtocol, PartitionBy, ReadFrom, Subscribed, TRANSACTION_TIMEOUT_MS,
+    Acks, AutoOffsetReset, ClassicAssignor, CommitWhen, Compression, ConsumerMode, Isolation,
+    MemberPlan, MemberProtocol, PartitionBy, ReadFrom, TRANSACTION_TIMEOUT_MS, TopicSubscription,
     is_hidden,
 };
 
-use super::clients::{POLL_RECORDS, SESSION_TIMEOUT_MS, StartProducer, StartTransactions};
-use super::format::{At, StartConsumers, StartFile, StartGroup, StartTopic};
+use super::clients::{
+    DEFAULT_MAX_POLL_RECORDS, SESSION_TIMEOUT_MS, StartProducer, StartTransactions,
+};
+use super::format::{GroupStartPosition, StartConsumers, StartFile, StartGroup, StartTopic};
 
-/// The text so far. Values that equal their defaults are left out.
-struct Table(String);
+/// Accumulates the TOML text. Values that equal their defaults are omitted.
+struct TomlWriter(String);
 
 impl StartFile {
     /// This file as TOML. `records` names the file of each topic that has one; the others' records are left out.
-    pub fn text(&self, records: &BTreeMap<String, String>) -> String {
-        let mut text = Table(String::new());
+    pub fn to_toml(&self, records: &BTreeMap<String, String>) -> String {
+        let mut text = TomlWriter(String::new());
         if let Some(brokers) = self.brokers {
             text.put("brokers", brokers);
         }
@@ -40,7 +42,7 @@ impl StartFile {
     }
 }
 
-/// Text as TOML writes it: literally where that is possible, since keys and values are often JSON.
+/// Quotes a TOML string. It prefers a literal string, since keys and values are often JSON.
 fn quoted(text: &str) -> String {
     if !text.contains('\'') && !text.chars().any(is_hidden) && text.contains(['"', '\\']) {
         return format!("'{text}'");
@@ -64,8 +66,8 @@ fn list<T>(all: &[T], one: impl Fn(&T) -> String) -> String {
     format!("[{}]", all.iter().map(one).collect::<Vec<_>>().join(", "))
 }
 
-impl Table {
-    fn begin(&mut self, kind: &str) {
+impl TomlWriter {
+    fn begin_table(&mut self, kind: &str) {
         let space = if self.0.is_empty() { "" } else { "\n" };
         self.0 += &format!("{space}[[{kind}]]\n");
     }
@@ -95,7 +97,7 @@ impl Table {
     }
 
     fn topic(&mut self, topic: &StartTopic, records: Option<&String>) {
-        self.begin("topic");
+        self.begin_table("topic");
         self.put_text("name", Some(&topic.name));
         self.put("partitions", topic.partitions);
         if topic.replication_factor != -1 {
@@ -106,14 +108,14 @@ impl Table {
     }
 
     fn group(&mut self, group: &StartGroup) {
-        self.begin("group");
+        self.begin_table("group");
         self.put_text("name", Some(&group.name));
-        let one = |(topic, at): (&String, &At)| {
+        let one = |(topic, at): (&String, &GroupStartPosition)| {
             let at = match at {
-                At::Earliest => "\"earliest\"".to_owned(),
-                At::Latest => "\"latest\"".to_owned(),
-                At::Offset(offset) => offset.to_string(),
-                At::Each(offsets) => list(offsets, i64::to_string),
+                GroupStartPosition::Earliest => "\"earliest\"".to_owned(),
+                GroupStartPosition::Latest => "\"latest\"".to_owned(),
+                GroupStartPosition::Offset(offset) => offset.to_string(),
+                GroupStartPosition::Each(offsets) => list(offsets, i64::to_string),
             };
             format!("{} = {at}", quoted(topic))
         };
@@ -125,7 +127,7 @@ impl Table {
 
     fn producer(&mut self, producer: &StartProducer) {
         let plan = &producer.plan;
-        self.begin("producer");
+        self.begin_table("producer");
         self.put_text("name", Some(&plan.name));
         self.put_text("topic", Some(&plan.topic));
         self.put_text("key", plan.key.as_deref());
@@ -178,10 +180,10 @@ impl Table {
     }
 
     fn consumers(&mut self, consumers: &StartConsumers) {
-        self.begin("consumer");
+        self.begin_table("consumer");
         match &consumers.plan.reads {
-            ConsumerReads::Group(member) => self.member(member),
-            ConsumerReads::Standalone {
+            ConsumerMode::Group(member) => self.member(member),
+            ConsumerMode::Standalone {
                 topic,
                 partition,
                 from,
@@ -215,8 +217,10 @@ impl Table {
     fn member(&mut self, member: &MemberPlan) {
         self.put_text("group", Some(&member.group));
         match &member.subscription {
-            Subscribed::Topics(topics) => self.put("topics", list(topics, |topic| quoted(topic))),
-            Subscribed::Pattern(pattern) => self.put_text("pattern", Some(pattern)),
+            TopicSubscription::Topics(topics) => {
+                self.put("topics", list(topics, |topic| quoted(topic)))
+            }
+            TopicSubscription::Pattern(pattern) => self.put_text("pattern", Some(pattern)),
         }
         match &member.protocol {
             MemberProtocol::Classic {
@@ -245,7 +249,7 @@ impl Table {
             CommitWhen::Never => self.put_text("commit", Some("never")),
             CommitWhen::Interval { ms } => self.put("commit", ms),
         }
-        if member.max_poll_records != POLL_RECORDS {
+        if member.max_poll_records != DEFAULT_MAX_POLL_RECORDS {
             self.put("max_poll_records", member.max_poll_records);
         }
     }

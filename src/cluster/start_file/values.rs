@@ -6,44 +6,47 @@ use std::marker::PhantomData;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Unexpected, Visitor};
 use toml::de::DeValue;
 
-/// How the TOML reader hands a date over: as a table with this key.
+/// The TOML parser represents a date as a table with this key.
 const TOML_DATE: &str = "$__toml_private_datetime";
 
-/// Text, a number, a date or a flag, as text: `"min.insync.replicas" = 2`.
+/// A string, number, date or boolean, converted to text: `"min.insync.replicas" = 2`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Setting(pub String);
+pub struct SettingValue(pub String);
 
-impl<'de> Deserialize<'de> for Setting {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Setting, D::Error> {
-        struct Text;
-        impl<'de> Visitor<'de> for Text {
-            type Value = Setting;
+impl<'de> Deserialize<'de> for SettingValue {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<SettingValue, D::Error> {
+        struct SettingVisitor;
+        impl<'de> Visitor<'de> for SettingVisitor {
+            type Value = SettingValue;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("text, a number, true or false")
             }
-            fn visit_bool<E>(self, flag: bool) -> Result<Setting, E> {
-                Ok(Setting(flag.to_string()))
+            fn visit_bool<E>(self, flag: bool) -> Result<SettingValue, E> {
+                Ok(SettingValue(flag.to_string()))
             }
-            fn visit_i64<E>(self, number: i64) -> Result<Setting, E> {
-                Ok(Setting(number.to_string()))
+            fn visit_i64<E>(self, number: i64) -> Result<SettingValue, E> {
+                Ok(SettingValue(number.to_string()))
             }
-            fn visit_u64<E>(self, number: u64) -> Result<Setting, E> {
-                Ok(Setting(number.to_string()))
+            fn visit_u64<E>(self, number: u64) -> Result<SettingValue, E> {
+                Ok(SettingValue(number.to_string()))
             }
-            fn visit_f64<E>(self, number: f64) -> Result<Setting, E> {
-                Ok(Setting(number.to_string()))
+            fn visit_f64<E>(self, number: f64) -> Result<SettingValue, E> {
+                Ok(SettingValue(number.to_string()))
             }
-            fn visit_str<E>(self, text: &str) -> Result<Setting, E> {
-                Ok(Setting(text.to_owned()))
+            fn visit_str<E>(self, text: &str) -> Result<SettingValue, E> {
+                Ok(SettingValue(text.to_owned()))
             }
-            fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Setting, A::Error> {
+            fn visit_map<A: MapAccess<'de>>(
+                self,
+                mut entries: A,
+            ) -> Result<SettingValue, A::Error> {
                 match entries.next_key::<String>()? {
-                    Some(key) if key == TOML_DATE => entries.next_value().map(Setting),
+                    Some(key) if key == TOML_DATE => entries.next_value().map(SettingValue),
                     _ => Err(A::Error::invalid_type(Unexpected::Map, &self)),
                 }
             }
         }
-        deserializer.deserialize_any(Text)
+        deserializer.deserialize_any(SettingVisitor)
     }
 }
 
@@ -65,7 +68,7 @@ impl OneOrMany {
 }
 
 /// A TOML value as JSON. Keys keep their order and numbers their digits; a date becomes text.
-pub fn json_of(value: &DeValue<'_>) -> Result<String, String> {
+pub fn to_json(value: &DeValue<'_>) -> Result<String, String> {
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let no_json = |number: &dyn fmt::Display| {
         format!("{number} is not a number that JSON has: write it in quotes")
@@ -86,7 +89,7 @@ pub fn json_of(value: &DeValue<'_>) -> Result<String, String> {
         }
         DeValue::Float(number) => number.as_str().trim_start_matches('+').to_owned(),
         DeValue::Array(elements) => {
-            let elements = elements.iter().map(|element| json_of(element.get_ref()));
+            let elements = elements.iter().map(|element| to_json(element.get_ref()));
             format!("[{}]", elements.collect::<Result<Vec<_>, _>>()?.join(","))
         }
         DeValue::Table(entries) => {
@@ -95,7 +98,7 @@ pub fn json_of(value: &DeValue<'_>) -> Result<String, String> {
                 members.push(format!(
                     "{}:{}",
                     quoted(key.get_ref()),
-                    json_of(value.get_ref())?
+                    to_json(value.get_ref())?
                 ));
             }
             format!("{{{}}}", members.join(","))
@@ -103,40 +106,46 @@ pub fn json_of(value: &DeValue<'_>) -> Result<String, String> {
     })
 }
 
-/// Names and values in their order: `{ a = "1" }`, or `[["a", "1"], ["a", "2"]]` where a name comes twice.
+/// Ordered name-value pairs: `{ a = "1" }`, or `[["a", "1"], ["a", "2"]]` if a name occurs twice.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pairs<T>(pub Vec<(String, T)>);
+pub struct OrderedPairs<T>(pub Vec<(String, T)>);
 
-impl<T> Default for Pairs<T> {
-    fn default() -> Pairs<T> {
-        Pairs(Vec::new())
+impl<T> Default for OrderedPairs<T> {
+    fn default() -> OrderedPairs<T> {
+        OrderedPairs(Vec::new())
     }
 }
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for Pairs<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Pairs<T>, D::Error> {
-        struct Either<T>(PhantomData<T>);
-        impl<'de, T: Deserialize<'de>> Visitor<'de> for Either<T> {
-            type Value = Pairs<T>;
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for OrderedPairs<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<OrderedPairs<T>, D::Error> {
+        struct PairsVisitor<T>(PhantomData<T>);
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for PairsVisitor<T> {
+            type Value = OrderedPairs<T>;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("names with their values, or a list of such pairs")
             }
-            fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Pairs<T>, A::Error> {
+            fn visit_seq<A: SeqAccess<'de>>(
+                self,
+                mut elements: A,
+            ) -> Result<OrderedPairs<T>, A::Error> {
                 let mut pairs = Vec::new();
                 while let Some(pair) = elements.next_element()? {
                     pairs.push(pair);
                 }
-                Ok(Pairs(pairs))
+                Ok(OrderedPairs(pairs))
             }
-            fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Pairs<T>, A::Error> {
+            fn visit_map<A: MapAccess<'de>>(
+                self,
+                mut entries: A,
+            ) -> Result<OrderedPairs<T>, A::Error> {
                 let mut pairs = Vec::new();
                 while let Some(pair) = entries.next_entry()? {
                     pairs.push(pair);
                 }
-                Ok(Pairs(pairs))
+                Ok(OrderedPairs(pairs))
             }
         }
-        deserializer.deserialize_any(Either(PhantomData))
+        deserializer.deserialize_any(PairsVisitor(PhantomData))
     }
 }
 
@@ -146,7 +155,7 @@ mod tests {
 
     #[test]
     fn toml_becomes_json_with_the_same_digits() {
-        let json = |written| json_of(DeValue::parse(written).unwrap().get_ref());
+        let json = |written| to_json(DeValue::parse(written).unwrap().get_ref());
         for (written, expected) in [
             (r#"'plain "text"'"#, r#""plain \"text\"""#),
             ("[1.10, +1_000, 0xff, -2E+3]", "[1.10,1000,255,-2E+3]"),
@@ -167,7 +176,7 @@ mod tests {
     fn pairs_keep_their_order_and_names_that_come_twice() {
         let expected = [("b".to_owned(), 1), ("a".to_owned(), 2)];
         for written in [r#"{"b":1,"a":2}"#, r#"[["b",1],["a",2]]"#] {
-            let Pairs(pairs): Pairs<i32> = serde_json::from_str(written).unwrap();
+            let OrderedPairs(pairs): OrderedPairs<i32> = serde_json::from_str(written).unwrap();
             assert_eq!(pairs, expected);
         }
     }

@@ -17,16 +17,18 @@ fn values(cluster: &Cluster, topic: &str) -> Vec<String> {
 }
 
 #[test]
-fn what_was_written_outlives_its_leader() -> Result<(), ClusterError> {
+fn records_survive_the_loss_of_their_leader() -> Result<(), ClusterError> {
     let cluster = Cluster::with_brokers(3)?;
     cluster.create_topic("orders", 2)?;
     cluster.produce("orders", "a", "1")?;
     let leader = cluster.leader("orders", 0)?;
     cluster.kill(leader)?;
-    let picture = cluster.wait_until("another broker leads", |picture| {
-        picture.partitions().all(|partition| partition.is_led())
+    let snapshot = cluster.wait_until("another broker leads", |snapshot| {
+        snapshot
+            .partitions()
+            .all(|partition| partition.has_live_leader())
     })?;
-    assert!(picture.partitions().all(|p| p.leader != Some(leader)));
+    assert!(snapshot.partitions().all(|p| p.leader != Some(leader)));
     cluster.produce("orders", "b", "2")?;
     cluster.restart(leader)?;
     cluster.wait_until_in_sync()?;
@@ -52,12 +54,12 @@ fn links_and_brokers_are_broken_and_healed() -> Result<(), ClusterError> {
 }
 
 #[test]
-fn a_paused_broker_loses_what_it_leads() -> Result<(), ClusterError> {
+fn paused_broker_loses_its_leaderships() -> Result<(), ClusterError> {
     let cluster = Cluster::with_brokers(3)?;
     cluster.create_topic("orders", 3)?;
     cluster.pause(2)?;
-    cluster.wait_until("broker 2 leads nothing", |picture| {
-        let mut partitions = picture.partitions();
+    cluster.wait_until("broker 2 leads nothing", |snapshot| {
+        let mut partitions = snapshot.partitions();
         partitions.all(|partition| partition.leader != Some(BrokerId(2)))
     })?;
     Ok(())
@@ -66,8 +68,8 @@ fn a_paused_broker_loses_what_it_leads() -> Result<(), ClusterError> {
 #[test]
 fn a_reset_leaves_nothing_or_what_the_start_file_describes() -> Result<(), ClusterError> {
     let topics = |cluster: &Cluster| -> Vec<String> {
-        let picture = cluster.snapshot().unwrap();
-        let topics = picture.topics.iter().filter(|topic| !topic.internal);
+        let snapshot = cluster.snapshot().unwrap();
+        let topics = snapshot.topics.iter().filter(|topic| !topic.internal);
         topics.map(|topic| topic.name.clone()).collect()
     };
     let cluster = Cluster::with_brokers(2)?;
@@ -75,7 +77,7 @@ fn a_reset_leaves_nothing_or_what_the_start_file_describes() -> Result<(), Clust
     cluster.kill(2)?;
     cluster.reset()?;
     assert_eq!(topics(&cluster), [""; 0]);
-    let is_running = |picture: &ClusterSnapshot| picture.brokers.iter().all(|b| b.is_in_use());
+    let is_running = |snapshot: &ClusterSnapshot| snapshot.brokers.iter().all(|b| b.is_in_use());
     assert!(is_running(&*cluster.snapshot()?));
 
     let dir = tempfile::tempdir().unwrap();
@@ -94,8 +96,7 @@ fn a_reset_leaves_nothing_or_what_the_start_file_describes() -> Result<(), Clust
 }
 
 #[test]
-fn a_failure_says_what_was_asked_what_is_wrong_and_how_the_cluster_is() -> Result<(), ClusterError>
-{
+fn error_names_the_action_the_cause_and_the_cluster_state() -> Result<(), ClusterError> {
     let cluster = Cluster::with_brokers(1)?;
     let shown = |error: ClusterError| format!("{error:?}");
     let unknown = shown(cluster.kill(7).unwrap_err());
@@ -109,13 +110,15 @@ fn a_failure_says_what_was_asked_what_is_wrong_and_how_the_cluster_is() -> Resul
     assert!(cluster.records("typo").is_err() && cluster.leader("typo", 0).is_err());
     let cluster = cluster.with_time_limit(Duration::from_millis(300));
     let begun = Instant::now();
-    let late = cluster.wait_until("there are two brokers", |picture| {
-        picture.brokers.len() == 2
+    let late = cluster.wait_until("there are two brokers", |snapshot| {
+        snapshot.brokers.len() == 2
     });
     let late = shown(late.unwrap_err());
     assert!(begun.elapsed() >= Duration::from_millis(300));
     assert!(
-        late.starts_with("never so: there are two brokers, within 300ms\n  brokers: 1 runs\n"),
+        late.starts_with(
+            "condition not met: there are two brokers, within 300ms\n  brokers: 1 runs\n"
+        ),
         "{late}"
     );
     assert!(late.contains("Topic orders created"), "{late}");
@@ -127,7 +130,7 @@ fn a_failure_says_what_was_asked_what_is_wrong_and_how_the_cluster_is() -> Resul
 fn a_dropped_cluster_leaves_no_brokers_and_no_directory() -> Result<(), ClusterError> {
     let memory = Cluster::with_brokers(2)?;
     let files = Cluster::start(ClusterConfig::default())?;
-    // Time that stands still holds nothing up.
+    // Paused time does not delay the shutdown.
     files.run(Command::PauseTime)?;
     memory.pause(1)?;
     for cluster in [memory, files] {
@@ -143,7 +146,7 @@ fn a_dropped_cluster_leaves_no_brokers_and_no_directory() -> Result<(), ClusterE
 async fn it_works_on_the_thread_of_an_asynchronous_test() -> Result<(), ClusterError> {
     let cluster = Cluster::with_brokers(1)?;
     cluster.create_topic("orders", 1)?;
-    // Others of the runtime go on between two calls.
+    // The runtime's other tasks run between two calls.
     let other = tokio::spawn(async { 7 });
     cluster.produce("orders", "a", "1")?;
     assert_eq!(other.await.unwrap(), 7);

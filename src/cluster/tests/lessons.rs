@@ -1,8 +1,8 @@
-//! Every lesson from its first step to its last on three real brokers: each answer comes, says what happened, and nothing
-//! is left behind, even if the user leaves in the middle.
+//! Runs every lesson from its first step to its last on three real brokers: each answer appears and describes what
+//! happened, and nothing is left behind, even if the user leaves in the middle.
 //!
-//! Lessons are read when the test runs, so their texts and acts can be tried without a build:
-//! `KLAR_LESSON=crash cargo test --test cluster -- --ignored --nocapture lessons` runs the files with that in their names.
+//! Lessons are read when the test runs, so their texts and acts can be tried without a build: `KLAR_LESSON=crash cargo
+//! test --test cluster -- --ignored --nocapture lessons` runs the files with that in their names.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,19 +15,19 @@ use klar_inspect::{
     BrokerState, ClusterSnapshot, Command, ConsumerSnapshot, ConsumerState, EventKind, GroupMember,
     PaceSnapshot,
 };
-use klar_source::Source;
-use klar_source::lessons::{Lesson, Phase, Run};
+use klar_source::SnapshotSource;
+use klar_source::lessons::{Lesson, LessonPhase, LessonRun};
 
-/// How long an answer may take before the lesson counts as wrong. Nothing is measured by it.
-const PATIENCE: Duration = Duration::from_secs(90);
-/// Between two looks: brokers make no more pictures than somebody looks at.
-const PAUSE: Duration = Duration::from_millis(20);
+/// How long a step may take before the lesson counts as broken. It is not a performance check.
+const STEP_TIMEOUT: Duration = Duration::from_secs(90);
+/// Brokers build snapshots only as often as they are read.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Looks at what the texts of an answered step were filled with.
-type Check = fn(&Answered<'_>);
+/// Checks the values that a completed step's texts were filled with.
+type Check = fn(&CompletedStep<'_>);
 
-struct Answered<'a> {
-    run: &'a Run,
+struct CompletedStep<'a> {
+    run: &'a LessonRun,
     now: &'a ClusterSnapshot,
 }
 
@@ -36,7 +36,7 @@ macro_rules! lessons {
     ($($name:ident: $file:literal, $check:expr;)*) => {
         $(#[test]
         fn $name() {
-            take($file, $check);
+            run_lesson($file, $check);
         })*
 
         const TESTED: &[&str] = &[$($file),*];
@@ -80,20 +80,23 @@ fn those_in_klar_lesson() {
         let path = file.unwrap().path();
         let stem = path.file_stem().unwrap().to_str().unwrap();
         if stem.contains(&part) {
-            take(stem, |_| {});
+            run_lesson(stem, |_| {});
         }
     }
 }
 
-/// Whoever leaves just after a reader crashed: its group counts it as a member until its session is over.
+/// The user leaves just after a consumer crashed, while its group still counts it as a member until its session
+/// expires.
 #[test]
-fn no_group_outlives_a_reader_that_crashed() {
+fn group_of_a_crashed_consumer_is_removed_on_leaving() {
     let lesson = Arc::new(read("09-what-if-a-reader-crashes"));
     let cluster = Cluster::start(ClusterConfig::default()).unwrap();
     let source = LiveSource::new(cluster.link.clone());
     let first = source.latest();
-    let mut run = Run::begin(lesson, &first);
-    until(&source, &mut run, |run, _| run.phase() == Phase::Asking);
+    let mut run = LessonRun::begin(lesson, &first);
+    until(&source, &mut run, |run, _| {
+        run.phase() == LessonPhase::Asking
+    });
     run.guess(0);
     until(&source, &mut run, |_, now| {
         let mut crashed = now.consumers.iter();
@@ -104,9 +107,9 @@ fn no_group_outlives_a_reader_that_crashed() {
     cluster.wait();
 }
 
-fn records_go_by_key(answer: &Answered<'_>) {
+fn records_go_by_key(answer: &CompletedStep<'_>) {
     let written = answer.written("cars");
-    if answer.run.at() == 0 {
+    if answer.run.step_index() == 0 {
         let home = partition_for_key(b"car-17", 3);
         assert_eq!(answer.number("p"), i64::from(home.0));
         let all_there = written.iter().zip(0..).all(|(records, partition)| {
@@ -119,9 +122,9 @@ fn records_go_by_key(answer: &Answered<'_>) {
     }
 }
 
-fn groups_share_or_repeat(answer: &Answered<'_>) {
+fn groups_share_or_repeat(answer: &CompletedStep<'_>) {
     let records = |group| -> Vec<u64> { answer.members(group).map(|one| one.records).collect() };
-    if answer.run.at() == 0 {
+    if answer.run.step_index() == 0 {
         let shares = records("alerts");
         assert_eq!(
             answer.run.text("{a}"),
@@ -134,7 +137,7 @@ fn groups_share_or_repeat(answer: &Answered<'_>) {
     }
 }
 
-fn one_of_four_is_idle(answer: &Answered<'_>) {
+fn one_of_four_is_idle(answer: &CompletedStep<'_>) {
     let group = answer.now.group("alerts").unwrap();
     let idle = answer.run.text("{i}");
     let partitions = |one: &GroupMember| -> usize {
@@ -145,7 +148,7 @@ fn one_of_four_is_idle(answer: &Answered<'_>) {
     };
     let mut counts: Vec<usize> = group.members.iter().map(partitions).collect();
     counts.sort_unstable();
-    if answer.run.at() == 0 {
+    if answer.run.step_index() == 0 {
         assert_eq!(counts, [0, 1, 1, 1]);
         let idle = group.members.iter().find(|one| one.client_id == idle);
         assert_eq!(partitions(idle.unwrap()), 0);
@@ -157,21 +160,21 @@ fn one_of_four_is_idle(answer: &Answered<'_>) {
     }
 }
 
-fn everything_is_read_again(answer: &Answered<'_>) {
+fn everything_is_read_again(answer: &CompletedStep<'_>) {
     let written = answer.written("cars");
     assert_eq!(written.iter().sum::<i64>(), 60);
-    if answer.run.at() == 0 {
+    if answer.run.step_index() == 0 {
         assert_eq!(answer.number("again"), 60);
     } else {
         assert_eq!(answer.number("k"), written[1] - 9);
     }
 }
 
-fn another_broker_leads(answer: &Answered<'_>) {
+fn another_broker_leads(answer: &CompletedStep<'_>) {
     let partition = &answer.now.topic("cars").unwrap().partitions[1];
     let leader = i64::from(partition.leader.unwrap().0);
     let ms = answer.number("ms");
-    if answer.run.at() == 0 {
+    if answer.run.step_index() == 0 {
         assert_eq!(answer.number("t"), leader);
         assert_ne!(answer.number("b"), leader);
         assert!(ms > 0);
@@ -182,23 +185,23 @@ fn another_broker_leads(answer: &Answered<'_>) {
     }
 }
 
-fn records_are_repeated_or_missed(answer: &Answered<'_>) {
-    let group = ["archive", "alerts"][answer.run.at()];
+fn records_are_repeated_or_missed(answer: &CompletedStep<'_>) {
+    let group = ["archive", "alerts"][answer.run.step_index()];
     let all = answer.now.consumers.iter();
     let own = all.filter(|one| one.plan.group() == Some(group));
     let read: Vec<i64> = own.map(|one| i64::try_from(one.records).unwrap()).collect();
     let [.., crashed, next] = read[..] else {
         panic!("{read:?}");
     };
-    if answer.run.at() == 0 {
+    if answer.run.step_index() == 0 {
         assert_eq!((answer.number("k"), next), (crashed, 600));
     } else {
         assert_eq!(answer.number("m"), 600 - crashed - next);
     }
 }
 
-fn one_partition_changes_hands(answer: &Answered<'_>) {
-    if answer.run.at() == 0 {
+fn one_partition_changes_hands(answer: &CompletedStep<'_>) {
+    if answer.run.step_index() == 0 {
         let moved = answer.run.text("{p}");
         assert!(
             ["cars-0", "cars-1", "cars-2"].contains(&moved.as_str()),
@@ -213,10 +216,10 @@ fn one_partition_changes_hands(answer: &Answered<'_>) {
     }
 }
 
-fn the_car_moves(answer: &Answered<'_>) {
+fn the_car_moves(answer: &CompletedStep<'_>) {
     let written = answer.written("cars");
     assert_eq!(written.len(), 5);
-    if answer.run.at() == 0 {
+    if answer.run.step_index() == 0 {
         let [was, is] = [3, 5].map(|count| partition_for_key(b"car-17", count));
         assert_eq!(answer.number("p"), i64::from(was.0));
         assert_eq!(answer.number("q"), i64::from(is.0));
@@ -232,8 +235,8 @@ fn the_car_moves(answer: &Answered<'_>) {
     }
 }
 
-fn acks_decide_what_is_lost(answer: &Answered<'_>) {
-    if answer.run.at() == 0 {
+fn acks_decide_what_is_lost(answer: &CompletedStep<'_>) {
+    if answer.run.step_index() == 0 {
         assert_eq!(answer.number("k"), 50);
     } else {
         let mut producers = answer.now.producers.iter().rev();
@@ -242,16 +245,16 @@ fn acks_decide_what_is_lost(answer: &Answered<'_>) {
     }
 }
 
-fn writes_are_refused_while_too_few_are_in_sync(answer: &Answered<'_>) {
+fn writes_are_refused_while_too_few_are_in_sync(answer: &CompletedStep<'_>) {
     let partition = &answer.now.topic("payments").unwrap().partitions[0];
     assert_eq!((partition.replicas.len(), partition.isr.len()), (2, 1));
-    if answer.run.at() == 0 {
+    if answer.run.step_index() == 0 {
         assert_eq!(answer.run.text("{error}"), "NOT_ENOUGH_REPLICAS");
         assert_eq!(answer.number("r"), 5);
     }
 }
 
-fn only_what_was_synced_is_left(answer: &Answered<'_>) {
+fn only_what_was_synced_is_left(answer: &CompletedStep<'_>) {
     let lost = answer.now.events.iter().map(|event| match &event.kind {
         EventKind::RecordsLost { committed, .. } => i64::try_from(*committed).unwrap(),
         _ => 0,
@@ -263,28 +266,28 @@ fn only_what_was_synced_is_left(answer: &Answered<'_>) {
     assert!(brokers.all(|broker| broker.is_in_use()));
 }
 
-fn whole_files_are_deleted(answer: &Answered<'_>) {
+fn whole_files_are_deleted(answer: &CompletedStep<'_>) {
     let partition = &answer.now.topic("cars").unwrap().partitions[0];
     let oldest = partition.segments[0].base_offset;
     assert_eq!(partition.log_start, oldest, "it begins with a file");
-    if answer.run.at() == 0 {
+    if answer.run.step_index() == 0 {
         assert_eq!(answer.number("k"), oldest.0);
     } else {
         assert!(answer.number("k") < oldest.0);
     }
 }
 
-fn a_broker_comes_and_goes(answer: &Answered<'_>) {
+fn a_broker_comes_and_goes(answer: &CompletedStep<'_>) {
     let there = answer.now.broker(BrokerId(4)).is_some();
-    assert_eq!(there, answer.run.at() == 0);
+    assert_eq!(there, answer.run.step_index() == 0);
     for partition in &answer.now.topic("cars").unwrap().partitions {
         assert_eq!(partition.isr.len(), 3);
         assert_eq!(partition.replica(BrokerId(4)).is_some(), there);
     }
 }
 
-fn one_group_falls_behind(answer: &Answered<'_>) {
-    if answer.run.at() == 0 {
+fn one_group_falls_behind(answer: &CompletedStep<'_>) {
+    if answer.run.step_index() == 0 {
         let (archive, alerts) = (answer.number("k"), answer.number("a"));
         assert!(archive >= 200 && alerts <= 50, "{archive}, {alerts}");
     } else {
@@ -293,7 +296,7 @@ fn one_group_falls_behind(answer: &Answered<'_>) {
     }
 }
 
-fn transfers_are_whole(answer: &Answered<'_>) {
+fn transfers_are_whole(answer: &CompletedStep<'_>) {
     let read = |group| -> u64 { answer.members(group).map(|one| one.records).sum() };
     let accounts = &answer.now.topic("accounts").unwrap().partitions[0];
     let transactional = answer
@@ -301,7 +304,7 @@ fn transfers_are_whole(answer: &Answered<'_>) {
         .producers
         .iter()
         .filter_map(|p| p.transactional.as_ref());
-    if answer.run.at() == 0 {
+    if answer.run.step_index() == 0 {
         assert_eq!((read("audit"), read("bank")), (1, 0));
         assert_eq!(accounts.last_stable, Offset(0));
     } else {
@@ -311,30 +314,30 @@ fn transfers_are_whole(answer: &Answered<'_>) {
     }
 }
 
-fn the_newest_of_each_car_is_left(answer: &Answered<'_>) {
+fn the_newest_of_each_car_is_left(answer: &CompletedStep<'_>) {
     let cars = &answer.now.topic("cars").unwrap().partitions[0];
     // The second time, one of them is a tombstone.
     assert_eq!(answer.number("c"), 20);
-    if answer.run.at() == 0 {
+    if answer.run.step_index() == 0 {
         assert!(answer.number("k") >= 500);
     }
     assert_eq!(cars.log_start, Offset(0), "offsets stay as they are");
 }
 
-impl Answered<'_> {
-    /// What was found under a name, without the separators of thousands.
+impl CompletedStep<'_> {
+    /// The lesson's value of this name, without thousands separators.
     fn number(&self, name: &str) -> i64 {
         let text = self.run.text(&format!("{{{name}}}")).replace(',', "");
         text.parse().unwrap_or_else(|_| panic!("{name}: {text}"))
     }
 
-    /// Records that ever were in each partition.
+    /// The number of records ever written to each partition.
     fn written(&self, topic: &str) -> Vec<i64> {
         let partitions = &self.now.topic(topic).unwrap().partitions;
         partitions.iter().map(|one| one.high_watermark.0).collect()
     }
 
-    /// klar's own living members of a group, by number.
+    /// klar's own running members of a group, ordered by id.
     fn members(&self, group: &str) -> impl Iterator<Item = &ConsumerSnapshot> {
         let all = self.now.consumers.iter();
         all.filter(move |one| one.plan.group() == Some(group) && one.state.is_alive())
@@ -350,39 +353,39 @@ pub(crate) fn read(file: &str) -> Lesson {
     Lesson::parse(&text).unwrap_or_else(|why| panic!("{file}: {why}"))
 }
 
-/// Shows a run pictures until it is where it is wanted.
+/// Feeds snapshots to a lesson run until it reaches the wanted state.
 pub(crate) fn until(
     source: &LiveSource,
-    run: &mut Run,
-    wanted: impl Fn(&Run, &ClusterSnapshot) -> bool,
+    run: &mut LessonRun,
+    wanted: impl Fn(&LessonRun, &ClusterSnapshot) -> bool,
 ) -> Arc<ClusterSnapshot> {
     let begun = Instant::now();
     loop {
-        let picture = source.latest();
-        run.see(&picture, &mut |command| source.send(command));
-        if wanted(run, &picture) {
-            return picture;
+        let snapshot = source.latest();
+        run.advance(&snapshot, &mut |command| source.send(command));
+        if wanted(run, &snapshot) {
+            return snapshot;
         }
-        let at = run.at() + 1;
+        let at = run.step_index() + 1;
         if let Some(failure) = run.failure() {
             panic!("step {at}: {} {}", failure.name, failure.sentence());
         }
         let step = run.step();
         assert!(
-            begun.elapsed() < PATIENCE,
+            begun.elapsed() < STEP_TIMEOUT,
             "step {at}: still {:?}, waiting for {}\n{:#?}\n{:#?}",
             run.phase(),
             run.text(&step.waits_for),
-            picture.groups,
-            picture.consumers,
+            snapshot.groups,
+            snapshot.consumers,
         );
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
-/// What a cluster is beside what lessons make.
+/// The state of a cluster that a lesson must restore.
 #[derive(Debug, PartialEq)]
-struct Bare {
+struct BaselineState {
     brokers: Vec<(i32, BrokerState)>,
     topics: Vec<String>,
     groups: Vec<String>,
@@ -391,73 +394,80 @@ struct Bare {
     pace: PaceSnapshot,
 }
 
-fn bare(picture: &ClusterSnapshot) -> Bare {
-    let brokers = picture.brokers.iter();
-    let topics = picture.topics.iter().filter(|topic| !topic.internal);
-    let producers = picture.producers.iter().filter(|one| one.running);
-    let consumers = picture.consumers.iter().filter(|one| one.state.is_alive());
-    Bare {
+fn baseline(snapshot: &ClusterSnapshot) -> BaselineState {
+    let brokers = snapshot.brokers.iter();
+    let topics = snapshot.topics.iter().filter(|topic| !topic.internal);
+    let producers = snapshot.producers.iter().filter(|one| one.running);
+    let consumers = snapshot.consumers.iter().filter(|one| one.state.is_alive());
+    BaselineState {
         brokers: brokers.map(|one| (one.id.0, one.state.clone())).collect(),
         topics: topics.map(|topic| topic.name.clone()).collect(),
-        groups: picture.groups.iter().map(|one| one.group.clone()).collect(),
+        groups: snapshot
+            .groups
+            .iter()
+            .map(|one| one.group.clone())
+            .collect(),
         own_clients: producers.count() + consumers.count(),
-        links: picture.links.len(),
+        links: snapshot.links.len(),
         pace: PaceSnapshot {
             behind_ms: 0,
             held: Vec::new(),
-            ..picture.pace.clone()
+            ..snapshot.pace.clone()
         },
     }
 }
 
-/// Leaves, after which the cluster is as it was.
-pub(crate) fn leave(source: &LiveSource, run: &mut Run, first: &ClusterSnapshot) {
+/// Leaves the lesson, and checks that the cluster is as it was before.
+pub(crate) fn leave(source: &LiveSource, run: &mut LessonRun, first: &ClusterSnapshot) {
     run.leave();
-    until(source, run, |run, _| run.phase() == Phase::Left);
+    until(source, run, |run, _| run.phase() == LessonPhase::Left);
     let begun = Instant::now();
-    while bare(&source.latest()) != bare(first) {
-        let (is, was) = (bare(&source.latest()), bare(first));
-        assert!(begun.elapsed() < PATIENCE, "{is:#?}, not {was:#?}");
-        std::thread::sleep(PAUSE);
+    while baseline(&source.latest()) != baseline(first) {
+        let (is, was) = (baseline(&source.latest()), baseline(first));
+        assert!(begun.elapsed() < STEP_TIMEOUT, "{is:#?}, not {was:#?}");
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
-fn take(file: &str, check: Check) {
+fn run_lesson(file: &str, check: Check) {
     let cluster = Cluster::start(ClusterConfig::default()).unwrap();
     let source = LiveSource::new(cluster.link.clone());
     let lesson = Arc::new(read(file));
     let first = source.latest();
     println!("\n# {}", lesson.name);
-    let is_ready = |run: &Run| matches!(run.phase(), Phase::Asking | Phase::Answered);
+    let is_ready =
+        |run: &LessonRun| matches!(run.phase(), LessonPhase::Asking | LessonPhase::Answered);
 
-    // Left while its first act is under way.
-    let mut run = Run::begin(Arc::clone(&lesson), &first);
+    // Leaves while the first act is in progress.
+    let mut run = LessonRun::begin(Arc::clone(&lesson), &first);
     until(&source, &mut run, |run, _| is_ready(run));
     run.guess(0);
-    run.see(&source.latest(), &mut |command| source.send(command));
+    run.advance(&source.latest(), &mut |command| source.send(command));
     leave(&source, &mut run, &first);
 
-    let mut run = Run::begin(Arc::clone(&lesson), &source.latest());
+    let mut run = LessonRun::begin(Arc::clone(&lesson), &source.latest());
     for number in 0..lesson.steps.len() {
         until(&source, &mut run, |run, _| {
-            run.at() == number && is_ready(run)
+            run.step_index() == number && is_ready(run)
         });
         let step = run.step().clone();
         println!("{} {}", run.text(&step.say), run.text(&step.ask));
         run.guess(0);
         let begun = Instant::now();
-        let now = until(&source, &mut run, |run, _| run.phase() == Phase::Answered);
+        let now = until(&source, &mut run, |run, _| {
+            run.phase() == LessonPhase::Answered
+        });
         println!(
             "after {} ms: {} {}",
             begun.elapsed().as_millis(),
             run.text(&step.answer),
             run.text(&step.why)
         );
-        check(&Answered {
+        check(&CompletedStep {
             run: &run,
             now: &now,
         });
-        run.go_on();
+        run.next_step();
     }
     leave(&source, &mut run, &first);
     source.send(Command::Stop);

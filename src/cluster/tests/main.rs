@@ -4,4 +4,4 @@
 
 mod embedded;
 mod lessons;
-mod lessons_left;
+mod lessons_abandoned;

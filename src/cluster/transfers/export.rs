@@ -1,97 +1,103 @@
 //! Writes records of a topic to a file, or to `klar ctl`.
 //!
-//! The file gets its name when it is whole; an export that fails or is cancelled leaves nothing behind.
+//! The file gets its final name only when it is complete; a failed or cancelled export leaves nothing behind.
 
 use std::io::{self, Write as _};
 
 use klar_formats::RecordWriter;
-use klar_inspect::amounts::counted;
-use klar_inspect::{Done, ExportPlan, Failure, FileFormat, Isolation};
-use klar_system::NewFile;
+use klar_inspect::amounts::pluralize;
+use klar_inspect::{CommandSuccess, ExportPlan, Failure, FileFormat, Isolation};
+use klar_system::AtomicFile;
 use tokio::sync::mpsc;
 
-use super::reading::Source;
-use super::{Cancelled, Meter, cancelled_failure};
-use crate::link::TransferEnd;
-use crate::way::Way;
+use super::reading::TopicRangeReader;
+use super::{CancelSignal, ProgressReporter, cancelled_failure};
+use crate::job::JobContext;
+use crate::link::TransferResult;
 
 /// Bytes written at a time.
 const WRITE_BYTES: usize = 512 * 1024;
 
-/// Who takes the text.
-pub enum Sink {
+/// The destination of an export.
+pub enum ExportSink {
     File,
-    /// Whoever asked, over the control socket. The plan's file is of no account.
-    Asker(mpsc::Sender<Vec<u8>>),
+    /// A client of the control socket. The plan's file is ignored.
+    ControlClient(mpsc::Sender<Vec<u8>>),
 }
 
-/// Exports records.
 pub async fn export(
-    way: &Way,
+    context: &JobContext,
     (plan, isolation): (&ExportPlan, Isolation),
-    sink: Sink,
-    meter: &mut Meter<'_>,
-    cancelled: Cancelled,
-) -> TransferEnd {
+    sink: ExportSink,
+    reporter: &mut ProgressReporter<'_>,
+    cancelled: CancelSignal,
+) -> TransferResult {
     let what = format!("the export of {} was cancelled", plan.topic);
     let written = async {
         match sink {
-            Sink::File => write_file(way, (plan, isolation), meter).await,
-            Sink::Asker(asker) => tell(way, (plan, isolation), asker, meter).await,
+            ExportSink::File => write_file(context, (plan, isolation), reporter).await,
+            ExportSink::ControlClient(client) => {
+                stream_to_client(context, (plan, isolation), client, reporter).await
+            }
         }
     };
     tokio::select! {
         biased;
         _ = cancelled => cancelled_failure(what, "No file was written".into()),
         written = written => match written {
-            Ok(done) => TransferEnd::Complete(done),
-            Err(failure) => TransferEnd::Failed(failure),
+            Ok(done) => TransferResult::Complete(done),
+            Err(failure) => TransferResult::Failed(failure),
         }
     }
 }
 
 async fn write_file(
-    way: &Way,
+    context: &JobContext,
     (plan, isolation): (&ExportPlan, Isolation),
-    meter: &mut Meter<'_>,
-) -> Result<Done, Failure> {
-    let failed = |error: io::Error| not_written(plan, &error);
+    reporter: &mut ProgressReporter<'_>,
+) -> Result<CommandSuccess, Failure> {
+    let failed = |error: io::Error| export_failure(plan, &error);
     let name = plan.file.file_name().unwrap_or_default().to_string_lossy();
     let (format, separator) = RecordWriter::for_name(&name);
     let format = plan.format.unwrap_or(format);
     let mut writer = RecordWriter::new(format, plan.separator.unwrap_or(separator));
-    let mut file = NewFile::create(&plan.file, plan.replace).map_err(failed)?;
-    let mut source = Source::open(way, plan, isolation).await?;
+    let mut file = AtomicFile::create(&plan.file, plan.replace).map_err(failed)?;
+    let mut source = TopicRangeReader::open(context, plan, isolation).await?;
     let mut records = 0;
     let mut text = Vec::new();
     while let Some(more) = next_text(&mut source, &mut writer, &mut text).await? {
         records += more;
         file.write_all(&text).map_err(failed)?;
         text.clear();
-        meter.is_at(source.progress(records));
+        reporter.update(source.progress(records));
     }
     file.write_all(&text).map_err(failed)?;
     file.finish().map_err(failed)?;
-    meter.is_at(source.progress(records));
+    reporter.update(source.progress(records));
     let file = plan.file.display();
-    Ok(done(plan, &source, records, &format!("written to {file}")))
+    Ok(success_result(
+        plan,
+        &source,
+        records,
+        &format!("written to {file}"),
+    ))
 }
 
-async fn tell(
-    way: &Way,
+async fn stream_to_client(
+    context: &JobContext,
     (plan, isolation): (&ExportPlan, Isolation),
-    asker: mpsc::Sender<Vec<u8>>,
-    meter: &mut Meter<'_>,
-) -> Result<Done, Failure> {
+    client: mpsc::Sender<Vec<u8>>,
+    reporter: &mut ProgressReporter<'_>,
+) -> Result<CommandSuccess, Failure> {
     let format = plan.format.unwrap_or(FileFormat::JsonLines);
     let mut writer = RecordWriter::new(format, plan.separator.unwrap_or(','));
     let mut source = tokio::select! {
         biased;
-        () = asker.closed() => return Ok(Done {
+        () = client.closed() => return Ok(CommandSuccess {
             sentence: format!("Nobody waited for the records of {}.", plan.topic),
-            ..Done::default()
+            ..CommandSuccess::default()
         }),
-        source = Source::open(way, plan, isolation) => source?,
+        source = TopicRangeReader::open(context, plan, isolation) => source?,
     };
     let mut records = 0;
     let mut text = Vec::new();
@@ -99,8 +105,8 @@ async fn tell(
     while !is_over {
         let more = tokio::select! {
             biased;
-            // Whoever asked has seen enough.
-            () = asker.closed() => break,
+            // The client has disconnected.
+            () = client.closed() => break,
             more = next_text(&mut source, &mut writer, &mut text) => more?,
         };
         match more {
@@ -108,17 +114,18 @@ async fn tell(
             None => is_over = true,
         }
         if !text.is_empty() {
-            // One that hung up meanwhile is noticed above.
-            let _ = asker.send(std::mem::take(&mut text)).await;
+            // A disconnect in the meantime is detected above.
+            let _ = client.send(std::mem::take(&mut text)).await;
         }
-        meter.is_at(source.progress(records));
+        reporter.update(source.progress(records));
     }
-    Ok(done(plan, &source, records, "read"))
+    Ok(success_result(plan, &source, records, "read"))
 }
 
-/// Adds the text of the next records, and returns how many; `None` after the last one, with what ends the file.
+/// Appends the text of the next records and returns their count. After the last record, it appends the file's trailer
+/// and returns `None`.
 async fn next_text(
-    source: &mut Source,
+    source: &mut TopicRangeReader,
     writer: &mut RecordWriter,
     text: &mut Vec<u8>,
 ) -> Result<Option<u64>, Failure> {
@@ -136,19 +143,24 @@ async fn next_text(
     Ok(Some(records))
 }
 
-fn done(plan: &ExportPlan, source: &Source, records: u64, what: &str) -> Done {
-    let mut sentence = format!("{} of {} {what}.", counted(records, "record"), plan.topic);
+fn success_result(
+    plan: &ExportPlan,
+    source: &TopicRangeReader,
+    records: u64,
+    what: &str,
+) -> CommandSuccess {
+    let mut sentence = format!("{} of {} {what}.", pluralize(records, "record"), plan.topic);
     if source.deleted() > 0 {
-        let deleted = counted(source.deleted(), "record");
+        let deleted = pluralize(source.deleted(), "record");
         sentence += &format!(" Retention deleted {deleted} before they were read.");
     }
-    Done {
+    CommandSuccess {
         sentence,
-        ..Done::default()
+        ..CommandSuccess::default()
     }
 }
 
-fn not_written(plan: &ExportPlan, error: &io::Error) -> Failure {
+fn export_failure(plan: &ExportPlan, error: &io::Error) -> Failure {
     let what_to_do = match error.kind() {
         io::ErrorKind::AlreadyExists => {
             "Choose another name, or replace it (in a shell, say --replace)"

@@ -1,102 +1,101 @@
 //! Writes the records of a file to a topic, with klar's own producer.
 //!
-//! The records of a partition keep the order they have in the file. With acks from all replicas each is written once
-//! (idempotence). The whole file is checked before anything is written. If a broker refuses a record all the same, the
-//! outcome says how to continue. In a transaction, either the whole file is committed or nothing.
+//! The records of a partition keep the order they have in the file. With acks=all, idempotence ensures that each is
+//! written once. The whole file is checked before anything is written. If a broker still rejects a record, the result
+//! explains how to continue. In a transaction, either the whole file is committed or nothing.
 
 mod check;
-mod whole;
+mod transactional;
 
 use std::io;
 use std::time::{Duration, Instant};
 
 use klar_base::ids::{PartitionIndex, Time};
-use klar_client::{CallError, Producer, ProducerConfig, ProducerRecord};
-use klar_formats::{FileRecord, Wrong, sample};
-use klar_inspect::amounts::{count, counted};
-use klar_inspect::{Acks, Command, Done, Failure, ImportPlan, ProducerSettings};
+use klar_client::{ClientError, Producer, ProducerConfig, ProducerRecord};
+use klar_formats::{FileRecord, RecordFormatError, sample};
+use klar_inspect::amounts::{count, pluralize};
+use klar_inspect::{Acks, Command, CommandSuccess, Failure, ImportPlan, ProducerSettings};
 use klar_wire::ErrorCode;
 use tokio::sync::mpsc;
 
-pub use self::check::{FileCheck, left_out};
-pub use self::whole::InTransaction;
-use self::whole::WholeEnd;
-use super::limits::{MAX_RECORD_BYTES, RecordRefusal, TopicLimits};
-use super::pieces::{End, OpenFile, Piece};
-use super::tally::{Refused, Tally};
-use super::{Cancelled, Meter, cancelled_failure, name_of};
-use crate::link::{Progress, TransferEnd};
-use crate::way::{Driver, Way};
+pub use self::check::{FileCheck, skipped_note};
+pub use self::transactional::ImportTransactionConfig;
+use self::transactional::ImportTransactionEnd;
+use super::chunks::{ReadEnd, RecordChunk, SampledFile};
+use super::limits::{MAX_RECORD_BYTES, RejectedRecord, TopicLimits};
+use super::tally::{DeliveryTally, RejectedBatch};
+use super::{CancelSignal, ProgressReporter, cancelled_failure, display_name};
+use crate::job::{ClientDriver, JobContext};
+use crate::link::{TransferProgress, TransferResult};
 
-/// A batch this large is sent without waiting, bytes.
+/// A batch of this size is sent without waiting.
 const BATCH_BYTES: usize = 512 * 1024;
-/// Records that wait to be acknowledged take at most this, bytes.
+/// The maximum total size of unacknowledged records.
 const BUFFER_BYTES: usize = 32 * 1024 * 1024;
-/// How long a cancelled import goes on with the records that its producer has.
-const SETTLING: Duration = Duration::from_millis(500);
-/// Partitions that the outcome names one by one.
-const PARTITIONS_NAMED: usize = 8;
+/// How long a cancelled import keeps sending the records that its producer has buffered.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
+/// The maximum number of partitions that the result lists individually.
+const MAX_LISTED_PARTITIONS: usize = 8;
 
-/// Imports a file.
 pub async fn import(
-    way: &Way,
+    context: &JobContext,
     plan: &ImportPlan,
-    transaction: Option<&InTransaction>,
-    meter: &mut Meter<'_>,
-    mut cancelled: Cancelled,
-) -> TransferEnd {
+    transaction: Option<&ImportTransactionConfig>,
+    reporter: &mut ProgressReporter<'_>,
+    mut cancelled: CancelSignal,
+) -> TransferResult {
     let opened = async {
-        let (plan, of) = detect(plan)?;
-        meter.is_at(Progress {
-            of,
-            ..Progress::default()
+        let (plan, file_bytes) = detect(plan)?;
+        reporter.update(TransferProgress {
+            total: file_bytes,
+            ..TransferProgress::default()
         });
-        let snapshot = way.picture().await?;
-        let limits = TopicLimits::of(&snapshot, &plan.topic);
-        let checked = check(&plan, &limits, of, meter).await?;
+        let snapshot = context.snapshot().await?;
+        let limits = TopicLimits::from_snapshot(&snapshot, &plan.topic);
+        let checked = check(&plan, &limits, file_bytes, reporter).await?;
         let highest = checked.highest_partition;
         if let Some(partitions) = highest.and_then(|highest| limits.partitions_to_create(highest)) {
-            create_topic(way, &plan.topic, partitions).await?;
+            create_topic(context, &plan.topic, partitions).await?;
         }
-        let pieces = spawn_reader(&plan, &limits)?;
-        let driver = way.driver().await?.in_cluster_time();
-        let import = Import::new(plan, &limits, transaction, &driver, of)?;
-        Ok::<_, Failure>((import, driver, pieces))
+        let chunks = spawn_reader(&plan, &limits)?;
+        let driver = context.driver().await?.in_cluster_time();
+        let import = RunningImport::new(plan, &limits, transaction, &driver, file_bytes)?;
+        Ok::<_, Failure>((import, driver, chunks))
     };
     let opened = tokio::select! {
         biased;
         _ = &mut cancelled => {
-            let what = format!("the import of {} was cancelled", name_of(&plan.file));
+            let what = format!("the import of {} was cancelled", display_name(&plan.file));
             return cancelled_failure(what, "Nothing was written".into());
         }
         opened = opened => opened,
     };
     match opened {
-        Ok((mut import, driver, pieces)) => {
-            import.run(driver, pieces, meter, cancelled).await;
-            if let Some(Over::Whole(notes)) = &mut import.over {
-                notes.extend(retention_note(way, &plan.topic, import.oldest_ms).await);
+        Ok((mut import, driver, chunks)) => {
+            import.run(driver, chunks, reporter, cancelled).await;
+            if let Some(ImportStopReason::EndOfFile(notes)) = &mut import.stop_reason {
+                notes.extend(retention_note(context, &plan.topic, import.oldest_ms).await);
             }
             match transaction {
-                Some(transaction) => import.conclude_whole(transaction),
-                None => import.conclude(),
+                Some(transaction) => import.into_transactional_result(transaction),
+                None => import.into_result(),
             }
         }
-        Err(failure) => TransferEnd::Failed(failure),
+        Err(failure) => TransferResult::Failed(failure),
     }
 }
 
-/// The plan with everything that the beginning of the file shows about how to read it, and the size of the file.
+/// Detects the file's format from its beginning. Returns the completed plan and the file's size.
 fn detect(plan: &ImportPlan) -> Result<(ImportPlan, u64), Failure> {
-    let file = OpenFile::open(&plan.file).map_err(|error| unreadable(plan, &error))?;
+    let file = SampledFile::open(&plan.file).map_err(|error| unreadable_failure(plan, &error))?;
     let sample = sample(
-        &name_of(&plan.file),
+        &display_name(&plan.file),
         &file.beginning,
         file.is_whole,
         &plan.reading,
     );
     let reading = sample
-        .map_err(|wrong| nothing_written(plan, &wrong.into()))?
+        .map_err(|wrong| check_failure(plan, &wrong.into()))?
         .reading;
     Ok((
         ImportPlan {
@@ -107,40 +106,46 @@ fn detect(plan: &ImportPlan) -> Result<(ImportPlan, u64), Failure> {
     ))
 }
 
-fn spawn_reader(plan: &ImportPlan, limits: &TopicLimits) -> Result<mpsc::Receiver<Piece>, Failure> {
-    let pieces = check::pieces_of(plan, limits)?.spawn();
-    pieces.map_err(|error| unreadable(plan, &error))
+fn spawn_reader(
+    plan: &ImportPlan,
+    limits: &TopicLimits,
+) -> Result<mpsc::Receiver<RecordChunk>, Failure> {
+    let chunks = check::open_chunks(plan, limits)?.spawn();
+    chunks.map_err(|error| unreadable_failure(plan, &error))
 }
 
 /// Checks the whole file, which is the first half of an import's progress.
 async fn check(
     plan: &ImportPlan,
     limits: &TopicLimits,
-    of: u64,
-    meter: &mut Meter<'_>,
+    file_bytes: u64,
+    reporter: &mut ProgressReporter<'_>,
 ) -> Result<FileCheck, Failure> {
-    let (mut pieces, mut check) = (spawn_reader(plan, limits)?, FileCheck::default());
+    let (mut chunks, mut check) = (spawn_reader(plan, limits)?, FileCheck::default());
     while !check.is_complete() {
-        let piece = pieces.recv().await.ok_or_else(|| reader_gone(plan))?;
-        check.take(plan, piece)?;
-        meter.is_at(Progress {
+        let chunk = chunks
+            .recv()
+            .await
+            .ok_or_else(|| reader_stopped_failure(plan))?;
+        check.add_chunk(plan, chunk)?;
+        reporter.update(TransferProgress {
             records: 0,
-            done: check.read.min(of) / 2,
-            of,
+            done: check.bytes_read.min(file_bytes) / 2,
+            total: file_bytes,
         });
     }
     Ok(check)
 }
 
-async fn create_topic(way: &Way, name: &str, partitions: i32) -> Result<(), Failure> {
+async fn create_topic(context: &JobContext, name: &str, partitions: i32) -> Result<(), Failure> {
     let create = Command::CreateTopic {
         name: name.to_owned(),
         partitions,
         replication_factor: -1,
         configs: Vec::new(),
     };
-    match way.run(create).await {
-        // Somebody else was faster. Each record's partition is checked again when it is sent.
+    match context.run(create).await {
+        // Another client may have created the topic first. Each record's partition is checked again when it is sent.
         Err(failure)
             if !failure
                 .name
@@ -152,48 +157,47 @@ async fn create_topic(way: &Way, name: &str, partitions: i32) -> Result<(), Fail
     }
 }
 
-/// An import under way.
-struct Import {
+struct RunningImport {
     plan: ImportPlan,
     producer: Producer,
-    tally: Tally,
-    /// Records read and not handed over yet.
+    tally: DeliveryTally,
+    /// Records that were read but not yet passed to the producer.
     waiting: std::vec::IntoIter<FileRecord>,
-    read: u64,
-    of: u64,
-    wrong: u64,
-    first_wrong: Option<Wrong>,
+    bytes_read: u64,
+    file_bytes: u64,
+    invalid_count: u64,
+    first_invalid: Option<RecordFormatError>,
     /// The earliest timestamp that the file gave a record.
     oldest_ms: i64,
-    over: Option<Over>,
-    /// How its transaction ended, and what it failed with.
-    whole: Option<WholeEnd>,
-    transaction_error: Option<CallError>,
+    stop_reason: Option<ImportStopReason>,
+    /// How the import's transaction ended, if it has one.
+    transaction_end: Option<ImportTransactionEnd>,
+    transaction_error: Option<ClientError>,
 }
 
 /// Why no more records are taken.
-enum Over {
-    Whole(Vec<String>),
+enum ImportStopReason {
+    EndOfFile(Vec<String>),
     Cancelled,
-    /// A broker refused some, as the tally knows.
-    Refused,
+    /// A broker rejected records; the tally has the details.
+    Rejected,
     Failed(Failure),
 }
 
-impl Import {
+impl RunningImport {
     fn new(
         plan: ImportPlan,
         limits: &TopicLimits,
-        transaction: Option<&InTransaction>,
-        driver: &Driver,
-        of: u64,
-    ) -> Result<Import, Failure> {
+        transaction: Option<&ImportTransactionConfig>,
+        driver: &ClientDriver,
+        file_bytes: u64,
+    ) -> Result<RunningImport, Failure> {
         let settings = ProducerSettings {
             idempotence: plan.settings.acks == Acks::All,
             ..plan.settings.clone()
         };
-        let mut links = driver.links("klar-import");
-        // As every producer: writing to a topic that is not there makes it.
+        let mut links = driver.links_config("klar-import");
+        // As with any producer, a missing topic is auto-created.
         links.create_topics = true;
         let config = ProducerConfig::new(links, &settings).map_err(|error| error.to_failure())?;
         let config = ProducerConfig {
@@ -203,108 +207,112 @@ impl Import {
             ..config
         };
         let producer = match transaction {
-            Some(InTransaction {
+            Some(ImportTransactionConfig {
                 transactional_id,
                 timeout_ms,
             }) => Producer::transactional(config, transactional_id, *timeout_ms),
             None => Ok(Producer::new(config)),
         };
-        Ok(Import {
+        Ok(RunningImport {
             plan,
             producer: producer.map_err(|error| error.to_failure())?,
-            tally: Tally::default(),
+            tally: DeliveryTally::default(),
             waiting: Vec::new().into_iter(),
-            read: 0,
-            of,
-            wrong: 0,
-            first_wrong: None,
+            bytes_read: 0,
+            file_bytes,
+            invalid_count: 0,
+            first_invalid: None,
             oldest_ms: i64::MAX,
-            over: None,
-            whole: None,
+            stop_reason: None,
+            transaction_end: None,
             transaction_error: None,
         })
     }
 
     async fn run(
         &mut self,
-        mut driver: Driver,
-        mut pieces: mpsc::Receiver<Piece>,
-        meter: &mut Meter<'_>,
-        mut cancelled: Cancelled,
+        mut driver: ClientDriver,
+        mut chunks: mpsc::Receiver<RecordChunk>,
+        reporter: &mut ProgressReporter<'_>,
+        mut cancelled: CancelSignal,
     ) {
         let mut until: Option<Instant> = None;
         loop {
             self.take_deliveries();
-            if self.takes_records() {
-                self.hand_over(driver.now());
+            if self.prepare_send() {
+                self.send_waiting(driver.now());
             }
-            meter.is_at(self.progress());
-            let is_read = self.over.is_some() && self.waiting.as_slice().is_empty();
+            reporter.update(self.progress());
+            let is_read = self.stop_reason.is_some() && self.waiting.as_slice().is_empty();
             if is_read {
                 self.producer.flush();
             }
-            if is_read && self.producer.is_idle() && self.is_settled() {
+            if is_read && self.producer.is_idle() && self.finish_transaction() {
                 return;
             }
             if until.is_some_and(|until| until <= Instant::now()) {
                 self.producer.abandon();
                 return;
             }
-            let wants_more = self.over.is_none() && self.waiting.as_slice().is_empty();
+            let wants_more = self.stop_reason.is_none() && self.waiting.as_slice().is_empty();
             tokio::select! {
                 biased;
                 _ = &mut cancelled, if until.is_none() => {
-                    until = Some(Instant::now() + SETTLING);
-                    // What was handed over is still sent: otherwise partitions would lack records before those that others
-                    // have, and whoever goes on would write some twice.
+                    until = Some(Instant::now() + DRAIN_TIMEOUT);
+                    // Buffered records are still sent. Otherwise some partitions would lack records that precede those
+                    // in others, and resuming would write some records twice.
                     if !is_read {
-                        self.end(Over::Cancelled);
+                        self.stop(ImportStopReason::Cancelled);
                     }
                 }
                 () = driver.next_event(&mut self.producer) => {}
-                piece = pieces.recv(), if wants_more => self.take(piece),
+                chunk = chunks.recv(), if wants_more => self.on_chunk(chunk),
             }
-            // The connections have their turn, too.
+            // Lets the connection tasks run.
             tokio::task::yield_now().await;
         }
     }
 
     fn take_deliveries(&mut self) {
         while let Some(delivery) = self.producer.poll_delivery() {
-            self.tally.take(&delivery);
+            self.tally.on_delivery(&delivery);
             if delivery.outcome.is_err() {
                 self.producer.abandon();
-                self.end(Over::Refused);
+                self.stop(ImportStopReason::Rejected);
             }
         }
     }
 
-    /// Takes no more records, those that were read included.
-    fn end(&mut self, over: Over) {
+    /// Stops accepting records, and drops those that were read but not sent.
+    fn stop(&mut self, reason: ImportStopReason) {
         self.waiting = Vec::new().into_iter();
-        self.over = Some(over);
+        self.stop_reason = Some(reason);
     }
 
-    fn take(&mut self, piece: Option<Piece>) {
-        let Some(piece) = piece else {
-            return self.end(Over::Failed(reader_gone(&self.plan)));
+    fn on_chunk(&mut self, chunk: Option<RecordChunk>) {
+        let Some(chunk) = chunk else {
+            return self.stop(ImportStopReason::Failed(reader_stopped_failure(&self.plan)));
         };
-        self.waiting = piece.records.into_iter();
-        self.read = piece.read;
-        self.wrong += piece.wrong;
-        self.first_wrong = self.first_wrong.take().or(piece.first_wrong);
-        self.over = piece.end.map(|end| match end {
-            End::Whole(notes) => Over::Whole(notes),
-            End::Wrong(refusal) => Over::Failed(wrong_failure(&self.plan, &refusal)),
-            End::Unreadable(error) => Over::Failed(unreadable(&self.plan, &error)),
+        self.waiting = chunk.records.into_iter();
+        self.bytes_read = chunk.bytes_read;
+        self.invalid_count += chunk.invalid_count;
+        self.first_invalid = self.first_invalid.take().or(chunk.first_invalid);
+        self.stop_reason = chunk.end.map(|end| match end {
+            ReadEnd::EndOfFile(notes) => ImportStopReason::EndOfFile(notes),
+            ReadEnd::InvalidRecord(refusal) => {
+                ImportStopReason::Failed(invalid_record_failure(&self.plan, &refusal))
+            }
+            ReadEnd::Unreadable(error) => {
+                ImportStopReason::Failed(unreadable_failure(&self.plan, &error))
+            }
         });
     }
 
-    /// Hands over what was read, as far as there is room.
-    fn hand_over(&mut self, now: Time) {
+    /// Passes the waiting records to the producer, as long as it has room.
+    fn send_waiting(&mut self, now: Time) {
         let partitions = self.producer.partitions(&self.plan.topic);
         while self.producer.has_room() {
-            // A first record makes the topic known. The others wait for that.
+            // The first record triggers the topic's metadata lookup. The others wait for it.
             if partitions.is_none() && !self.producer.is_idle() {
                 return;
             }
@@ -315,11 +323,13 @@ impl Import {
             let is_missing =
                 |p: PartitionIndex| partitions.is_some_and(|count| !(0..count).contains(&p.0));
             if let Some(missing) = partition.filter(|partition| is_missing(*partition)) {
-                let failure = no_partition(&self.plan, record.line, missing, partitions);
-                return self.end(Over::Failed(failure));
+                let failure = no_partition_failure(&self.plan, record.line, missing, partitions);
+                return self.stop(ImportStopReason::Failed(failure));
             }
             let line = record.line;
-            self.oldest_ms = self.oldest_ms.min(record.dated_ms().unwrap_or(i64::MAX));
+            self.oldest_ms = self
+                .oldest_ms
+                .min(record.retention_timestamp_ms().unwrap_or(i64::MAX));
             let sent = self.producer.send(
                 now,
                 ProducerRecord {
@@ -332,34 +342,39 @@ impl Import {
                 },
             );
             match sent {
-                Ok(_) => self.tally.hand_over(line),
+                Ok(_) => self.tally.on_sent(line),
                 Err(error) => {
-                    let failure = not_taken(&self.plan, line, &error.to_string());
-                    return self.end(Over::Failed(failure));
+                    let failure = not_sent_failure(&self.plan, line, &error.to_string());
+                    return self.stop(ImportStopReason::Failed(failure));
                 }
             }
         }
     }
 
-    fn progress(&self) -> Progress {
-        Progress {
+    fn progress(&self) -> TransferProgress {
+        TransferProgress {
             records: self.tally.written(),
-            done: self.of.max(self.read).midpoint(self.read),
-            of: self.of.max(self.read),
+            done: self
+                .file_bytes
+                .max(self.bytes_read)
+                .midpoint(self.bytes_read),
+            total: self.file_bytes.max(self.bytes_read),
         }
     }
 
-    fn conclude(self) -> TransferEnd {
-        let before = self.tally.in_order();
-        let go_on = self.how_to_go_on(before);
-        if let Some(refused) = self.tally.refused() {
-            return TransferEnd::Failed(self.refusal(refused, &go_on));
+    fn into_result(self) -> TransferResult {
+        let before = self.tally.acknowledged_prefix();
+        let resume_hint = self.resume_hint(before);
+        if let Some(refused) = self.tally.rejected() {
+            return TransferResult::Failed(self.rejection_failure(refused, &resume_hint));
         }
         let written = self.tally.written();
-        let open = self.tally.handed_over() - written;
-        match self.over {
-            Some(Over::Whole(ref notes)) if open == 0 => TransferEnd::Complete(self.done(notes)),
-            Some(Over::Failed(mut failure)) => {
+        let open = self.tally.sent() - written;
+        match self.stop_reason {
+            Some(ImportStopReason::EndOfFile(ref notes)) if open == 0 => {
+                TransferResult::Complete(self.success_result(notes))
+            }
+            Some(ImportStopReason::Failed(mut failure)) => {
                 let so_far = match before {
                     0 => "Nothing before it was written".to_owned(),
                     1 => "The record before it was written".to_owned(),
@@ -367,26 +382,31 @@ impl Import {
                 };
                 failure.what = format!("{}. {so_far}", failure.what);
                 failure.what_to_do = match failure.what_to_do.as_str() {
-                    "" => format!("To go on there: {go_on}"),
-                    remedy => format!("{remedy}. To go on there: {go_on}"),
+                    "" => format!("To go on there: {resume_hint}"),
+                    remedy => format!("{remedy}. To go on there: {resume_hint}"),
                 };
-                TransferEnd::Failed(failure)
+                TransferResult::Failed(failure)
             }
-            Some(Over::Whole(_) | Over::Cancelled | Over::Refused) | None => {
-                let file = name_of(&self.plan.file);
-                let records = counted(written, "record");
+            Some(
+                ImportStopReason::EndOfFile(_)
+                | ImportStopReason::Cancelled
+                | ImportStopReason::Rejected,
+            )
+            | None => {
+                let file = display_name(&self.plan.file);
+                let records = pluralize(written, "record");
                 let mut what = format!("the import of {file} was cancelled after {records}");
                 if !self.producer.is_idle() {
                     what += "; some more were sent and not confirmed yet";
                 }
-                cancelled_failure(what, format!("To go on: {go_on}"))
+                cancelled_failure(what, format!("To go on: {resume_hint}"))
             }
         }
     }
 
-    /// What a broker refused, and what became of the rest.
-    fn refusal(&self, refused: &Refused, go_on: &str) -> Failure {
-        let before = self.tally.in_order();
+    /// Describes the record that a broker rejected, and what happened to the others.
+    fn rejection_failure(&self, refused: &RejectedBatch, resume_hint: &str) -> Failure {
+        let before = self.tally.acknowledged_prefix();
         let mut so_far = match before {
             0 => "None of the records before it were written".to_owned(),
             1 => "The first record of the file was written".to_owned(),
@@ -397,41 +417,41 @@ impl Import {
             after => so_far += &format!(", and {} after them", count(after)),
         }
         let failure = refused.error.to_failure();
-        let (file, line) = (name_of(&self.plan.file), refused.line);
+        let (file, line) = (display_name(&self.plan.file), refused.line);
         let what = failure.what.trim_end_matches('.');
         Failure {
             what: format!("{file}, line {line}: {what}. {so_far}"),
-            what_to_do: format!("{} To go on: {go_on}", failure.what_to_do),
+            what_to_do: format!("{} To go on: {resume_hint}", failure.what_to_do),
             ..failure
         }
     }
 
-    fn how_to_go_on(&self, before: u64) -> String {
+    fn resume_hint(&self, before: u64) -> String {
         let again = match self.plan.skip + before {
             0 => "import the file again".to_owned(),
             skip => format!(
                 "import the file without its first {} (--skip {skip})",
-                counted(skip, "record")
+                pluralize(skip, "record")
             ),
         };
-        // Other partitions may be further than the first record that is missing.
+        // Other partitions may have progressed past the first missing record.
         match self.tally.written() - before {
             0 => again,
             twice => format!(
                 "{again}, which writes {} a second time",
-                counted(twice, "record")
+                pluralize(twice, "record")
             ),
         }
     }
 
-    fn done(&self, notes: &[String]) -> Done {
-        let (file, topic) = (name_of(&self.plan.file), &self.plan.topic);
+    fn success_result(&self, notes: &[String]) -> CommandSuccess {
+        let (file, topic) = (display_name(&self.plan.file), &self.plan.topic);
         let by_partition = self.tally.written_by_partition();
         let places = by_partition.iter();
         let places = places
             .map(|(partition, records)| format!("{} in partition {partition}", count(*records)));
         let places: Vec<String> = places.collect();
-        let written = counted(self.tally.written(), "record");
+        let written = pluralize(self.tally.written(), "record");
         let mut sentence = match places.len() {
             0 => format!("{file} has no records to write."),
             1 => {
@@ -441,7 +461,7 @@ impl Import {
                     .map_or(0, |partition| partition.0);
                 format!("{written} of {file} written to {topic}-{partition}.")
             }
-            2..=PARTITIONS_NAMED => {
+            2..=MAX_LISTED_PARTITIONS => {
                 format!(
                     "{written} of {file} written to {topic}: {}.",
                     places.join(", ")
@@ -452,36 +472,36 @@ impl Import {
         if self.plan.settings.acks == Acks::None {
             sentence += " With acks=0 no broker confirmed them.";
         }
-        let left_out = left_out(self.wrong, self.first_wrong.as_ref());
+        let left_out = skipped_note(self.invalid_count, self.first_invalid.as_ref());
         for note in left_out.iter().chain(notes) {
             sentence += &format!(" {note}");
         }
-        Done {
+        CommandSuccess {
             sentence,
-            ..Done::default()
+            ..CommandSuccess::default()
         }
     }
 }
 
-/// Retention goes by the records' timestamps, so it may soon delete what was written just now.
-async fn retention_note(way: &Way, topic: &str, oldest_ms: i64) -> Option<String> {
-    let picture = way.picture().await.ok()?;
-    let topic = picture.topic(topic)?;
+/// Warns if retention, which uses the records' timestamps, will soon delete what was just written.
+async fn retention_note(context: &JobContext, topic: &str, oldest_ms: i64) -> Option<String> {
+    let snapshot = context.snapshot().await.ok()?;
+    let topic = snapshot.topic(topic)?;
     let config = |name: &str| {
         let found = topic.configs.iter().find(|config| config.name == name);
         found.map(|config| config.value.as_str())
     };
     let retention_ms: i64 = config("retention.ms")?.parse().ok()?;
     let deletes = retention_ms >= 0 && config("cleanup.policy")?.contains("delete");
-    let goes_by_file = config("message.timestamp.type")? == "CreateTime";
-    let is_old = oldest_ms < picture.time.as_ms().saturating_sub(retention_ms);
-    (deletes && goes_by_file && is_old).then(|| {
+    let uses_create_time = config("message.timestamp.type")? == "CreateTime";
+    let is_old = oldest_ms < snapshot.time.as_ms().saturating_sub(retention_ms);
+    (deletes && uses_create_time && is_old).then(|| {
         let keep = "To keep them, set retention.ms of the topic to -1.";
         format!("Retention will delete records with timestamps this old within minutes. {keep}")
     })
 }
 
-fn unreadable(plan: &ImportPlan, error: &io::Error) -> Failure {
+fn unreadable_failure(plan: &ImportPlan, error: &io::Error) -> Failure {
     Failure {
         name: "NOT_IMPORTED".into(),
         what: format!("{}: {error}", plan.file.display()),
@@ -489,28 +509,28 @@ fn unreadable(plan: &ImportPlan, error: &io::Error) -> Failure {
     }
 }
 
-fn reader_gone(plan: &ImportPlan) -> Failure {
-    unreadable(plan, &io::Error::other("the thread that reads it is gone"))
+fn reader_stopped_failure(plan: &ImportPlan) -> Failure {
+    unreadable_failure(plan, &io::Error::other("the thread that reads it is gone"))
 }
 
-fn wrong_failure(plan: &ImportPlan, refusal: &RecordRefusal) -> Failure {
-    let wrong = &refusal.wrong;
-    let about = Wrong {
+fn invalid_record_failure(plan: &ImportPlan, refusal: &RejectedRecord) -> Failure {
+    let wrong = &refusal.error;
+    let about = RecordFormatError {
         remedy: String::new(),
         ..wrong.clone()
     };
     Failure {
         name: refusal.name.to_string(),
-        what: format!("{}, {about}", name_of(&plan.file)),
+        what: format!("{}, {about}", display_name(&plan.file)),
         what_to_do: capitalized(&wrong.remedy),
     }
 }
 
-/// The failure of a file that was refused before anything of it was written.
-fn nothing_written(plan: &ImportPlan, refusal: &RecordRefusal) -> Failure {
-    let failure = wrong_failure(plan, refusal);
+/// The failure for a file that was rejected before any of it was written.
+fn check_failure(plan: &ImportPlan, refusal: &RejectedRecord) -> Failure {
+    let failure = invalid_record_failure(plan, refusal);
     let skip = "import without what is wrong (--skip-wrong)";
-    let what_to_do = match (refusal.wrong.line, failure.what_to_do.as_str()) {
+    let what_to_do = match (refusal.error.line, failure.what_to_do.as_str()) {
         (line, _) if line == 0 || plan.skip_wrong => failure.what_to_do,
         (_, "") => capitalized(skip),
         (_, remedy) => format!("{remedy}, or {skip}"),
@@ -525,7 +545,7 @@ fn nothing_written(plan: &ImportPlan, refusal: &RecordRefusal) -> Failure {
     }
 }
 
-fn no_partition(
+fn no_partition_failure(
     plan: &ImportPlan,
     line: u64,
     missing: PartitionIndex,
@@ -535,14 +555,14 @@ fn no_partition(
     let why = format!("{topic} has no partition {missing}, only {count}");
     Failure {
         what_to_do: "Add partitions to the topic, or do not take them from the file".into(),
-        ..not_taken(plan, line, &why)
+        ..not_sent_failure(plan, line, &why)
     }
 }
 
-fn not_taken(plan: &ImportPlan, line: u64, why: &str) -> Failure {
+fn not_sent_failure(plan: &ImportPlan, line: u64, why: &str) -> Failure {
     Failure {
         name: "NOT_SENT".into(),
-        what: format!("{}, line {line}: {why}", name_of(&plan.file)),
+        what: format!("{}, line {line}: {why}", display_name(&plan.file)),
         what_to_do: String::new(),
     }
 }

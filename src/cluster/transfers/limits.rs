@@ -1,47 +1,47 @@
-//! What a topic would refuse, checked before the first record of a file is sent.
+//! Checks, before the first record of a file is sent, which records a topic would reject.
 //!
 //! The broker still decides. A limit that a snapshot does not show, as with some remote clusters, is not checked here.
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::{PartitionIndex, Time};
-use klar_client::{Codec, failure_name};
-use klar_formats::{FileRecord, Wrong};
-use klar_inspect::amounts::{count, counted};
-use klar_inspect::{ClusterSnapshot, Column, ColumnUse, Compression};
-use klar_state::metadata::configs::BROKER_ROWS;
+use klar_client::{CompressionCodec, failure_name};
+use klar_formats::{FileRecord, RecordFormatError};
+use klar_inspect::amounts::{count, pluralize};
+use klar_inspect::{ClusterSnapshot, ColumnUse, Compression, ImportColumn};
+use klar_state::metadata::configs::BROKER_CONFIGS;
 use klar_wire::ErrorCode;
 use klar_wire::records::{BatchBuilder, BatchHeader};
 
 /// The largest record that is sent, before compression. Brokers usually take less.
 pub const MAX_RECORD_BYTES: usize = 16 * 1024 * 1024;
-/// Partitions that a missing topic gets at most because a file names them.
+/// The maximum number of partitions that an import creates for a missing topic.
 const MAX_CREATED_PARTITIONS: i32 = 1_000;
 
-/// A record that cannot be read or that the topic would refuse.
+/// A record that cannot be parsed or that the topic would reject.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RecordRefusal {
-    /// The name of the failure: Kafka's error where a broker would answer with one.
+pub struct RejectedRecord {
+    /// The failure's name: Kafka's error name if a broker would return one.
     pub name: Box<str>,
-    pub wrong: Wrong,
+    pub error: RecordFormatError,
 }
 
-impl From<Wrong> for RecordRefusal {
-    fn from(wrong: Wrong) -> RecordRefusal {
+impl From<RecordFormatError> for RejectedRecord {
+    fn from(error: RecordFormatError) -> RejectedRecord {
         let name = "WRONG_RECORD".into();
-        RecordRefusal { name, wrong }
+        RejectedRecord { name, error }
     }
 }
 
-/// What a topic demands of records, or will demand once it is created.
+/// The limits that a topic imposes on records, or will impose once it is created.
 #[derive(Debug, Clone)]
 pub struct TopicLimits {
     topic: String,
     /// `None` if the topic does not exist.
     partitions: Option<i32>,
-    /// Partitions that the brokers give a topic which they create for a producer; `None` if they create none.
+    /// The partition count of auto-created topics; `None` if auto-creation is off.
     default_partitions: Option<i32>,
-    /// The largest batch, and the configuration that says so.
+    /// The maximum batch size, and the name of the config that sets it.
     max_batch: (usize, &'static str),
     needs_keys: bool,
     earliest_ms: i64,
@@ -49,20 +49,20 @@ pub struct TopicLimits {
     /// Records are compressed with this.
     pub compression: Compression,
     /// The topic's `compression.type`, unless it keeps the producer's.
-    stored_codec: Option<Codec>,
-    /// Another remedy for a timestamp that is out of range.
+    stored_codec: Option<CompressionCodec>,
+    /// The timestamp column, and an additional remedy for a timestamp that is out of range.
     timestamp_remedy: Option<(String, String)>,
 }
 
 impl TopicLimits {
     /// The limits of a topic in a cluster.
-    pub fn of(snapshot: &ClusterSnapshot, topic: &str) -> TopicLimits {
+    pub fn from_snapshot(snapshot: &ClusterSnapshot, topic: &str) -> TopicLimits {
         TopicLimits::after_changes(snapshot, topic, &BTreeMap::new(), &BTreeMap::new())
     }
 
     /// The limits of a new topic in a cluster with Kafka's defaults.
-    pub fn by_default(topic: &str, time: Time) -> TopicLimits {
-        let defaults = BROKER_ROWS
+    pub fn with_defaults(topic: &str, time: Time) -> TopicLimits {
+        let defaults = BROKER_CONFIGS
             .iter()
             .filter_map(|row| Some((row.name.to_owned(), row.default?.to_owned())));
         let snapshot = ClusterSnapshot {
@@ -80,7 +80,7 @@ impl TopicLimits {
         broker_changes: &BTreeMap<String, String>,
     ) -> TopicLimits {
         let existing = snapshot.topic(topic);
-        let of_broker = |name: &str| {
+        let broker_setting = |name: &str| {
             let mut settings = snapshot.brokers.iter().flat_map(|broker| &broker.settings);
             settings
                 .find(|(known, ..)| known == name)
@@ -93,7 +93,7 @@ impl TopicLimits {
                 .or(shown.filter(|c| c.set).map(|c| &c.value));
             let inherited = match existing {
                 Some(_) => shown.map(|config| &config.value),
-                None => of_broker(broker_name),
+                None => broker_setting(broker_name),
             };
             own.or(broker_changes.get(broker_name)).or(inherited)
         };
@@ -107,14 +107,16 @@ impl TopicLimits {
                 name,
             )
         };
-        let stamping = config("message.timestamp.type", "log.message.timestamp.type");
-        let margin_ms = |name: &str| match stamping {
-            Some(stamping) if stamping == "LogAppendTime" => i64::MAX,
+        let timestamp_type = config("message.timestamp.type", "log.message.timestamp.type");
+        let margin_ms = |name: &str| match timestamp_type {
+            Some(timestamp_type) if timestamp_type == "LogAppendTime" => i64::MAX,
             _ => number(name, &format!("log.{name}")),
         };
         let now_ms = snapshot.time.as_ms();
-        let creates = of_broker("auto.create.topics.enable").is_some_and(|flag| flag == "true");
-        let default_partitions = of_broker("num.partitions").and_then(|count| count.parse().ok());
+        let creates =
+            broker_setting("auto.create.topics.enable").is_some_and(|flag| flag == "true");
+        let default_partitions =
+            broker_setting("num.partitions").and_then(|count| count.parse().ok());
         TopicLimits {
             topic: topic.to_owned(),
             partitions: existing
@@ -133,11 +135,11 @@ impl TopicLimits {
         }
     }
 
-    /// Has messages name the column that the timestamps come from, and the option that keeps it from becoming them.
-    /// `write_option` spells that option from its kind (`text` or `header`) and the names of the columns.
+    /// Makes error messages name the timestamp column, and the option that stops it from being used as the timestamp.
+    /// `write_option` formats that option from its kind (`text` or `header`) and the column names.
     pub fn name_columns(
         &mut self,
-        columns: &[Column],
+        columns: &[ImportColumn],
         write_option: impl Fn(&str, &[&str]) -> String,
     ) {
         let has = |is: ColumnUse| columns.iter().any(|column| column.is == is);
@@ -169,8 +171,8 @@ impl TopicLimits {
     }
 
     /// # Errors
-    /// The topic would refuse the record.
-    pub fn check(&self, record: &FileRecord) -> Result<(), RecordRefusal> {
+    /// The topic would reject the record.
+    pub fn check(&self, record: &FileRecord) -> Result<(), RejectedRecord> {
         let checked = self
             .check_partition(record)
             .and_then(|()| self.check_key(record));
@@ -178,7 +180,7 @@ impl TopicLimits {
         checked.and_then(|()| self.check_size(record))
     }
 
-    fn check_partition(&self, record: &FileRecord) -> Result<(), RecordRefusal> {
+    fn check_partition(&self, record: &FileRecord) -> Result<(), RejectedRecord> {
         let (Some(partition), topic) = (record.partition, &self.topic) else {
             return Ok(());
         };
@@ -186,7 +188,7 @@ impl TopicLimits {
             Some(count @ 1..) if partition.0 >= count => (
                 format!(
                     "{topic} has no partition {partition}, only {}",
-                    counted(count.unsigned_abs().into(), "partition")
+                    pluralize(count.unsigned_abs().into(), "partition")
                 ),
                 "add partitions to the topic",
             ),
@@ -203,20 +205,20 @@ impl TopicLimits {
             _ => return Ok(()),
         };
         let remedy = format!("{remedy}, or do not take partitions from the file");
-        Err(refusal("NOT_SENT", record, why, remedy))
+        Err(rejection("NOT_SENT", record, why, remedy))
     }
 
-    fn check_key(&self, record: &FileRecord) -> Result<(), RecordRefusal> {
+    fn check_key(&self, record: &FileRecord) -> Result<(), RejectedRecord> {
         if record.key.is_some() || !self.needs_keys {
             return Ok(());
         }
         let why = format!("the record has no key, and {} is compacted", self.topic);
         let remedy = "give each record a key".to_owned();
         let name = failure_name(ErrorCode::InvalidRecord);
-        Err(refusal(&name, record, why, remedy))
+        Err(rejection(&name, record, why, remedy))
     }
 
-    fn check_timestamp(&self, record: &FileRecord) -> Result<(), RecordRefusal> {
+    fn check_timestamp(&self, record: &FileRecord) -> Result<(), RejectedRecord> {
         let (side, config) = match record.timestamp_ms {
             // Kafka's −1 is no timestamp.
             None | Some(-1) => return Ok(()),
@@ -231,15 +233,15 @@ impl TopicLimits {
         );
         let remedy = format!("raise {config} of the topic");
         let name = failure_name(ErrorCode::InvalidTimestamp);
-        let mut refusal = refusal(&name, record, why, remedy);
+        let mut rejected = rejection(&name, record, why, remedy);
         if let Some((column, first)) = &self.timestamp_remedy {
-            refusal.wrong.column = Some(column.clone());
-            refusal.wrong.remedy = format!("{first}, or {}", refusal.wrong.remedy);
+            rejected.error.column = Some(column.clone());
+            rejected.error.remedy = format!("{first}, or {}", rejected.error.remedy);
         }
-        Err(refusal)
+        Err(rejected)
     }
 
-    fn check_size(&self, record: &FileRecord) -> Result<(), RecordRefusal> {
+    fn check_size(&self, record: &FileRecord) -> Result<(), RejectedRecord> {
         let headers = record.headers.iter();
         let headers: Vec<_> = headers
             .map(|(name, value)| (&name[..], value.as_deref()))
@@ -249,13 +251,13 @@ impl TopicLimits {
         if bytes > MAX_RECORD_BYTES {
             let (bytes, limit) = (count(bytes as u64), MAX_RECORD_BYTES / 1024 / 1024);
             let why = format!("the record has {bytes} bytes, and klar sends at most {limit} MiB");
-            return Err(refusal("NOT_SENT", record, why, "split it".to_owned()));
+            return Err(rejection("NOT_SENT", record, why, "split it".to_owned()));
         }
         if bytes + BatchHeader::BYTES <= self.batch_bytes(usize::MAX) {
             return Ok(());
         }
         // Such a record is alone in its batch, and only building the batch shows its size.
-        let built = |codec: Codec| {
+        let built = |codec: CompressionCodec| {
             let mut batch = BatchBuilder::new().codec(codec);
             batch.push(
                 record.timestamp_ms.unwrap_or_default(),
@@ -281,19 +283,19 @@ impl TopicLimits {
             _ => format!("raise {config}"),
         };
         let name = failure_name(ErrorCode::MessageTooLarge);
-        Err(refusal(&name, record, why, remedy))
+        Err(rejection(&name, record, why, remedy))
     }
 }
 
-fn stored_codec(compression_type: &str) -> Option<Codec> {
+fn stored_codec(compression_type: &str) -> Option<CompressionCodec> {
     match compression_type {
-        "uncompressed" => Some(Codec::None),
-        name => Codec::parse(name),
+        "uncompressed" => Some(CompressionCodec::None),
+        name => CompressionCodec::parse(name),
     }
 }
 
-fn refusal(name: &str, record: &FileRecord, why: String, remedy: String) -> RecordRefusal {
-    let wrong = Wrong {
+fn rejection(name: &str, record: &FileRecord, why: String, remedy: String) -> RejectedRecord {
+    let error = RecordFormatError {
         line: record.line,
         column: None,
         found: String::new(),
@@ -301,5 +303,5 @@ fn refusal(name: &str, record: &FileRecord, why: String, remedy: String) -> Reco
         remedy,
     };
     let name = name.into();
-    RecordRefusal { name, wrong }
+    RejectedRecord { name, error }
 }

@@ -9,20 +9,20 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_formats::FileRecord;
 
-/// Records of some partitions that wait for their turn.
+/// A k-way merge of the buffered records of several partitions.
 #[derive(Debug, Default)]
-pub struct Merge {
-    waiting: BTreeMap<PartitionIndex, VecDeque<(Offset, FileRecord)>>,
+pub struct PartitionMerger {
+    buffered: BTreeMap<PartitionIndex, VecDeque<(Offset, FileRecord)>>,
     /// The timestamp of each partition's next record.
     next: BinaryHeap<Reverse<(i64, PartitionIndex)>>,
-    /// Partitions that have more records, of which none waits here.
+    /// The partitions that have more records, but none buffered.
     awaited: BTreeSet<PartitionIndex>,
     unfinished: BTreeSet<PartitionIndex>,
 }
 
-impl Merge {
-    /// Records of this partition will come.
-    pub fn expect(&mut self, partition: PartitionIndex) {
+impl PartitionMerger {
+    /// Registers a partition whose records will follow.
+    pub fn register(&mut self, partition: PartitionIndex) {
         self.awaited.insert(partition);
         self.unfinished.insert(partition);
     }
@@ -32,9 +32,9 @@ impl Merge {
         let Some((_, first)) = records.first() else {
             return;
         };
-        let waiting = self.waiting.entry(partition).or_default();
+        let waiting = self.buffered.entry(partition).or_default();
         if waiting.is_empty() {
-            self.next.push(Reverse((time_of(first), partition)));
+            self.next.push(Reverse((timestamp_of(first), partition)));
         }
         waiting.extend(records);
         self.awaited.remove(&partition);
@@ -46,16 +46,17 @@ impl Merge {
         self.unfinished.remove(&partition);
     }
 
-    /// The next record; `None` while a partition is awaited whose record may come before, and at the end.
+    /// Returns the next record. Returns `None` at the end, and while an awaited partition may still have an earlier
+    /// record.
     pub fn next(&mut self) -> Option<(Offset, FileRecord)> {
         if !self.awaited.is_empty() {
             return None;
         }
         let Reverse((_, partition)) = self.next.pop()?;
-        let waiting = self.waiting.get_mut(&partition)?;
+        let waiting = self.buffered.get_mut(&partition)?;
         let record = waiting.pop_front();
         match waiting.front() {
-            Some((_, next)) => self.next.push(Reverse((time_of(next), partition))),
+            Some((_, next)) => self.next.push(Reverse((timestamp_of(next), partition))),
             None if self.unfinished.contains(&partition) => {
                 self.awaited.insert(partition);
             }
@@ -64,27 +65,27 @@ impl Merge {
         record
     }
 
-    /// How many records of a partition wait here.
-    pub fn waiting(&self, partition: PartitionIndex) -> usize {
-        self.waiting.get(&partition).map_or(0, VecDeque::len)
+    /// The number of buffered records of a partition.
+    pub fn buffered_count(&self, partition: PartitionIndex) -> usize {
+        self.buffered.get(&partition).map_or(0, VecDeque::len)
     }
 
-    /// Whether [`Merge::next`] has a record.
+    /// Whether [`PartitionMerger::next`] has a record.
     pub fn is_ready(&self) -> bool {
         self.awaited.is_empty() && !self.next.is_empty()
     }
 
-    /// Partitions whose next records everything waits for.
+    /// The partitions whose next records the merge is waiting for.
     pub fn awaited(&self) -> impl Iterator<Item = PartitionIndex> {
         self.awaited.iter().copied()
     }
 
-    pub fn is_over(&self) -> bool {
+    pub fn is_finished(&self) -> bool {
         self.unfinished.is_empty() && self.next.is_empty()
     }
 }
 
-fn time_of(record: &FileRecord) -> i64 {
+fn timestamp_of(record: &FileRecord) -> i64 {
     record.timestamp_ms.unwrap_or(i64::MIN)
 }
 
@@ -103,17 +104,17 @@ mod tests {
         (from..).zip(times).map(record).collect()
     }
 
-    fn taken(merge: &mut Merge) -> Vec<i64> {
+    fn taken(merge: &mut PartitionMerger) -> Vec<i64> {
         let next = std::iter::from_fn(|| merge.next());
         next.filter_map(|(_, record)| record.timestamp_ms).collect()
     }
 
     #[test]
-    fn records_come_by_time_and_never_before_what_may_be_earlier() {
+    fn records_are_merged_by_timestamp_and_wait_for_every_partition() {
         let (a, b) = (PartitionIndex(0), PartitionIndex(1));
-        let mut merge = Merge::default();
-        merge.expect(a);
-        merge.expect(b);
+        let mut merge = PartitionMerger::default();
+        merge.register(a);
+        merge.register(b);
         merge.add(a, records(0, &[1, 4, 2, 9]));
         assert_eq!(taken(&mut merge), [0; 0]);
         merge.add(b, records(0, &[3]));
@@ -121,8 +122,8 @@ mod tests {
         assert_eq!(taken(&mut merge), [1, 3]);
         merge.finish(b);
         assert_eq!(taken(&mut merge), [4, 2, 9]);
-        assert!(!merge.is_over());
+        assert!(!merge.is_finished());
         merge.finish(a);
-        assert!(merge.is_over());
+        assert!(merge.is_finished());
     }
 }

@@ -1,13 +1,13 @@
-//! Transfers: records of a file written to a topic, and records of a topic written to a file.
+//! Transfers: importing a file's records into a topic, and exporting a topic's records to a file.
 //!
-//! Each runs on its own thread (`way`) with its own client, in memory that does not grow with the file. It reports its
-//! progress a few times a second, can be cancelled at any moment, and has one outcome.
+//! Each runs on its own thread (`job`) with its own client, and its memory use does not grow with the file. It reports
+//! progress a few times a second, can be cancelled at any time, and has one result.
 
+mod chunks;
 mod export;
 mod import;
 mod limits;
 mod merge;
-mod pieces;
 pub mod reading;
 mod tally;
 
@@ -18,47 +18,44 @@ use std::time::{Duration, Instant};
 
 use klar_base::ids::Time;
 use klar_inspect::{
-    CommandId, ExportPlan, Failure, ImportPlan, Isolation, TransferSnapshot, TransferState,
-    TransferWay,
+    CommandId, ExportPlan, Failure, ImportPlan, Isolation, TransferDirection, TransferSnapshot,
+    TransferState,
 };
 use tokio::sync::{mpsc, oneshot};
 
-use self::export::Sink;
-pub use self::import::{FileCheck, InTransaction, left_out};
+pub use self::chunks::{ChunkReader, ReadEnd, RecordSelection, SampledFile};
+use self::export::ExportSink;
+pub use self::import::{FileCheck, ImportTransactionConfig, skipped_note};
 pub use self::limits::{MAX_RECORD_BYTES, TopicLimits};
-pub use self::pieces::{End, OpenFile, PieceReader, RecordSelection};
-use super::concluded::Concluded;
-use super::link::{Progress, Request, TransferEnd, TransferNews};
-use super::way::{Way, set_out};
+use super::command_result::CommandResult;
+use super::job::{JobContext, spawn_job};
+use super::link::{ClusterRequest, TransferProgress, TransferResult, TransferUpdate};
 
-/// Transfers that may run at a time.
-const RUNNING: usize = 8;
-/// Ended transfers that are still shown.
-const ENDED_SHOWN: usize = 16;
-/// Between two reports of how far a transfer is.
-const REPORTED_EVERY: Duration = Duration::from_millis(250);
+const MAX_RUNNING: usize = 8;
+/// How many finished transfers remain in snapshots.
+const MAX_FINISHED_SHOWN: usize = 16;
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Ends, or loses its sender, when the transfer is to end.
-type Cancelled = oneshot::Receiver<()>;
+/// Resolves, usually because its sender is dropped, when the transfer is cancelled.
+type CancelSignal = oneshot::Receiver<()>;
 
 pub enum TransferCommand {
-    Import(ImportPlan, Option<InTransaction>),
+    Import(ImportPlan, Option<ImportTransactionConfig>),
     Export(ExportPlan, Isolation),
     Cancel(u64),
 }
 
-/// All transfers.
-pub struct Transfers {
-    requests: mpsc::Sender<Request>,
-    last: u64,
-    running: BTreeMap<u64, Running>,
-    ended: VecDeque<TransferSnapshot>,
+pub struct TransferManager {
+    requests: mpsc::Sender<ClusterRequest>,
+    last_id: u64,
+    running: BTreeMap<u64, RunningTransfer>,
+    finished: VecDeque<TransferSnapshot>,
 }
 
-struct Running {
+struct RunningTransfer {
     command: CommandId,
-    picture: TransferSnapshot,
-    /// What `klar ctl` prints is no file, and pictures leave it out.
+    snapshot: TransferSnapshot,
+    /// False for output to `klar ctl`, which snapshots omit.
     has_file: bool,
     /// `None` once it was cancelled.
     cancel: Option<oneshot::Sender<()>>,
@@ -66,17 +63,20 @@ struct Running {
 }
 
 /// What a transfer is to do.
-enum Order {
-    Import(ImportPlan, Option<InTransaction>),
-    Export(ExportPlan, Isolation, Sink),
+enum TransferRequest {
+    Import(ImportPlan, Option<ImportTransactionConfig>),
+    Export(ExportPlan, Isolation, ExportSink),
 }
 
-impl Order {
-    /// As it is when it begins.
-    fn picture(&self, id: u64, since: Time) -> TransferSnapshot {
+impl TransferRequest {
+    fn initial_snapshot(&self, id: u64, since: Time) -> TransferSnapshot {
         let (way, topic, file) = match self {
-            Order::Import(plan, _) => (TransferWay::Import, &plan.topic, plan.file.display()),
-            Order::Export(plan, ..) => (TransferWay::Export, &plan.topic, plan.file.display()),
+            TransferRequest::Import(plan, _) => {
+                (TransferDirection::Import, &plan.topic, plan.file.display())
+            }
+            TransferRequest::Export(plan, ..) => {
+                (TransferDirection::Export, &plan.topic, plan.file.display())
+            }
         };
         TransferSnapshot {
             id,
@@ -93,68 +93,84 @@ impl Order {
     }
 }
 
-impl Transfers {
-    pub fn new(requests: mpsc::Sender<Request>) -> Transfers {
-        Transfers {
+impl TransferManager {
+    pub fn new(requests: mpsc::Sender<ClusterRequest>) -> TransferManager {
+        TransferManager {
             requests,
-            last: 0,
+            last_id: 0,
             running: BTreeMap::new(),
-            ended: VecDeque::new(),
+            finished: VecDeque::new(),
         }
     }
 
-    /// Runs a command. What ended at once is returned; the rest ends with [`Transfers::on_news`].
-    pub fn run(&mut self, now: Time, id: CommandId, command: TransferCommand) -> Option<Concluded> {
+    /// Runs a command. Returns its result if that is known immediately; otherwise [`TransferManager::on_update`]
+    /// returns it later.
+    pub fn run(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        command: TransferCommand,
+    ) -> Option<CommandResult> {
         match command {
             TransferCommand::Import(plan, transaction) => {
-                self.begin(now, id, Order::Import(plan, transaction))
+                self.spawn(now, id, TransferRequest::Import(plan, transaction))
             }
-            TransferCommand::Export(plan, isolation) => {
-                self.begin(now, id, Order::Export(plan, isolation, Sink::File))
-            }
+            TransferCommand::Export(plan, isolation) => self.spawn(
+                now,
+                id,
+                TransferRequest::Export(plan, isolation, ExportSink::File),
+            ),
             TransferCommand::Cancel(transfer) => Some(match self.cancel(transfer) {
-                Ok(sentence) => Concluded::done(id, sentence),
-                Err(failure) => Concluded::failed(id, failure),
+                Ok(sentence) => CommandResult::done(id, sentence),
+                Err(failure) => CommandResult::failed(id, failure),
             }),
         }
     }
 
-    /// Sends the text of records to whoever asked for it.
-    pub fn tell(
+    /// Streams records as text to a control client.
+    pub fn stream_records(
         &mut self,
         now: Time,
         id: CommandId,
         (plan, isolation): (ExportPlan, Isolation),
-        asker: mpsc::Sender<Vec<u8>>,
-    ) -> Option<Concluded> {
-        let sink = Sink::Asker(asker);
-        self.begin(now, id, Order::Export(plan, isolation, sink))
+        client: mpsc::Sender<Vec<u8>>,
+    ) -> Option<CommandResult> {
+        let sink = ExportSink::ControlClient(client);
+        self.spawn(now, id, TransferRequest::Export(plan, isolation, sink))
     }
 
-    fn begin(&mut self, now: Time, command: CommandId, order: Order) -> Option<Concluded> {
-        if self.running.len() == RUNNING {
+    fn spawn(
+        &mut self,
+        now: Time,
+        command: CommandId,
+        request: TransferRequest,
+    ) -> Option<CommandResult> {
+        if self.running.len() == MAX_RUNNING {
             let failure = Failure {
                 name: "BUSY".into(),
-                what: format!("{RUNNING} files are being read or written"),
+                what: format!("{MAX_RUNNING} files are being read or written"),
                 what_to_do: "Wait until one is done, or cancel one".into(),
             };
-            return Some(Concluded::failed(command, failure));
+            return Some(CommandResult::failed(command, failure));
         }
-        self.last += 1;
-        let id = self.last;
-        let picture = order.picture(id, now);
-        let has_file = !matches!(order, Order::Export(_, _, Sink::Asker(_)));
+        self.last_id += 1;
+        let id = self.last_id;
+        let snapshot = request.initial_snapshot(id, now);
+        let has_file = !matches!(
+            request,
+            TransferRequest::Export(_, _, ExportSink::ControlClient(_))
+        );
         let (cancel, cancelled) = oneshot::channel();
-        let errand = async move |way: &Way| run(way, id, order, cancelled).await;
-        let report = move |ended: Result<TransferEnd, String>| {
-            let end = ended.unwrap_or_else(|why| TransferEnd::Failed(broke(&why)));
-            Request::Transfer(id, TransferNews::Ended(end))
+        let job = async move |way: &JobContext| run_transfer(way, id, request, cancelled).await;
+        let report = move |ended: Result<TransferResult, String>| {
+            let end = ended.unwrap_or_else(|why| TransferResult::Failed(internal_failure(&why)));
+            ClusterRequest::Transfer(id, TransferUpdate::Finished(end))
         };
-        match set_out("transfer", self.requests.clone(), errand, report) {
+        match spawn_job("transfer", self.requests.clone(), job, report) {
             Ok(thread) => {
-                let running = Running {
+                let running = RunningTransfer {
                     command,
-                    picture,
+                    snapshot,
                     has_file,
                     cancel: Some(cancel),
                     thread,
@@ -162,7 +178,10 @@ impl Transfers {
                 self.running.insert(id, running);
                 None
             }
-            Err(error) => Some(Concluded::failed(command, broke(&error.to_string()))),
+            Err(error) => Some(CommandResult::failed(
+                command,
+                internal_failure(&error.to_string()),
+            )),
         }
     }
 
@@ -176,55 +195,57 @@ impl Transfers {
         Ok(format!("Transfer {id} is cancelled."))
     }
 
-    /// Takes in what a transfer reported; returns its command when it has ended.
-    pub fn on_news(&mut self, id: u64, news: TransferNews) -> Option<Concluded> {
-        let end = match news {
-            TransferNews::Moved(progress) => {
-                let picture = &mut self.running.get_mut(&id)?.picture;
-                (picture.records, picture.done, picture.of) =
-                    (progress.records, progress.done, progress.of);
+    /// Applies a transfer's report. Returns the command's result once the transfer has finished.
+    pub fn on_update(&mut self, id: u64, update: TransferUpdate) -> Option<CommandResult> {
+        let end = match update {
+            TransferUpdate::Progress(progress) => {
+                let snapshot = &mut self.running.get_mut(&id)?.snapshot;
+                (snapshot.records, snapshot.done, snapshot.of) =
+                    (progress.records, progress.done, progress.total);
                 return None;
             }
-            TransferNews::Ended(end) => end,
+            TransferUpdate::Finished(end) => end,
         };
-        let Running {
+        let RunningTransfer {
             command,
-            mut picture,
+            mut snapshot,
             has_file,
             ..
         } = self.running.remove(&id)?;
         let (state, result) = match end {
-            TransferEnd::Complete(done) => (TransferState::Complete, Ok(done)),
-            TransferEnd::Cancelled(failure) => (TransferState::Cancelled, Err(failure)),
-            TransferEnd::Failed(failure) => (TransferState::Failed(failure.clone()), Err(failure)),
+            TransferResult::Complete(done) => (TransferState::Complete, Ok(done)),
+            TransferResult::Cancelled(failure) => (TransferState::Cancelled, Err(failure)),
+            TransferResult::Failed(failure) => {
+                (TransferState::Failed(failure.clone()), Err(failure))
+            }
         };
-        picture.state = state;
-        picture.outcome = match &result {
+        snapshot.state = state;
+        snapshot.outcome = match &result {
             Ok(done) => done.sentence.clone(),
             Err(failure) => failure.sentence(),
         };
         if has_file {
-            self.ended.push_back(picture);
+            self.finished.push_back(snapshot);
         }
-        if self.ended.len() > ENDED_SHOWN {
-            self.ended.pop_front();
+        if self.finished.len() > MAX_FINISHED_SHOWN {
+            self.finished.pop_front();
         }
-        Some(Concluded {
+        Some(CommandResult {
             id: command,
             result,
         })
     }
 
-    /// The newest ended transfers and the running ones, by number.
-    pub fn pictures(&self) -> Vec<TransferSnapshot> {
+    /// Returns the running and the most recently finished transfers, ordered by id.
+    pub fn snapshots(&self) -> Vec<TransferSnapshot> {
         let running = self.running.values().filter(|running| running.has_file);
-        let running = running.map(|running| &running.picture);
-        let mut all: Vec<_> = self.ended.iter().chain(running).cloned().collect();
+        let running = running.map(|running| &running.snapshot);
+        let mut all: Vec<_> = self.finished.iter().chain(running).cloned().collect();
         all.sort_by_key(|transfer| transfer.id);
         all
     }
 
-    /// Has all end soon: klar stops.
+    /// Cancels all transfers, because klar is stopping.
     pub fn cancel_all(&mut self) {
         for running in self.running.values_mut() {
             running.cancel = None;
@@ -236,27 +257,27 @@ impl Transfers {
         for running in self.running.values_mut() {
             running
                 .cancel
-                .take_if(|_| running.picture.way == TransferWay::Import);
+                .take_if(|_| running.snapshot.way == TransferDirection::Import);
         }
     }
 
-    pub fn any_run(&self) -> bool {
+    pub fn any_running(&self) -> bool {
         !self.running.is_empty()
     }
 }
 
-impl Drop for Transfers {
+impl Drop for TransferManager {
     /// Waits until unfinished files are removed.
     fn drop(&mut self) {
         self.cancel_all();
         for running in std::mem::take(&mut self.running).into_values() {
-            // What it panicked with was printed.
+            // A panic message has already been printed.
             let _ = running.thread.join();
         }
     }
 }
 
-fn broke(why: &str) -> Failure {
+fn internal_failure(why: &str) -> Failure {
     Failure {
         name: "NOT_DONE".into(),
         what: format!("the transfer broke off: {why}"),
@@ -264,72 +285,78 @@ fn broke(why: &str) -> Failure {
     }
 }
 
-async fn run(way: &Way, id: u64, order: Order, cancelled: Cancelled) -> TransferEnd {
-    let mut meter = Meter::new(way, id);
-    let end = match order {
-        Order::Import(plan, transaction) => {
-            import::import(way, &plan, transaction.as_ref(), &mut meter, cancelled).await
+async fn run_transfer(
+    way: &JobContext,
+    id: u64,
+    request: TransferRequest,
+    cancelled: CancelSignal,
+) -> TransferResult {
+    let mut reporter = ProgressReporter::new(way, id);
+    let end = match request {
+        TransferRequest::Import(plan, transaction) => {
+            import::import(way, &plan, transaction.as_ref(), &mut reporter, cancelled).await
         }
-        Order::Export(plan, isolation, sink) => {
-            export::export(way, (&plan, isolation), sink, &mut meter, cancelled).await
+        TransferRequest::Export(plan, isolation, sink) => {
+            export::export(way, (&plan, isolation), sink, &mut reporter, cancelled).await
         }
     };
-    meter.report_last().await;
+    reporter.report_last().await;
     end
 }
 
-/// Reports how far a transfer is.
-struct Meter<'a> {
-    way: &'a Way,
+/// Reports a transfer's progress at a limited rate.
+struct ProgressReporter<'a> {
+    context: &'a JobContext,
     id: u64,
-    progress: Progress,
+    progress: TransferProgress,
     /// What was reported last, and when.
-    reported: Option<(Progress, Instant)>,
+    reported: Option<(TransferProgress, Instant)>,
 }
 
-impl Meter<'_> {
-    fn new(way: &Way, id: u64) -> Meter<'_> {
-        Meter {
-            way,
+impl ProgressReporter<'_> {
+    fn new(context: &JobContext, id: u64) -> ProgressReporter<'_> {
+        ProgressReporter {
+            context,
             id,
-            progress: Progress::default(),
+            progress: TransferProgress::default(),
             reported: None,
         }
     }
 
-    /// Takes in how far it is, and reports it if the last report is old enough.
-    fn is_at(&mut self, progress: Progress) {
+    /// Records the progress, and reports it if the last report is old enough.
+    fn update(&mut self, progress: TransferProgress) {
         self.progress = progress;
-        let is_due =
-            |(last, at): (Progress, Instant)| progress != last && at.elapsed() >= REPORTED_EVERY;
+        let is_due = |(last, at): (TransferProgress, Instant)| {
+            progress != last && at.elapsed() >= PROGRESS_INTERVAL
+        };
         if self.reported.is_none_or(is_due) {
-            let news = Request::Transfer(self.id, TransferNews::Moved(progress));
-            // A cluster that is too busy for it hears the next one.
-            if self.way.requests.try_send(news).is_ok() {
+            let update = ClusterRequest::Transfer(self.id, TransferUpdate::Progress(progress));
+            // If the cluster's queue is full, the next report replaces this one.
+            if self.context.requests.try_send(update).is_ok() {
                 self.reported = Some((progress, Instant::now()));
             }
         }
     }
 
     async fn report_last(&self) {
-        let news = TransferNews::Moved(self.progress);
-        // A cluster that is gone wants to know nothing.
+        let update = TransferUpdate::Progress(self.progress);
+        // This fails only if the cluster has stopped.
         let _ = self
-            .way
+            .context
             .requests
-            .send(Request::Transfer(self.id, news))
+            .send(ClusterRequest::Transfer(self.id, update))
             .await;
     }
 }
 
-/// A file by its name, for messages.
-fn name_of(file: &Path) -> String {
+/// Returns a file's name without its directory, for messages.
+fn display_name(file: &Path) -> String {
     let name = file.file_name().unwrap_or(file.as_os_str());
     name.to_string_lossy().into_owned()
 }
 
-fn cancelled_failure(what: String, what_to_do: String) -> TransferEnd {
-    TransferEnd::Cancelled(Failure {
+fn cancelled_failure(what: String, what_to_do: String) -> TransferResult {
+    TransferResult::Cancelled(Failure {
         name: "CANCELLED".into(),
         what,
         what_to_do,

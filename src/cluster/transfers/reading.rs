@@ -7,65 +7,65 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
-use klar_client::{CallError, Consumer, ConsumerConfig, Fetched, Record, Start};
+use klar_client::{ClientError, Consumer, ConsumerConfig, FetchedRecords, OffsetSpec, RecordView};
 use klar_formats::FileRecord;
 use klar_inspect::{BrowseQuery, ExportEnd, ExportPlan, Failure, Isolation};
 use klar_wire::records::batches;
 
-use super::merge::Merge;
-use crate::browse::Filter;
-use crate::link::Progress;
+use super::merge::PartitionMerger;
+use crate::browse::RecordFilter;
+use crate::job::{ClientDriver, JobContext};
+use crate::link::TransferProgress;
 use crate::range_reader::{RangeChunk, RangeEvent, RangeReader};
-use crate::way::{Driver, Way};
 
 const CLIENT_ID: &str = "klar-export";
-/// Bytes of records that are read ahead, all partitions together, as brokers store them.
-const AHEAD_BYTES: usize = 4 * 1024 * 1024;
-/// Of one partition, at least and at most so many.
-const PIECE_BYTES: (usize, usize) = (64 * 1024, 1024 * 1024);
-/// The records that are decompressed in one step have at most this many times the size of a piece, and one batch more.
+/// The total size of the prefetched records of all partitions, as the brokers store them.
+const PREFETCH_BYTES: usize = 4 * 1024 * 1024;
+/// The minimum and maximum size of one partition's chunk.
+const CHUNK_BYTES: (usize, usize) = (64 * 1024, 1024 * 1024);
+/// One step decompresses at most this many times the chunk size, plus one batch.
 const STEP_EXPANSION: u64 = 8;
-/// A partition that sends nothing for so long cannot be read, milliseconds.
-const PATIENCE_MS: i64 = 60_000;
+/// A partition that sends nothing for this long counts as unreadable.
+const READ_TIMEOUT_MS: i64 = 60_000;
 
-/// Records of a topic on their way here.
-pub struct Source {
-    driver: Driver,
+/// Reads offset ranges of a topic's partitions as one merged stream of records.
+pub struct TopicRangeReader {
+    driver: ClientDriver,
     reader: RangeReader,
-    filter: Filter,
+    filter: RecordFilter,
     topic: String,
-    spans: BTreeMap<PartitionIndex, Span>,
+    spans: BTreeMap<PartitionIndex, PartitionRead>,
     producer: Option<ProducerId>,
-    producers_spans: Spans,
-    merge: Merge,
+    producer_spans: PartitionSpans,
+    merge: PartitionMerger,
     /// Bytes of one partition's records that are decompressed in one step.
     step_bytes: u64,
-    /// Offsets that were passed, of how many, and how many of them were deleted before they could be read.
-    passed: u64,
-    of: u64,
+    /// The number of offsets read so far.
+    offsets_read: u64,
+    total_offsets: u64,
     deleted: u64,
 }
 
-/// What is read of a partition.
+/// The read state of one partition.
 #[derive(Default)]
-struct Span {
-    /// Records that the last step decompressed.
-    piece: usize,
+struct PartitionRead {
+    /// The number of records that the last step decompressed.
+    last_step_records: usize,
     /// The partition's chunks that are not handled yet, oldest first.
     backlog: VecDeque<RangeChunk>,
     is_paused: bool,
 }
 
-impl Source {
-    /// Finds the range.
+impl TopicRangeReader {
+    /// Resolves the plan's range to offsets and starts reading.
     pub async fn open(
-        way: &Way,
+        context: &JobContext,
         plan: &ExportPlan,
         isolation: Isolation,
-    ) -> Result<Source, Failure> {
-        let mut driver = way.driver().await?.in_cluster_time();
+    ) -> Result<TopicRangeReader, Failure> {
+        let mut driver = context.driver().await?.in_cluster_time();
         let spans = find_spans(&mut driver, CLIENT_ID, plan, isolation).await?;
-        let filter = Filter::new(&BrowseQuery {
+        let filter = RecordFilter::new(&BrowseQuery {
             filter: plan.filter.clone(),
             in_key: plan.in_key,
             in_value: plan.in_value,
@@ -73,111 +73,114 @@ impl Source {
             ..BrowseQuery::default()
         });
         let range = (plan.topic.as_str(), spans);
-        Ok(Source::over(driver, CLIENT_ID, range, filter, isolation))
+        Ok(TopicRangeReader::with_spans(
+            driver, CLIENT_ID, range, filter, isolation,
+        ))
     }
 
     /// Reads offsets that are already known.
-    pub fn over(
-        driver: Driver,
+    pub fn with_spans(
+        driver: ClientDriver,
         client_id: &str,
-        (topic, spans): (&str, Spans),
-        filter: Filter,
+        (topic, spans): (&str, PartitionSpans),
+        filter: RecordFilter,
         isolation: Isolation,
-    ) -> Source {
-        let share = AHEAD_BYTES / spans.len().max(1);
-        let share = share.clamp(PIECE_BYTES.0, PIECE_BYTES.1);
+    ) -> TopicRangeReader {
+        let share = PREFETCH_BYTES / spans.len().max(1);
+        let share = share.clamp(CHUNK_BYTES.0, CHUNK_BYTES.1);
         let consumer = Consumer::new(ConsumerConfig {
             partition_max_bytes: i32::try_from(share).unwrap_or(i32::MAX),
-            ..ConsumerConfig::new(driver.links(client_id))
+            ..ConsumerConfig::new(driver.links_config(client_id))
         });
-        let mut source = Source {
+        let mut source = TopicRangeReader {
             reader: RangeReader::new(consumer.with_isolation(isolation)),
             filter,
             topic: topic.to_owned(),
             producer: None,
-            producers_spans: Spans::new(),
+            producer_spans: PartitionSpans::new(),
             spans: BTreeMap::new(),
-            merge: Merge::default(),
+            merge: PartitionMerger::default(),
             step_bytes: share as u64 * STEP_EXPANSION,
-            passed: 0,
-            of: 0,
+            offsets_read: 0,
+            total_offsets: 0,
             deleted: 0,
             driver,
         };
         for (partition, (next, end)) in spans {
             if next < end {
-                source.begin(partition, next, end);
+                source.start_partition(partition, next, end);
             }
         }
         source
     }
 
     /// Leaves out the batches of all other producers.
-    pub fn of_producer(mut self, producer: ProducerId) -> Source {
+    pub fn only_producer(mut self, producer: ProducerId) -> TopicRangeReader {
         self.producer = Some(producer);
         self
     }
 
     /// The offsets that this producer's batches have covered so far, records removed by compaction included.
-    pub fn producers_span(&self, partition: PartitionIndex) -> Option<(Offset, Offset)> {
-        self.producers_spans.get(&partition).copied()
+    pub fn producer_span(&self, partition: PartitionIndex) -> Option<(Offset, Offset)> {
+        self.producer_spans.get(&partition).copied()
     }
 
-    fn begin(&mut self, partition: PartitionIndex, next: Offset, end: Offset) {
+    fn start_partition(&mut self, partition: PartitionIndex, next: Offset, end: Offset) {
         let place = (self.topic.clone(), partition);
-        self.reader.read(self.driver.now(), place, next..end);
-        self.merge.expect(partition);
-        self.of += length(next, end);
-        self.spans.insert(partition, Span::default());
+        self.reader
+            .handle_response(self.driver.now(), place, next..end);
+        self.merge.register(partition);
+        self.total_offsets += span_length(next, end);
+        self.spans.insert(partition, PartitionRead::default());
     }
 
-    /// Waits until [`Source::next`] has a record; false when there are no more.
+    /// Waits until [`TopicRangeReader::next`] has a record. Returns false if there are no more.
     pub async fn wait(&mut self) -> Result<bool, Failure> {
-        self.wait_showing(|_| {}).await
+        self.wait_with_progress(|_| {}).await
     }
 
-    /// As [`Source::wait`]; meanwhile `show` gets the number of offsets passed.
-    pub async fn wait_showing(&mut self, show: impl Fn(u64)) -> Result<bool, Failure> {
-        // Whoever takes the records may have taken a while, as `klar ctl consume | less` does.
-        let mut heard = self.driver.now();
+    /// Like [`TopicRangeReader::wait`], and passes the number of offsets read to `on_progress` meanwhile.
+    pub async fn wait_with_progress(&mut self, on_progress: impl Fn(u64)) -> Result<bool, Failure> {
+        // The timeout starts now, because the caller may have been slow, as with `klar ctl consume | less`.
+        let mut last_activity = self.driver.now();
         loop {
             while let Some(event) = self.reader.poll() {
-                heard = self.driver.now();
-                self.take(event)?;
+                last_activity = self.driver.now();
+                self.enqueue_event(event)?;
             }
             self.handle_backlogs()?;
-            show(self.passed);
-            self.steer();
-            if self.merge.is_over() {
+            on_progress(self.offsets_read);
+            self.apply_backpressure();
+            if self.merge.is_finished() {
                 return Ok(false);
             }
             if self.merge.is_ready() {
-                // The next pieces are asked for while these records are written.
-                self.driver.carry_out(&mut self.reader.consumer);
+                // The next chunks are fetched while these records are written.
+                self.driver.execute_actions(&mut self.reader.consumer);
                 tokio::task::yield_now().await;
                 return Ok(true);
             }
             self.driver.next_event(&mut self.reader.consumer).await;
             if self.reader.consumer.is_throttled(self.driver.now()) {
-                heard = self.driver.now();
+                last_activity = self.driver.now();
             }
-            let silent_ms = self.driver.now().since_us(heard) / 1000;
-            if silent_ms > PATIENCE_MS.unsigned_abs() {
-                return Err(self.silent());
+            let silent_ms = self.driver.now().since_us(last_activity) / 1000;
+            if silent_ms > READ_TIMEOUT_MS.unsigned_abs() {
+                return Err(self.timeout_failure());
             }
         }
     }
 
-    /// The next record with its offset; `None` asks for [`Source::wait`].
+    /// Returns the next record with its offset. After `None`, call [`TopicRangeReader::wait`].
     pub fn next(&mut self) -> Option<(Offset, FileRecord)> {
         self.merge.next()
     }
 
-    pub fn progress(&self, records: u64) -> Progress {
-        Progress {
+    pub fn progress(&self, records: u64) -> TransferProgress {
+        TransferProgress {
             records,
-            done: self.passed,
-            of: self.of,
+            done: self.offsets_read,
+            total: self.total_offsets,
         }
     }
 
@@ -186,7 +189,7 @@ impl Source {
         self.deleted
     }
 
-    fn take(&mut self, event: RangeEvent) -> Result<(), Failure> {
+    fn enqueue_event(&mut self, event: RangeEvent) -> Result<(), Failure> {
         let mut chunk = match event {
             RangeEvent::Chunk(chunk) => chunk,
             RangeEvent::Failed(_, error) => return Err(error.to_failure()),
@@ -210,7 +213,7 @@ impl Source {
         let behind: Vec<PartitionIndex> = behind.map(|(partition, _)| *partition).collect();
         for partition in behind {
             while let Some(span) = self.spans.get_mut(&partition)
-                && self.merge.waiting(partition) <= span.piece / 2
+                && self.merge.buffered_count(partition) <= span.last_step_records / 2
                 && let Some(chunk) = span.backlog.pop_front()
             {
                 self.handle(chunk)?;
@@ -223,13 +226,13 @@ impl Source {
     fn handle(&mut self, mut chunk: RangeChunk) -> Result<(), Failure> {
         let (partition, Range { start, end }) = (chunk.place.1, chunk.offsets.clone());
         let reached = match &mut chunk.records {
-            Some(fetched) => self.keep(fetched)?,
+            Some(fetched) => self.decode_step(fetched)?,
             None => {
-                self.deleted += length(start, end);
+                self.deleted += span_length(start, end);
                 end
             }
         };
-        self.passed += length(start, reached);
+        self.offsets_read += span_length(start, reached);
         if reached < end {
             chunk.offsets.start = reached;
             self.spans
@@ -244,7 +247,7 @@ impl Source {
         Ok(())
     }
 
-    fn drop_other_producers(&mut self, fetched: &mut Fetched) {
+    fn drop_other_producers(&mut self, fetched: &mut FetchedRecords) {
         let Some(producer) = self.producer else {
             return;
         };
@@ -255,7 +258,7 @@ impl Source {
             let (base, end) = (header.base_offset, header.next_offset());
             if header.producer_id == producer && end > fetched.from {
                 own.extend_from_slice(batch.bytes());
-                let span = self.producers_spans.entry(fetched.partition);
+                let span = self.producer_spans.entry(fetched.partition);
                 span.or_insert((base, end)).1 = end;
             }
         }
@@ -263,7 +266,7 @@ impl Source {
     }
 
     /// Passes the matching records of the next batches to the merge, and returns the offset after those batches.
-    fn keep(&mut self, fetched: &mut Fetched) -> Result<Offset, Failure> {
+    fn decode_step(&mut self, fetched: &mut FetchedRecords) -> Result<Offset, Failure> {
         let partition = fetched.partition;
         let (mut found, mut unread) = (Vec::new(), fetched.from);
         let visited = fetched.visit_next(self.step_bytes, |record| {
@@ -281,16 +284,16 @@ impl Source {
             what_to_do: "Leave them out: export what is before them, then what is after them"
                 .into(),
         })?;
-        self.spans.entry(partition).or_default().piece = found.len();
+        self.spans.entry(partition).or_default().last_step_records = found.len();
         self.merge.add(partition, found);
         Ok(fetched.from)
     }
 
-    /// Reads on where half of the last piece is used up, so that little waits here.
-    fn steer(&mut self) {
+    /// Fetches a partition only once half of its last step is consumed, which keeps the buffers small.
+    fn apply_backpressure(&mut self) {
         for (partition, span) in &mut self.spans {
-            let is_full =
-                self.merge.waiting(*partition) > span.piece / 2 || !span.backlog.is_empty();
+            let is_full = self.merge.buffered_count(*partition) > span.last_step_records / 2
+                || !span.backlog.is_empty();
             if is_full != span.is_paused {
                 span.is_paused = is_full;
                 self.reader.consumer.pause(&self.topic, *partition, is_full);
@@ -298,7 +301,7 @@ impl Source {
         }
     }
 
-    fn silent(&self) -> Failure {
+    fn timeout_failure(&self) -> Failure {
         let awaited = self.merge.awaited().map(|partition| partition.to_string());
         let awaited = awaited.collect::<Vec<_>>().join(", ");
         Failure {
@@ -306,43 +309,46 @@ impl Source {
             what: format!(
                 "nothing came of {}, partition {awaited}, for {} s",
                 self.topic,
-                PATIENCE_MS / 1000
+                READ_TIMEOUT_MS / 1000
             ),
             what_to_do: "See whether the partition has a leader, and try again".into(),
         }
     }
 }
 
-pub type Spans = BTreeMap<PartitionIndex, (Offset, Offset)>;
+pub type PartitionSpans = BTreeMap<PartitionIndex, (Offset, Offset)>;
 
-/// The first offset and the one after the last, of each partition.
+/// Resolves a plan's range to a start offset and an exclusive end offset per partition.
 pub async fn find_spans(
-    driver: &mut Driver,
+    driver: &mut ClientDriver,
     client_id: &str,
     plan: &ExportPlan,
     isolation: Isolation,
-) -> Result<Spans, Failure> {
-    let consumer = Consumer::new(ConsumerConfig::new(driver.links(client_id)));
+) -> Result<PartitionSpans, Failure> {
+    let consumer = Consumer::new(ConsumerConfig::new(driver.links_config(client_id)));
     let mut reader = RangeReader::new(consumer.with_isolation(isolation));
-    let position = |end: ExportEnd, log: Start| match end {
-        ExportEnd::TimeMs(ms) => Start::TimeMs(ms),
+    let position = |end: ExportEnd, log: OffsetSpec| match end {
+        ExportEnd::TimeMs(ms) => OffsetSpec::TimeMs(ms),
         ExportEnd::Log | ExportEnd::Offset(_) => log,
     };
-    let positions = position(plan.from, Start::Earliest)..position(plan.until, Start::Latest);
+    let positions =
+        position(plan.from, OffsetSpec::Earliest)..position(plan.until, OffsetSpec::Latest);
     let look_up = |reader: &mut RangeReader, now, partition| {
         reader.look_up(now, (plan.topic.clone(), partition), positions.clone());
     };
-    // One answer says whether there is such a topic, and by then its partitions are known.
+    // The first response shows whether the topic exists, and by then its partitions are known.
     look_up(
         &mut reader,
         driver.now(),
         plan.partition.unwrap_or_default(),
     );
-    let mut spans = Spans::new();
+    let mut spans = PartitionSpans::new();
     while !reader.is_idle() {
         let (partition, mut offsets) = match reader.next_event(driver).await {
             RangeEvent::Found(partition, offsets) => (partition, offsets),
-            RangeEvent::Failed(partition, error) => return Err(no_offset(plan, partition, &error)),
+            RangeEvent::Failed(partition, error) => {
+                return Err(offset_lookup_failure(plan, partition, &error));
+            }
             RangeEvent::Chunk(_) => continue,
         };
         if spans.is_empty() && plan.partition.is_none() {
@@ -363,7 +369,11 @@ pub async fn find_spans(
     Ok(spans)
 }
 
-fn no_offset(plan: &ExportPlan, partition: PartitionIndex, error: &CallError) -> Failure {
+fn offset_lookup_failure(
+    plan: &ExportPlan,
+    partition: PartitionIndex,
+    error: &ClientError,
+) -> Failure {
     let failure = error.to_failure();
     let place = match plan.partition {
         Some(_) => format!("{}-{partition}", plan.topic),
@@ -375,11 +385,11 @@ fn no_offset(plan: &ExportPlan, partition: PartitionIndex, error: &CallError) ->
     }
 }
 
-pub fn length(from: Offset, to: Offset) -> u64 {
+pub fn span_length(from: Offset, to: Offset) -> u64 {
     u64::try_from(to - from).unwrap_or(0)
 }
 
-pub fn file_record(partition: PartitionIndex, record: &Record<'_>) -> FileRecord {
+pub fn file_record(partition: PartitionIndex, record: &RecordView<'_>) -> FileRecord {
     let owned = record.to_owned();
     FileRecord {
         key: owned.key,

@@ -3,48 +3,47 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::PartitionIndex;
-use klar_client::{CallError, Delivery, SendId};
+use klar_client::{ClientError, DeliveryReport, SendId};
 
 /// Counts outcomes of records that were handed to a producer. It numbers them from 0, as [`klar_client::SendId`] does.
 #[derive(Debug, Default)]
-pub struct Tally {
-    /// Lines of the records from `settled` on; [`HAS_OUTCOME`] for those that were acknowledged before others.
+pub struct DeliveryTally {
+    /// The line numbers of the records from `settled` on; [`HAS_OUTCOME`] marks those that completed out of order.
     lines: VecDeque<u64>,
-    /// Records before the first one without an outcome.
+    /// The number of records before the first one without an outcome.
     settled: u64,
     written: BTreeMap<PartitionIndex, u64>,
-    refused: Option<Refused>,
+    rejected: Option<RejectedBatch>,
 }
 
-/// Lines are counted from 1.
+/// This is never a real line number, because those start at 1.
 const HAS_OUTCOME: u64 = 0;
 
-/// The first records in the file that a broker refused.
+/// The earliest batch in the file that a broker rejected.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Refused {
-    /// Number of the first one.
+pub struct RejectedBatch {
+    /// The number of the batch's first record.
     pub first: u64,
-    /// The line of the one at fault, as far as the broker named it, otherwise of the first one.
+    /// The line of the offending record if the broker named it, otherwise of the first record.
     pub line: u64,
-    pub error: CallError,
+    pub error: ClientError,
 }
 
-impl Tally {
-    /// One more record was handed over.
-    pub fn hand_over(&mut self, line: u64) {
+impl DeliveryTally {
+    /// Records that one more record was passed to the producer.
+    pub fn on_sent(&mut self, line: u64) {
         self.lines.push_back(line.max(1));
     }
 
-    /// Takes in what became of some.
-    pub fn take(&mut self, delivery: &Delivery) {
+    pub fn on_delivery(&mut self, delivery: &DeliveryReport) {
         if let (Ok(_), Some(partition)) = (&delivery.outcome, delivery.partition) {
             *self.written.entry(partition).or_default() += delivery.records.len() as u64;
         }
         if let (Err(error), Some(first)) = (&delivery.outcome, delivery.records.first()) {
-            let known = self.refused.as_ref();
+            let known = self.rejected.as_ref();
             if known.is_none_or(|refused| first.0 < refused.first) {
                 let line = self.line_of(delivery.at_fault.unwrap_or(*first));
-                self.refused = Some(Refused {
+                self.rejected = Some(RejectedBatch {
                     first: first.0,
                     line,
                     error: error.clone(),
@@ -52,7 +51,7 @@ impl Tally {
             }
         }
         for sent in &delivery.records {
-            let at = self.place_of(*sent);
+            let at = self.index_of(*sent);
             if let Some(line) = self.lines.get_mut(at) {
                 *line = HAS_OUTCOME;
             }
@@ -66,24 +65,24 @@ impl Tally {
         }
     }
 
-    fn place_of(&self, sent: SendId) -> usize {
-        let place = sent.0.checked_sub(self.settled);
-        place.map_or(usize::MAX, |place| {
-            usize::try_from(place).unwrap_or(usize::MAX)
+    fn index_of(&self, sent: SendId) -> usize {
+        let index = sent.0.checked_sub(self.settled);
+        index.map_or(usize::MAX, |index| {
+            usize::try_from(index).unwrap_or(usize::MAX)
         })
     }
 
     fn line_of(&self, sent: SendId) -> u64 {
-        self.lines.get(self.place_of(sent)).copied().unwrap_or(0)
+        self.lines.get(self.index_of(sent)).copied().unwrap_or(0)
     }
 
-    pub fn handed_over(&self) -> u64 {
+    pub fn sent(&self) -> u64 {
         self.settled + self.lines.len() as u64
     }
 
-    /// Records of the file's beginning that were all acknowledged.
-    pub fn in_order(&self) -> u64 {
-        let first = self.refused.as_ref().map(|refused| refused.first);
+    /// The number of leading records of the file that were all acknowledged.
+    pub fn acknowledged_prefix(&self) -> u64 {
+        let first = self.rejected.as_ref().map(|refused| refused.first);
         first.map_or(self.settled, |first| first.min(self.settled))
     }
 
@@ -96,8 +95,8 @@ impl Tally {
         &self.written
     }
 
-    pub fn refused(&self) -> Option<&Refused> {
-        self.refused.as_ref()
+    pub fn rejected(&self) -> Option<&RejectedBatch> {
+        self.rejected.as_ref()
     }
 }
 
@@ -107,14 +106,14 @@ mod tests {
 
     use super::*;
 
-    fn delivery(partition: i32, records: &[u64], outcome: Result<(), ()>) -> Delivery {
-        Delivery {
+    fn delivery(partition: i32, records: &[u64], outcome: Result<(), ()>) -> DeliveryReport {
+        DeliveryReport {
             topic: "t".into(),
             partition: Some(PartitionIndex(partition)),
             records: records.iter().copied().map(SendId).collect(),
             outcome: match outcome {
                 Ok(()) => Ok(Offset(0)),
-                Err(()) => Err(CallError::Malformed("no".into())),
+                Err(()) => Err(ClientError::Malformed("no".into())),
             },
             at_fault: None,
             latency_us: 0,
@@ -123,28 +122,28 @@ mod tests {
 
     #[test]
     fn the_file_is_written_up_to_the_first_record_without_an_outcome() {
-        let mut tally = Tally::default();
-        (10..16).for_each(|line| tally.hand_over(line));
-        tally.take(&delivery(1, &[1, 3], Ok(())));
-        assert_eq!((tally.written(), tally.in_order()), (2, 0));
-        tally.take(&delivery(0, &[0, 2], Ok(())));
-        assert_eq!((tally.written(), tally.in_order()), (4, 4));
-        assert_eq!(tally.handed_over(), 6);
-        assert!(tally.refused().is_none());
+        let mut tally = DeliveryTally::default();
+        (10..16).for_each(|line| tally.on_sent(line));
+        tally.on_delivery(&delivery(1, &[1, 3], Ok(())));
+        assert_eq!((tally.written(), tally.acknowledged_prefix()), (2, 0));
+        tally.on_delivery(&delivery(0, &[0, 2], Ok(())));
+        assert_eq!((tally.written(), tally.acknowledged_prefix()), (4, 4));
+        assert_eq!(tally.sent(), 6);
+        assert!(tally.rejected().is_none());
     }
 
     #[test]
     fn the_first_refused_record_is_the_first_one_in_the_file() {
-        let mut tally = Tally::default();
-        (10..16).for_each(|line| tally.hand_over(line));
-        tally.take(&delivery(0, &[4, 5], Err(())));
-        tally.take(&Delivery {
+        let mut tally = DeliveryTally::default();
+        (10..16).for_each(|line| tally.on_sent(line));
+        tally.on_delivery(&delivery(0, &[4, 5], Err(())));
+        tally.on_delivery(&DeliveryReport {
             at_fault: Some(SendId(2)),
             ..delivery(1, &[1, 2], Err(()))
         });
-        tally.take(&delivery(2, &[0, 3], Ok(())));
-        let refused = tally.refused().unwrap();
+        tally.on_delivery(&delivery(2, &[0, 3], Ok(())));
+        let refused = tally.rejected().unwrap();
         assert_eq!((refused.first, refused.line), (1, 12));
-        assert_eq!((tally.written(), tally.in_order()), (2, 1));
+        assert_eq!((tally.written(), tally.acknowledged_prefix()), (2, 1));
     }
 }

@@ -25,7 +25,13 @@ fn record(
 fn records_of(tool: &str, name: &str, file: impl AsRef<[u8]>) -> Vec<FileRecord> {
     let file = file.as_ref();
     let beginning = &file[..file.len().min(SAMPLE_BYTES)];
-    let found = sample(name, beginning, beginning == file, &FileReading::default()).unwrap();
+    let found = sample(
+        name,
+        beginning,
+        beginning == file,
+        &FileReadSettings::default(),
+    )
+    .unwrap();
     assert!(found.notes.concat().contains(tool), "{:?}", found.notes);
     let records = read(&found.reading, file, 7)
         .into_iter()
@@ -169,7 +175,7 @@ fn redpanda_console_wraps_keys_values_and_headers() {
     assert_eq!(records_of("Console", "messages.json", file), expected);
 
     let decoded = message("", null, r#"{"payload":{"a":1},"encoding":"avro"}"#);
-    let wrong = sampled("messages.json", format!("[{decoded}]")).wrong;
+    let wrong = sampled("messages.json", format!("[{decoded}]")).error;
     assert!(wrong.unwrap().remedy.contains("Include raw data"));
 
     let too_large = message(
@@ -177,7 +183,7 @@ fn redpanda_console_wraps_keys_values_and_headers() {
         null,
         r#"{"payload":"","rawPayload":"","encoding":"text","size":2000000}"#,
     );
-    let wrong = sampled("messages.json", format!("[{too_large}]")).wrong;
+    let wrong = sampled("messages.json", format!("[{too_large}]")).error;
     assert!(wrong.unwrap().why.contains("left out these 2000000 bytes"));
 
     let table = "timestamp,partitionID,offset,key,value,keySize,valueSize,compression,isTransactional\n5,2,0,k1,v,2,1,gzip,false";

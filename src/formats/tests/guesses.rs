@@ -3,7 +3,7 @@
 use super::*;
 
 /// Everything that the user is told about a file.
-fn notes(sample: &Sample) -> String {
+fn notes(sample: &FormatSample) -> String {
     [&sample.notes[..], &sample.left_out].concat().join(" ")
 }
 
@@ -11,7 +11,7 @@ fn notes(sample: &Sample) -> String {
 fn read_all(name: &str, file: &str) -> Vec<FileRecord> {
     let beginning = &file.as_bytes()[..file.len().min(SAMPLE_BYTES)];
     let is_whole = file.len() <= SAMPLE_BYTES;
-    let sample = sample(name, beginning, is_whole, &FileReading::default()).unwrap();
+    let sample = sample(name, beginning, is_whole, &FileReadSettings::default()).unwrap();
     let records = read(&sample.reading, file.as_bytes(), 70_000).into_iter();
     records.map(Result::unwrap).collect()
 }
@@ -263,9 +263,9 @@ fn a_row_that_repeats_the_column_names_is_reported() {
 
 #[test]
 fn a_column_of_ambiguous_dates_can_be_kept_as_text() {
-    let options = ReadOptions {
+    let options = FileReadOptions {
         columns: vec![("date".to_owned(), ColumnUse::Member)],
-        ..ReadOptions::default()
+        ..FileReadOptions::default()
     };
     let found = options.sample("r.csv", b"id,date\n1,01/02/2024\n", true);
     assert_eq!(

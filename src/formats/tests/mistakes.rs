@@ -2,9 +2,9 @@
 
 use super::*;
 
-fn refused(name: &str, bytes: impl AsRef<[u8]>, wished: &FileReading) -> String {
+fn refused(name: &str, bytes: impl AsRef<[u8]>, wished: &FileReadSettings) -> String {
     match sample(name, bytes.as_ref(), true, wished) {
-        Ok(sample) => sample.wrong.expect("a mistake").to_string(),
+        Ok(sample) => sample.error.expect("a mistake").to_string(),
         Err(wrong) => wrong.to_string(),
     }
 }
@@ -58,7 +58,7 @@ fn mistakes_name_line_column_text_and_remedy() {
             "line 2: the array is not closed: its last `]` is missing; see whether the file is complete",
         ),
     ] {
-        assert_eq!(refused(name, text, &FileReading::default()), expected);
+        assert_eq!(refused(name, text, &FileReadSettings::default()), expected);
     }
 }
 
@@ -82,19 +82,22 @@ fn files_without_text_are_refused_with_what_they_are() {
             "this is a picture, not text; choose a file of text",
         ),
     ] {
-        assert_eq!(refused("r.csv", bytes, &FileReading::default()), expected);
+        assert_eq!(
+            refused("r.csv", bytes, &FileReadSettings::default()),
+            expected
+        );
     }
 }
 
 #[test]
 fn columns_that_contradict_each_other_are_refused() {
-    let column = |name: &str, is| Column {
+    let column = |name: &str, is| ImportColumn {
         name: name.to_owned(),
         is,
     };
-    let wished = |first, second| FileReading {
+    let wished = |first, second| FileReadSettings {
         columns: Some(vec![column("a", first), column("b", second)]),
-        ..FileReading::default()
+        ..FileReadSettings::default()
     };
     let error = refused(
         "r.csv",
@@ -119,14 +122,14 @@ fn columns_that_contradict_each_other_are_refused() {
 #[test]
 fn numbers_are_numbers_or_errors() {
     let number = |text: &str, separator: char| {
-        let wished = FileReading {
-            columns: Some(vec![Column {
+        let wished = FileReadSettings {
+            columns: Some(vec![ImportColumn {
                 name: "n".to_owned(),
                 is: ColumnUse::Number,
             }]),
             separator: Some(separator),
             has_header: Some(true),
-            ..FileReading::default()
+            ..FileReadSettings::default()
         };
         shown(&sample("r.csv", format!("n\n{text}\n").as_bytes(), true, &wished).unwrap())
     };
@@ -168,18 +171,18 @@ fn an_encoding_that_cannot_be_known_is_asked_for() {
         b"key,value\na,M\x9fller & B\x8ar\n",
         b"key,value\na,M\x81ller\n",
     ] {
-        let error = refused("r.csv", bytes, &FileReading::default());
+        let error = refused("r.csv", bytes, &FileReadSettings::default());
         assert!(error.contains("does not recognize its encoding"), "{error}");
     }
-    let wished = FileReading {
+    let wished = FileReadSettings {
         encoding: Some("macintosh".to_owned()),
-        ..FileReading::default()
+        ..FileReadSettings::default()
     };
     let sample = sample("r.csv", b"key,value\na,M\x9fller\n", true, &wished).unwrap();
     assert_eq!(shown(&sample), ["a = M\u{fc}ller"]);
-    let wished = FileReading {
+    let wished = FileReadSettings {
         encoding: Some("utf-9".to_owned()),
-        ..FileReading::default()
+        ..FileReadSettings::default()
     };
     let error = refused("r.csv", "key,value\n", &wished);
     assert!(error.starts_with("`utf-9` is not an encoding"), "{error}");
@@ -200,14 +203,20 @@ fn a_broken_first_line_costs_no_other_line_and_a_value_that_spans_lines_is_not_b
                 "x.jsonl",
                 text.as_bytes(),
                 is_whole,
-                &FileReading::default(),
+                &FileReadSettings::default(),
             );
             let read = read.unwrap();
             assert_eq!(shown(&read)[..2], ["a = 1"; 2], "{first}");
-            assert_eq!(read.wrong.map(|wrong| wrong.line), Some(1), "{first}");
+            assert_eq!(read.error.map(|wrong| wrong.line), Some(1), "{first}");
         }
     }
     let cut = format!("{{\"rows\":[\n{good},{good}");
-    let read = sample("x.json", cut.as_bytes(), false, &FileReading::default()).unwrap();
+    let read = sample(
+        "x.json",
+        cut.as_bytes(),
+        false,
+        &FileReadSettings::default(),
+    )
+    .unwrap();
     assert_eq!(shown(&read), Vec::<String>::new());
 }

@@ -1,23 +1,23 @@
-//! Files as people have them, and records that come back as they were.
+//! Tests of reading real-world files and of round trips.
 
+mod chunks;
 mod dumps;
 mod guesses;
 mod mistakes;
-mod people;
-mod pieces;
+mod real_world;
 mod round_trip;
 
-use klar_inspect::{Column, ColumnUse, DateOrder, FileFormat, FileReading};
+use klar_inspect::{ColumnUse, DateOrder, FileFormat, FileReadSettings, ImportColumn};
 
 use super::*;
 
-fn sampled(name: &str, bytes: impl AsRef<[u8]>) -> Sample {
-    let sample = sample(name, bytes.as_ref(), true, &FileReading::default());
+fn sampled(name: &str, bytes: impl AsRef<[u8]>) -> FormatSample {
+    let sample = sample(name, bytes.as_ref(), true, &FileReadSettings::default());
     sample.unwrap_or_else(|wrong| panic!("{name}: {wrong}"))
 }
 
 /// Key and value of each record; what could not be read is its message.
-fn shown(sample: &Sample) -> Vec<String> {
+fn shown(sample: &FormatSample) -> Vec<String> {
     let text = |bytes: &Option<Vec<u8>>| match bytes {
         Some(bytes) => String::from_utf8_lossy(bytes).into_owned(),
         None => "null".to_owned(),
@@ -25,19 +25,23 @@ fn shown(sample: &Sample) -> Vec<String> {
     let records = sample.records.iter();
     let records = records.map(|r| format!("{} = {}", text(&r.key), text(&r.value)));
     records
-        .chain(sample.wrong.iter().map(Wrong::to_string))
+        .chain(sample.error.iter().map(RecordFormatError::to_string))
         .collect()
 }
 
-fn uses(sample: &Sample) -> Vec<(&str, ColumnUse)> {
+fn uses(sample: &FormatSample) -> Vec<(&str, ColumnUse)> {
     let columns = sample.reading.columns.iter().flatten();
     columns
         .map(|column| (column.name.as_str(), column.is))
         .collect()
 }
 
-/// All records and errors of a file that comes in pieces of a size.
-fn read(reading: &FileReading, file: &[u8], piece: usize) -> Vec<Result<FileRecord, Wrong>> {
+/// All records and errors of a file that is fed in chunks of this size.
+fn read(
+    reading: &FileReadSettings,
+    file: &[u8],
+    piece: usize,
+) -> Vec<Result<FileRecord, RecordFormatError>> {
     let mut reader = RecordReader::new(reading);
     let mut found = Vec::new();
     for piece in file.chunks(piece.max(1)) {

@@ -92,7 +92,7 @@ proptest! {
     ) {
         for name in ["r.csv", "r.tsv", "r.json", "r.jsonl", "r.txt"] {
             let (format, file) = written(name, &records);
-            let wished = FileReading { format: Some(format), ..FileReading::default() };
+            let wished = FileReadSettings { format: Some(format), ..FileReadSettings::default() };
             let sample = sample(name, &file, true, &wished).map_err(|wrong| {
                 TestCaseError::fail(format!("{name}: {wrong}"))
             })?;
@@ -150,7 +150,13 @@ fn a_first_record_longer_than_the_sample_comes_back() {
     ];
     for name in ["r.csv", "r.tsv", "r.json", "r.jsonl"] {
         let (_, file) = written(name, &records);
-        let sample = sample(name, &file[..SAMPLE_BYTES], false, &FileReading::default()).unwrap();
+        let sample = sample(
+            name,
+            &file[..SAMPLE_BYTES],
+            false,
+            &FileReadSettings::default(),
+        )
+        .unwrap();
         let found = read(&sample.reading, &file, 100_000).into_iter();
         let found: Vec<FileRecord> = found.map(Result::unwrap).collect();
         let is_same = |(found, record): (&FileRecord, &FileRecord)| {

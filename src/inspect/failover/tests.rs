@@ -61,10 +61,10 @@ fn acked(partition: i32) -> EventKind {
     }
 }
 
-/// Events with who told them and when, milliseconds.
-fn picture(events: Vec<(i64, i32, EventKind)>) -> ClusterSnapshot {
+/// A snapshot with these events, each given as time in milliseconds, reporting broker and kind.
+fn snapshot_with(events: Vec<(i64, i32, EventKind)>) -> ClusterSnapshot {
     let event = |(at, (ms, broker, kind)): (usize, (i64, i32, EventKind))| {
-        Arc::new(Event {
+        Arc::new(ClusterEvent {
             number: at as u64 + 1,
             time: Time::from_ms(ms),
             broker: Some(BrokerId(broker)),
@@ -73,7 +73,7 @@ fn picture(events: Vec<(i64, i32, EventKind)>) -> ClusterSnapshot {
     };
     let broker = |id| BrokerSnapshot {
         settings: vec![
-            (SESSION.into(), "700".into(), true),
+            (SESSION_TIMEOUT_KEY.into(), "700".into(), true),
             (
                 "controller.quorum.fetch.timeout.ms".into(),
                 "400".into(),
@@ -90,13 +90,16 @@ fn picture(events: Vec<(i64, i32, EventKind)>) -> ClusterSnapshot {
 }
 
 /// The steps as `detected +1 +1 [setting]`: milliseconds since the beginning and since the step before.
-fn told(failover: &Failover) -> Vec<String> {
+fn format_steps(failover: &Failover) -> Vec<String> {
     let ms = |us: Option<u64>| us.map_or("–".to_owned(), |us| format!("+{}", us / 1_000));
     let step = |step: &FailoverStep| {
-        let governs = step.governs.as_ref().map(|by| format!(" [{}]", by.words()));
+        let governs = step
+            .governs
+            .as_ref()
+            .map(|by| format!(" [{}]", by.describe()));
         format!(
             "{} {} {}{}",
-            step.stage.word(),
+            step.stage.label(),
             ms(step.since_began_us),
             ms(step.since_last_us),
             governs.unwrap_or_default()
@@ -105,7 +108,7 @@ fn told(failover: &Failover) -> Vec<String> {
     failover.steps.iter().map(step).collect()
 }
 
-fn whole() -> Vec<(i64, i32, EventKind)> {
+fn complete_failover() -> Vec<(i64, i32, EventKind)> {
     vec![
         (1_000, 2, killed()),
         (1_235, 1, unheard(Some(1_001), 234)),
@@ -119,11 +122,12 @@ fn whole() -> Vec<(i64, i32, EventKind)> {
 
 #[test]
 fn a_kill_is_followed_to_the_first_acknowledged_produce() {
-    let failover = Failover::of(&picture(whole()), DEAD).expect("it was killed");
-    assert_eq!(failover.cause, Cause::Killed);
+    let failover =
+        Failover::of_broker(&snapshot_with(complete_failover()), DEAD).expect("it was killed");
+    assert_eq!(failover.cause, FailoverCause::Killed);
     assert!(!failover.is_back);
     assert_eq!(
-        told(&failover),
+        format_steps(&failover),
         [
             "began +0 +0",
             "detected +1 +1",
@@ -132,7 +136,7 @@ fn a_kill_is_followed_to_the_first_acknowledged_produce() {
             "first produce acked +300 +59 [the client's retry.backoff.ms]",
         ]
     );
-    let elected = failover.step(Stage::Elected).expect("there is one");
+    let elected = failover.step(FailoverStage::Elected).expect("there is one");
     assert_eq!(
         elected.what,
         "broker 3 leads orders-0 with epoch 5, and 1 more"
@@ -142,14 +146,17 @@ fn a_kill_is_followed_to_the_first_acknowledged_produce() {
 
 #[test]
 fn one_partition_has_its_own_times() {
-    let picture = picture(whole());
-    let of = |index| Failover::of_partition(&picture, "orders", PartitionIndex(index));
+    let snapshot = snapshot_with(complete_failover());
+    let of = |index| Failover::of_partition(&snapshot, "orders", PartitionIndex(index));
     let second = of(1).expect("it was led by the dead one");
     assert_eq!(
-        told(&second)[4],
+        format_steps(&second)[4],
         "first produce acked +500 +259 [the client's retry.backoff.ms]"
     );
-    let elected = &second.step(Stage::Elected).expect("there is one").what;
+    let elected = &second
+        .step(FailoverStage::Elected)
+        .expect("there is one")
+        .what;
     assert_eq!(elected, "broker 1 leads orders-1 with epoch 5");
     assert_eq!(of(2), None, "it never changed its leader");
 }
@@ -161,9 +168,9 @@ fn a_silent_broker_is_detected_when_its_session_is_over() {
         (1_700, 1, unheard(None, 700)),
         (1_702, 1, fenced()),
     ];
-    let failover = Failover::of(&picture(events), DEAD).expect("it was paused");
+    let failover = Failover::of_broker(&snapshot_with(events), DEAD).expect("it was paused");
     assert_eq!(
-        told(&failover),
+        format_steps(&failover),
         [
             "began +0 +0",
             "detected +700 +700 [broker.session.timeout.ms = 700]",
@@ -171,29 +178,29 @@ fn a_silent_broker_is_detected_when_its_session_is_over() {
             "elected – –",
         ]
     );
-    let elected = failover.step(Stage::Elected).expect("there is one");
+    let elected = failover.step(FailoverStage::Elected).expect("there is one");
     assert_eq!(elected.what, "it led nothing");
 }
 
 #[test]
 fn what_has_not_happened_yet_is_missing_and_last() {
-    let mut events = whole();
+    let mut events = complete_failover();
     events.truncate(1);
-    let failover = Failover::of(&picture(events), DEAD).expect("it was killed");
+    let failover = Failover::of_broker(&snapshot_with(events), DEAD).expect("it was killed");
     let missing = [
         "detected – –",
         "fenced – –",
         "elected – –",
         "first produce acked – –",
     ];
-    assert_eq!(told(&failover)[1..], missing);
+    assert_eq!(format_steps(&failover)[1..], missing);
     let alone = vec![
         (1_000, 2, killed()),
         (1_240, 1, fenced()),
         (1_241, 1, elected(0, None)),
     ];
-    let failover = Failover::of(&picture(alone), DEAD).expect("it was killed");
-    let elected = failover.step(Stage::Elected).expect("there is one");
+    let failover = Failover::of_broker(&snapshot_with(alone), DEAD).expect("it was killed");
+    let elected = failover.step(FailoverStage::Elected).expect("there is one");
     assert_eq!(
         (elected.time, elected.what.as_str()),
         (None, "nobody may lead orders-0")
@@ -201,8 +208,8 @@ fn what_has_not_happened_yet_is_missing_and_last() {
 }
 
 #[test]
-fn the_end_of_the_controller_has_a_step_more() {
-    let mut events = whole();
+fn controller_failure_adds_an_election_step() {
+    let mut events = complete_failover();
     let changed = EventKind::ControllerChanged {
         from: Some(DEAD),
         epoch: LeaderEpoch(9),
@@ -211,12 +218,12 @@ fn the_end_of_the_controller_has_a_step_more() {
     events[0].2 = paused();
     events.insert(1, (1_420, 1, changed));
     events[2].2 = unheard(Some(1_430), 0);
-    let failover = Failover::of(&picture(events), DEAD).expect("it was paused");
+    let failover = Failover::of_broker(&snapshot_with(events), DEAD).expect("it was paused");
     let controller = failover
-        .step(Stage::ControllerElected)
+        .step(FailoverStage::ControllerElected)
         .expect("there is one");
     assert_eq!(controller.what, "broker 1 decides instead");
-    let governs = controller.governs.as_ref().map(Governs::words);
+    let governs = controller.governs.as_ref().map(GoverningSetting::describe);
     assert_eq!(
         governs.as_deref(),
         Some("controller.quorum.fetch.timeout.ms = 400")
@@ -240,16 +247,16 @@ fn the_newest_failure_counts_until_the_broker_is_back_and_after() {
         (vec![(1, 2, cut(1))], None),
         (
             vec![(1, 2, cut(1)), (9, 1, fenced())],
-            Some((1, Cause::Cut, false)),
+            Some((1, FailoverCause::Cut, false)),
         ),
         (vec![(1, 2, paused()), (3, 2, resumed())], None),
         (
             vec![(1, 2, paused()), (3, 2, killed())],
-            Some((3, Cause::Killed, false)),
+            Some((3, FailoverCause::Killed, false)),
         ),
         (
             vec![(1, 2, paused()), (2, 1, fenced()), (3, 2, killed())],
-            Some((1, Cause::Paused, false)),
+            Some((1, FailoverCause::Paused, false)),
         ),
         (
             vec![
@@ -258,49 +265,57 @@ fn the_newest_failure_counts_until_the_broker_is_back_and_after() {
                 (3, 1, registered()),
                 (4, 1, unfenced()),
             ],
-            Some((1, Cause::Killed, true)),
+            Some((1, FailoverCause::Killed, true)),
         ),
         (
             vec![(1, 2, killed()), (4, 1, unfenced()), (7, 2, killed())],
-            Some((7, Cause::Killed, false)),
+            Some((7, FailoverCause::Killed, false)),
         ),
         (
             vec![(1, 2, killed()), (4, 1, unfenced()), (7, 2, cut(3))],
-            Some((1, Cause::Killed, true)),
+            Some((1, FailoverCause::Killed, true)),
         ),
     ] {
-        let picture = picture(events);
-        let found = Failover::of(&picture, DEAD);
+        let snapshot = snapshot_with(events);
+        let found = Failover::of_broker(&snapshot, DEAD);
         let found = found.map(|one| (one.began().as_ms(), one.cause, one.is_back));
-        assert_eq!(found, expected, "{:?}", picture.events);
+        assert_eq!(found, expected, "{:?}", snapshot.events);
     }
 }
 
 /// A broker that was killed and runs again, as the picture shows it.
-fn back(mut picture: ClusterSnapshot, started_ms: i64) -> ClusterSnapshot {
-    picture.brokers[1].started = Time::from_ms(started_ms);
-    picture.brokers[1].registration = Some(RegistrationSnapshot {
+fn with_restarted_broker(mut snapshot: ClusterSnapshot, started_ms: i64) -> ClusterSnapshot {
+    snapshot.brokers[1].started = Time::from_ms(started_ms);
+    snapshot.brokers[1].registration = Some(RegistrationSnapshot {
         broker: DEAD,
         epoch: BrokerEpoch(30),
         fenced: false,
         in_controlled_shutdown: false,
     });
-    picture
+    snapshot
 }
 
-/// A quick restart, or the plug pulled, once left a line that said "fenced –" for ever.
+/// A quick restart or a power loss used to leave a line that said "fenced –" forever.
 #[test]
-fn a_broker_that_was_back_before_it_was_missed_is_no_failover() {
+fn restart_before_detection_is_not_a_failover() {
     let once = vec![(1_000, 2, killed())];
-    assert_eq!(Failover::newest(&back(picture(once.clone()), 1_100)), None);
-    let missed = Failover::newest(&back(picture(once), 900)).expect("it has not started since");
+    assert_eq!(
+        Failover::newest(&with_restarted_broker(snapshot_with(once.clone()), 1_100)),
+        None
+    );
+    let missed = Failover::newest(&with_restarted_broker(snapshot_with(once), 900))
+        .expect("it has not started since");
     assert!(!missed.is_back);
-    let mut fenced_meanwhile = whole();
+    let mut fenced_meanwhile = complete_failover();
     fenced_meanwhile.truncate(4);
-    let failover = Failover::newest(&back(picture(fenced_meanwhile), 2_000)).expect("it was felt");
+    let failover = Failover::newest(&with_restarted_broker(
+        snapshot_with(fenced_meanwhile),
+        2_000,
+    ))
+    .expect("it was felt");
     assert!(failover.is_back);
     assert_eq!(
-        told(&failover).len(),
+        format_steps(&failover).len(),
         4,
         "what has not come does not come any more"
     );
@@ -317,17 +332,20 @@ fn users_partitions_are_named_before_internal_ones() {
         unclean: false,
         cause: cause(),
     };
-    let mut events = whole();
+    let mut events = complete_failover();
     events.insert(3, (1_240, 1, offsets(4)));
     events.insert(3, (1_240, 1, offsets(3)));
-    let mut picture = picture(events);
-    picture.topics = vec![Arc::new(TopicSnapshot {
+    let mut snapshot = snapshot_with(events);
+    snapshot.topics = vec![Arc::new(TopicSnapshot {
         name: "__consumer_offsets".into(),
         internal: true,
         ..TopicSnapshot::default()
     })];
-    let failover = Failover::of(&picture, DEAD).expect("it was killed");
-    let elected = &failover.step(Stage::Elected).expect("there is one").what;
+    let failover = Failover::of_broker(&snapshot, DEAD).expect("it was killed");
+    let elected = &failover
+        .step(FailoverStage::Elected)
+        .expect("there is one")
+        .what;
     let expected = "broker 3 leads orders-0 with epoch 5, and 1 more, and 2 internal";
     assert_eq!(elected, expected);
 }

@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
 
-use super::words::list;
-use crate::amounts::counted;
-use crate::{ClusterSnapshot, ConsumerSnapshot, Place};
+use super::phrases::list;
+use crate::amounts::pluralize;
+use crate::{ClusterSnapshot, ConsumerSnapshot, NamedPartition};
 
-/// klar's own clients, from the last picture before the fault on.
+/// The effect on klar's own clients, measured from the last snapshot before the fault.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct Clients {
-    producers: Vec<Producer>,
-    groups: Vec<Group>,
-    /// What they count now has other reasons.
+pub(super) struct ClientImpact {
+    producers: Vec<ProducerImpact>,
+    groups: Vec<GroupImpact>,
+    /// Set when later changes in the counters can no longer be attributed to the fault.
     over: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Producer {
+struct ProducerImpact {
     id: u64,
     name: String,
     failed: u64,
@@ -26,34 +26,34 @@ struct Producer {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Group {
+struct GroupImpact {
     name: String,
     /// Records that each member had processed.
     records: BTreeMap<u64, u64>,
-    /// How far the group was in each partition.
-    positions: BTreeMap<Place, Offset>,
-    read: Option<Read>,
+    /// The group's position in each partition before the fault.
+    positions: BTreeMap<NamedPartition, Offset>,
+    read: Option<GroupReadOutcome>,
 }
 
-/// How a group read on.
+/// Whether a group reprocessed records after the fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Read {
+enum GroupReadOutcome {
     /// Every record once.
     Once,
-    /// So many records a second time.
+    /// This many records were read twice.
     Again(u64),
 }
 
-impl Clients {
-    pub fn before(picture: &ClusterSnapshot) -> Clients {
-        let running = picture.producers.iter().filter(|one| one.running);
-        let producers = running.map(|one| Producer {
+impl ClientImpact {
+    pub fn before(snapshot: &ClusterSnapshot) -> ClientImpact {
+        let running = snapshot.producers.iter().filter(|one| one.running);
+        let producers = running.map(|one| ProducerImpact {
             id: one.id,
             name: one.plan.name.clone(),
             failed: one.failed,
             refused: 0,
         });
-        let mut names: Vec<&str> = picture
+        let mut names: Vec<&str> = snapshot
             .consumers
             .iter()
             .filter(|one| one.state.is_alive())
@@ -61,11 +61,11 @@ impl Clients {
             .collect();
         names.sort_unstable();
         names.dedup();
-        Clients {
+        ClientImpact {
             producers: producers.collect(),
             groups: names
                 .into_iter()
-                .filter_map(|name| Group::before(picture, name))
+                .filter_map(|name| GroupImpact::before(snapshot, name))
                 .collect(),
             over: false,
         }
@@ -79,57 +79,60 @@ impl Clients {
         self.over = true;
     }
 
-    pub fn look(&mut self, picture: &ClusterSnapshot) {
+    pub fn update(&mut self, snapshot: &ClusterSnapshot) {
         for producer in &mut self.producers {
-            if let Some(now) = picture.producer(producer.id) {
+            if let Some(now) = snapshot.producer(producer.id) {
                 producer.refused = now.failed.saturating_sub(producer.failed);
             }
         }
         for group in &mut self.groups {
-            group.read = group.compare(picture);
+            group.read = group.compare(snapshot);
         }
     }
 
     pub fn sentences(&self) -> Vec<String> {
-        let mut told = Vec::new();
-        let (refused, whole): (Vec<&Producer>, Vec<&Producer>) =
+        let mut sentences = Vec::new();
+        let (refused, unaffected): (Vec<&ProducerImpact>, Vec<&ProducerImpact>) =
             self.producers.iter().partition(|one| one.refused > 0);
         for one in &refused {
-            let records = counted(one.refused, "record");
+            let records = pluralize(one.refused, "record");
             let were = if one.refused == 1 { "was" } else { "were" };
-            told.push(format!("{records} of {} {were} refused.", one.name));
+            sentences.push(format!("{records} of {} {were} refused.", one.name));
         }
-        if !whole.is_empty() {
-            let names: Vec<&str> = whole.iter().map(|one| one.name.as_str()).collect();
-            told.push(format!("No record of {} was refused.", list(&names)));
+        if !unaffected.is_empty() {
+            let names: Vec<&str> = unaffected.iter().map(|one| one.name.as_str()).collect();
+            sentences.push(format!("No record of {} was refused.", list(&names)));
         }
-        let once = self.groups.iter().filter(|g| g.read == Some(Read::Once));
+        let once = self
+            .groups
+            .iter()
+            .filter(|g| g.read == Some(GroupReadOutcome::Once));
         let once: Vec<&str> = once.map(|group| group.name.as_str()).collect();
         let noun = if once.len() == 1 { "Group" } else { "Groups" };
         if !once.is_empty() {
             let names = list(&once);
-            told.push(format!(
+            sentences.push(format!(
                 "{noun} {names} read on, with no record skipped or read twice."
             ));
         }
         for group in &self.groups {
-            if let Some(Read::Again(records)) = group.read {
-                let records = counted(records, "record");
-                told.push(format!("Group {} read {records} again.", group.name));
+            if let Some(GroupReadOutcome::Again(records)) = group.read {
+                let records = pluralize(records, "record");
+                sentences.push(format!("Group {} read {records} again.", group.name));
             }
         }
-        told
+        sentences
     }
 }
 
-impl Group {
-    /// `None` where pictures do not show all of its partitions.
-    fn before(picture: &ClusterSnapshot, name: &str) -> Option<Group> {
-        let positions = positions(picture, name)?;
+impl GroupImpact {
+    /// Returns `None` if the snapshot does not list all of the group's partitions.
+    fn before(snapshot: &ClusterSnapshot, name: &str) -> Option<GroupImpact> {
+        let positions = positions(snapshot, name)?;
         let owned = positions.iter();
         let owned = owned.map(|((topic, index), at)| (((*topic).to_owned(), *index), *at));
-        let records = members(picture, name).map(|member| (member.id, member.records));
-        Some(Group {
+        let records = members(snapshot, name).map(|member| (member.id, member.records));
+        Some(GroupImpact {
             name: name.to_owned(),
             records: records.collect(),
             positions: owned.collect(),
@@ -137,49 +140,49 @@ impl Group {
         })
     }
 
-    /// Whoever has processed more records than the group got on by has read some again. A group that got on by more
-    /// than it processed has passed offsets without records, which says nothing.
-    fn compare(&self, picture: &ClusterSnapshot) -> Option<Read> {
+    /// If a group processed more records than its positions advanced, it read some twice. If it advanced further, it
+    /// skipped offsets without records, and nothing can be concluded.
+    fn compare(&self, snapshot: &ClusterSnapshot) -> Option<GroupReadOutcome> {
         let mut known = self.records.keys();
-        if !known.all(|id| picture.consumer(*id).is_some()) {
+        if !known.all(|id| snapshot.consumer(*id).is_some()) {
             return None;
         }
-        let processed = members(picture, &self.name).map(|member| {
+        let processed = members(snapshot, &self.name).map(|member| {
             let before = self.records.get(&member.id).copied().unwrap_or(0);
             member.records.saturating_sub(before)
         });
         let processed = i64::try_from(processed.sum::<u64>()).ok()?;
-        let now = positions(picture, &self.name)?;
+        let now = positions(snapshot, &self.name)?;
         if now.len() != self.positions.len() {
             return None;
         }
-        let mut went = 0;
+        let mut advanced = 0;
         for ((topic, index), before) in &self.positions {
-            went += *now.get(&(topic.as_str(), *index))? - *before;
+            advanced += *now.get(&(topic.as_str(), *index))? - *before;
         }
-        match processed - went {
-            0 if processed > 0 => Some(Read::Once),
-            again if again > 0 => u64::try_from(again).ok().map(Read::Again),
+        match processed - advanced {
+            0 if processed > 0 => Some(GroupReadOutcome::Once),
+            again if again > 0 => u64::try_from(again).ok().map(GroupReadOutcome::Again),
             _ => None,
         }
     }
 }
 
 fn members<'a>(
-    picture: &'a ClusterSnapshot,
+    snapshot: &'a ClusterSnapshot,
     group: &'a str,
 ) -> impl Iterator<Item = &'a ConsumerSnapshot> {
-    let consumers = picture.consumers.iter();
+    let consumers = snapshot.consumers.iter();
     consumers.filter(move |one| one.plan.group() == Some(group))
 }
 
-/// How far a group is in each partition that its members own; `None` while that is not known of one.
+/// The group's position in each partition that its members own; `None` while any position is unknown.
 fn positions<'a>(
-    picture: &'a ClusterSnapshot,
+    snapshot: &'a ClusterSnapshot,
     group: &'a str,
 ) -> Option<BTreeMap<(&'a str, PartitionIndex), Offset>> {
     let mut positions = BTreeMap::new();
-    for member in members(picture, group).filter(|one| one.state.is_alive()) {
+    for member in members(snapshot, group).filter(|one| one.state.is_alive()) {
         if member.partition_count as usize != member.partitions.len() {
             return None;
         }

@@ -1,94 +1,97 @@
-//! One fault: what was done to which brokers, and what events and pictures have reported since.
+//! The record of one fault: what happened to which brokers, and what events and snapshots have reported since.
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 
-use super::clients::Clients;
-use super::losses::{Lost, Tail, Writers};
-use super::pictures::{is_internal, is_whole, least_in_sync, led_by, missing_votes, writes};
-use crate::{BrokerState, ClusterSnapshot, Durability, Event, EventKind, Place};
+use super::clients::ClientImpact;
+use super::losses::{DivergentTail, LostRange, ProducerAcks};
+use super::queries::{
+    is_external_producer, is_fully_recovered, is_internal, led_by, lost_majority,
+    min_insync_replicas,
+};
+use crate::{BrokerState, ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPartition};
 
-/// Partitions of which a fault keeps what became of them; the others are counted.
-const PLACES_KEPT: usize = 512;
-/// Cluster time after the newest step in which clients may still feel it, microseconds.
-const FELT_US: u64 = 5_000_000;
-/// After so long, every event of a step has come, microseconds.
-const TOLD_US: u64 = 1_000_000;
-/// A broker that is fenced so soon after it was back had not quite come back, microseconds.
-const AGAIN_US: u64 = 3_000_000;
+/// The most partitions that a fault tracks individually. The rest are only counted.
+const MAX_TRACKED_PARTITIONS: usize = 512;
+/// How long after the newest step clients may still be affected, in microseconds of cluster time.
+const CLIENT_IMPACT_WINDOW_US: u64 = 5_000_000;
+/// The time after which all events of a step have arrived, in microseconds.
+const EVENT_DELAY_US: u64 = 1_000_000;
+/// A broker that is fenced again within this time after its return counts as never having recovered. In microseconds.
+const RELAPSE_WINDOW_US: u64 = 3_000_000;
 
-/// What was done.
+/// What happened to the brokers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Kind {
+pub enum FaultKind {
     Killed,
     Crashed {
         message: String,
     },
-    /// It handed over what it led and stopped.
+    /// The broker handed over its leaderships and stopped.
     Stopped,
     Paused,
-    /// Its link to this broker was cut, and the controller fenced it.
+    /// The broker's link to `from` was cut, and the controller fenced it.
     Cut {
         from: BrokerId,
     },
-    /// The controller fenced it although nobody had done anything to it.
+    /// The controller fenced the broker although no fault was injected.
     Silent,
-    /// All brokers ended at once, and files were cut to what was synced.
+    /// A power loss: all brokers died at once, and files were truncated to what was synced.
     Plug {
-        /// `None` until the files are cut.
+        /// `None` until the files are truncated.
         durability: Option<Durability>,
     },
 }
 
 /// One fault and its effects.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fault {
-    /// Of the event it began with.
+pub struct TrackedFault {
+    /// The number of the event that it began with.
     pub number: u64,
     pub began: Time,
-    pub kind: Kind,
-    /// Those it happened to.
+    pub kind: FaultKind,
+    /// The affected brokers.
     pub brokers: Vec<BrokerId>,
     /// When they were in use again.
     pub back: Option<Time>,
-    /// The records that are gone by it.
-    pub lost: Vec<Lost>,
-    pub(super) missed: Option<Missed>,
-    /// Who became controller after the broker that it hit, and when.
+    /// The records that the fault lost.
+    pub lost: Vec<LostRange>,
+    pub(super) declared_dead: Option<FailureDetection>,
+    /// If the affected broker was the controller: when its successor was elected, and which broker that is.
     pub(super) controller: Option<(Time, BrokerId)>,
     pub(super) fenced: Option<Time>,
-    /// When a clean stop was over.
+    /// When a clean stop completed.
     pub(super) ended: Option<Time>,
-    /// Users' partitions that were led there.
-    pub(super) led: Vec<Place>,
-    /// Partitions that lost their leader by it.
-    pub(super) fell: BTreeMap<Place, Fell>,
+    /// The user partitions that the affected brokers led.
+    pub(super) led: Vec<NamedPartition>,
+    /// The partitions that lost their leader.
+    pub(super) outages: BTreeMap<NamedPartition, PartitionOutage>,
     /// Partitions whose changes were only counted, not reported one by one.
-    pub(super) untold: u64,
-    pub(super) thin: BTreeMap<Place, Thin>,
-    /// Users' partitions there were.
+    pub(super) untracked_partitions: u64,
+    pub(super) under_min_isr: BTreeMap<NamedPartition, UnderMinIsr>,
+    /// The number of user partitions before the fault.
     pub(super) partitions: usize,
-    /// There is no other broker.
-    pub(super) alone: bool,
-    /// The controllers left and all, while those left are no majority.
+    /// Whether the cluster has only one broker.
+    pub(super) single_broker: bool,
+    /// The numbers of running and of all voters, while the running ones are not a majority.
     pub(super) votes: Option<(usize, usize)>,
-    pub(super) clients: Clients,
+    pub(super) clients: ClientImpact,
     /// Losses that events reported.
-    told: Vec<Lost>,
-    /// Programs other than klar write.
-    others_write: bool,
-    /// The registrations it ended: a broker that is back has another one.
+    reported_losses: Vec<LostRange>,
+    /// Whether clients other than klar's own produce to the cluster.
+    has_external_producers: bool,
+    /// The broker epochs before the fault. A broker that is back has a newer one.
     epochs: BTreeMap<BrokerId, BrokerEpoch>,
-    /// Something else has happened to its broker since.
-    over: bool,
+    /// Whether another fault has hit the same broker since.
+    superseded: bool,
     /// Time of the newest event that belongs to it.
-    newest: Time,
+    last_event_time: Time,
 }
 
-/// How the controller missed a broker.
+/// How and when the controller declared a broker dead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Missed {
+pub(super) struct FailureDetection {
     pub time: Time,
     /// When its connection broke, if it did.
     pub lost: Option<Time>,
@@ -100,198 +103,198 @@ pub(super) struct Missed {
 
 /// A partition that lost its leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Fell {
+pub(super) struct PartitionOutage {
     pub internal: bool,
-    /// Who led it.
-    old: Option<BrokerId>,
-    /// The first leader epoch after that.
-    since: LeaderEpoch,
+    old_leader: Option<BrokerId>,
+    /// The first leader epoch after the old leader's.
+    first_epoch: LeaderEpoch,
     epoch: LeaderEpoch,
-    /// Who leads it; `None` while nobody may.
+    /// The current leader; `None` while no replica is eligible.
     pub leader: Option<BrokerId>,
     pub elected: Option<Time>,
-    /// Nobody led it for a while.
+    /// Whether the partition was leaderless for a while.
     pub was_down: bool,
     pub acked: Option<Time>,
-    /// A leader was elected that may lack committed records, or committed ones were cut.
+    /// Whether the new leader may lack committed records, or committed records were truncated.
     pub unclean: bool,
-    pub writers: Writers,
-    pub tail: Tail,
+    pub producer_acks: ProducerAcks,
+    pub tail: DivergentTail,
 }
 
-impl Fell {
-    /// Nothing that was acknowledged is gone.
-    pub fn is_whole(&self) -> bool {
+impl PartitionOutage {
+    /// Whether it is known that no acknowledged record was lost.
+    pub fn is_lossless(&self) -> bool {
         let nothing_went = self.tail.is_known() && self.tail.records() == 0;
-        let was_committed = !self.unclean && self.writers == Writers::Careful;
+        let was_committed = !self.unclean && self.producer_acks == ProducerAcks::AllReplicas;
         self.leader.is_some() && (nothing_went || was_committed)
     }
 
-    /// What only the old leader had counts as lost.
-    pub fn counts(&self) -> bool {
-        !self.internal && (self.unclean || self.writers == Writers::Careless)
+    /// Whether records that only the old leader had count as lost.
+    pub fn tail_counts_as_lost(&self) -> bool {
+        !self.internal && (self.unclean || self.producer_acks == ProducerAcks::Weaker)
     }
 }
 
 /// A partition with fewer replicas in sync than acks=all needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Thin {
+pub(super) struct UnderMinIsr {
     pub since: Time,
     pub until: Option<Time>,
     pub in_sync: Vec<BrokerId>,
-    /// min.insync.replicas.
-    pub least: usize,
+    pub min_isr: usize,
 }
 
-impl Fault {
-    /// `pictures` are the last one before it, if there is one, and the first that tells of it.
+impl TrackedFault {
+    /// `snapshots` holds the last snapshot before the fault, if any, and the first one that reports it.
     pub(super) fn new(
         number: u64,
         began: Time,
-        kind: Kind,
-        pictures: (Option<&ClusterSnapshot>, &ClusterSnapshot),
-    ) -> Fault {
-        let (before, picture) = pictures;
-        let earlier = before.unwrap_or(picture);
+        kind: FaultKind,
+        snapshots: (Option<&ClusterSnapshot>, &ClusterSnapshot),
+    ) -> TrackedFault {
+        let (before, snapshot) = snapshots;
+        let earlier = before.unwrap_or(snapshot);
         let users = earlier.topics.iter().filter(|topic| !topic.internal);
-        Fault {
+        TrackedFault {
             number,
             began,
             kind,
             brokers: Vec::new(),
             back: None,
             lost: Vec::new(),
-            missed: None,
+            declared_dead: None,
             controller: None,
             fenced: None,
             ended: None,
             led: Vec::new(),
-            fell: BTreeMap::new(),
-            untold: 0,
-            thin: BTreeMap::new(),
+            outages: BTreeMap::new(),
+            untracked_partitions: 0,
+            under_min_isr: BTreeMap::new(),
             partitions: users.map(|topic| topic.partitions.len()).sum(),
-            alone: picture.brokers.len() == 1,
+            single_broker: snapshot.brokers.len() == 1,
             votes: None,
-            clients: before.map(Clients::before).unwrap_or_default(),
-            told: Vec::new(),
-            others_write: earlier.connections.iter().any(writes),
+            clients: before.map(ClientImpact::before).unwrap_or_default(),
+            reported_losses: Vec::new(),
+            has_external_producers: earlier.connections.iter().any(is_external_producer),
             epochs: BTreeMap::new(),
-            over: false,
-            newest: began,
+            superseded: false,
+            last_event_time: began,
         }
     }
 
-    /// It hit this broker, which the picture shows as it was before.
-    pub(super) fn hit(&mut self, broker: BrokerId, before: &ClusterSnapshot) {
+    /// Adds an affected broker. `before` is the snapshot from before the fault.
+    pub(super) fn add_broker(&mut self, broker: BrokerId, before: &ClusterSnapshot) {
         self.brokers.push(broker);
         let registration = before.broker(broker).and_then(|one| one.registration);
         if let Some(known) = registration {
             self.epochs.insert(broker, known.epoch);
-            // Nobody fences it a second time.
+            // A broker that is already fenced will not be fenced again.
             self.fenced = known.fenced.then_some(self.began).or(self.fenced);
         }
         let users = before.topics.iter().filter(|topic| !topic.internal);
         let led = users.flat_map(|topic| led_by(topic, broker));
-        let room = PLACES_KEPT.saturating_sub(self.led.len());
+        let room = MAX_TRACKED_PARTITIONS.saturating_sub(self.led.len());
         self.led.extend(led.take(room));
     }
 
-    /// It waits for something, and this broker is one it hit.
-    pub(super) fn is_about(&self, broker: BrokerId) -> bool {
+    /// Whether the fault is still open and affects this broker.
+    pub(super) fn is_active_on(&self, broker: BrokerId) -> bool {
         self.is_open() && self.brokers.contains(&broker)
     }
 
     pub(super) fn is_open(&self) -> bool {
-        !self.over && self.back.is_none()
+        !self.superseded && self.back.is_none()
     }
 
-    /// The plug is out, and its files are not cut yet.
-    pub(super) fn is_being_pulled(&self) -> bool {
-        !self.over && self.kind == Kind::Plug { durability: None }
+    /// Whether this is a power loss whose files have not been truncated yet.
+    pub(super) fn is_power_loss_in_progress(&self) -> bool {
+        !self.superseded && self.kind == FaultKind::Plug { durability: None }
     }
 
-    /// Nobody has noticed it.
-    pub(super) fn is_idle(&self) -> bool {
-        self.fenced.is_none() && self.ended.is_none() && self.fell.is_empty()
+    /// Whether the cluster has not reacted to the fault.
+    pub(super) fn is_undetected(&self) -> bool {
+        self.fenced.is_none() && self.ended.is_none() && self.outages.is_empty()
     }
 
-    /// A broker that fell silent by itself is worth telling only if others took over from it.
-    pub(super) fn is_told(&self) -> bool {
-        self.kind != Kind::Silent || !self.fell.is_empty()
+    /// A broker that fell silent by itself is reported only if its partitions lost their leader.
+    pub(super) fn is_reportable(&self) -> bool {
+        self.kind != FaultKind::Silent || !self.outages.is_empty()
     }
 
-    /// Something else happens now. If it happens to the same broker, this is over.
-    pub(super) fn make_way(&mut self, broker: BrokerId) {
-        self.over |= self.brokers.contains(&broker);
+    /// Notes that a new fault begins. If it hits the same broker, it supersedes this one.
+    pub(super) fn supersede(&mut self, broker: BrokerId) {
+        self.superseded |= self.brokers.contains(&broker);
         self.clients.end();
     }
 
-    /// Whether its broker, fenced now, was back only for a moment.
-    pub(super) fn opens_again(&mut self, broker: BrokerId, now: Time) -> bool {
-        let just_back = self.back.is_some_and(|back| now.since_us(back) < AGAIN_US);
-        let opens = !self.over && just_back && self.brokers.contains(&broker);
+    /// Reopens the fault if its broker is fenced again shortly after returning. Returns whether it did.
+    pub(super) fn reopen_if_relapsed(&mut self, broker: BrokerId, now: Time) -> bool {
+        let just_back = self
+            .back
+            .is_some_and(|back| now.since_us(back) < RELAPSE_WINDOW_US);
+        let opens = !self.superseded && just_back && self.brokers.contains(&broker);
         if opens {
             self.back = None;
         }
         opens
     }
 
-    /// Adds what an event tells of it; false if the event is about something else.
-    pub(super) fn take(&mut self, event: &Event, picture: &ClusterSnapshot) -> bool {
-        let own = event.broker.is_some_and(|broker| self.is_about(broker));
+    /// Applies an event to the fault. Returns false if the event is about something else.
+    pub(super) fn apply_event(&mut self, event: &ClusterEvent, snapshot: &ClusterSnapshot) -> bool {
+        let own = event.broker.is_some_and(|broker| self.is_active_on(broker));
         let taken = match &event.kind {
             EventKind::BrokerUnheard { subject, .. }
             | EventKind::BrokerFenced { subject, .. }
             | EventKind::BrokerUnfenced { subject, .. } => {
-                self.is_about(*subject) && self.registered(event)
+                self.is_active_on(*subject) && self.on_registration_change(event)
             }
-            EventKind::BrokerResumed { .. } if own && self.kind == Kind::Paused => {
-                // A fenced one is back once the controller uses it again.
+            EventKind::BrokerResumed { .. } if own && self.kind == FaultKind::Paused => {
+                // A fenced broker is back only once the controller unfences it.
                 self.back = self.fenced.is_none().then_some(event.time);
                 true
             }
-            EventKind::BrokerStopped { .. } if own && self.kind == Kind::Stopped => {
+            EventKind::BrokerStopped { .. } if own && self.kind == FaultKind::Stopped => {
                 self.ended = Some(event.time);
                 true
             }
             EventKind::ControllerChanged {
                 from: Some(from), ..
-            } if self.is_about(*from) && self.controller.is_none() => {
+            } if self.is_active_on(*from) && self.controller.is_none() => {
                 self.controller = event.broker.map(|by| (event.time, by));
                 true
             }
             EventKind::MorePartitionsChanged { count, .. }
-                if self.is_open() && !self.fell.is_empty() =>
+                if self.is_open() && !self.outages.is_empty() =>
             {
-                self.untold += count;
+                self.untracked_partitions += count;
                 true
             }
-            EventKind::LeaderElected { .. } => self.elected(event, picture),
-            EventKind::FirstProduceAcked { .. } => self.acked(event),
-            EventKind::LogTruncated { .. } => self.truncated(event, picture),
+            EventKind::LeaderElected { .. } => self.on_leader_elected(event, snapshot),
+            EventKind::FirstProduceAcked { .. } => self.on_first_ack(event),
+            EventKind::LogTruncated { .. } => self.on_log_truncated(event, snapshot),
             EventKind::IsrChanged { .. } => {
-                self.isr_changed(event, picture);
-                // It may end what an earlier fault began.
+                self.on_isr_changed(event, snapshot);
+                // The event may also end an ISR shortage of an earlier fault.
                 false
             }
             EventKind::PlugPulled { .. } | EventKind::RecordsLost { .. } => {
-                self.pulled(&event.kind, picture)
+                self.on_power_loss(&event.kind, snapshot)
             }
             _ => false,
         };
         if taken {
-            self.newest = self.newest.max(event.time);
+            self.last_event_time = self.last_event_time.max(event.time);
         }
         taken
     }
 
-    /// The controller has changed its mind about a broker that it hit.
-    fn registered(&mut self, event: &Event) -> bool {
+    /// Handles an affected broker being declared dead, fenced or unfenced.
+    fn on_registration_change(&mut self, event: &ClusterEvent) -> bool {
         match event.kind {
             EventKind::BrokerUnheard {
                 lost, timeout_ms, ..
             } => {
-                self.missed.get_or_insert(Missed {
+                self.declared_dead.get_or_insert(FailureDetection {
                     time: event.time,
                     lost,
                     timeout_ms,
@@ -299,18 +302,18 @@ impl Fault {
                 });
             }
             EventKind::BrokerFenced { .. } => {
-                // The first picture may show it fenced before its events are read.
+                // The first snapshot may show the broker as fenced before its events are processed.
                 let earlier = self.fenced.filter(|time| *time > self.began);
                 self.fenced = earlier.or(Some(event.time));
             }
-            // With the plug pulled, all of them have to be.
+            // After a power loss, the fault ends only when all brokers are back.
             _ if self.brokers.len() > 1 => {}
             _ => self.back = Some(event.time),
         }
         true
     }
 
-    fn elected(&mut self, event: &Event, picture: &ClusterSnapshot) -> bool {
+    fn on_leader_elected(&mut self, event: &ClusterEvent, snapshot: &ClusterSnapshot) -> bool {
         let EventKind::LeaderElected {
             topic,
             partition,
@@ -323,41 +326,45 @@ impl Fault {
         else {
             return false;
         };
-        let place = (topic.clone(), *partition);
-        let known = self.fell.get(&place);
-        let led = from.is_some_and(|from| self.is_about(from));
-        let awaited = known.is_some_and(|fell| fell.leader.is_none());
+        let partition_id = (topic.clone(), *partition);
+        let known = self.outages.get(&partition_id);
+        let led = from.is_some_and(|from| self.is_active_on(from));
+        let awaited = known.is_some_and(|outage| outage.leader.is_none());
         if !led && !awaited {
             return false;
         }
-        if known.is_none() && self.fell.len() == PLACES_KEPT {
-            self.untold += 1;
+        if known.is_none() && self.outages.len() == MAX_TRACKED_PARTITIONS {
+            self.untracked_partitions += 1;
             return true;
         }
-        let (others_write, stops) = (self.others_write, self.kind == Kind::Stopped);
-        let fell = self.fell.entry(place).or_insert_with(|| Fell {
-            internal: is_internal(picture, topic),
-            old: *from,
-            since: *epoch,
-            epoch: *epoch,
-            leader: None,
-            elected: None,
-            // Until a clean stop is over, the old leader leads on.
-            was_down: !stops,
-            acked: None,
-            unclean: false,
-            writers: Writers::of(picture, topic, others_write),
-            tail: Tail::default(),
-        });
-        fell.leader = *to;
-        fell.epoch = *epoch;
-        fell.elected = to.map(|_| event.time);
-        fell.was_down |= to.is_none();
-        fell.unclean |= unclean;
+        let (has_external_producers, stops) =
+            (self.has_external_producers, self.kind == FaultKind::Stopped);
+        let outage = self
+            .outages
+            .entry(partition_id)
+            .or_insert_with(|| PartitionOutage {
+                internal: is_internal(snapshot, topic),
+                old_leader: *from,
+                first_epoch: *epoch,
+                epoch: *epoch,
+                leader: None,
+                elected: None,
+                // During a clean stop, the old leader serves until the handover.
+                was_down: !stops,
+                acked: None,
+                unclean: false,
+                producer_acks: ProducerAcks::for_topic(snapshot, topic, has_external_producers),
+                tail: DivergentTail::default(),
+            });
+        outage.leader = *to;
+        outage.epoch = *epoch;
+        outage.elected = to.map(|_| event.time);
+        outage.was_down |= to.is_none();
+        outage.unclean |= unclean;
         true
     }
 
-    fn acked(&mut self, event: &Event) -> bool {
+    fn on_first_ack(&mut self, event: &ClusterEvent) -> bool {
         let EventKind::FirstProduceAcked {
             topic,
             partition,
@@ -367,15 +374,16 @@ impl Fault {
         else {
             return false;
         };
-        let fell = self.fell.get_mut(&(topic.clone(), *partition));
-        let Some(fell) = fell.filter(|fell| fell.epoch == *epoch && fell.acked.is_none()) else {
+        let outage = self.outages.get_mut(&(topic.clone(), *partition));
+        let Some(outage) = outage.filter(|outage| outage.epoch == *epoch && outage.acked.is_none())
+        else {
             return false;
         };
-        fell.acked = Some(event.time);
+        outage.acked = Some(event.time);
         true
     }
 
-    fn truncated(&mut self, event: &Event, picture: &ClusterSnapshot) -> bool {
+    fn on_log_truncated(&mut self, event: &ClusterEvent, snapshot: &ClusterSnapshot) -> bool {
         let EventKind::LogTruncated {
             topic,
             partition,
@@ -390,26 +398,26 @@ impl Fault {
         if to >= from {
             return false;
         }
-        if let Kind::Plug { .. } = self.kind {
-            return !self.over && self.tell_lost(picture, topic, *partition, (*to, *from));
+        if let FaultKind::Plug { .. } = self.kind {
+            return !self.superseded && self.record_loss(snapshot, topic, *partition, (*to, *from));
         }
-        let Some(fell) = self.fell.get_mut(&(topic.clone(), *partition)) else {
+        let Some(outage) = self.outages.get_mut(&(topic.clone(), *partition)) else {
             return false;
         };
-        let was_leader = event.broker.is_some() && event.broker == fell.old;
+        let was_leader = event.broker.is_some() && event.broker == outage.old_leader;
         if !was_leader && below_high_watermark.is_none() {
             return false;
         }
-        fell.tail.cut(*to, *from, was_leader);
-        fell.unclean |= below_high_watermark.is_some();
+        outage.tail.record_truncation(*to, *from, was_leader);
+        outage.unclean |= below_high_watermark.is_some();
         true
     }
 
-    fn pulled(&mut self, told: &EventKind, picture: &ClusterSnapshot) -> bool {
-        let Kind::Plug { durability } = &mut self.kind else {
+    fn on_power_loss(&mut self, event_kind: &EventKind, snapshot: &ClusterSnapshot) -> bool {
+        let FaultKind::Plug { durability } = &mut self.kind else {
             return false;
         };
-        match told {
+        match event_kind {
             EventKind::PlugPulled {
                 durability: kept, ..
             } => *durability = Some(*kept),
@@ -420,34 +428,34 @@ impl Fault {
                 below,
                 ..
             } => {
-                self.tell_lost(picture, topic, *partition, (*from, *below));
+                self.record_loss(snapshot, topic, *partition, (*from, *below));
             }
             _ => return false,
         }
         true
     }
 
-    fn tell_lost(
+    fn record_loss(
         &mut self,
-        picture: &ClusterSnapshot,
+        snapshot: &ClusterSnapshot,
         topic: &str,
         partition: PartitionIndex,
         (from, below): (Offset, Offset),
     ) -> bool {
-        if !is_internal(picture, topic) {
-            self.told.push(Lost {
+        if !is_internal(snapshot, topic) {
+            self.reported_losses.push(LostRange {
                 topic: topic.to_owned(),
                 partition,
                 from,
                 below,
             });
-            // One range a partition: events may come again and again.
-            self.told = Lost::joined(std::mem::take(&mut self.told));
+            // Keep one range per partition, because such events may repeat.
+            self.reported_losses = LostRange::merge(std::mem::take(&mut self.reported_losses));
         }
         true
     }
 
-    fn isr_changed(&mut self, event: &Event, picture: &ClusterSnapshot) {
+    fn on_isr_changed(&mut self, event: &ClusterEvent, snapshot: &ClusterSnapshot) {
         let EventKind::IsrChanged {
             topic,
             partition,
@@ -458,120 +466,132 @@ impl Fault {
         else {
             return;
         };
-        let place = (topic.clone(), *partition);
-        let known = self.thin.get_mut(&place);
-        if let Some(thin) = known.filter(|thin| thin.until.is_none()) {
-            thin.in_sync.clone_from(to);
-            thin.until = (to.len() >= thin.least).then_some(event.time);
+        let partition_id = (topic.clone(), *partition);
+        let known = self.under_min_isr.get_mut(&partition_id);
+        if let Some(shortage) = known.filter(|shortage| shortage.until.is_none()) {
+            shortage.in_sync.clone_from(to);
+            shortage.until = (to.len() >= shortage.min_isr).then_some(event.time);
             return;
         }
         let left = from.iter().filter(|id| !to.contains(id));
-        let by_it = left.copied().any(|id| self.is_about(id));
-        let least = least_in_sync(picture, topic);
-        let has_become_thin = from.len() >= least && to.len() < least && !to.is_empty();
-        let has_room = self.thin.len() < PLACES_KEPT;
-        if by_it && has_become_thin && has_room && !is_internal(picture, topic) {
-            let thin = Thin {
+        let by_it = left.copied().any(|id| self.is_active_on(id));
+        let min_isr = min_insync_replicas(snapshot, topic);
+        let fell_below_min = from.len() >= min_isr && to.len() < min_isr && !to.is_empty();
+        let has_room = self.under_min_isr.len() < MAX_TRACKED_PARTITIONS;
+        if by_it && fell_below_min && has_room && !is_internal(snapshot, topic) {
+            let shortage = UnderMinIsr {
                 since: event.time,
                 until: None,
                 in_sync: to.clone(),
-                least,
+                min_isr,
             };
-            self.thin.insert(place, thin);
+            self.under_min_isr.insert(partition_id, shortage);
         }
     }
 
-    /// Adds what a picture shows of it. Call it after its events were taken.
-    pub(super) fn look(&mut self, picture: &ClusterSnapshot) {
-        if !self.over {
-            self.compare_logs(picture);
+    /// Updates the fault from a snapshot. Call this after applying the snapshot's events.
+    pub(super) fn update(&mut self, snapshot: &ClusterSnapshot) {
+        if !self.superseded {
+            self.compare_logs(snapshot);
         }
         if self.is_open() {
-            self.back = self.returned(picture);
+            self.back = self.recovery_time(snapshot);
         }
-        if self.fenced.is_some() && picture.time.since_us(self.newest) > TOLD_US {
-            self.forget_moved(picture);
+        if self.fenced.is_some() && snapshot.time.since_us(self.last_event_time) > EVENT_DELAY_US {
+            self.forget_moved(snapshot);
         }
-        self.votes = self.is_open().then(|| missing_votes(picture)).flatten();
+        self.votes = self.is_open().then(|| lost_majority(snapshot)).flatten();
         if !self.clients.is_over() {
-            self.clients.look(picture);
-            if self.is_quiet(picture.time) {
+            self.clients.update(snapshot);
+            if self.has_settled(snapshot.time) {
                 self.clients.end();
             }
         }
         self.lost = self.losses();
     }
 
-    /// What it led in the last picture before it may have moved by itself just then: no event of this fault comes.
-    fn forget_moved(&mut self, picture: &ClusterSnapshot) {
-        let (fell, brokers) = (&self.fell, &self.brokers);
-        self.led.retain(|place| {
-            let partition = picture.partition(&place.0, place.1);
+    /// Drops partitions whose leadership moved away just before the fault, because no event of this fault will mention
+    /// them.
+    fn forget_moved(&mut self, snapshot: &ClusterSnapshot) {
+        let (outage, brokers) = (&self.outages, &self.brokers);
+        self.led.retain(|partition_id| {
+            let partition = snapshot.partition(&partition_id.0, partition_id.1);
             let leader = partition.and_then(|partition| partition.leader);
-            fell.contains_key(place) || leader.is_some_and(|id| brokers.contains(&id))
+            outage.contains_key(partition_id) || leader.is_some_and(|id| brokers.contains(&id))
         });
     }
 
-    fn compare_logs(&mut self, picture: &ClusterSnapshot) {
+    fn compare_logs(&mut self, snapshot: &ClusterSnapshot) {
         let has_followed = self.ended.is_some() || self.back.is_some();
-        for ((topic, index), fell) in &mut self.fell {
-            if fell.tail.is_known() {
+        for ((topic, index), outage) in &mut self.outages {
+            if outage.tail.is_known() {
                 continue;
             }
             match self.kind {
-                Kind::Stopped if has_followed => fell.tail.trust(),
-                Kind::Stopped | Kind::Plug { .. } => {}
+                FaultKind::Stopped if has_followed => outage.tail.mark_final(),
+                FaultKind::Stopped | FaultKind::Plug { .. } => {}
                 _ => {
-                    if let Some(partition) = picture.partition(topic, *index) {
-                        fell.tail.look(partition, fell.old, fell.since);
+                    if let Some(partition) = snapshot.partition(topic, *index) {
+                        outage
+                            .tail
+                            .update(partition, outage.old_leader, outage.first_epoch);
                     }
                 }
             }
         }
     }
 
-    /// When all brokers it ended were in use again, if the picture shows them so: one that was back before it was
-    /// missed is never unfenced.
-    fn returned(&self, picture: &ClusterSnapshot) -> Option<Time> {
-        if let Kind::Paused | Kind::Cut { .. } | Kind::Silent = self.kind {
+    /// When all affected brokers were back in use, if the snapshot shows that they are. Events do not show this for a
+    /// broker that returns before it is fenced, because it is never unfenced.
+    fn recovery_time(&self, snapshot: &ClusterSnapshot) -> Option<Time> {
+        if let FaultKind::Paused | FaultKind::Cut { .. } | FaultKind::Silent = self.kind {
             return None;
         }
         let mut since = self.began;
         for id in &self.brokers {
-            let broker = picture.broker(*id)?;
-            let anew = broker.registration.is_some_and(|one| {
+            let broker = snapshot.broker(*id)?;
+            let reregistered = broker.registration.is_some_and(|one| {
                 let before = self.epochs.get(id);
                 !one.fenced && before.is_none_or(|before| one.epoch > *before)
             });
             let runs = broker.state == BrokerState::Running && broker.started > self.began;
-            if !runs || !anew {
+            if !runs || !reregistered {
                 return None;
             }
             since = since.max(broker.started);
         }
         match self.kind {
-            Kind::Plug { durability: None } => None,
-            Kind::Plug { .. } => is_whole(picture).then_some(since.max(self.newest)),
+            FaultKind::Plug { durability: None } => None,
+            FaultKind::Plug { .. } => {
+                is_fully_recovered(snapshot).then_some(since.max(self.last_event_time))
+            }
             _ => Some(since),
         }
     }
 
-    /// What clients count from now on has other reasons.
-    fn is_quiet(&self, now: Time) -> bool {
-        let noticed = !self.is_idle() || self.back.is_some();
-        let led = self.fell.values().all(|fell| fell.elected.is_some());
-        let refuses = self.thin.values().any(|thin| thin.until.is_none());
-        noticed && led && !refuses && now.since_us(self.newest) > FELT_US
+    /// Whether the fault has settled, so that later client errors have other causes.
+    fn has_settled(&self, now: Time) -> bool {
+        let noticed = !self.is_undetected() || self.back.is_some();
+        let led = self.outages.values().all(|outage| outage.elected.is_some());
+        let refuses = self
+            .under_min_isr
+            .values()
+            .any(|shortage| shortage.until.is_none());
+        noticed && led && !refuses && now.since_us(self.last_event_time) > CLIENT_IMPACT_WINDOW_US
     }
 
-    fn losses(&self) -> Vec<Lost> {
-        let mut lost = self.told.clone();
-        if let Kind::Plug { .. } = self.kind {
+    fn losses(&self) -> Vec<LostRange> {
+        let mut lost = self.reported_losses.clone();
+        if let FaultKind::Plug { .. } = self.kind {
             return lost;
         }
-        for ((topic, partition), fell) in self.fell.iter().filter(|(_, fell)| fell.counts()) {
-            if let Some((from, below)) = fell.tail.range() {
-                lost.push(Lost {
+        for ((topic, partition), outage) in self
+            .outages
+            .iter()
+            .filter(|(_, outage)| outage.tail_counts_as_lost())
+        {
+            if let Some((from, below)) = outage.tail.range() {
+                lost.push(LostRange {
                     topic: topic.clone(),
                     partition: *partition,
                     from,

@@ -7,23 +7,23 @@ use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
 use crate::amounts::count;
 use crate::{Acks, ClusterSnapshot, PartitionSnapshot};
 
-/// Offsets of a partition whose records are gone. Other records may have them since.
+/// A range of offsets whose records were lost. Other records may have reused the offsets since.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Lost {
+pub struct LostRange {
     pub topic: String,
     pub partition: PartitionIndex,
     pub from: Offset,
-    /// One past the last of them.
+    /// One past the last lost offset.
     pub below: Offset,
 }
 
-impl Lost {
+impl LostRange {
     pub fn records(&self) -> u64 {
         u64::try_from(self.below - self.from).unwrap_or(0)
     }
 
     /// `1,204 to 1,250 lost`.
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         let number = |offset: Offset| count(u64::try_from(offset.0).unwrap_or(0));
         match self.records() {
             0 | 1 => format!("offset {} lost", number(self.from)),
@@ -31,9 +31,9 @@ impl Lost {
         }
     }
 
-    /// One range for each partition, by name.
-    pub(super) fn joined(all: Vec<Lost>) -> Vec<Lost> {
-        let mut joined: BTreeMap<(String, PartitionIndex), Lost> = BTreeMap::new();
+    /// Merges the ranges into one per partition, sorted by topic and partition.
+    pub(super) fn merge(all: Vec<LostRange>) -> Vec<LostRange> {
+        let mut joined: BTreeMap<(String, PartitionIndex), LostRange> = BTreeMap::new();
         for lost in all {
             let range = (lost.from, lost.below);
             let known = joined.entry((lost.topic.clone(), lost.partition));
@@ -45,49 +45,54 @@ impl Lost {
     }
 }
 
-/// Whether records that one replica alone had may have been acknowledged.
+/// The `acks` settings of a topic's producers, which decide whether unreplicated records may have been acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Writers {
-    /// All of them wait for every replica in sync.
-    Careful,
-    /// One of them does not.
-    Careless,
-    /// Other programs write, or nobody is known to.
+pub(super) enum ProducerAcks {
+    /// Every producer uses acks=all.
+    AllReplicas,
+    /// At least one producer does not use acks=all.
+    Weaker,
+    /// External clients produce, or no producer is known.
     Unknown,
 }
 
-impl Writers {
-    pub fn of(picture: &ClusterSnapshot, topic: &str, others_write: bool) -> Writers {
-        let producers = picture.producers.iter();
+impl ProducerAcks {
+    pub fn for_topic(
+        snapshot: &ClusterSnapshot,
+        topic: &str,
+        has_external_producers: bool,
+    ) -> ProducerAcks {
+        let producers = snapshot.producers.iter();
         let mut own = producers.filter(|one| one.running && one.plan.topic == topic);
         let Some(first) = own.next() else {
-            return Writers::Unknown;
+            return ProducerAcks::Unknown;
         };
-        let careful = |acks: Acks| acks == Acks::All;
-        let all = careful(first.plan.settings.acks) && own.all(|p| careful(p.plan.settings.acks));
-        match (all, others_write) {
-            (false, _) => Writers::Careless,
-            (true, true) => Writers::Unknown,
-            (true, false) => Writers::Careful,
+        let waits_for_all = |acks: Acks| acks == Acks::All;
+        let all = waits_for_all(first.plan.settings.acks)
+            && own.all(|p| waits_for_all(p.plan.settings.acks));
+        match (all, has_external_producers) {
+            (false, _) => ProducerAcks::Weaker,
+            (true, true) => ProducerAcks::Unknown,
+            (true, false) => ProducerAcks::AllReplicas,
         }
     }
 }
 
-/// What an old leader had and its successor has not.
+/// The offsets that an old leader had and its successor lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct Tail {
+pub(super) struct DivergentTail {
     /// Where the records of the new leader begin.
     start: Option<Offset>,
-    /// One past the last record of the old one, as far as it reported.
+    /// The old leader's log end offset, as far as it was reported.
     end: Option<Offset>,
-    /// It had no more than that.
-    whole: bool,
+    /// Whether `end` is known to be the old leader's real log end.
+    end_is_final: bool,
 }
 
-impl Tail {
-    /// Nothing more can be learned.
+impl DivergentTail {
+    /// Whether the range is final.
     pub fn is_known(&self) -> bool {
-        self.whole && self.start.is_some()
+        self.end_is_final && self.start.is_some()
     }
 
     pub fn range(&self) -> Option<(Offset, Offset)> {
@@ -100,15 +105,15 @@ impl Tail {
         range.map_or(0, |(start, end)| u64::try_from(end - start).unwrap_or(0))
     }
 
-    /// Compares the logs of the old leader and of whoever leads since `epoch`.
-    pub fn look(
+    /// Compares the old leader's log with that of the leader since `epoch`.
+    pub fn update(
         &mut self,
         partition: &PartitionSnapshot,
         old: Option<BrokerId>,
         epoch: LeaderEpoch,
     ) {
         let leader = partition.leader.and_then(|id| partition.replica(id));
-        // Its broker's picture may be from before it led.
+        // That broker's snapshot may be from before it became the leader.
         let leader = leader.filter(|leader| leader.leader_epoch >= epoch);
         if let Some(leader) = leader.filter(|_| self.start.is_none()) {
             let mut epochs = leader.epochs.iter();
@@ -123,21 +128,22 @@ impl Tail {
         if !follows && old.log_end >= Offset::ZERO {
             self.end = self.end.max(Some(old.log_end));
         }
-        // Back in sync, it has cut what its leader lacks, and an event told of that.
+        // If it is back in sync, it has truncated what its leader lacks, and an event reported that.
         let is_back = old.in_sync && old.leader_epoch >= epoch;
-        self.whole |= old.from_files || is_back;
+        self.end_is_final |= old.from_files || is_back;
     }
 
-    /// The old leader, or another replica, has cut what its leader lacks.
-    pub fn cut(&mut self, to: Offset, end: Offset, was_leader: bool) {
+    /// Records that the old leader or another replica truncated its log to match the new leader.
+    pub fn record_truncation(&mut self, to: Offset, end: Offset, was_leader: bool) {
         self.start = Some(self.start.map_or(to, |start| start.min(to)));
         self.end = self.end.max(Some(end));
-        self.whole |= was_leader;
+        self.end_is_final |= was_leader;
     }
 
-    /// The old leader has followed the new one before it ended: it would have reported what it cut.
-    pub fn trust(&mut self) {
+    /// Marks the range as final. The old leader followed the new one before it stopped, so it would have reported any
+    /// truncation.
+    pub fn mark_final(&mut self) {
         self.start.get_or_insert(Offset::ZERO);
-        self.whole = true;
+        self.end_is_final = true;
     }
 }

@@ -1,56 +1,63 @@
-//! What faults did, each kept until somebody dismisses it.
+//! Tracks faults and their effects until the user dismisses them.
 //!
-//! A picture carries only the newest events. So each picture is read as it comes and adds to what is known of a fault:
-//! the fault keeps its whole story long after its events are gone. Nothing is guessed: a story has only what pictures
-//! reported.
+//! A snapshot carries only the newest events, so each snapshot is read as it arrives and added to what is known about
+//! each fault. A fault therefore keeps its full history after its events have expired. Nothing is guessed: a report
+//! contains only what snapshots showed.
 
 mod clients;
 mod fault;
 mod losses;
-mod pictures;
-mod steps;
-mod story;
-mod words;
+mod phrases;
+mod queries;
+mod report;
+mod timeline;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-pub use fault::{Fault, Kind};
+pub use fault::{FaultKind, TrackedFault};
 use klar_base::ids::{BrokerId, Time};
-pub use losses::Lost;
-pub use steps::{Leads, Step, Stretch};
-pub use story::{SETTINGS, Story};
-pub use words::{list, took};
+pub use losses::LostRange;
+pub use phrases::{format_elapsed, list};
+pub use report::{FaultReport, SETTINGS};
+pub use timeline::{AvailabilityPeriod, FaultStep, LeaderAvailability};
 
+// These earlier names stay for programs that were written against a release.
+#[doc(hidden)]
+pub use self::{
+    AvailabilityPeriod as Stretch, FaultKind as Kind, FaultReport as Story, FaultStep as Step,
+    FaultTracker as Faults, LeaderAvailability as Leads, LostRange as Lost, TrackedFault as Fault,
+    format_elapsed as took,
+};
 /// The earlier name of [`count`](super::amounts::count).
 pub use super::amounts::count as grouped;
-use super::{ClusterSnapshot, Event, EventKind, PULLED};
+use super::{ClusterEvent, ClusterSnapshot, EventKind, POWER_LOSS_CAUSE};
 
-/// Faults kept; one more replaces the oldest.
+/// The most faults that are kept. A new one replaces the oldest.
 pub const FAULTS_KEPT: usize = 16;
 
-/// The faults that nobody has dismissed.
+/// Tracks the faults that have not been dismissed.
 #[derive(Debug, Clone, Default)]
-pub struct Faults {
+pub struct FaultTracker {
     /// In the order they began.
-    kept: VecDeque<Fault>,
-    /// Directions between brokers in which nothing arrives: a fault only once they fence somebody.
-    cuts: Vec<Cut>,
-    seen: Option<Arc<ClusterSnapshot>>,
-    /// The newest event that was read.
-    read: u64,
+    faults: VecDeque<TrackedFault>,
+    /// Cut link directions. A cut becomes a fault only once it gets a broker fenced.
+    cuts: Vec<DirectedCut>,
+    last_snapshot: Option<Arc<ClusterSnapshot>>,
+    /// The number of the newest event that was processed.
+    last_event: u64,
 }
 
 /// One direction that was cut.
 #[derive(Debug, Clone, Copy)]
-struct Cut {
+struct DirectedCut {
     time: Time,
     from: BrokerId,
     to: BrokerId,
 }
 
-impl Cut {
-    /// The other end, if this is one of its two.
+impl DirectedCut {
+    /// The other end, if `broker` is one of the two.
     fn other(&self, broker: BrokerId) -> Option<BrokerId> {
         match broker {
             id if id == self.from => Some(self.to),
@@ -60,60 +67,69 @@ impl Cut {
     }
 }
 
-impl Faults {
-    /// Reads the newest picture; `false` for one that was read before. Call once a frame.
-    pub fn see(&mut self, picture: &Arc<ClusterSnapshot>) -> bool {
-        let same = |seen: &Arc<ClusterSnapshot>| Arc::ptr_eq(seen, picture);
-        if self.seen.as_ref().is_some_and(same) || picture.event_number < self.read {
+impl FaultTracker {
+    /// Processes the newest snapshot; returns `false` if it was already processed. Call this once per frame.
+    pub fn observe(&mut self, snapshot: &Arc<ClusterSnapshot>) -> bool {
+        let same = |seen: &Arc<ClusterSnapshot>| Arc::ptr_eq(seen, snapshot);
+        if self.last_snapshot.as_ref().is_some_and(same) || snapshot.event_number < self.last_event
+        {
             return false;
         }
-        let before = self.seen.replace(Arc::clone(picture));
-        let events = &picture.events;
-        let new = events.partition_point(|event| event.number <= self.read);
+        let before = self.last_snapshot.replace(Arc::clone(snapshot));
+        let events = &snapshot.events;
+        let new = events.partition_point(|event| event.number <= self.last_event);
         for event in &events[new..] {
-            self.take(event, before.as_deref(), picture);
+            self.apply_event(event, before.as_deref(), snapshot);
         }
-        self.read = picture.event_number;
-        for fault in &mut self.kept {
-            fault.look(picture);
+        self.last_event = snapshot.event_number;
+        for fault in &mut self.faults {
+            fault.update(snapshot);
         }
         true
     }
 
-    /// Those with something to say, the newest first.
-    pub fn told(&self) -> impl Iterator<Item = &Fault> {
-        self.kept.iter().rev().filter(|fault| fault.is_told())
+    /// The faults that have something to report, newest first.
+    pub fn reportable(&self) -> impl Iterator<Item = &TrackedFault> {
+        self.faults
+            .iter()
+            .rev()
+            .filter(|fault| fault.is_reportable())
     }
 
-    /// Forgets all of which this is true.
-    pub fn forget(&mut self, is_it: impl Fn(&Fault) -> bool) {
-        self.kept.retain(|fault| !is_it(fault));
+    /// Removes every fault for which the predicate is true.
+    pub fn forget(&mut self, predicate: impl Fn(&TrackedFault) -> bool) {
+        self.faults.retain(|fault| !predicate(fault));
     }
 
-    /// Forgets one, by the number of the event it began with.
+    /// Removes the fault that began with the event of this number.
     pub fn dismiss(&mut self, number: u64) {
-        self.kept.retain(|fault| fault.number != number);
+        self.faults.retain(|fault| fault.number != number);
     }
 
-    fn take(&mut self, event: &Event, before: Option<&ClusterSnapshot>, picture: &ClusterSnapshot) {
-        self.follow_cuts(event);
-        if let Some((kind, broker, began)) = self.beginning(event, (before, picture)) {
-            self.make_way(broker);
-            if self.kept.len() == FAULTS_KEPT {
-                self.kept.pop_front();
+    fn apply_event(
+        &mut self,
+        event: &ClusterEvent,
+        before: Option<&ClusterSnapshot>,
+        snapshot: &ClusterSnapshot,
+    ) {
+        self.track_cuts(event);
+        if let Some((kind, broker, began)) = self.detect_fault(event, (before, snapshot)) {
+            self.supersede(broker);
+            if self.faults.len() == FAULTS_KEPT {
+                self.faults.pop_front();
             }
-            let mut fault = Fault::new(event.number, began, kind, (before, picture));
-            fault.hit(broker, before.unwrap_or(picture));
-            self.kept.push_back(fault);
+            let mut fault = TrackedFault::new(event.number, began, kind, (before, snapshot));
+            fault.add_broker(broker, before.unwrap_or(snapshot));
+            self.faults.push_back(fault);
         }
-        for fault in self.kept.iter_mut().rev() {
-            if fault.take(event, picture) {
+        for fault in self.faults.iter_mut().rev() {
+            if fault.apply_event(event, snapshot) {
                 return;
             }
         }
     }
 
-    fn follow_cuts(&mut self, event: &Event) {
+    fn track_cuts(&mut self, event: &ClusterEvent) {
         let Some(from) = event.broker else {
             return;
         };
@@ -124,85 +140,89 @@ impl Faults {
         self.cuts.retain(|cut| (cut.from, cut.to) != (from, to));
         if let EventKind::LinkCut { .. } = event.kind {
             let time = event.time;
-            self.cuts.push(Cut { time, from, to });
+            self.cuts.push(DirectedCut { time, from, to });
         }
     }
 
-    /// The fault that an event tells for the first time: what it is, whom it hit, and when it began.
-    fn beginning(
+    /// If the event starts a new fault, returns its kind, the affected broker and the start time.
+    fn detect_fault(
         &mut self,
-        event: &Event,
-        (before, picture): (Option<&ClusterSnapshot>, &ClusterSnapshot),
-    ) -> Option<(Kind, BrokerId, Time)> {
+        event: &ClusterEvent,
+        (before, snapshot): (Option<&ClusterSnapshot>, &ClusterSnapshot),
+    ) -> Option<(FaultKind, BrokerId, Time)> {
         let own = |kind| Some((kind, event.broker?, event.time));
         match &event.kind {
-            EventKind::BrokerKilled { cause } if cause == PULLED => {
-                let last = self.kept.pop_back_if(|fault| fault.is_being_pulled());
-                let Some(mut plug) = last else {
-                    return own(Kind::Plug { durability: None });
+            EventKind::BrokerKilled { cause } if cause == POWER_LOSS_CAUSE => {
+                let last = self
+                    .faults
+                    .pop_back_if(|fault| fault.is_power_loss_in_progress());
+                let Some(mut power_loss) = last else {
+                    return own(FaultKind::Plug { durability: None });
                 };
                 if let Some(broker) = event.broker {
-                    self.make_way(broker);
-                    plug.hit(broker, before.unwrap_or(picture));
+                    self.supersede(broker);
+                    power_loss.add_broker(broker, before.unwrap_or(snapshot));
                 }
-                self.kept.push_back(plug);
+                self.faults.push_back(power_loss);
                 None
             }
-            EventKind::BrokerKilled { .. } => own(Kind::Killed),
-            EventKind::BrokerPaused { .. } => own(Kind::Paused),
-            EventKind::BrokerCrashed { message } => own(Kind::Crashed {
+            EventKind::BrokerKilled { .. } => own(FaultKind::Killed),
+            EventKind::BrokerPaused { .. } => own(FaultKind::Paused),
+            EventKind::BrokerCrashed { message } => own(FaultKind::Crashed {
                 message: message.clone(),
             }),
-            EventKind::ShutdownBegan { subject, .. } => Some((Kind::Stopped, *subject, event.time)),
-            // One that nobody could take over from has told no controller.
-            EventKind::BrokerStopped { .. } if self.open_on(event.broker?).is_none() => {
-                own(Kind::Stopped)
+            EventKind::ShutdownBegan { subject, .. } => {
+                Some((FaultKind::Stopped, *subject, event.time))
+            }
+            // A broker with no successor for its partitions stops without notifying a controller.
+            EventKind::BrokerStopped { .. } if self.active_fault_on(event.broker?).is_none() => {
+                own(FaultKind::Stopped)
             }
             EventKind::BrokerUnheard { subject, .. } | EventKind::BrokerFenced { subject, .. } => {
-                self.fenced(event, *subject, before)
+                self.fault_from_fencing(event, *subject, before)
             }
             _ => None,
         }
     }
 
-    /// A broker that nobody ended or paused is fenced: a cut link does that, or a machine that is too slow.
-    fn fenced(
+    /// Handles the fencing of a broker that was not stopped or paused. The cause is a cut link or a slow machine.
+    fn fault_from_fencing(
         &mut self,
-        event: &Event,
+        event: &ClusterEvent,
         subject: BrokerId,
         before: Option<&ClusterSnapshot>,
-    ) -> Option<(Kind, BrokerId, Time)> {
-        if self.open_on(subject).is_some() {
+    ) -> Option<(FaultKind, BrokerId, Time)> {
+        if self.active_fault_on(subject).is_some() {
             return None;
         }
-        let mut newest = self.kept.iter_mut().rev();
-        if newest.any(|fault| fault.opens_again(subject, event.time)) {
+        let mut newest = self.faults.iter_mut().rev();
+        if newest.any(|fault| fault.reopen_if_relapsed(subject, event.time)) {
             return None;
         }
-        let cut = |cut: &&Cut| cut.other(subject).is_some();
-        let to_controller = |cut: &&Cut| cut.other(subject) == event.broker;
+        let cut = |cut: &&DirectedCut| cut.other(subject).is_some();
+        let to_controller = |cut: &&DirectedCut| cut.other(subject) == event.broker;
         let mut cuts = self.cuts.iter().rev();
         let found = self.cuts.iter().find(to_controller).or(cuts.find(cut));
         if let Some(cut) = found {
             let from = cut.other(subject)?;
-            return Some((Kind::Cut { from }, subject, cut.time));
+            return Some((FaultKind::Cut { from }, subject, cut.time));
         }
-        // While brokers start, the controller may know them from their last run only.
+        // While brokers start, the controller may know them only from their previous run.
         let served = before?.broker(subject)?.is_in_use();
-        served.then_some((Kind::Silent, subject, event.time))
+        served.then_some((FaultKind::Silent, subject, event.time))
     }
 
-    fn open_on(&self, broker: BrokerId) -> Option<&Fault> {
-        let mut newest = self.kept.iter().rev();
-        newest.find(|fault| fault.is_about(broker))
+    fn active_fault_on(&self, broker: BrokerId) -> Option<&TrackedFault> {
+        let mut newest = self.faults.iter().rev();
+        newest.find(|fault| fault.is_active_on(broker))
     }
 
-    /// Ends what was open on a broker to which something else happens now. What nothing came of is forgotten.
-    fn make_way(&mut self, broker: BrokerId) {
-        self.kept
-            .retain(|fault| !(fault.is_about(broker) && fault.is_idle()));
-        for fault in &mut self.kept {
-            fault.make_way(broker);
+    /// Closes a broker's active faults because a new one hits it. Those that had no effect are dropped.
+    fn supersede(&mut self, broker: BrokerId) {
+        self.faults
+            .retain(|fault| !(fault.is_active_on(broker) && fault.is_undetected()));
+        for fault in &mut self.faults {
+            fault.supersede(broker);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Each kind of fault as the sentences it leaves.
+//! Tests the report for each kind of fault.
 
 use klar_base::ids::{BrokerEpoch, LeaderEpoch, Offset, PartitionIndex, ProducerId};
 
@@ -13,12 +13,12 @@ const DEAD: i32 = 2;
 const BEGAN_MS: i64 = 10_000;
 
 /// Three brokers; orders-0, -1 and -2 are led by brokers 1, 2 and 3 and end at 100.
-struct Cluster {
-    picture: ClusterSnapshot,
-    faults: Faults,
+struct FaultFixture {
+    snapshot: ClusterSnapshot,
+    faults: FaultTracker,
 }
 
-fn asked() -> String {
+fn test_cause() -> String {
     "somebody asked for it".into()
 }
 
@@ -71,8 +71,8 @@ fn producer(acks: Acks) -> ProducerSnapshot {
     }
 }
 
-impl Cluster {
-    fn new(acks: Acks) -> Cluster {
+impl FaultFixture {
+    fn new(acks: Acks) -> FaultFixture {
         let least = ConfigValue {
             name: "min.insync.replicas",
             value: "2".into(),
@@ -93,7 +93,7 @@ impl Cluster {
             fetched_ms: None,
             caught_up_ms: None,
         };
-        let picture = ClusterSnapshot {
+        let snapshot = ClusterSnapshot {
             time: Time::from_ms(BEGAN_MS),
             brokers: [1, 2, 3].map(BrokerId).map(BrokerSnapshot::running).into(),
             topics: vec![Arc::new(topic)],
@@ -104,55 +104,57 @@ impl Cluster {
             }),
             ..ClusterSnapshot::default()
         };
-        let mut cluster = Cluster {
-            picture,
-            faults: Faults::default(),
+        let mut cluster = FaultFixture {
+            snapshot,
+            faults: FaultTracker::default(),
         };
-        cluster.see();
+        cluster.observe();
         cluster
     }
 
-    fn see(&mut self) {
-        self.faults.see(&Arc::new(self.picture.clone()));
+    fn observe(&mut self) {
+        self.faults.observe(&Arc::new(self.snapshot.clone()));
     }
 
     /// What the newest fault lost.
-    fn lost(&self) -> Option<&Lost> {
-        self.faults.told().next()?.lost.first()
+    fn lost(&self) -> Option<&LostRange> {
+        self.faults.reportable().next()?.lost.first()
     }
 
-    /// So many milliseconds after the beginning, this broker tells something.
-    fn tell(&mut self, ms: i64, by: i32, kind: EventKind) {
-        self.picture.event_number += 1;
-        self.picture.time = Time::from_ms(BEGAN_MS + ms);
-        self.picture.events.push(Arc::new(Event {
-            number: self.picture.event_number,
-            time: self.picture.time,
+    /// Adds an event that broker `by` reports `ms` milliseconds after the beginning.
+    fn emit(&mut self, ms: i64, by: i32, kind: EventKind) {
+        self.snapshot.event_number += 1;
+        self.snapshot.time = Time::from_ms(BEGAN_MS + ms);
+        self.snapshot.events.push(Arc::new(ClusterEvent {
+            number: self.snapshot.event_number,
+            time: self.snapshot.time,
             broker: (by > 0).then_some(BrokerId(by)),
             kind,
         }));
     }
 
     fn end(&mut self, ms: i64, kind: EventKind, state: BrokerState) {
-        self.tell(ms, DEAD, kind);
+        self.emit(ms, DEAD, kind);
         self.broker(DEAD).state = state;
-        self.see();
+        self.observe();
     }
 
     fn kill(&mut self) {
-        let killed = EventKind::BrokerKilled { cause: asked() };
+        let killed = EventKind::BrokerKilled {
+            cause: test_cause(),
+        };
         self.end(0, killed, BrokerState::Killed);
     }
 
     fn broker(&mut self, id: i32) -> &mut BrokerSnapshot {
-        &mut self.picture.brokers[id as usize - 1]
+        &mut self.snapshot.brokers[id as usize - 1]
     }
 
     fn partition(&mut self, index: i32) -> &mut PartitionSnapshot {
-        &mut Arc::make_mut(&mut self.picture.topics[0]).partitions[index as usize]
+        &mut Arc::make_mut(&mut self.snapshot.topics[0]).partitions[index as usize]
     }
 
-    /// The controller misses the broker and fences it.
+    /// The controller declares the broker dead and fences it.
     fn fence(&mut self, ms: i64, lost_ms: Option<i64>) {
         let unheard = EventKind::BrokerUnheard {
             subject: BrokerId(DEAD),
@@ -160,9 +162,9 @@ impl Cluster {
             waited_ms: 0,
             timeout_ms: 700,
         };
-        self.tell(ms - 1, 1, unheard);
-        let (subject, cause) = (BrokerId(DEAD), asked());
-        self.tell(ms, 1, EventKind::BrokerFenced { subject, cause });
+        self.emit(ms - 1, 1, unheard);
+        let (subject, cause) = (BrokerId(DEAD), test_cause());
+        self.emit(ms, 1, EventKind::BrokerFenced { subject, cause });
     }
 
     /// orders-1 has another leader, or none.
@@ -174,9 +176,9 @@ impl Cluster {
             to: to.map(BrokerId),
             epoch: LeaderEpoch(1),
             unclean,
-            cause: asked(),
+            cause: test_cause(),
         };
-        self.tell(ms, 1, elected);
+        self.emit(ms, 1, elected);
         let p = self.partition(1);
         p.leader = to.map(BrokerId);
         p.isr.retain(|id| *id != BrokerId(DEAD));
@@ -194,10 +196,10 @@ impl Cluster {
             epoch: LeaderEpoch(1),
             after: Some(BrokerId(DEAD)),
         };
-        self.tell(ms, 3, acked);
+        self.emit(ms, 3, acked);
     }
 
-    /// The log that the dead broker left ends there.
+    /// Sets the log end that is read from the dead broker's files.
     fn find_files(&mut self, log_end: i64) {
         let dead = &mut self.partition(1).replicas[DEAD as usize - 1];
         dead.from_files = true;
@@ -210,18 +212,18 @@ impl Cluster {
         self.ack(273);
     }
 
-    fn story(&mut self) -> Story {
-        self.see();
-        let fault = self.faults.told().next();
-        fault.expect("a fault").story()
+    fn report(&mut self) -> FaultReport {
+        self.observe();
+        let fault = self.faults.reportable().next();
+        fault.expect("a fault").report()
     }
 }
 
 #[test]
-fn a_killed_leader_is_told_from_the_kill_to_the_first_write() {
-    let mut cluster = Cluster::new(Acks::All);
+fn killed_leader_is_reported_from_kill_to_first_write() {
+    let mut cluster = FaultFixture::new(Acks::All);
     cluster.kill();
-    let story = cluster.story();
+    let story = cluster.report();
     assert_eq!(
         story.headline,
         "Broker 2 was killed. The controller has not missed it yet."
@@ -231,7 +233,7 @@ fn a_killed_leader_is_told_from_the_kill_to_the_first_write() {
         "orders-1 can be neither written nor read. No record of cars-east was refused."
     );
     cluster.fail_over();
-    let story = cluster.story();
+    let story = cluster.report();
     assert_eq!(
         story.headline,
         "Broker 2 was killed. Broker 3 took over after 243 ms. Nothing acknowledged was lost."
@@ -257,15 +259,15 @@ fn a_killed_leader_is_told_from_the_kill_to_the_first_write() {
         "first write acknowledged 273",
     ];
     assert_eq!(steps, expected);
-    let leads: Vec<(Leads, Option<u64>)> = story
+    let leads: Vec<(LeaderAvailability, Option<u64>)> = story
         .stretches
         .iter()
         .map(|stretch| (stretch.leads, stretch.to_us))
         .collect();
     let expected = [
-        (Leads::Nobody, Some(243_000)),
-        (Leads::Elected, Some(273_000)),
-        (Leads::Everybody, None),
+        (LeaderAvailability::Nobody, Some(243_000)),
+        (LeaderAvailability::Elected, Some(273_000)),
+        (LeaderAvailability::Everybody, None),
     ];
     assert_eq!(leads, expected);
     assert!(
@@ -276,32 +278,36 @@ fn a_killed_leader_is_told_from_the_kill_to_the_first_write() {
 }
 
 #[test]
-fn the_story_outlives_its_events_and_says_that_the_broker_is_back() {
-    let mut cluster = Cluster::new(Acks::All);
+fn report_outlives_its_events_and_shows_recovery() {
+    let mut cluster = FaultFixture::new(Acks::All);
     cluster.kill();
     cluster.fail_over();
-    cluster.see();
-    cluster.picture.events.clear();
-    let (subject, cause) = (BrokerId(DEAD), asked());
-    cluster.tell(12_400, 1, EventKind::BrokerUnfenced { subject, cause });
+    cluster.observe();
+    cluster.snapshot.events.clear();
+    let (subject, cause) = (BrokerId(DEAD), test_cause());
+    cluster.emit(12_400, 1, EventKind::BrokerUnfenced { subject, cause });
     cluster.broker(DEAD).state = BrokerState::Running;
-    let story = cluster.story();
+    let story = cluster.report();
     assert!(story.headline.contains("Broker 3 took over after 243 ms."));
     assert!(
         story.felt.ends_with("Broker 2 was back after 12.4 s."),
         "{story:?}"
     );
-    let number = cluster.faults.told().next().expect("a fault").number;
+    let number = cluster.faults.reportable().next().expect("a fault").number;
     cluster.faults.dismiss(number);
-    assert_eq!(cluster.faults.told().count(), 0);
-    cluster.tell(13_000, 3, EventKind::StorageHealed { path: "x".into() });
-    cluster.see();
-    assert_eq!(cluster.faults.told().count(), 0, "it does not come again");
+    assert_eq!(cluster.faults.reportable().count(), 0);
+    cluster.emit(13_000, 3, EventKind::StorageHealed { path: "x".into() });
+    cluster.observe();
+    assert_eq!(
+        cluster.faults.reportable().count(),
+        0,
+        "it does not come again"
+    );
 }
 
-/// What the old leader had alone counts by who was told that it was written.
+/// Whether the old leader's unreplicated records count as lost depends on the producers' `acks`.
 #[test]
-fn what_only_the_dead_leader_had_is_lost_where_acks_did_not_wait() {
+fn unreplicated_records_count_as_lost_without_acks_all() {
     for (acks, log_end, headline, lost) in [
         (Acks::All, 112, "Nothing acknowledged was lost.", None),
         (
@@ -318,29 +324,29 @@ fn what_only_the_dead_leader_had_is_lost_where_acks_did_not_wait() {
         ),
         (Acks::Leader, 100, "Nothing acknowledged was lost.", None),
     ] {
-        let mut cluster = Cluster::new(acks);
+        let mut cluster = FaultFixture::new(acks);
         cluster.kill();
         cluster.fail_over();
         cluster.find_files(log_end);
-        let story = cluster.story();
+        let story = cluster.report();
         assert!(story.headline.ends_with(headline), "{story:?}");
         let gone = cluster.lost();
-        assert_eq!(gone.map(Lost::words).as_deref(), lost);
+        assert_eq!(gone.map(LostRange::describe).as_deref(), lost);
     }
-    // Until its files were read, nobody knows.
-    let mut cluster = Cluster::new(Acks::Leader);
+    // The loss is unknown until the broker's files have been read.
+    let mut cluster = FaultFixture::new(Acks::Leader);
     cluster.kill();
     cluster.fail_over();
-    let story = cluster.story();
+    let story = cluster.report();
     assert!(story.headline.ends_with("after 243 ms."), "{story:?}");
-    // Another program wrote, and may have waited for all.
-    let mut cluster = Cluster::new(Acks::All);
-    cluster.picture.producers.clear();
-    cluster.see();
+    // An external client produced, possibly with acks=all.
+    let mut cluster = FaultFixture::new(Acks::All);
+    cluster.snapshot.producers.clear();
+    cluster.observe();
     cluster.kill();
     cluster.fail_over();
     cluster.find_files(112);
-    let story = cluster.story();
+    let story = cluster.report();
     assert!(story.headline.ends_with("after 243 ms."), "{story:?}");
     assert!(
         story
@@ -351,7 +357,7 @@ fn what_only_the_dead_leader_had_is_lost_where_acks_did_not_wait() {
     assert_eq!(cluster.lost(), None);
 }
 
-fn crashed(cluster: &mut Cluster) {
+fn crashed(cluster: &mut FaultFixture) {
     let message = "index out of bounds".to_owned();
     let told = EventKind::BrokerCrashed {
         message: message.clone(),
@@ -360,58 +366,70 @@ fn crashed(cluster: &mut Cluster) {
     cluster.fail_over();
 }
 
-fn paused(cluster: &mut Cluster) {
-    let told = EventKind::BrokerPaused { cause: asked() };
+fn paused(cluster: &mut FaultFixture) {
+    let told = EventKind::BrokerPaused {
+        cause: test_cause(),
+    };
     cluster.end(0, told, BrokerState::Paused);
     cluster.fence(702, None);
     cluster.elect(703, Some(DEAD), Some(3), false);
 }
 
-fn paused_shortly(cluster: &mut Cluster) {
-    let told = EventKind::BrokerPaused { cause: asked() };
+fn paused_shortly(cluster: &mut FaultFixture) {
+    let told = EventKind::BrokerPaused {
+        cause: test_cause(),
+    };
     cluster.end(0, told, BrokerState::Paused);
-    cluster.tell(300, DEAD, EventKind::BrokerResumed { cause: asked() });
+    cluster.emit(
+        300,
+        DEAD,
+        EventKind::BrokerResumed {
+            cause: test_cause(),
+        },
+    );
 }
 
-fn stopped(cluster: &mut Cluster) {
-    let (subject, cause) = (BrokerId(DEAD), asked());
-    cluster.tell(0, 1, EventKind::ShutdownBegan { subject, cause });
+fn stopped(cluster: &mut FaultFixture) {
+    let (subject, cause) = (BrokerId(DEAD), test_cause());
+    cluster.emit(0, 1, EventKind::ShutdownBegan { subject, cause });
     cluster.elect(12, Some(DEAD), Some(3), false);
     cluster.end(
         40,
-        EventKind::BrokerStopped { cause: asked() },
+        EventKind::BrokerStopped {
+            cause: test_cause(),
+        },
         BrokerState::Stopped,
     );
 }
 
-fn cut(cluster: &mut Cluster) {
+fn cut(cluster: &mut FaultFixture) {
     for (from, to) in [(1, DEAD), (DEAD, 1)] {
-        let (to, cause) = (BrokerId(to), asked());
-        cluster.tell(0, from, EventKind::LinkCut { to, cause });
+        let (to, cause) = (BrokerId(to), test_cause());
+        cluster.emit(0, from, EventKind::LinkCut { to, cause });
     }
-    cluster.see();
-    assert_eq!(cluster.faults.told().count(), 0, "nobody is fenced");
+    cluster.observe();
+    assert_eq!(cluster.faults.reportable().count(), 0, "nobody is fenced");
     cluster.fence(702, None);
     cluster.elect(703, Some(DEAD), Some(3), false);
 }
 
-fn led_nothing(cluster: &mut Cluster) {
+fn led_nothing(cluster: &mut FaultFixture) {
     cluster.partition(1).leader = Some(BrokerId(3));
-    cluster.see();
+    cluster.observe();
     cluster.kill();
     cluster.fence(240, Some(1));
 }
 
-fn was_alone_in_sync(cluster: &mut Cluster) {
+fn was_alone_in_sync(cluster: &mut FaultFixture) {
     cluster.kill();
     cluster.fence(240, Some(1));
     cluster.elect(243, Some(DEAD), None, false);
 }
 
-type Happen = fn(&mut Cluster);
+type InjectFault = fn(&mut FaultFixture);
 
-/// What happens, the headline that it leaves, and a part of what clients felt.
-const OTHERS: [(Happen, &str, &str); 7] = [
+/// Each fault with its expected headline and a part of the expected client impact.
+const OTHERS: [(InjectFault, &str, &str); 7] = [
     (
         crashed,
         "Broker 2 crashed. Broker 3 took over after 243 ms. Nothing acknowledged was lost.",
@@ -454,9 +472,9 @@ const OTHERS: [(Happen, &str, &str); 7] = [
 #[test]
 fn every_other_fault_says_what_it_was_and_who_took_over() {
     for (happen, headline, felt) in OTHERS {
-        let mut cluster = Cluster::new(Acks::All);
+        let mut cluster = FaultFixture::new(Acks::All);
         happen(&mut cluster);
-        let story = cluster.story();
+        let story = cluster.report();
         assert_eq!(story.headline, headline);
         assert!(story.felt.contains(felt), "{story:?}");
     }
@@ -464,10 +482,10 @@ fn every_other_fault_says_what_it_was_and_who_took_over() {
 
 #[test]
 fn without_a_majority_nobody_can_take_over() {
-    let mut cluster = Cluster::new(Acks::All);
+    let mut cluster = FaultFixture::new(Acks::All);
     cluster.broker(1).state = BrokerState::Killed;
     cluster.kill();
-    let story = cluster.story();
+    let story = cluster.report();
     assert_eq!(
         story.headline,
         "Broker 2 was killed. 1 of 3 controllers is left and 2 must agree, so nobody can take over."
@@ -481,14 +499,14 @@ fn without_a_majority_nobody_can_take_over() {
 }
 
 #[test]
-fn a_leader_that_only_it_could_replace_comes_back() {
-    let mut cluster = Cluster::new(Acks::All);
+fn only_in_sync_replica_leads_again_after_returning() {
+    let mut cluster = FaultFixture::new(Acks::All);
     cluster.kill();
     cluster.fence(240, Some(1));
     cluster.elect(243, Some(DEAD), None, false);
-    cluster.see();
+    cluster.observe();
     cluster.elect(8_000, None, Some(DEAD), false);
-    let story = cluster.story();
+    let story = cluster.report();
     assert!(
         story.headline.starts_with(
             "Broker 2 was killed. orders-1 had no leader until it was back, 8.0 s later."
@@ -498,8 +516,8 @@ fn a_leader_that_only_it_could_replace_comes_back() {
 }
 
 #[test]
-fn writes_that_too_few_replicas_refuse_are_told_while_and_after() {
-    let mut cluster = Cluster::new(Acks::All);
+fn min_isr_rejections_are_reported_during_and_after() {
+    let mut cluster = FaultFixture::new(Acks::All);
     cluster.partition(0).isr = vec![BrokerId(1), BrokerId(2)];
     cluster.kill();
     let isr = |from: &[i32], to: &[i32]| EventKind::IsrChanged {
@@ -507,18 +525,18 @@ fn writes_that_too_few_replicas_refuse_are_told_while_and_after() {
         partition: PartitionIndex(0),
         from: from.iter().copied().map(BrokerId).collect(),
         to: to.iter().copied().map(BrokerId).collect(),
-        cause: asked(),
+        cause: test_cause(),
     };
     cluster.fail_over();
-    cluster.tell(300, 1, isr(&[1, 2], &[1]));
-    cluster.picture.producers[0].failed = 12;
-    let felt = cluster.story().felt;
+    cluster.emit(300, 1, isr(&[1, 2], &[1]));
+    cluster.snapshot.producers[0].failed = 12;
+    let felt = cluster.report().felt;
     assert!(felt.contains(
         "Writes to orders-0 with acks=all are refused: only broker 1 is in sync, and \
          min.insync.replicas is 2. 12 records of cars-east were refused."
     ));
-    cluster.tell(5_300, 1, isr(&[1], &[1, 2]));
-    let felt = cluster.story().felt;
+    cluster.emit(5_300, 1, isr(&[1], &[1, 2]));
+    let felt = cluster.report().felt;
     assert!(
         felt.contains("Writes to orders-0 with acks=all were refused for 5.0 s"),
         "{felt}"
@@ -527,16 +545,16 @@ fn writes_that_too_few_replicas_refuse_are_told_while_and_after() {
 
 #[test]
 fn an_unclean_election_loses_what_its_leader_lacked() {
-    let mut cluster = Cluster::new(Acks::All);
+    let mut cluster = FaultFixture::new(Acks::All);
     cluster.partition(1).replicas[2].log_end = Offset(60);
-    cluster.see();
+    cluster.observe();
     cluster.kill();
     cluster.fence(240, Some(1));
     cluster.elect(243, Some(DEAD), None, false);
     cluster.find_files(100);
-    cluster.see();
+    cluster.observe();
     cluster.elect(9_000, None, Some(3), true);
-    let story = cluster.story();
+    let story = cluster.report();
     assert!(
         story
             .headline
@@ -547,15 +565,15 @@ fn an_unclean_election_loses_what_its_leader_lacked() {
 }
 
 #[test]
-fn the_plug_is_one_fault_of_all_brokers() {
-    let mut cluster = Cluster::new(Acks::All);
+fn power_loss_is_one_fault_of_all_brokers() {
+    let mut cluster = FaultFixture::new(Acks::All);
     for id in 1..=3 {
-        let cause = PULLED.to_owned();
-        cluster.tell(0, id, EventKind::BrokerKilled { cause });
+        let cause = POWER_LOSS_CAUSE.to_owned();
+        cluster.emit(0, id, EventKind::BrokerKilled { cause });
         cluster.broker(id).state = BrokerState::Killed;
     }
     assert_eq!(
-        cluster.story().headline,
+        cluster.report().headline,
         "The plug was pulled on brokers 1, 2 and 3."
     );
     let pulled = EventKind::PlugPulled {
@@ -563,28 +581,28 @@ fn the_plug_is_one_fault_of_all_brokers() {
         brokers: 3,
         files: 9,
         bytes: 4_000,
-        cause: asked(),
+        cause: test_cause(),
     };
-    cluster.tell(400, 0, pulled);
+    cluster.emit(400, 0, pulled);
     let lost = EventKind::RecordsLost {
         topic: "orders".into(),
         partition: PartitionIndex(1),
         from: Offset(53),
         below: Offset(100),
         committed: 47,
-        cause: PULLED.into(),
+        cause: POWER_LOSS_CAUSE.into(),
     };
-    cluster.tell(400, 0, lost);
-    // Who was elected had a shorter log than another one.
+    cluster.emit(400, 0, lost);
+    // The elected leader had a shorter log than another replica.
     let cut = EventKind::LogTruncated {
         topic: "orders".into(),
         partition: PartitionIndex(1),
         from: Offset(53),
         to: Offset(50),
         below_high_watermark: None,
-        cause: asked(),
+        cause: test_cause(),
     };
-    cluster.tell(2_300, 3, cut);
+    cluster.emit(2_300, 3, cut);
     for id in 1..=3 {
         let started = Time::from_ms(BEGAN_MS + 1_000);
         let broker = cluster.broker(id);
@@ -592,7 +610,7 @@ fn the_plug_is_one_fault_of_all_brokers() {
         let registration = broker.registration.as_mut();
         registration.expect("it is registered").epoch = BrokerEpoch(9);
     }
-    let story = cluster.story();
+    let story = cluster.report();
     assert_eq!(
         story.headline,
         "The plug was pulled on brokers 1, 2 and 3. 50 records of orders-1 are lost."
@@ -603,35 +621,39 @@ fn the_plug_is_one_fault_of_all_brokers() {
         "{story:?}"
     );
     assert!(story.why.starts_with("With durability os"), "{story:?}");
-    assert_eq!(cluster.faults.told().count(), 1);
+    assert_eq!(cluster.faults.reportable().count(), 1);
 }
 
 #[test]
 fn a_clean_start_is_no_fault_and_many_faults_have_a_limit() {
-    let mut cluster = Cluster::new(Acks::All);
+    let mut cluster = FaultFixture::new(Acks::All);
     let started = EventKind::BrokerStarted {
         port: 9092,
         clean: true,
         logs: 3,
         recovered_bytes: 0,
     };
-    cluster.tell(0, 1, started);
-    let (subject, cause) = (BrokerId(3), asked());
-    cluster.tell(1, 1, EventKind::BrokerUnfenced { subject, cause });
-    cluster.see();
-    assert_eq!(cluster.faults.told().count(), 0);
+    cluster.emit(0, 1, started);
+    let (subject, cause) = (BrokerId(3), test_cause());
+    cluster.emit(1, 1, EventKind::BrokerUnfenced { subject, cause });
+    cluster.observe();
+    assert_eq!(cluster.faults.reportable().count(), 0);
     for nth in 0..FAULTS_KEPT as i64 + 4 {
-        cluster.tell(
+        cluster.emit(
             nth * 1_000,
             DEAD,
-            EventKind::BrokerPaused { cause: asked() },
+            EventKind::BrokerPaused {
+                cause: test_cause(),
+            },
         );
-        cluster.tell(
+        cluster.emit(
             nth * 1_000 + 9,
             DEAD,
-            EventKind::BrokerResumed { cause: asked() },
+            EventKind::BrokerResumed {
+                cause: test_cause(),
+            },
         );
-        cluster.see();
+        cluster.observe();
     }
-    assert_eq!(cluster.faults.told().count(), FAULTS_KEPT);
+    assert_eq!(cluster.faults.reportable().count(), FAULTS_KEPT);
 }

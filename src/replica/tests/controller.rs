@@ -1,33 +1,33 @@
-//! A controller that never fails: it registers, fences, elects and judges AlterPartition.
+//! A model controller that never fails: it registers, fences, elects and handles AlterPartition.
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use klar_wire::ErrorCode;
 
-use super::super::{Outcome, Proposal, Registration};
+use super::super::{IsrProposal, IsrProposalOutcome, ReplicaRegistration};
 
 /// The partition and the brokers after one more record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Image {
+pub struct ModelImage {
     pub leader: Option<BrokerId>,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: i32,
     pub replicas: Vec<BrokerId>,
     pub isr: Vec<BrokerId>,
-    pub brokers: BTreeMap<BrokerId, Registration>,
+    pub brokers: BTreeMap<BrokerId, ReplicaRegistration>,
 }
 
 #[derive(Debug)]
-pub struct Controller {
-    /// Never empty; the last one is the present.
-    pub images: Vec<Image>,
+pub struct ModelController {
+    /// Never empty; the last one is the current one.
+    pub images: Vec<ModelImage>,
     next_broker_epoch: BrokerEpoch,
 }
 
-impl Controller {
-    pub fn new(replicas: &[BrokerId]) -> Controller {
-        let image = Image {
+impl ModelController {
+    pub fn new(replicas: &[BrokerId]) -> ModelController {
+        let image = ModelImage {
             leader: None,
             leader_epoch: LeaderEpoch(0),
             partition_epoch: 0,
@@ -35,13 +35,13 @@ impl Controller {
             isr: replicas.to_vec(),
             brokers: BTreeMap::new(),
         };
-        Controller {
+        ModelController {
             images: vec![image],
             next_broker_epoch: BrokerEpoch(1),
         }
     }
 
-    pub fn now(&self) -> &Image {
+    pub fn current(&self) -> &ModelImage {
         self.images.last().expect("never empty")
     }
 
@@ -50,12 +50,12 @@ impl Controller {
         self.fence(id);
         let broker_epoch = self.next_broker_epoch;
         self.next_broker_epoch.0 += 1;
-        let registration = Registration {
+        let registration = ReplicaRegistration {
             broker_epoch,
             fenced: true,
             in_controlled_shutdown: false,
         };
-        let mut image = self.now().clone();
+        let mut image = self.current().clone();
         image.brokers.insert(id, registration);
         self.images.push(image);
         broker_epoch
@@ -63,7 +63,7 @@ impl Controller {
 
     /// Fences a broker: it leaves the in-sync replicas unless it is the last (E5, as Kafka reads it).
     pub fn fence(&mut self, id: BrokerId) {
-        let mut image = self.now().clone();
+        let mut image = self.current().clone();
         match image.brokers.get_mut(&id) {
             Some(registration) if !registration.fenced => registration.fenced = true,
             _ => return,
@@ -80,7 +80,7 @@ impl Controller {
     }
 
     pub fn unfence(&mut self, id: BrokerId) {
-        let mut image = self.now().clone();
+        let mut image = self.current().clone();
         match image.brokers.get_mut(&id) {
             Some(registration) if registration.fenced => registration.fenced = false,
             _ => return,
@@ -93,7 +93,7 @@ impl Controller {
 
     /// Makes another in-sync replica the leader.
     pub fn move_leader(&mut self, to: BrokerId) {
-        let mut image = self.now().clone();
+        let mut image = self.current().clone();
         if image.leader != Some(to) && image.leader.is_some() && image.may_lead(to) {
             image.leader = Some(to);
             image.leader_epoch.0 += 1;
@@ -102,22 +102,22 @@ impl Controller {
         }
     }
 
-    /// Judges what a broker that takes itself for the leader proposes.
-    pub fn alter(
+    /// Handles an ISR proposal from a broker that believes that it is the leader.
+    pub fn alter_partition(
         &mut self,
         from: BrokerId,
         broker_epoch: BrokerEpoch,
-        proposal: &Proposal,
-    ) -> Outcome {
-        let mut image = self.now().clone();
+        proposal: &IsrProposal,
+    ) -> IsrProposalOutcome {
+        let mut image = self.current().clone();
         if image.brokers.get(&from).map(|r| r.broker_epoch) != Some(broker_epoch) {
-            return Outcome::Refused(ErrorCode::StaleBrokerEpoch);
+            return IsrProposalOutcome::Rejected(ErrorCode::StaleBrokerEpoch);
         }
         if image.leader != Some(from) || proposal.leader_epoch != image.leader_epoch {
-            return Outcome::Refused(ErrorCode::FencedLeaderEpoch);
+            return IsrProposalOutcome::Rejected(ErrorCode::FencedLeaderEpoch);
         }
         if proposal.partition_epoch != image.partition_epoch {
-            return Outcome::Refused(ErrorCode::InvalidUpdateVersion);
+            return IsrProposalOutcome::Rejected(ErrorCode::InvalidUpdateVersion);
         }
         for member in &proposal.isr {
             let registration = image.brokers.get(&member.broker);
@@ -127,12 +127,12 @@ impl Controller {
                 !r.fenced && (was_in || named == r.broker_epoch)
             });
             if !eligible {
-                return Outcome::Refused(ErrorCode::IneligibleReplica);
+                return IsrProposalOutcome::Rejected(ErrorCode::IneligibleReplica);
             }
         }
         image.isr = proposal.isr.iter().map(|member| member.broker).collect();
         image.partition_epoch += 1;
-        let accepted = Outcome::Accepted {
+        let accepted = IsrProposalOutcome::Accepted {
             isr: image.isr.clone(),
             leader_epoch: image.leader_epoch,
             partition_epoch: image.partition_epoch,
@@ -142,7 +142,7 @@ impl Controller {
     }
 }
 
-impl Image {
+impl ModelImage {
     fn may_lead(&self, id: BrokerId) -> bool {
         self.isr.contains(&id) && self.brokers.get(&id).is_some_and(|r| !r.fenced)
     }

@@ -1,15 +1,15 @@
-//! What must hold over all brokers at any moment, as an observer who sees everything checks it.
+//! Checks the invariants across all brokers after every step, as an observer who sees everything.
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset};
 
-use super::controller::Image;
-use super::world::{Node, Record, Role};
+use super::controller::ModelImage;
+use super::world::{ModelBroker, ModelRole, Record};
 
 /// Everything ever known to be committed and acked.
 #[derive(Debug, Default)]
-pub struct Oracle {
+pub struct ReplicationOracle {
     committed: Vec<Record>,
     pub acked: Vec<(Offset, Record)>,
     acked_checked: usize,
@@ -18,21 +18,21 @@ pub struct Oracle {
     /// The high watermark each leader had last, by broker, incarnation and epoch.
     high_watermarks: BTreeMap<(BrokerId, u32, LeaderEpoch), Offset>,
     checked: (usize, i32, u64),
-    /// Up to where each follower's records were compared, and how often its log was cut by then.
+    /// Up to where each follower's records were compared, and how often its log had been truncated by then.
     compared: BTreeMap<BrokerId, (u64, usize)>,
 }
 
-impl Oracle {
+impl ReplicationOracle {
     pub fn check(
         &mut self,
-        nodes: &BTreeMap<BrokerId, Node>,
-        image: &Image,
+        nodes: &BTreeMap<BrokerId, ModelBroker>,
+        image: &ModelImage,
         min_insync: usize,
     ) -> Result<(), String> {
         for node in nodes.values().filter(|node| node.up) {
             match &node.role {
-                Role::None => {}
-                Role::Follower(follower) => {
+                ModelRole::None => {}
+                ModelRole::Follower(follower) => {
                     let high_watermark = follower.high_watermark().0 as usize;
                     if high_watermark > self.committed.len() {
                         return Err(format!("H2: {} takes too much for committed", node.id));
@@ -40,13 +40,13 @@ impl Oracle {
                     follower.check(node.log.facts());
                     self.compare(node, high_watermark)?;
                 }
-                Role::Leader(leader) => {
+                ModelRole::Leader(leader) => {
                     leader.check();
                     self.check_leader(node, leader, image, min_insync)?;
                 }
             }
         }
-        let cuts = nodes.values().map(|node| node.log.cuts).sum();
+        let cuts = nodes.values().map(|node| node.log.truncations).sum();
         let state = (self.committed.len(), image.partition_epoch, cuts);
         if self.checked != state {
             self.checked = state;
@@ -65,9 +65,9 @@ impl Oracle {
 
     fn check_leader(
         &mut self,
-        node: &Node,
-        leader: &super::super::Leader,
-        image: &Image,
+        node: &ModelBroker,
+        leader: &super::super::PartitionLeader,
+        image: &ModelImage,
         min_insync: usize,
     ) -> Result<(), String> {
         let (id, epoch) = (node.id, leader.leader_epoch());
@@ -113,9 +113,9 @@ impl Oracle {
         Ok(())
     }
 
-    /// What a follower takes for committed is what was committed (D4).
-    fn compare(&mut self, node: &Node, high_watermark: usize) -> Result<(), String> {
-        let cuts = node.log.cuts;
+    /// What a follower considers committed must be what was committed (D4).
+    fn compare(&mut self, node: &ModelBroker, high_watermark: usize) -> Result<(), String> {
+        let cuts = node.log.truncations;
         let before = self.compared.insert(node.id, (cuts, high_watermark));
         let same = before.filter(|(then, _)| *then == cuts);
         let from = same.map_or(0, |(_, compared)| compared);
@@ -129,9 +129,13 @@ impl Oracle {
         Ok(())
     }
 
-    /// Whoever may be elected has everything committed, also by a leader that is over and does not know (H2, H3,
-    /// E8): a majority is not enough, each must.
-    fn check_isr(&self, nodes: &BTreeMap<BrokerId, Node>, image: &Image) -> Result<(), String> {
+    /// Every replica that may be elected must have everything committed, including by a deposed leader that does not
+    /// know it yet (H2, H3, E8). A majority is not enough.
+    fn check_isr(
+        &self,
+        nodes: &BTreeMap<BrokerId, ModelBroker>,
+        image: &ModelImage,
+    ) -> Result<(), String> {
         for id in &image.isr {
             let held = self.holds_committed(&nodes[id]);
             held.map_err(|lacks| format!("H3: {id} is in sync: {lacks}"))?;
@@ -139,7 +143,7 @@ impl Oracle {
         Ok(())
     }
 
-    fn holds_committed(&self, node: &Node) -> Result<(), String> {
+    fn holds_committed(&self, node: &ModelBroker) -> Result<(), String> {
         let have = node.log.records.len();
         if have < self.committed.len() {
             let committed = self.committed.len();
@@ -153,8 +157,12 @@ impl Oracle {
         Ok(())
     }
 
-    /// After the last fault everything must have come to rest.
-    pub fn check_end(&self, nodes: &BTreeMap<BrokerId, Node>, image: &Image) -> Result<(), String> {
+    /// After the last fault all replicas must have converged.
+    pub fn check_end(
+        &self,
+        nodes: &BTreeMap<BrokerId, ModelBroker>,
+        image: &ModelImage,
+    ) -> Result<(), String> {
         let Some(leader) = image.leader.map(|id| &nodes[&id]) else {
             return Err("liveness: nobody leads".into());
         };

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
-use klar_storage::Epochs;
+use klar_storage::LeaderEpochCache;
 use klar_wire::ErrorCode;
 use klar_wire::records::{BatchBuilder, batches};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::super::*;
-use super::controller::{Controller, Image};
-use super::oracle::Oracle;
+use super::controller::{ModelController, ModelImage};
+use super::oracle::ReplicationOracle;
 
-/// Milliseconds with faults, and those without at the end.
+/// How long faults are injected. `CALM_MS` without faults follow.
 const FAULTS_MS: i64 = 1_500;
 const CALM_MS: i64 = 2_500;
 /// Milliseconds after which a broker gives up on a request.
@@ -30,8 +30,8 @@ pub struct ModelLog {
     pub start: i64,
     pub records: Vec<Option<Record>>,
     /// How often it was shortened.
-    pub cuts: u64,
-    epochs: Epochs,
+    pub truncations: u64,
+    epochs: LeaderEpochCache,
 }
 
 impl ModelLog {
@@ -39,8 +39,8 @@ impl ModelLog {
         self.records.len() as i64
     }
 
-    pub fn facts(&self) -> LogFacts<'_> {
-        LogFacts {
+    pub fn facts(&self) -> ReplicaLogView<'_> {
+        ReplicaLogView {
             start: Offset(self.start),
             end: Offset(self.end()),
             epochs: &self.epochs,
@@ -53,21 +53,21 @@ impl ModelLog {
     }
 
     fn truncate(&mut self, to: Offset) {
-        self.cuts += 1;
+        self.truncations += 1;
         self.records.truncate(to.0 as usize);
-        self.epochs.truncate(to);
+        self.epochs.truncate_from_end(to);
     }
 
     fn restart(&mut self, at: Offset) {
-        self.cuts += 1;
+        self.truncations += 1;
         self.records = vec![None; at.0 as usize];
         self.start = at.0;
-        self.epochs = Epochs::default();
+        self.epochs = LeaderEpochCache::default();
     }
 
     fn set_start(&mut self, start: Offset) {
         self.start = self.start.max(start.0);
-        self.epochs.advance(start);
+        self.epochs.truncate_from_start(start);
     }
 
     /// Up to eight records as the batches a fetch returns.
@@ -82,7 +82,7 @@ impl ModelLog {
         bytes.into()
     }
 
-    /// Appends what a fetch returned; false if it does not go on here.
+    /// Appends what a fetch returned; false if it does not continue at the log end.
     fn append_read(&mut self, bytes: &Bytes) -> bool {
         for batch in batches(bytes) {
             let batch = batch.expect("the network keeps bytes whole");
@@ -102,70 +102,70 @@ impl ModelLog {
 }
 
 #[derive(Debug)]
-pub enum Role {
+pub enum ModelRole {
     None,
-    Leader(Leader),
-    Follower(Follower),
+    Leader(PartitionLeader),
+    Follower(PartitionFollower),
 }
 
 #[derive(Debug)]
-pub struct Node {
+pub struct ModelBroker {
     pub id: BrokerId,
     pub log: ModelLog,
-    pub role: Role,
+    pub role: ModelRole,
     pub up: bool,
-    /// Counts restarts: answers to an earlier one are nobody's.
+    /// Counts restarts. Responses to an earlier incarnation are dropped.
     pub incarnation: u32,
     broker_epoch: BrokerEpoch,
     /// How many images it has applied.
     applied: usize,
-    /// As far as it remembers over a restart.
+    /// The high watermark that survives a restart.
     checkpoint: Offset,
     known_high_watermark: Offset,
     fetching: Option<Time>,
-    altering: Option<(Attempt, Time)>,
-    /// acks=all produces that wait: where they end, what they wrote.
+    altering: Option<(IsrProposalId, Time)>,
+    /// The acks=all produces that wait, each with its end offset and record.
     waiting: Vec<(Offset, Record)>,
 }
 
 #[derive(Debug)]
-enum Event {
-    Beat(BrokerId),
+enum ModelEvent {
+    Tick(BrokerId),
     Fault,
     /// Leadership moves back.
-    Move(BrokerId),
+    MoveLeader(BrokerId),
     Image(BrokerId, usize),
     Fetch {
         from: BrokerId,
         incarnation: u32,
         broker_epoch: BrokerEpoch,
         to: BrokerId,
-        ask: Ask,
+        position: FetchPosition,
     },
-    Answer {
+    FetchResponse {
         to: BrokerId,
         incarnation: u32,
-        ask: Ask,
-        told: Told,
+        position: FetchPosition,
+        reply: LeaderFetchReply,
         records: Bytes,
     },
-    Alter {
+    AlterPartition {
         from: BrokerId,
         incarnation: u32,
         broker_epoch: BrokerEpoch,
-        proposal: Box<Proposal>,
+        proposal: Box<IsrProposal>,
     },
-    Altered {
+    AlterPartitionResponse {
         to: BrokerId,
         incarnation: u32,
-        attempt: Attempt,
-        outcome: Outcome,
+        attempt: IsrProposalId,
+        outcome: IsrProposalOutcome,
     },
 }
 
-/// How often what should happen sometimes did.
+/// How often each situation that the model should cover has occurred.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Counters {
+pub struct CoverageCounters {
     pub acked: u64,
     pub truncated: u64,
     pub restarted_log: u64,
@@ -182,7 +182,7 @@ pub struct Counters {
     pub wiped: u64,
 }
 
-impl Counters {
+impl CoverageCounters {
     pub fn named(&self) -> [(&'static str, u64); 14] {
         [
             ("acked", self.acked),
@@ -202,7 +202,7 @@ impl Counters {
         ]
     }
 
-    pub fn add(&mut self, other: &Counters) {
+    pub fn add(&mut self, other: &CoverageCounters) {
         self.acked += other.acked;
         self.truncated += other.truncated;
         self.restarted_log += other.restarted_log;
@@ -220,63 +220,63 @@ impl Counters {
     }
 }
 
-pub struct World {
+pub struct ReplicationModel {
     random: SmallRng,
     now: Time,
-    events: BTreeMap<(Time, u64), Event>,
+    events: BTreeMap<(Time, u64), ModelEvent>,
     next_event: u64,
-    pub nodes: BTreeMap<BrokerId, Node>,
-    pub controller: Controller,
+    pub nodes: BTreeMap<BrokerId, ModelBroker>,
+    pub controller: ModelController,
     announced: usize,
-    oracle: Oracle,
+    oracle: ReplicationOracle,
     cut: BTreeSet<(BrokerId, BrokerId)>,
     min_insync: usize,
     slow_percent: u32,
     drop_percent: u32,
     next_value: u64,
-    counters: Counters,
+    counters: CoverageCounters,
 }
 
-/// Where the controller is in the network.
+/// The controller's address in the network.
 const CONTROLLER: BrokerId = BrokerId(0);
 
-impl World {
-    pub fn new(seed: u64) -> World {
+impl ReplicationModel {
+    pub fn new(seed: u64) -> ReplicationModel {
         let mut random = SmallRng::seed_from_u64(seed);
         let count = [3, 3, 3, 2, 4][random.random_range(0..5)];
         let ids: Vec<BrokerId> = (1..=count).map(BrokerId).collect();
-        let mut controller = Controller::new(&ids);
+        let mut controller = ModelController::new(&ids);
         let mut nodes = BTreeMap::new();
         for id in &ids {
             let broker_epoch = controller.register(*id);
             controller.unfence(*id);
-            nodes.insert(*id, Node::new(*id, broker_epoch));
+            nodes.insert(*id, ModelBroker::new(*id, broker_epoch));
         }
-        let mut world = World {
+        let mut world = ReplicationModel {
             now: Time(0),
             events: BTreeMap::new(),
             next_event: 0,
             nodes,
             controller,
             announced: 0,
-            oracle: Oracle::default(),
+            oracle: ReplicationOracle::default(),
             cut: BTreeSet::new(),
             min_insync: random.random_range(1..=2),
             slow_percent: random.random_range(0..20),
             drop_percent: random.random_range(0..15),
             next_value: 0,
-            counters: Counters::default(),
+            counters: CoverageCounters::default(),
             random,
         };
         for id in ids {
-            world.after(1, Event::Beat(id));
+            world.schedule(1, ModelEvent::Tick(id));
         }
-        world.after(20, Event::Fault);
+        world.schedule(20, ModelEvent::Fault);
         world
     }
 
-    /// Runs to the end; what happened, or the first thing that must not.
-    pub fn run(mut self) -> Result<Counters, String> {
+    /// Runs to the end. Returns the counters, or the first violated invariant.
+    pub fn run(mut self) -> Result<CoverageCounters, String> {
         while let Some(((at, _), event)) = self.events.pop_first() {
             self.now = at;
             if at > Time::from_ms(FAULTS_MS + CALM_MS) {
@@ -285,14 +285,16 @@ impl World {
             self.step(event)?;
             self.announce();
             self.oracle
-                .check(&self.nodes, self.controller.now(), self.min_insync)?;
+                .check(&self.nodes, self.controller.current(), self.min_insync)?;
         }
-        self.oracle.check_end(&self.nodes, self.controller.now())?;
-        self.counters.elections = u64::from(self.controller.now().leader_epoch.0.unsigned_abs());
+        self.oracle
+            .check_end(&self.nodes, self.controller.current())?;
+        self.counters.elections =
+            u64::from(self.controller.current().leader_epoch.0.unsigned_abs());
         Ok(self.counters)
     }
 
-    fn after(&mut self, ms: i64, event: Event) {
+    fn schedule(&mut self, ms: i64, event: ModelEvent) {
         self.next_event += 1;
         let key = (self.now.plus_ms(ms), self.next_event);
         self.events.insert(key, event);
@@ -306,8 +308,8 @@ impl World {
         self.now >= Time::from_ms(FAULTS_MS)
     }
 
-    /// Sends something: late, very late or never.
-    fn send(&mut self, from: BrokerId, to: BrokerId, event: Event) {
+    /// Sends a message, which is delayed a little or a lot, or lost.
+    fn send(&mut self, from: BrokerId, to: BrokerId, event: ModelEvent) {
         let drop_percent = self.drop_percent;
         if self.cut.contains(&(from, to)) || (!self.is_calm() && self.chance(drop_percent)) {
             return;
@@ -315,25 +317,25 @@ impl World {
         let slow_percent = self.slow_percent;
         let slow = !self.is_calm() && self.chance(slow_percent);
         let ms = self.random.random_range(if slow { 20..400 } else { 1..5 });
-        self.after(ms, event);
+        self.schedule(ms, event);
     }
 
-    /// Tells the brokers of new images; like a log, each sees all in order, some later than others.
+    /// Sends new images to the brokers. As with a log, each sees all of them in order, some later than others.
     fn announce(&mut self) {
         while self.announced < self.controller.images.len() {
             self.announced += 1;
             for id in self.nodes.keys().copied().collect::<Vec<_>>() {
-                self.send(CONTROLLER, id, Event::Image(id, self.announced));
+                self.send(CONTROLLER, id, ModelEvent::Image(id, self.announced));
             }
         }
     }
 
-    fn step(&mut self, event: Event) -> Result<(), String> {
+    fn step(&mut self, event: ModelEvent) -> Result<(), String> {
         match event {
-            Event::Beat(id) => self.beat(id),
-            Event::Fault => self.fault(),
-            Event::Move(to) => self.controller.move_leader(to),
-            Event::Image(id, count) => {
+            ModelEvent::Tick(id) => self.tick(id),
+            ModelEvent::Fault => self.fault(),
+            ModelEvent::MoveLeader(to) => self.controller.move_leader(to),
+            ModelEvent::Image(id, count) => {
                 let image = self.controller.images[count - 1].clone();
                 let node = self.nodes.get_mut(&id).expect("it is a broker");
                 if node.up && node.applied < count {
@@ -341,40 +343,42 @@ impl World {
                     node.apply(self.now, &image, self.min_insync);
                 }
             }
-            Event::Fetch {
+            ModelEvent::Fetch {
                 from,
                 incarnation,
                 broker_epoch,
                 to,
-                ask,
+                position,
             } => {
-                self.serve_fetch(from, incarnation, broker_epoch, to, ask);
+                self.serve_fetch(from, incarnation, broker_epoch, to, position);
             }
-            Event::Answer {
+            ModelEvent::FetchResponse {
                 to,
                 incarnation,
-                ask,
-                told,
+                position,
+                reply,
                 records,
             } => {
-                self.take_answer(to, incarnation, ask, told, records)?;
+                self.on_fetch_response(to, incarnation, position, reply, records)?;
             }
-            Event::Alter {
+            ModelEvent::AlterPartition {
                 from,
                 incarnation,
                 broker_epoch,
                 proposal,
             } => {
-                let outcome = self.controller.alter(from, broker_epoch, &proposal);
-                if outcome == Outcome::Refused(ErrorCode::IneligibleReplica) {
+                let outcome = self
+                    .controller
+                    .alter_partition(from, broker_epoch, &proposal);
+                if outcome == IsrProposalOutcome::Rejected(ErrorCode::IneligibleReplica) {
                     self.counters.ineligible += 1;
                 }
-                let accepted = matches!(outcome, Outcome::Accepted { .. });
-                if accepted && proposal.joins.is_empty() && proposal.leaves.is_empty() {
+                let accepted = matches!(outcome, IsrProposalOutcome::Accepted { .. });
+                if accepted && proposal.added.is_empty() && proposal.removed.is_empty() {
                     self.counters.no_changes += 1;
                 }
-                let attempt = proposal.attempt;
-                let altered = Event::Altered {
+                let attempt = proposal.id;
+                let altered = ModelEvent::AlterPartitionResponse {
                     to: from,
                     incarnation,
                     attempt,
@@ -382,7 +386,7 @@ impl World {
                 };
                 self.send(CONTROLLER, from, altered);
             }
-            Event::Altered {
+            ModelEvent::AlterPartitionResponse {
                 to,
                 incarnation,
                 attempt,
@@ -392,9 +396,9 @@ impl World {
                 if !node.up || node.incarnation != incarnation {
                     return Ok(());
                 }
-                if let Role::Leader(leader) = &mut node.role {
-                    // After a hangup nothing comes back, but that must not be relied on.
-                    leader.on_alter_outcome(self.now, attempt, outcome);
+                if let ModelRole::Leader(leader) = &mut node.role {
+                    // No response arrives after a disconnect, but the code must not rely on that.
+                    leader.on_proposal_outcome(self.now, attempt, outcome);
                     node.altering = node.altering.filter(|(current, _)| *current != attempt);
                 }
             }
@@ -402,15 +406,15 @@ impl World {
         Ok(())
     }
 
-    /// What a broker does now and then: follow, lead, write, give up.
-    fn beat(&mut self, id: BrokerId) {
+    /// A broker's periodic work: follow, lead, write, time out.
+    fn tick(&mut self, id: BrokerId) {
         let next = self.random.random_range(2..9);
-        self.after(next, Event::Beat(id));
+        self.schedule(next, ModelEvent::Tick(id));
         let writes = self.random.random_range(0..3);
         let now = self.now;
         let calm_end = self.now >= Time::from_ms(FAULTS_MS + CALM_MS - 500);
         let newest = self.controller.images.len();
-        let (calm, latest) = (self.is_calm(), self.controller.now().clone());
+        let (calm, latest) = (self.is_calm(), self.controller.current().clone());
         let node = self.nodes.get_mut(&id).expect("it is a broker");
         if !node.up {
             return;
@@ -424,14 +428,14 @@ impl World {
             node.fetching = None;
         }
         match &node.role {
-            Role::None => {}
-            Role::Follower(_) => self.ask_leader(id),
-            Role::Leader(_) => self.lead(id, if calm_end { 0 } else { writes }),
+            ModelRole::None => {}
+            ModelRole::Follower(_) => self.fetch_from_leader(id),
+            ModelRole::Leader(_) => self.lead(id, if calm_end { 0 } else { writes }),
         }
         self.settle_acks(id);
         let forget = self.chance(2);
         let node = self.nodes.get_mut(&id).expect("it is a broker");
-        if let (Role::Leader(leader), true) = (&node.role, forget) {
+        if let (ModelRole::Leader(leader), true) = (&node.role, forget) {
             let to = leader.high_watermark().0 / 2;
             node.log.set_start(Offset(to));
         }
@@ -441,35 +445,35 @@ impl World {
         }
     }
 
-    /// A follower fetches unless a fetch of its is under way.
-    fn ask_leader(&mut self, id: BrokerId) {
+    /// A follower fetches unless it has a fetch in flight.
+    fn fetch_from_leader(&mut self, id: BrokerId) {
         let now = self.now;
         let node = self.nodes.get_mut(&id).expect("it is a broker");
         let (incarnation, broker_epoch) = (node.incarnation, node.broker_epoch);
-        let Role::Follower(follower) = &mut node.role else {
+        let ModelRole::Follower(follower) = &mut node.role else {
             return;
         };
-        let ask = follower.ask(now, node.log.facts());
-        if let (None, Some(ask)) = (node.fetching, ask) {
+        let position = follower.fetch_position(now, node.log.facts());
+        if let (None, Some(position)) = (node.fetching, position) {
             node.fetching = Some(now);
             let to = follower.leader();
-            let event = Event::Fetch {
+            let event = ModelEvent::Fetch {
                 from: id,
                 incarnation,
                 broker_epoch,
                 to,
-                ask,
+                position,
             };
             self.send(id, to, event);
         }
     }
 
-    /// A leader writes so many records and proposes in-sync replicas.
+    /// A leader appends `writes` records and proposes an ISR.
     fn lead(&mut self, id: BrokerId, writes: u32) {
         let now = self.now;
         let node = self.nodes.get_mut(&id).expect("it is a broker");
         let (incarnation, broker_epoch) = (node.incarnation, node.broker_epoch);
-        let Role::Leader(leader) = &mut node.role else {
+        let ModelRole::Leader(leader) = &mut node.role else {
             return;
         };
         leader.on_tick(now);
@@ -477,11 +481,11 @@ impl World {
             && now >= since.plus_ms(REQUEST_TIMEOUT_MS)
         {
             self.counters.unknown += 1;
-            leader.on_alter_outcome(now, attempt, Outcome::Unknown);
+            leader.on_proposal_outcome(now, attempt, IsrProposalOutcome::Unknown);
             node.altering = None;
         }
         for _ in 0..writes {
-            if !leader.leads() || leader.judge_append().is_err() {
+            if !leader.is_active() || leader.check_min_isr().is_err() {
                 self.counters.too_few += 1;
                 continue;
             }
@@ -492,14 +496,14 @@ impl World {
             leader.on_append(now, Offset(node.log.end()));
         }
         let wakeup = leader.next_wakeup(now);
-        let proposal = leader.wanted_isr(now);
+        let proposal = leader.next_isr_proposal(now);
         assert!(proposal.is_none() || wakeup.is_some_and(|at| at <= now));
         if let Some(proposal) = proposal {
-            node.altering = Some((proposal.attempt, now));
-            self.counters.joined += proposal.joins.len() as u64;
-            self.counters.left += proposal.leaves.len() as u64;
+            node.altering = Some((proposal.id, now));
+            self.counters.joined += proposal.added.len() as u64;
+            self.counters.left += proposal.removed.len() as u64;
             let proposal = Box::new(proposal);
-            let event = Event::Alter {
+            let event = ModelEvent::AlterPartition {
                 from: id,
                 incarnation,
                 broker_epoch,
@@ -511,16 +515,16 @@ impl World {
 
     fn settle_acks(&mut self, id: BrokerId) {
         let node = self.nodes.get_mut(&id).expect("it is a broker");
-        let Role::Leader(leader) = &node.role else {
+        let ModelRole::Leader(leader) = &node.role else {
             node.waiting.clear();
             return;
         };
         let (oracle, counters) = (&mut self.oracle, &mut self.counters);
         node.waiting
-            .retain(|(end, record)| match leader.acked(*end) {
-                Acked::Waiting => true,
-                Acked::TooFew => false,
-                Acked::Yes => {
+            .retain(|(end, record)| match leader.ack_status(*end) {
+                AckStatus::Waiting => true,
+                AckStatus::NotEnoughReplicas => false,
+                AckStatus::Acknowledged => {
                     counters.acked += 1;
                     oracle.acked.push((*end + -1, *record));
                     false
@@ -534,100 +538,100 @@ impl World {
         incarnation: u32,
         broker_epoch: BrokerEpoch,
         to: BrokerId,
-        ask: Ask,
+        position: FetchPosition,
     ) {
         let node = self.nodes.get_mut(&to).expect("it is a broker");
         if !node.up {
             return;
         }
-        let mut told = Told {
+        let mut reply = LeaderFetchReply {
             error: ErrorCode::NotLeaderOrFollower,
             high_watermark: Offset::NONE,
             log_start: Offset(node.log.start),
             diverging: None,
         };
         let mut records = Bytes::new();
-        if let Role::Leader(leader) = &mut node.role {
+        if let ModelRole::Leader(leader) = &mut node.role {
             let fetch = FollowerFetch {
                 replica: from,
                 broker_epoch,
-                leader_epoch: ask.leader_epoch,
-                fetch_offset: ask.fetch_offset,
-                last_fetched_epoch: ask.last_fetched_epoch,
-                log_start: ask.log_start,
+                leader_epoch: position.leader_epoch,
+                fetch_offset: position.fetch_offset,
+                last_fetched_epoch: position.last_fetched_epoch,
+                log_start: position.log_start,
             };
-            told.error = match leader.on_fetch(self.now, &fetch, node.log.facts()) {
+            reply.error = match leader.on_fetch(self.now, &fetch, node.log.facts()) {
                 Ok(_) => {
-                    records = node.log.read(ask.fetch_offset);
+                    records = node.log.read(position.fetch_offset);
                     ErrorCode::None
                 }
-                Err(FetchRefusal::Diverging { epoch, end }) => {
-                    told.diverging = Some((epoch, end));
+                Err(FollowerFetchError::Diverging { epoch, end }) => {
+                    reply.diverging = Some((epoch, end));
                     ErrorCode::None
                 }
-                Err(FetchRefusal::OldEpoch) => {
+                Err(FollowerFetchError::OldEpoch) => {
                     self.counters.fenced_fetches += 1;
                     ErrorCode::FencedLeaderEpoch
                 }
-                Err(FetchRefusal::NewerEpoch) => ErrorCode::UnknownLeaderEpoch,
-                Err(FetchRefusal::NotYetLeader | FetchRefusal::NotReplica) => {
+                Err(FollowerFetchError::NewerEpoch) => ErrorCode::UnknownLeaderEpoch,
+                Err(FollowerFetchError::NotYetLeader | FollowerFetchError::NotReplica) => {
                     ErrorCode::NotLeaderOrFollower
                 }
-                Err(FetchRefusal::StaleIncarnation) => {
+                Err(FollowerFetchError::StaleIncarnation) => {
                     self.counters.stale_incarnations += 1;
                     ErrorCode::NotLeaderOrFollower
                 }
-                Err(FetchRefusal::OutOfRange) => ErrorCode::OffsetOutOfRange,
+                Err(FollowerFetchError::OutOfRange) => ErrorCode::OffsetOutOfRange,
             };
-            told.high_watermark = leader.high_watermark();
+            reply.high_watermark = leader.high_watermark();
         }
-        let answer = Event::Answer {
+        let answer = ModelEvent::FetchResponse {
             to: from,
             incarnation,
-            ask,
-            told,
+            position,
+            reply,
             records,
         };
         self.send(to, from, answer);
     }
 
-    fn take_answer(
+    fn on_fetch_response(
         &mut self,
         to: BrokerId,
         incarnation: u32,
-        ask: Ask,
-        told: Told,
+        position: FetchPosition,
+        reply: LeaderFetchReply,
         records: Bytes,
     ) -> Result<(), String> {
         let node = self.nodes.get_mut(&to).expect("it is a broker");
         if !node.up || node.incarnation != incarnation {
             return Ok(());
         }
-        let Role::Follower(follower) = &mut node.role else {
+        let ModelRole::Follower(follower) = &mut node.role else {
             return Ok(());
         };
         node.fetching = None;
-        let step = follower.on_answer(self.now, &ask, &told, records, node.log.facts());
+        let step = follower.on_response(self.now, &position, &reply, records, node.log.facts());
         match step {
-            Step::Ignore => {
-                self.counters.late_answers += u64::from(follower.trouble().is_none());
+            ReplicationStep::Ignore => {
+                self.counters.late_answers += u64::from(follower.error().is_none());
                 return Ok(());
             }
-            Step::Settle => {}
-            Step::Append(bytes) => {
+            ReplicationStep::UpdateHighWatermark => {}
+            ReplicationStep::Append(bytes) => {
                 if !node.log.append_read(&bytes) {
                     return Err("D5: records that do not go on were to be appended".into());
                 }
             }
-            Step::Truncate(cut) => {
+            ReplicationStep::Truncate(cut) => {
                 self.counters.truncated += 1;
                 node.log.truncate(cut.to);
             }
-            Step::Restart(cut) => {
+            ReplicationStep::Restart(cut) => {
                 self.counters.restarted_log += 1;
                 node.log.restart(cut.to);
             }
-            Step::Begin(base, bytes) => {
+            ReplicationStep::RestartAndAppend(base, bytes) => {
                 node.log.restart(base);
                 if !node.log.append_read(&bytes) {
                     return Err("D5: records that do not begin there were to be appended".into());
@@ -647,7 +651,7 @@ impl World {
             return;
         }
         let next = self.random.random_range(5..60);
-        self.after(next, Event::Fault);
+        self.schedule(next, ModelEvent::Fault);
         let count = self.nodes.len() as i32;
         let id = BrokerId(self.random.random_range(1..=count));
         let other = BrokerId(self.random.random_range(0..=count));
@@ -655,7 +659,7 @@ impl World {
             0 | 1 => self.crash_or_restart(id),
             2 => self.controller.fence(id),
             3 | 4 => {
-                // What keeps its session is unfenced again; what is down is found out.
+                // A broker that keeps its session is unfenced again; one that is down is detected.
                 for (id, node) in &self.nodes {
                     if node.up {
                         self.controller.unfence(*id)
@@ -665,11 +669,11 @@ impl World {
                 }
             }
             5 | 8 => {
-                let back = self.controller.now().leader;
+                let back = self.controller.current().leader;
                 self.controller.move_leader(id);
                 if let Some(back) = back {
                     let ms = self.random.random_range(5..80);
-                    self.after(ms, Event::Move(back));
+                    self.schedule(ms, ModelEvent::MoveLeader(back));
                 }
             }
             6 => {
@@ -688,13 +692,13 @@ impl World {
         let node = self.nodes.get_mut(&id).expect("it is a broker");
         if node.up {
             node.up = false;
-            node.role = Role::None;
+            node.role = ModelRole::None;
             node.waiting.clear();
             if !at_once {
                 return;
             }
         }
-        let only_copy = self.controller.now().isr == [id];
+        let only_copy = self.controller.current().isr == [id];
         if wipes && !only_copy {
             node.log = ModelLog::default();
             node.checkpoint = Offset::ZERO;
@@ -703,7 +707,7 @@ impl World {
         self.restart(id);
     }
 
-    /// Starts a broker that was down: it registers, and first knows what its metadata log says.
+    /// Starts a broker that was down. It registers, and at first knows only what its own metadata log says.
     fn restart(&mut self, id: BrokerId) {
         let broker_epoch = self.controller.register(id);
         let node = self.nodes.get_mut(&id).expect("it is a broker");
@@ -726,12 +730,12 @@ impl World {
     }
 }
 
-impl Node {
-    fn new(id: BrokerId, broker_epoch: BrokerEpoch) -> Node {
-        Node {
+impl ModelBroker {
+    fn new(id: BrokerId, broker_epoch: BrokerEpoch) -> ModelBroker {
+        ModelBroker {
             id,
             log: ModelLog::default(),
-            role: Role::None,
+            role: ModelRole::None,
             up: true,
             incarnation: 0,
             broker_epoch,
@@ -755,15 +759,15 @@ impl Node {
 
     pub fn high_watermark(&self) -> Offset {
         match &self.role {
-            Role::None => self.known_high_watermark,
-            Role::Leader(leader) => leader.high_watermark(),
-            Role::Follower(follower) => follower.high_watermark(),
+            ModelRole::None => self.known_high_watermark,
+            ModelRole::Leader(leader) => leader.high_watermark(),
+            ModelRole::Follower(follower) => follower.high_watermark(),
         }
     }
 
-    /// Takes an image in: leads, follows or waits, as it says.
-    fn apply(&mut self, now: Time, image: &Image, min_insync: usize) {
-        let assignment = Assignment {
+    /// Applies an image: the broker leads, follows or waits accordingly.
+    fn apply(&mut self, now: Time, image: &ModelImage, min_insync: usize) {
+        let assignment = LeaderAndIsrState {
             leader_epoch: image.leader_epoch,
             partition_epoch: image.partition_epoch,
             replicas: &image.replicas,
@@ -772,23 +776,23 @@ impl Node {
         };
         let registered = |id: BrokerId| image.brokers.get(&id).copied();
         let known = match &self.role {
-            Role::None => LeaderEpoch::NONE,
-            Role::Leader(leader) => leader.leader_epoch(),
-            Role::Follower(follower) => follower.leader_epoch(),
+            ModelRole::None => LeaderEpoch::NONE,
+            ModelRole::Leader(leader) => leader.leader_epoch(),
+            ModelRole::Follower(follower) => follower.leader_epoch(),
         };
         if image.leader_epoch > known {
             self.known_high_watermark = self.high_watermark();
-            self.role = Role::None;
+            self.role = ModelRole::None;
             self.fetching = None;
             self.altering = None;
             self.waiting.clear();
         }
         match (&mut self.role, image.leader) {
-            (Role::Leader(leader), _) => {
+            (ModelRole::Leader(leader), _) => {
                 leader.on_metadata(now, assignment);
-                leader.on_brokers(now, registered);
+                leader.on_registrations(now, registered);
             }
-            (Role::None, Some(id)) if id == self.id => {
+            (ModelRole::None, Some(id)) if id == self.id => {
                 let config = LeaderConfig {
                     lag_time_max_ms: LAG_MS,
                     min_insync,
@@ -797,17 +801,18 @@ impl Node {
                 let end = Offset(self.log.end());
                 let known = self.known_high_watermark;
                 let me = self.broker_epoch;
-                let mut leader = Leader::new(self.id, me, config, assignment, end, known, now);
-                leader.on_brokers(now, registered);
-                self.role = Role::Leader(leader);
+                let mut leader =
+                    PartitionLeader::new(self.id, me, config, assignment, end, known, now);
+                leader.on_registrations(now, registered);
+                self.role = ModelRole::Leader(leader);
             }
-            (Role::None, Some(id)) => {
+            (ModelRole::None, Some(id)) => {
                 let facts = self.log.facts();
                 let known = self.known_high_watermark;
-                let follower = Follower::new(id, image.leader_epoch, facts, known);
-                self.role = Role::Follower(follower);
+                let follower = PartitionFollower::new(id, image.leader_epoch, facts, known);
+                self.role = ModelRole::Follower(follower);
             }
-            (Role::None | Role::Follower(_), _) => {}
+            (ModelRole::None | ModelRole::Follower(_), _) => {}
         }
     }
 }

@@ -1,15 +1,15 @@
-//! Lines to peers that are ordinary sockets, and to a real broker on its thread.
+//! Tests of peer connections, to ordinary sockets and to a real broker on its thread.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use klar_base::links::{End, Wire};
-use klar_broker::{BrokerConfig, Listener};
+use klar_base::links::{LinkEndpoint, LinkFaults};
+use klar_broker::{BrokerConfig, BrokerListener};
 use klar_inspect::{Durability, HeldMessage};
 use klar_storage::MemoryFiles;
 use klar_wire::messages::api_versions::ApiVersionsRequest;
 use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, Writer};
+use klar_wire::{ApiKey, WireWriter};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, LocalOptions};
@@ -17,82 +17,92 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::*;
-use crate::{BrokerStart, BrokerThread, Course, Ended, Medium, Port, Report, Told};
+use crate::{
+    BrokerExit, BrokerReport, BrokerThread, BrokerThreadConfig, BrokerThreadEvent, ReservedPort,
+    StorageMode, TimeScale,
+};
 
 const PEER: BrokerId = BrokerId(2);
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Peers of broker 1 that know one address, and what they tell.
-struct Rig {
-    peers: Rc<Peers>,
+/// The peer connections of broker 1, which know one address, and their events.
+struct PeerFixture {
+    peers: Rc<PeerConnections>,
     events: mpsc::UnboundedReceiver<PeerEvent>,
-    neighbours: watch::Sender<Arc<Neighbours>>,
-    /// What the cluster is told.
-    reports: mpsc::Receiver<Told>,
+    peer_directory: watch::Sender<Arc<PeerDirectory>>,
+    /// The reports to the cluster.
+    reports: mpsc::Receiver<BrokerReport>,
 }
 
 const ME: BrokerId = BrokerId(1);
 
-impl Rig {
-    fn knowing(address: Option<SocketAddr>) -> Rig {
+impl PeerFixture {
+    fn with_address(address: Option<SocketAddr>) -> PeerFixture {
         let addresses = address.map(|address| (PEER, address)).into_iter().collect();
-        let known = Neighbours {
+        let known = PeerDirectory {
             addresses,
-            ..Neighbours::default()
+            ..PeerDirectory::default()
         };
-        let (sender, neighbours) = watch::channel(Arc::new(known));
-        let (told, events) = mpsc::unbounded_channel();
-        let tell = move |event| told.send(event).map_err(|_| Gone);
-        let clock = Rc::new(Clock::new());
+        let (sender, peer_directory) = watch::channel(Arc::new(known));
+        let (report_receiver, events) = mpsc::unbounded_channel();
+        let tell = move |event| report_receiver.send(event).map_err(|_| BrokerDown);
+        let clock = Rc::new(ClusterClock::new());
         let (queue, reports) = mpsc::channel(100);
-        let to_cluster = Reports {
+        let to_cluster = ReportSender {
             broker: ME,
             run: 1,
             queue,
         };
-        Rig {
-            peers: Peers::new(ME, neighbours, clock, to_cluster, Arc::default(), tell),
+        PeerFixture {
+            peers: PeerConnections::new(
+                ME,
+                peer_directory,
+                clock,
+                to_cluster,
+                Arc::default(),
+                tell,
+            ),
             events,
-            neighbours: sender,
+            peer_directory: sender,
             reports,
         }
     }
 
-    fn change_link(&self, from: BrokerId, to: BrokerId, change: impl FnOnce(&mut Wire)) {
-        self.neighbours.send_modify(|known| {
+    fn change_link(&self, from: BrokerId, to: BrokerId, change: impl FnOnce(&mut LinkFaults)) {
+        self.peer_directory.send_modify(|known| {
             let links = &mut Arc::make_mut(known).links;
-            links.change(End::Broker(from), End::Broker(to), change);
+            links.change(LinkEndpoint::Broker(from), LinkEndpoint::Broker(to), change);
         });
     }
 
-    fn change_gate(&self, change: impl FnOnce(&mut Gate)) {
-        self.neighbours
-            .send_modify(|known| change(&mut Arc::make_mut(known).gate));
+    fn change_hold_policy(&self, change: impl FnOnce(&mut HoldPolicy)) {
+        self.peer_directory
+            .send_modify(|known| change(&mut Arc::make_mut(known).hold_policy));
     }
 
-    /// The next message that waits, and its ticket.
+    /// The next held message, and its ticket.
     async fn held(&mut self) -> (u64, HeldMessage) {
-        let told = timeout(PATIENCE, self.reports.recv()).await;
-        match told.expect("a report").unwrap().report {
-            Report::Held { ticket, message } => (ticket, message),
+        let report_receiver = timeout(TIMEOUT, self.reports.recv()).await;
+        match report_receiver.expect("a report").unwrap().event {
+            BrokerThreadEvent::Held { ticket, message } => (ticket, message),
             other => panic!("{other:?}"),
         }
     }
 
-    async fn let_go(&mut self) -> u64 {
-        let told = timeout(PATIENCE, self.reports.recv()).await;
-        match told.expect("a report").unwrap().report {
-            Report::LetGo { ticket } => ticket,
+    async fn released(&mut self) -> u64 {
+        let report_receiver = timeout(TIMEOUT, self.reports.recv()).await;
+        match report_receiver.expect("a report").unwrap().event {
+            BrokerThreadEvent::Released { ticket } => ticket,
             other => panic!("{other:?}"),
         }
     }
 
-    fn send(&self, lane: PeerLane, body: &[u8]) {
-        self.peers.send(PEER, lane, framed(body));
+    fn send(&self, channel: PeerChannel, body: &[u8]) {
+        self.peers.send(PEER, channel, framed(body));
     }
 
     async fn next(&mut self) -> PeerEvent {
-        let event = timeout(PATIENCE, self.events.recv()).await;
+        let event = timeout(TIMEOUT, self.events.recv()).await;
         event.expect("an event").unwrap()
     }
 
@@ -134,12 +144,12 @@ async fn read(stream: &mut TcpStream) -> Vec<u8> {
 }
 
 #[test]
-fn requests_leave_in_order_and_answers_come_back_on_one_connection_per_lane() {
+fn requests_and_responses_stay_in_order_on_one_connection_per_channel() {
     run(async {
         let (listener, address) = listener().await;
-        let mut rig = Rig::knowing(Some(address));
-        rig.send(PeerLane::Replica, b"one");
-        rig.send(PeerLane::Replica, b"two");
+        let mut rig = PeerFixture::with_address(Some(address));
+        rig.send(PeerChannel::Replica, b"one");
+        rig.send(PeerChannel::Replica, b"two");
         let (mut replica, _) = listener.accept().await.unwrap();
         assert_eq!(read(&mut replica).await, b"one");
         assert_eq!(read(&mut replica).await, b"two");
@@ -148,104 +158,104 @@ fn requests_leave_in_order_and_answers_come_back_on_one_connection_per_lane() {
         let frame = rig.next().await;
         assert_eq!(
             frame,
-            PeerEvent::Frame(PEER, PeerLane::Replica, long.into())
+            PeerEvent::Frame(PEER, PeerChannel::Replica, long.into())
         );
-        rig.send(PeerLane::Control, b"beat");
+        rig.send(PeerChannel::Control, b"beat");
         let (mut control, _) = listener.accept().await.unwrap();
         assert_eq!(read(&mut control).await, b"beat");
-        rig.send(PeerLane::Replica, b"three");
+        rig.send(PeerChannel::Replica, b"three");
         assert_eq!(read(&mut replica).await, b"three");
     });
 }
 
 #[test]
-fn a_lost_connection_is_told_once_and_the_next_request_makes_another() {
+fn a_lost_connection_is_reported_once_and_the_next_request_makes_another() {
     run(async {
         let (listener, address) = listener().await;
-        let mut rig = Rig::knowing(Some(address));
-        rig.send(PeerLane::Quorum, b"vote");
+        let mut rig = PeerFixture::with_address(Some(address));
+        rig.send(PeerChannel::Quorum, b"vote");
         let (stream, _) = listener.accept().await.unwrap();
         drop(stream);
         rig.lost().await;
-        rig.send(PeerLane::Quorum, b"again");
+        rig.send(PeerChannel::Quorum, b"again");
         let (mut stream, _) = listener.accept().await.unwrap();
         assert_eq!(read(&mut stream).await, b"again");
         assert!(rig.events.try_recv().is_err());
         drop((stream, listener));
         rig.lost().await;
-        rig.send(PeerLane::Quorum, b"nobody listens");
+        rig.send(PeerChannel::Quorum, b"nobody listens");
         assert!(rig.lost().await.contains("cannot connect"));
     });
 }
 
 #[test]
-fn a_line_that_was_hung_up_says_nothing() {
+fn a_dropped_connection_reports_nothing() {
     run(async {
         let (listener, address) = listener().await;
-        let mut rig = Rig::knowing(Some(address));
-        rig.send(PeerLane::Metadata, b"slow");
+        let mut rig = PeerFixture::with_address(Some(address));
+        rig.send(PeerChannel::Metadata, b"slow");
         let (mut first, _) = listener.accept().await.unwrap();
         assert_eq!(read(&mut first).await, b"slow");
-        rig.peers.hang_up(PEER, PeerLane::Metadata);
-        rig.peers.hang_up(PEER, PeerLane::Metadata);
-        rig.send(PeerLane::Metadata, b"fresh");
+        rig.peers.disconnect(PEER, PeerChannel::Metadata);
+        rig.peers.disconnect(PEER, PeerChannel::Metadata);
+        rig.send(PeerChannel::Metadata, b"fresh");
         let (mut second, _) = listener.accept().await.unwrap();
         assert_eq!(read(&mut second).await, b"fresh");
         assert_eq!(first.read(&mut [0; 1]).await.unwrap(), 0, "it is closed");
         second.write_all(&framed(b"yes").concat()).await.unwrap();
-        let frame = PeerEvent::Frame(PEER, PeerLane::Metadata, Bytes::from_static(b"yes"));
+        let frame = PeerEvent::Frame(PEER, PeerChannel::Metadata, Bytes::from_static(b"yes"));
         assert_eq!(rig.next().await, frame);
     });
 }
 
 #[test]
-fn a_peer_nobody_knows_is_lost() {
+fn a_peer_without_an_address_is_reported_as_lost() {
     run(async {
-        let mut rig = Rig::knowing(None);
-        rig.send(PeerLane::Forward, b"to whom?");
+        let mut rig = PeerFixture::with_address(None);
+        rig.send(PeerChannel::Forward, b"to whom?");
         assert!(rig.lost().await.contains("broker 2"));
     });
 }
 
 #[test]
-fn a_cut_wire_swallows_and_its_connection_is_reset_when_it_heals() {
+fn a_cut_link_drops_messages_and_resets_its_connection_when_it_heals() {
     run(async {
         let (listener, address) = listener().await;
-        let mut rig = Rig::knowing(Some(address));
-        rig.send(PeerLane::Replica, b"one");
+        let mut rig = PeerFixture::with_address(Some(address));
+        rig.send(PeerChannel::Replica, b"one");
         let (mut stream, _) = listener.accept().await.unwrap();
         assert_eq!(read(&mut stream).await, b"one");
-        // Only the way back is cut: the request arrives, its answer does not.
-        rig.change_link(PEER, ME, |wire| wire.cut = true);
+        // Only the way back is cut: the request arrives, its response does not.
+        rig.change_link(PEER, ME, |link| link.cut = true);
         stream
             .write_all(&framed(b"an answer").concat())
             .await
             .unwrap();
-        // A lane without a connection does not get one either.
-        rig.send(PeerLane::Control, b"beat");
+        // A channel without a connection does not get one either.
+        rig.send(PeerChannel::Control, b"beat");
         let silence = timeout(Duration::from_millis(200), rig.events.recv()).await;
         assert!(silence.is_err(), "{silence:?}");
-        rig.change_link(PEER, ME, |wire| wire.cut = false);
+        rig.change_link(PEER, ME, |link| link.cut = false);
         assert!(rig.lost().await.contains("reset"));
         assert!(rig.lost().await.contains("reset"));
     });
 }
 
 #[test]
-fn a_slow_wire_delays_each_way_and_a_held_one_lets_go_in_order() {
+fn a_slow_link_delays_each_way_and_a_held_one_releases_in_order() {
     run(async {
         let (listener, address) = listener().await;
-        let mut rig = Rig::knowing(Some(address));
-        rig.change_link(ME, PEER, |wire| wire.held = true);
-        rig.send(PeerLane::Forward, b"one");
-        rig.send(PeerLane::Forward, b"two");
+        let mut rig = PeerFixture::with_address(Some(address));
+        rig.change_link(ME, PEER, |link| link.held = true);
+        rig.send(PeerChannel::Forward, b"one");
+        rig.send(PeerChannel::Forward, b"two");
         let knock = timeout(Duration::from_millis(100), listener.accept()).await;
         assert!(knock.is_err(), "nothing arrives");
-        rig.change_link(ME, PEER, |wire| wire.held = false);
+        rig.change_link(ME, PEER, |link| link.held = false);
         let (mut stream, _) = listener.accept().await.unwrap();
         assert_eq!(read(&mut stream).await, b"one");
         assert_eq!(read(&mut stream).await, b"two");
-        rig.change_link(PEER, ME, |wire| wire.delay_us = 150_000);
+        rig.change_link(PEER, ME, |link| link.delay_us = 150_000);
         let sent = std::time::Instant::now();
         stream.write_all(&framed(b"yes").concat()).await.unwrap();
         assert!(matches!(rig.next().await, PeerEvent::Frame(..)));
@@ -254,50 +264,50 @@ fn a_slow_wire_delays_each_way_and_a_held_one_lets_go_in_order() {
 }
 
 #[test]
-fn what_waits_at_the_gate_is_told_and_goes_through_by_its_ticket() {
+fn a_held_message_is_reported_and_released_by_its_ticket() {
     run(async {
         let (listener, address) = listener().await;
-        let mut rig = Rig::knowing(Some(address));
-        rig.change_gate(|gate| gate.shut = true);
-        rig.peers.send(PEER, PeerLane::Control, api_versions());
-        // Connecting is no message.
+        let mut rig = PeerFixture::with_address(Some(address));
+        rig.change_hold_policy(|policy| policy.hold_all = true);
+        rig.peers.send(PEER, PeerChannel::Control, api_versions());
+        // Connecting does not count as a message.
         let (mut stream, _) = listener.accept().await.unwrap();
         let (ticket, request) = rig.held().await;
         assert_eq!(
-            (ticket, request.words().as_str()),
+            (ticket, request.describe().as_str()),
             (1, "ApiVersions v3 from broker 1 to broker 2")
         );
-        rig.change_gate(|gate| {
-            gate.let_through.insert(ME, 1);
+        rig.change_hold_policy(|policy| {
+            policy.released.insert(ME, 1);
         });
-        assert_eq!(rig.let_go().await, 1);
+        assert_eq!(rig.released().await, 1);
         read(&mut stream).await;
-        // Its answer waits in turn, and opening the gate lets everything go.
+        // Its response is held in turn, and lifting the hold releases everything.
         stream.write_all(&framed(b"yes").concat()).await.unwrap();
         let (ticket, answer) = rig.held().await;
         assert_eq!((ticket, answer.answer, answer.from), (2, true, PEER));
         assert!(rig.events.try_recv().is_err());
-        rig.change_gate(|gate| gate.shut = false);
-        assert_eq!(rig.let_go().await, 2);
+        rig.change_hold_policy(|policy| policy.hold_all = false);
+        assert_eq!(rig.released().await, 2);
         assert!(matches!(rig.next().await, PeerEvent::Frame(..)));
     });
 }
 
 #[test]
-fn what_waits_at_the_gate_is_lost_when_its_wire_is_cut() {
+fn a_held_message_is_lost_when_its_link_is_cut() {
     run(async {
         let (listener, address) = listener().await;
-        let mut rig = Rig::knowing(Some(address));
-        rig.change_gate(|gate| gate.shut = true);
-        rig.peers.send(PEER, PeerLane::Control, api_versions());
+        let mut rig = PeerFixture::with_address(Some(address));
+        rig.change_hold_policy(|policy| policy.hold_all = true);
+        rig.peers.send(PEER, PeerChannel::Control, api_versions());
         let (_stream, _) = listener.accept().await.unwrap();
         assert_eq!(rig.held().await.0, 1);
-        rig.change_link(ME, PEER, |wire| wire.cut = true);
-        assert_eq!(rig.let_go().await, 1);
-        rig.change_gate(|gate| gate.shut = false);
+        rig.change_link(ME, PEER, |link| link.cut = true);
+        assert_eq!(rig.released().await, 1);
+        rig.change_hold_policy(|policy| policy.hold_all = false);
         let silence = timeout(Duration::from_millis(100), rig.events.recv()).await;
         assert!(silence.is_err(), "{silence:?}");
-        rig.change_link(ME, PEER, |wire| wire.cut = false);
+        rig.change_link(ME, PEER, |link| link.cut = false);
         assert!(rig.lost().await.contains("reset"));
     });
 }
@@ -306,60 +316,67 @@ fn what_waits_at_the_gate_is_lost_when_its_wire_is_cut() {
 fn frozen_replication_holds_followers_and_nobody_else() {
     run(async {
         let (listener, address) = listener().await;
-        let mut rig = Rig::knowing(Some(address));
-        rig.change_gate(|gate| gate.replication_shut = true);
-        rig.peers.send(PEER, PeerLane::Replica, api_versions());
+        let mut rig = PeerFixture::with_address(Some(address));
+        rig.change_hold_policy(|policy| policy.hold_replication = true);
+        rig.peers.send(PEER, PeerChannel::Replica, api_versions());
         let (_replica, _) = listener.accept().await.unwrap();
         assert_eq!(rig.held().await.0, 1);
-        rig.send(PeerLane::Control, b"beat");
+        rig.send(PeerChannel::Control, b"beat");
         let (mut control, _) = listener.accept().await.unwrap();
         assert_eq!(read(&mut control).await, b"beat");
-        // A line that is hung up waits for nothing.
-        rig.peers.hang_up(PEER, PeerLane::Replica);
-        assert_eq!(rig.let_go().await, 1);
+        // A dropped connection has no held message any more.
+        rig.peers.disconnect(PEER, PeerChannel::Replica);
+        assert_eq!(rig.released().await, 1);
     });
 }
 
-/// A broker on its own thread, keeping nothing.
-fn real_broker() -> (BrokerThread, mpsc::Receiver<Told>, Port) {
-    let (port, listeners) = Port::take((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+/// A broker on its own thread, with in-memory storage.
+fn real_broker() -> (BrokerThread, mpsc::Receiver<BrokerReport>, ReservedPort) {
+    let (port, listeners) = ReservedPort::bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
     let listen = port.address();
-    let (reports, told) = mpsc::channel(100);
-    let start = BrokerStart {
+    let (reports, report_receiver) = mpsc::channel(100);
+    let start = BrokerThreadConfig {
         config: BrokerConfig {
             id: PEER,
             voters: vec![PEER],
             cluster_id: "test".into(),
-            listeners: vec![Listener::plaintext(listen)],
+            listeners: vec![BrokerListener::plaintext(listen)],
             data_dir: "/d".into(),
             durability: Durability::Memory,
             settings: Vec::new(),
         },
         run: 7,
-        neighbours: watch::channel(Arc::default()).1,
-        courses: watch::channel(Course::real()).1,
+        peer_directory: watch::channel(Arc::default()).1,
+        time_scales: watch::channel(TimeScale::real_time()).1,
         stalls: crate::StallBoard::new(1),
         listeners,
-        medium: Medium::Memory(MemoryFiles::default()),
+        storage: StorageMode::Memory(MemoryFiles::default()),
         seed: 1,
-        awaits: 1,
+        expected_brokers: 1,
         connections_allowed: 10,
     };
-    (BrokerThread::start(start, reports).unwrap(), told, port)
+    (
+        BrokerThread::start(start, reports).unwrap(),
+        report_receiver,
+        port,
+    )
 }
 
-async fn ended(told: &mut mpsc::Receiver<Told>) -> Ended {
+async fn wait_for_exit(report_receiver: &mut mpsc::Receiver<BrokerReport>) -> BrokerExit {
     loop {
-        let told = timeout(PATIENCE, told.recv()).await.unwrap().unwrap();
-        assert_eq!((told.broker, told.run), (PEER, 7));
-        if let Report::Ended(ended, _) = told.report {
+        let report_receiver = timeout(TIMEOUT, report_receiver.recv())
+            .await
+            .unwrap()
+            .unwrap();
+        assert_eq!((report_receiver.broker, report_receiver.run), (PEER, 7));
+        if let BrokerThreadEvent::Exited(ended, _) = report_receiver.event {
             return ended;
         }
     }
 }
 
 fn api_versions() -> Vec<Bytes> {
-    let mut writer = Writer::new();
+    let mut writer = WireWriter::new();
     let header = RequestHeader {
         api_key: ApiKey::ApiVersions,
         api_version: 3,
@@ -377,28 +394,31 @@ fn api_versions() -> Vec<Bytes> {
 }
 
 #[test]
-fn a_real_broker_answers_stands_still_goes_on_and_is_killed() {
+fn a_real_broker_responds_pauses_resumes_and_is_killed() {
     run(async {
-        let (mut broker, mut told, mut port) = real_broker();
-        let mut rig = Rig::knowing(Some(port.address()));
-        rig.peers.send(PEER, PeerLane::Control, api_versions());
+        let (mut broker, mut report_receiver, mut port) = real_broker();
+        let mut rig = PeerFixture::with_address(Some(port.address()));
+        rig.peers.send(PEER, PeerChannel::Control, api_versions());
         assert!(matches!(rig.next().await, PeerEvent::Frame(..)));
 
         assert!(broker.pause());
-        // Time to obey; a request that was faster would have been answered.
+        // Give the thread time to pause; a request that came first would get a response.
         tokio::time::sleep(Duration::from_millis(100)).await;
-        rig.peers.send(PEER, PeerLane::Control, api_versions());
+        rig.peers.send(PEER, PeerChannel::Control, api_versions());
         let silence = timeout(Duration::from_millis(200), rig.events.recv()).await;
         assert!(silence.is_err(), "{silence:?}");
         broker.resume();
         assert!(matches!(rig.next().await, PeerEvent::Frame(..)));
 
         broker.kill();
-        assert_eq!(ended(&mut told).await, Ended::Killed);
+        assert_eq!(
+            wait_for_exit(&mut report_receiver).await,
+            BrokerExit::Killed
+        );
         broker.join();
         let why = rig.lost().await;
         assert!(why.contains("reset"), "{why}");
-        rig.peers.send(PEER, PeerLane::Control, api_versions());
+        rig.peers.send(PEER, PeerChannel::Control, api_versions());
         assert!(rig.lost().await.contains("cannot connect"));
         // Its port is free for the next run at once.
         port.listen().unwrap();
@@ -406,13 +426,16 @@ fn a_real_broker_answers_stands_still_goes_on_and_is_killed() {
 }
 
 #[test]
-fn a_broker_that_stands_still_can_be_killed() {
+fn a_paused_broker_can_be_killed() {
     run(async {
-        let (mut broker, mut told, _) = real_broker();
+        let (mut broker, mut report_receiver, _) = real_broker();
         assert!(broker.pause());
         tokio::time::sleep(Duration::from_millis(50)).await;
         broker.kill();
-        assert_eq!(ended(&mut told).await, Ended::Killed);
+        assert_eq!(
+            wait_for_exit(&mut report_receiver).await,
+            BrokerExit::Killed
+        );
         broker.join();
     });
 }

@@ -1,6 +1,5 @@
-//! Every schedule that once found a mistake, run again, and a few seeds that are the same each time: fresh ones are for
-//! `make sim`. `klar sim` prints how to keep a schedule: copy its file to `tests/sim/kept/` under a name that says what
-//! it found.
+//! Replays every schedule that once found a bug, and runs a few fixed seeds; `make sim` runs fresh ones. `klar sim`
+//! prints how to keep a schedule: copy its file to `tests/sim/kept/` under a name that says what it found.
 
 #![allow(clippy::unwrap_used)]
 
@@ -8,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use klar_sim::{PROFILES, Schedule, Watch};
+use klar_sim::{PROFILES, SimSchedule, TraceOptions};
 
 const SEEDS: RangeInclusive<u64> = 1..=8;
 
@@ -21,7 +20,7 @@ fn kept_schedules_stay_fine() {
         let text = std::fs::read_to_string(&path).unwrap();
         (
             path.display().to_string(),
-            Schedule::from_json(&text).unwrap(),
+            SimSchedule::from_json(&text).unwrap(),
         )
     });
     run(&kept.collect::<Vec<_>>());
@@ -45,7 +44,7 @@ fn transactions_survive_failing_disks_and_power_losses() {
 }
 
 /// Runs schedules on all cores; none may end with a violation.
-fn run(schedules: &[(String, Schedule)]) {
+fn run(schedules: &[(String, SimSchedule)]) {
     let next = AtomicUsize::new(0);
     let work = || {
         let mine = std::iter::from_fn(|| schedules.get(next.fetch_add(1, Ordering::Relaxed)));
@@ -60,8 +59,8 @@ fn run(schedules: &[(String, Schedule)]) {
     assert!(failed.is_empty(), "{}", failed.join("\n"));
 }
 
-fn violations((name, schedule): &(String, Schedule)) -> Vec<String> {
-    let report = klar_sim::run(schedule, Watch::default());
+fn violations((name, schedule): &(String, SimSchedule)) -> Vec<String> {
+    let report = klar_sim::run(schedule, TraceOptions::default());
     let found = report.violations.iter();
     found.map(|one| format!("{name}: {one}")).collect()
 }

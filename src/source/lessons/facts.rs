@@ -1,23 +1,23 @@
-//! What a lesson has found out, and texts with it filled in.
+//! The values that a lesson has measured, and their substitution into its texts and commands.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use klar_inspect::amounts::count;
 
-/// Something found in a picture.
+/// A value measured from snapshots.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Fact {
+pub enum LessonFact {
     Number(i64),
     Text(String),
 }
 
-impl fmt::Display for Fact {
+impl fmt::Display for LessonFact {
     /// Numbers with thousands separators.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let number = match self {
-            Fact::Text(text) => return f.write_str(text),
-            Fact::Number(number) => *number,
+            LessonFact::Text(text) => return f.write_str(text),
+            LessonFact::Number(number) => *number,
         };
         if number < 0 {
             f.write_str("\u{2212}")?;
@@ -26,28 +26,28 @@ impl fmt::Display for Fact {
     }
 }
 
-/// What was found, by the names that the lesson gives it.
+/// The measured values, by the names that the lesson gives them.
 #[derive(Debug, Clone, Default)]
-pub struct Facts(BTreeMap<String, Fact>);
+pub struct LessonFacts(BTreeMap<String, LessonFact>);
 
-impl Facts {
-    pub fn set(&mut self, name: &str, fact: Fact) {
+impl LessonFacts {
+    pub fn set(&mut self, name: &str, fact: LessonFact) {
         self.0.insert(name.to_owned(), fact);
     }
 
-    /// The text with what was found in place of `{name}`. Other braces stay.
+    /// Replaces each `{name}` in the text with its value. Other braces are left alone.
     pub fn fill(&self, text: &str) -> String {
         let mut filled = text.to_owned();
         for (name, fact) in &self.0 {
-            let place = format!("{{{name}}}");
-            if filled.contains(&place) {
-                filled = filled.replace(&place, &fact.to_string());
+            let placeholder = format!("{{{name}}}");
+            if filled.contains(&placeholder) {
+                filled = filled.replace(&placeholder, &fact.to_string());
             }
         }
         filled
     }
 
-    /// A command's or a start file's value with what was found in place of `"{name}"`; numbers stay numbers.
+    /// Replaces each `"{name}"` in a TOML value. Numbers stay numbers.
     pub fn fill_value(&self, value: &toml::Value) -> toml::Value {
         match value {
             toml::Value::String(text) => {
@@ -55,7 +55,7 @@ impl Facts {
                     .strip_prefix('{')
                     .and_then(|text| text.strip_suffix('}'));
                 match name.and_then(|name| self.0.get(name)) {
-                    Some(Fact::Number(number)) => toml::Value::Integer(*number),
+                    Some(LessonFact::Number(number)) => toml::Value::Integer(*number),
                     _ => toml::Value::String(self.fill(text)),
                 }
             }
@@ -81,10 +81,10 @@ mod tests {
 
     #[test]
     fn texts_and_commands_get_what_was_found() {
-        let mut facts = Facts::default();
-        facts.set("b", Fact::Number(2));
-        facts.set("ms", Fact::Number(1_234_567));
-        facts.set("who", Fact::Text("alerts-1".into()));
+        let mut facts = LessonFacts::default();
+        facts.set("b", LessonFact::Number(2));
+        facts.set("ms", LessonFact::Number(1_234_567));
+        facts.set("who", LessonFact::Text("alerts-1".into()));
         assert_eq!(
             facts.fill("Broker {b}, {ms} ms, {who}, {int 1 9}"),
             "Broker 2, 1,234,567 ms, alerts-1, {int 1 9}"

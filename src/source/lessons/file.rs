@@ -5,57 +5,57 @@ use std::collections::BTreeSet;
 use klar_inspect::ClusterSnapshot;
 use serde::Deserialize;
 
-/// A lesson as its file says it.
+/// A lesson, as parsed from its file.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Lesson {
     pub name: String,
-    /// What it shows, in one line.
+    /// A one-line summary.
     pub says: String,
     /// How long it takes to read and to watch.
     pub minutes: u32,
     /// A start file with everything it needs.
     pub start: String,
-    /// What it calls its topics and groups: nobody else may have any of that name.
+    /// The names of its topics and groups, which must not be in use already.
     #[serde(skip)]
     pub names: BTreeSet<String>,
     #[serde(rename = "step")]
-    pub steps: Vec<Step>,
+    pub steps: Vec<LessonStep>,
 }
 
-/// One question, what is done for it, and the answer.
+/// One question, the actions that test it, and the answer.
 ///
-/// Texts may have `{name}` in them: what the step found under that name, or an earlier one did.
+/// Texts may contain `{name}`, which stands for the value that this or an earlier step measured under that name.
 #[derive(Debug, Clone, PartialEq, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Step {
-    /// What one has to know first.
+pub struct LessonStep {
+    /// The introduction.
     pub say: String,
     pub ask: String,
-    /// Answers to choose from. Choosing one begins the acts; without any, `button` does.
+    /// The guesses to choose from. Choosing one starts the actions; if there are none, `button` does.
     pub guesses: Vec<String>,
     pub button: String,
-    /// What is looked up while the question stands.
-    pub know: Vec<Finding>,
-    /// Done one after another.
+    /// Values that are measured while the question is shown.
+    pub know: Vec<LessonProbe>,
+    /// The actions, performed in order.
     #[serde(rename = "do")]
-    pub acts: Vec<Act>,
-    /// What must have happened before there is an answer.
-    pub until: Vec<Finding>,
-    /// What is waited for, in words that go on after "Waiting for".
+    pub acts: Vec<LessonAction>,
+    /// The conditions that must hold before the answer is shown.
+    pub until: Vec<LessonProbe>,
+    /// The text that follows "Waiting for".
     pub waits_for: String,
     pub answer: String,
     pub why: String,
-    /// The view in which it is seen.
-    pub view: Beside,
+    /// The view that shows the effect.
+    pub view: LessonView,
     /// What to look at there: `cars-1`, `broker 2`, `group alerts`.
     pub show: Vec<String>,
 }
 
-/// The view that a step stands beside.
+/// The view that is shown next to a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Beside {
+pub enum LessonView {
     #[default]
     Cluster,
     Topics,
@@ -69,25 +69,25 @@ pub enum Beside {
 /// Something that a step does.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Act {
-    /// A command by the names that `inspect::Command` has in JSON. `"{b}"` stands for what was found under that name.
+pub enum LessonAction {
+    /// A command, in the JSON form of `inspect::Command`. `"{b}"` stands for the value measured under the name `b`.
     Run(toml::Table),
-    /// A start file whose contents are made, as far as they are missing.
+    /// A start file, whose missing contents are created.
     Make(String),
-    /// Goes on once all of it is so.
-    Until(Vec<Finding>),
+    /// Waits until all conditions hold.
+    Until(Vec<LessonProbe>),
 }
 
-/// Something that can be read off a picture, and what it has to be.
+/// A value to measure from snapshots, with optional bounds that it must be within.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Finding {
-    pub see: See,
-    /// The topic, partition (`cars-1`), group, key or producer it is about; a partition as a group reads it is
+pub struct LessonProbe {
+    pub see: LessonMetric,
+    /// The topic, partition (`cars-1`), group, key or producer to measure. A partition as read by a group is written
     /// `alerts cars-1`.
     #[serde(default)]
     pub of: String,
-    /// The name that texts and commands have for it.
+    /// The name under which texts and commands refer to the value.
     #[serde(rename = "as", default)]
     pub name: Option<String>,
     #[serde(default)]
@@ -96,13 +96,13 @@ pub struct Finding {
     pub at_most: Option<i64>,
 }
 
-/// What can be found in a picture. "Since" is since the acts of the step began.
+/// What a lesson can measure. "Since" means since the step's actions began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum See {
+pub enum LessonMetric {
     /// The broker that leads a partition.
     Leader,
-    /// The leader of a partition, once that is another one than before.
+    /// The leader of a partition, once it has changed.
     NewLeader,
     /// A broker that has a partition's records and does not lead it.
     Follower,
@@ -112,7 +112,7 @@ pub enum See {
     Grown,
     /// How many partitions of a topic were written to since.
     Spread,
-    /// Of twenty cars, `car-0` to `car-19`: those that go to another partition since a topic got more of them.
+    /// How many of the keys `car-0` to `car-19` map to another partition since the topic got more partitions.
     Rerouted,
     /// Records committed since, in a topic or a partition.
     Written,
@@ -122,33 +122,33 @@ pub enum See {
     Read,
     /// The same for each of them: `34 and 26`.
     Shares,
-    /// Members of a group that has agreed on who reads what, or has none.
+    /// The member count of a group that is stable or empty.
     Members,
     /// How many of them have something to read.
     Busy,
     /// A member of a group that has nothing to read, by its client id.
     Idle,
-    /// klar's own consumer that reads a partition for a group, by its number.
+    /// The id of klar's own consumer that reads a partition for a group.
     Reader,
-    /// The same, once it is another one than before.
+    /// The same, once it has changed.
     NewReader,
-    /// Milliseconds from the crash of klar's own member of a group until the others had shared out what it read.
+    /// Milliseconds from the crash of one of klar's own group members until its partitions were reassigned.
     Unread,
     /// Records between what a group has committed and the end.
     Lag,
-    /// Milliseconds from the end of a partition's leader to the first write that another one acknowledged.
+    /// Milliseconds from the kill of a partition's leader to the first write that its successor acknowledged.
     Silence,
-    /// Milliseconds from the end of a partition's leader until the controller gave it up.
+    /// Milliseconds from the kill of a partition's leader until the controller fenced it.
     GivenUp,
     /// Records of a topic or a partition that only its last leader had, which is dead.
     Lost,
-    /// Committed records of a topic or a partition that no disk had when the plug was pulled, once all brokers are back.
+    /// Committed records of a topic or a partition that no disk had at the power loss, once all brokers are back.
     Unsynced,
     /// Records that a group has processed more than once since.
     Again,
     /// Records that a group has gone past since without having processed them.
     Missed,
-    /// Milliseconds for which a group had not agreed on who reads what, when it last did not.
+    /// The duration of a group's last rebalance, in milliseconds.
     Rebalance,
     /// Partitions of a topic that changed hands in a group since; `of` is the group.
     Moved,
@@ -160,7 +160,7 @@ pub enum See {
     Acked,
     /// Records that the leaders of a topic or a partition have got since, committed or not.
     Appended,
-    /// Files that a partition's leader keeps its records in.
+    /// The number of segments on a partition's leader.
     Segments,
     /// Offsets of a topic or a partition that readers of committed records do not get yet, because of open transactions.
     Unstable,
@@ -182,9 +182,9 @@ pub enum See {
     Outsider,
     /// Replicas that a broker has; `of` is its number.
     Holds,
-    /// The newest of klar's own consumers in a group, by its number.
+    /// The id of the newest of klar's own consumers in a group.
     Consumer,
-    /// One of klar's own producers by its name, by its number.
+    /// The id of klar's own producer with this name.
     Producer,
 }
 
@@ -198,8 +198,8 @@ impl Lesson {
         let start: toml::Table =
             toml::from_str(&lesson.start).map_err(|error| format!("in start: {error}"))?;
         lesson.names = names(&start);
-        for act in lesson.steps.iter().flat_map(|step| &step.acts) {
-            if let Act::Make(more) = act {
+        for action in lesson.steps.iter().flat_map(|step| &step.acts) {
+            if let LessonAction::Make(more) = action {
                 let more: toml::Table =
                     toml::from_str(more).map_err(|error| format!("in make: {error}"))?;
                 lesson.names.extend(names(&more));
@@ -211,21 +211,21 @@ impl Lesson {
         Ok(lesson)
     }
 
-    /// What it would make although somebody else has something of that name.
-    pub fn taken(&self, picture: &ClusterSnapshot) -> Vec<&str> {
+    /// The lesson's topic and group names that are already in use.
+    pub fn conflicting_names(&self, snapshot: &ClusterSnapshot) -> Vec<&str> {
         let names = self.names.iter().map(String::as_str);
         names
-            .filter(|name| picture.topic(name).is_some() || picture.group(name).is_some())
+            .filter(|name| snapshot.topic(name).is_some() || snapshot.group(name).is_some())
             .collect()
     }
 
-    /// What the cluster calls everything that the lesson made.
-    pub fn made_as(&self) -> String {
+    /// The start file name under which the cluster records what the lesson created.
+    pub fn start_file_name(&self) -> String {
         format!("the experiment \u{201c}{}\u{201d}", self.name)
     }
 }
 
-/// The topics and groups that a start file makes.
+/// The topics and groups that a start file creates.
 fn names(start: &toml::Table) -> BTreeSet<String> {
     let entries = |kind: &str| match start.get(kind) {
         Some(toml::Value::Array(entries)) => entries.clone(),

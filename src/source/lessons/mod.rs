@@ -1,22 +1,22 @@
 //! Experiments that drive the cluster in view: a question with a guess to make, one act, and what happened then.
 //!
-//! A lesson is a file (`src/source/lessons/files/`): its texts, what it does, the events it waits for, and what to look at. A [`Run`]
+//! A lesson is a file (`src/source/lessons/files/`): its texts, what it does, the events it waits for, and what to look at. A [`LessonRun`]
 //! takes somebody through it. It reads pictures and returns commands, so the window, a test without one, and any other
 //! source of pictures run the same file. It waits for what happens, never for a time, and undoes its changes when the user
 //! leaves.
 
-mod copies;
+mod disruption;
 mod facts;
-mod felt;
 mod file;
-mod findings;
-mod readers;
+mod groups;
+mod probes;
+mod producers;
+mod replicas;
 mod restore;
 mod run;
-mod writers;
 
-pub use file::{Act, Beside, Finding, Lesson, See, Step};
-pub use run::{Phase, Run};
+pub use file::{Lesson, LessonAction, LessonMetric, LessonProbe, LessonStep, LessonView};
+pub use run::{LessonPhase, LessonRun};
 
 /// The texts of the lessons that are part of the program, in their order.
 const TEXTS: &[&str] = &[
@@ -41,7 +41,7 @@ const TEXTS: &[&str] = &[
 /// The lessons that are part of the program, in their order.
 pub fn all() -> Vec<Lesson> {
     let texts = TEXTS.iter();
-    // A test reads each of them.
+    // A test checks that each of them parses.
     texts.flat_map(|text| Lesson::parse(text)).collect()
 }
 

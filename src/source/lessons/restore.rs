@@ -5,19 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::BrokerId;
 use klar_inspect::{BrokerState, ClusterSnapshot, Command};
 
-/// A group that outlived what a lesson made.
-pub enum Leftover {
-    /// It still counts a reader that crashed, until that one's session is over.
-    Haunted,
+/// A group that remains after the lesson's resources were removed.
+pub enum LeftoverGroup {
+    /// It still lists a crashed consumer, until that session expires.
+    HasCrashedMember,
     Empty(Command),
 }
 
-/// A group with one of these names that was not there at `first`. One that somebody else reads with stays.
+/// Finds a group with one of these names that did not exist in `first`. A group that other clients use is left alone.
 pub fn leftover(
     names: &BTreeSet<String>,
     first: &ClusterSnapshot,
     now: &ClusterSnapshot,
-) -> Option<Leftover> {
+) -> Option<LeftoverGroup> {
     let new = names.iter().filter(|name| first.group(name).is_none());
     let mut left = new.filter_map(|name| now.group(name));
     left.find_map(|group| {
@@ -27,48 +27,48 @@ pub fn leftover(
         };
         if group.members.is_empty() {
             let group = group.group.clone();
-            return Some(Leftover::Empty(Command::DeleteGroup { group }));
+            return Some(LeftoverGroup::Empty(Command::DeleteGroup { group }));
         }
-        // While time stands still no session ends.
+        // Sessions do not expire while time is paused.
         let all_dead = group.members.iter().all(|member| is_dead(&member.id));
-        (all_dead && !now.pace.paused).then_some(Leftover::Haunted)
+        (all_dead && !now.pace.paused).then_some(LeftoverGroup::HasCrashedMember)
     })
 }
 
 /// What a lesson has changed beyond its own topics.
 #[derive(Debug, Clone, Default)]
-pub struct Touched {
+pub struct LessonChanges {
     brokers: bool,
-    /// Brokers that it ended, paused or had run again: true for those that it wants down.
-    aims: BTreeMap<BrokerId, bool>,
-    plug: bool,
+    /// The brokers that the lesson stopped, paused or restarted; true if it wants them down.
+    wanted_down: BTreeMap<BrokerId, bool>,
+    power_loss: bool,
     links: bool,
     time: bool,
     replication: bool,
 }
 
-impl Touched {
-    /// Takes note of a command that is sent.
+impl LessonChanges {
+    /// Records a command before it is sent.
     ///
     /// # Errors
-    /// It could not be taken back.
-    pub fn note(&mut self, command: &Command) -> Result<(), String> {
+    /// The command cannot be undone.
+    pub fn record(&mut self, command: &Command) -> Result<(), String> {
         use Command::*;
         match command {
             KillBroker { broker } | StopBroker { broker } | PauseBroker { broker } => {
                 self.brokers = true;
-                self.aims.insert(*broker, true);
+                self.wanted_down.insert(*broker, true);
             }
             RestartBroker { broker } | ResumeBroker { broker } => {
                 self.brokers = true;
-                self.aims.insert(*broker, false);
+                self.wanted_down.insert(*broker, false);
             }
             AddBroker | RemoveBroker { .. } => self.brokers = true,
-            PullPlug => (self.brokers, self.plug) = (true, true),
+            PullPlug => (self.brokers, self.power_loss) = (true, true),
             CutLink { .. } | SlowLink { .. } | HealLink { .. } | HealLinks => self.links = true,
             SlowTime { .. } | PauseTime | ResumeTime | Step => self.time = true,
             FreezeReplication | ThawReplication => self.replication = true,
-            // Its own topics, groups and clients, which go with all it made.
+            // These affect only the lesson's own topics, groups and clients, which are removed anyway.
             Produce(_)
             | AlterTopic { .. }
             | AddPartitions { .. }
@@ -94,16 +94,20 @@ impl Touched {
 
     /// Whether this broker is down because the lesson wants it so.
     pub fn wants_down(&self, broker: BrokerId) -> bool {
-        self.aims.get(&broker) == Some(&true)
+        self.wanted_down.get(&broker) == Some(&true)
     }
 
     /// Whether it has ended or paused this broker, or may have.
     pub fn has_hit(&self, broker: BrokerId) -> bool {
-        self.plug || self.aims.contains_key(&broker)
+        self.power_loss || self.wanted_down.contains_key(&broker)
     }
 
-    /// The next thing to do before what was made can be removed: whatever is not as it was at `first`.
-    pub fn next(&self, first: &ClusterSnapshot, now: &ClusterSnapshot) -> Option<Command> {
+    /// The next command that restores the state of `first`. These come before removing what the lesson created.
+    pub fn next_restore_command(
+        &self,
+        first: &ClusterSnapshot,
+        now: &ClusterSnapshot,
+    ) -> Option<Command> {
         let (was, is) = (&first.pace, &now.pace);
         if self.replication && is.replication_frozen && !was.replication_frozen {
             return Some(Command::ThawReplication);
@@ -143,16 +147,16 @@ impl Touched {
         })
     }
 
-    /// Whether brokers are on their way up or down by themselves: until they are there, nothing can be removed.
-    pub fn settles(&self, now: &ClusterSnapshot) -> bool {
+    /// Whether brokers are still starting or stopping. Nothing can be removed until they finish.
+    pub fn is_settling(&self, now: &ClusterSnapshot) -> bool {
         let mut states = now.brokers.iter().map(|broker| &broker.state);
         self.brokers
             && states.any(|state| matches!(state, BrokerState::Starting | BrokerState::Stopping))
     }
 
-    /// Once that is done and what was made is gone: sends added brokers away. One on which somebody else has records by
-    /// now stays; topics of these names are the lesson's `own`.
-    pub fn last(
+    /// The next command of the final stage, which removes added brokers. A broker that hosts other replicas than those
+    /// of the lesson's `own` topics stays.
+    pub fn next_broker_removal(
         &self,
         own: &BTreeSet<String>,
         first: &ClusterSnapshot,
@@ -203,9 +207,9 @@ mod tests {
 
     /// What a lesson that has sent this is to do next.
     fn next(sent: &Command, first: &ClusterSnapshot, now: &ClusterSnapshot) -> Option<Command> {
-        let mut touched = Touched::default();
-        touched.note(sent).unwrap();
-        touched.next(first, now)
+        let mut touched = LessonChanges::default();
+        touched.record(sent).unwrap();
+        touched.next_restore_command(first, now)
     }
 
     const BROKER: BrokerId = BrokerId(2);
@@ -227,7 +231,7 @@ mod tests {
             (Starting, None),
             (Running, None),
         ] {
-            // Who was dead before stays so.
+            // A broker that was down before stays down.
             let now = cluster(&[Running, state.clone(), Killed]);
             assert_eq!(next(&kill, &first, &now), expected, "{state:?}");
         }
@@ -242,16 +246,16 @@ mod tests {
     #[test]
     fn nothing_is_removed_while_brokers_start() {
         use BrokerState::*;
-        let mut touched = Touched::default();
-        assert!(!touched.settles(&cluster(&[Starting])), "not by it");
-        touched.note(&Command::PullPlug).unwrap();
-        assert!(touched.settles(&cluster(&[Running, Starting])));
-        assert!(touched.settles(&cluster(&[Stopping, Running])));
-        assert!(!touched.settles(&cluster(&[Running, Killed])));
+        let mut touched = LessonChanges::default();
+        assert!(!touched.is_settling(&cluster(&[Starting])), "not by it");
+        touched.record(&Command::PullPlug).unwrap();
+        assert!(touched.is_settling(&cluster(&[Running, Starting])));
+        assert!(touched.is_settling(&cluster(&[Stopping, Running])));
+        assert!(!touched.is_settling(&cluster(&[Running, Killed])));
     }
 
     #[test]
-    fn time_and_replication_go_on_as_they_did() {
+    fn time_and_replication_are_restored() {
         let first = cluster(&[]);
         let paced = |pace| ClusterSnapshot {
             pace,
@@ -289,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn links_are_healed_that_were_whole() {
+    fn only_links_that_were_healthy_are_healed() {
         let (a, b) = (BrokerId(1), BROKER);
         let link = LinkSnapshot {
             from: a,
@@ -316,9 +320,9 @@ mod tests {
     fn an_added_broker_leaves_unless_somebody_else_has_records_there() {
         use BrokerState::*;
         let first = cluster(&[Running]);
-        let mut touched = Touched::default();
+        let mut touched = LessonChanges::default();
         let own = BTreeSet::from(["cars".to_owned()]);
-        let last = |touched: &Touched, state: BrokerState, topic: &str| {
+        let last = |touched: &LessonChanges, state: BrokerState, topic: &str| {
             let partition = PartitionSnapshot {
                 replicas: vec![ReplicaSnapshot::unknown(BROKER)],
                 ..PartitionSnapshot::default()
@@ -332,10 +336,10 @@ mod tests {
                 topics: vec![Arc::new(topic)],
                 ..cluster(&[Running, state])
             };
-            touched.last(&own, &first, &now)
+            touched.next_broker_removal(&own, &first, &now)
         };
         assert_eq!(last(&touched, Running, "cars"), None, "not by it");
-        touched.note(&Command::AddBroker).unwrap();
+        touched.record(&Command::AddBroker).unwrap();
         let broker = BROKER;
         for (state, topic, expected) in [
             (Running, "cars", Some(Command::StopBroker { broker })),
@@ -351,8 +355,8 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_taken_back_is_refused() {
-        let refused = Touched::default().note(&Command::DeleteTopic {
+    fn irreversible_command_is_rejected() {
+        let refused = LessonChanges::default().record(&Command::DeleteTopic {
             name: "orders".into(),
             now: true,
         });

@@ -1,93 +1,91 @@
 //! One user's run through a lesson.
 //!
-//! The caller passes in each new picture with a way to send commands ([`Run::see`]). One command is in flight at a time. A
-//! failed one stays until the user retries or leaves.
+//! The caller passes in each new snapshot with a way to send commands ([`LessonRun::advance`]). One command is in
+//! flight at a time. A failure stays until the user retries or leaves.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::faults::Fault;
+use klar_inspect::faults::TrackedFault;
 use klar_inspect::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, CommandId, Failure, OUTCOMES_KEPT,
     StartFrom,
 };
 use serde::Deserialize as _;
 
-use super::facts::Facts;
-use super::file::{Act, Finding, Lesson, Step};
-use super::findings::Pictures;
-use super::restore::{Leftover, Touched, leftover};
+use super::facts::LessonFacts;
+use super::file::{Lesson, LessonAction, LessonProbe, LessonStep};
+use super::probes::SnapshotPair;
+use super::restore::{LeftoverGroup, LessonChanges, leftover};
 
-/// Where a run is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Phase {
-    /// What the lesson needs is being made, or what the question names is being looked up.
+pub enum LessonPhase {
+    /// The lesson's resources are being created, or the question's values are being measured.
     Preparing,
     /// A guess is awaited.
     Asking,
-    /// What the step does is under way, or has not had its effect yet.
+    /// The step's actions are running or have not taken effect yet.
     Acting,
     Answered,
-    /// What the lesson did is being taken back.
+    /// The lesson's changes are being undone.
     Leaving,
     /// Nothing of it is left.
     Left,
 }
 
-/// Somebody on the way through a lesson.
+/// A user's progress through a lesson.
 #[derive(Debug, Clone)]
-pub struct Run {
+pub struct LessonRun {
     lesson: Arc<Lesson>,
-    at: usize,
-    phase: Phase,
-    facts: Facts,
+    step_index: usize,
+    phase: LessonPhase,
+    facts: LessonFacts,
     guess: Option<usize>,
-    /// What is still to be done before this phase is over; the first of it may be under way.
-    acts: VecDeque<Act>,
+    /// The remaining actions of this phase. The first may be in progress.
+    pending_actions: VecDeque<LessonAction>,
     sent: Option<CommandId>,
     failure: Option<Failure>,
-    touched: Touched,
-    /// The cluster before the lesson, before the acts of this step, and as it was seen last.
+    changes: LessonChanges,
+    /// The cluster before the lesson. `before` is from before this step's actions, and `latest` is the newest.
     first: Arc<ClusterSnapshot>,
     before: Arc<ClusterSnapshot>,
     latest: Arc<ClusterSnapshot>,
-    /// Begin anew once everything is taken back.
-    again: bool,
-    /// How often the removal of what it made was begun.
+    /// Whether to start over once everything is undone.
+    restart: bool,
+    /// How many times removing the lesson's resources was attempted.
     removals: u32,
-    /// Commands that took something back. There is a limit: what cannot be taken back must not hold up anybody.
-    returned: u32,
+    /// The number of undo commands sent. It is limited, so that a change that cannot be undone does not block the user.
+    undo_commands: u32,
 }
 
-/// Commands that may be sent to take everything back.
-const RETURNS: u32 = 40;
-/// How often removing what a lesson made is tried: brokers may just have started again.
-const REMOVALS: u32 = 3;
+const MAX_UNDO_COMMANDS: u32 = 40;
+/// Removal is attempted several times, because brokers may have only just restarted.
+const MAX_REMOVAL_ATTEMPTS: u32 = 3;
 
 /// Sends a command; `None` when it has to wait.
-pub type Send<'a> = &'a mut dyn FnMut(Command) -> Option<CommandId>;
+pub type SendCommand<'a> = &'a mut dyn FnMut(Command) -> Option<CommandId>;
 
-impl Run {
-    /// Begins a lesson on the cluster that the picture shows.
-    pub fn begin(lesson: Arc<Lesson>, picture: &Arc<ClusterSnapshot>) -> Run {
-        let needs = Act::Make(lesson.start.clone());
-        Run {
+impl LessonRun {
+    /// Begins a lesson on the cluster that the snapshot shows.
+    pub fn begin(lesson: Arc<Lesson>, snapshot: &Arc<ClusterSnapshot>) -> LessonRun {
+        let needs = LessonAction::Make(lesson.start.clone());
+        LessonRun {
             lesson,
-            at: 0,
-            phase: Phase::Preparing,
-            facts: Facts::default(),
+            step_index: 0,
+            phase: LessonPhase::Preparing,
+            facts: LessonFacts::default(),
             guess: None,
-            acts: VecDeque::from([needs]),
+            pending_actions: VecDeque::from([needs]),
             sent: None,
             failure: None,
-            touched: Touched::default(),
-            first: Arc::clone(picture),
-            before: Arc::clone(picture),
-            latest: Arc::clone(picture),
-            again: false,
+            changes: LessonChanges::default(),
+            first: Arc::clone(snapshot),
+            before: Arc::clone(snapshot),
+            latest: Arc::clone(snapshot),
+            restart: false,
             removals: 0,
-            returned: 0,
+            undo_commands: 0,
         }
     }
 
@@ -95,159 +93,162 @@ impl Run {
         &self.lesson
     }
 
-    pub fn phase(&self) -> Phase {
+    pub fn phase(&self) -> LessonPhase {
         self.phase
     }
 
-    /// The step it is at, from 0.
-    pub fn at(&self) -> usize {
-        self.at
+    /// The index of the current step.
+    pub fn step_index(&self) -> usize {
+        self.step_index
     }
 
-    pub fn step(&self) -> &Step {
-        &self.lesson.steps[self.at]
+    pub fn step(&self) -> &LessonStep {
+        &self.lesson.steps[self.step_index]
     }
 
-    /// What was guessed in this step, as its number.
+    /// The index of the guess chosen in this step.
     pub fn guessed(&self) -> Option<usize> {
         self.guess
     }
 
-    /// Why it does not go on.
+    /// The failure that blocks the lesson, if any.
     pub fn failure(&self) -> Option<&Failure> {
         self.failure.as_ref()
     }
 
-    /// A text of the lesson with what was found filled in.
+    /// A text of the lesson with the measured values filled in.
     pub fn text(&self, text: &str) -> String {
         self.facts.fill(text)
     }
 
-    /// A broker that the question waits for: it ran when the lesson began, and somebody else has taken it out of use.
-    /// With one more down, too few might be left to decide anything.
-    pub fn missing(&self) -> Option<&BrokerSnapshot> {
+    /// A broker that the question waits for: it was running when the lesson began, and something other than the lesson
+    /// took it down. With one more down, the quorum might be lost.
+    pub fn missing_broker(&self) -> Option<&BrokerSnapshot> {
         let is_missing = |broker: &&BrokerSnapshot| {
             let Some(was) = self.first.broker(broker.id) else {
                 return false;
             };
             let runs = |broker: &BrokerSnapshot| broker.state == BrokerState::Running;
             let is_back = runs(broker) && (broker.is_in_use() || !was.is_in_use());
-            runs(was) && !is_back && !self.touched.wants_down(broker.id)
+            runs(was) && !is_back && !self.changes.wants_down(broker.id)
         };
-        let is_before_acts = matches!(self.phase, Phase::Preparing | Phase::Asking);
+        let is_before_acts = matches!(self.phase, LessonPhase::Preparing | LessonPhase::Asking);
         let mut brokers = self.latest.brokers.iter().filter(|_| is_before_acts);
         brokers.find(is_missing)
     }
 
-    /// Whether this fault is the lesson's doing: it happened since to brokers that the lesson ended, paused or added.
-    pub fn has_caused(&self, fault: &Fault) -> bool {
+    /// Whether the lesson caused this fault: it happened after the lesson began, to brokers that the lesson stopped,
+    /// paused or added.
+    pub fn has_caused(&self, fault: &TrackedFault) -> bool {
         let mut brokers = fault.brokers.iter();
-        let is_own = |id: &BrokerId| self.touched.has_hit(*id) || self.first.broker(*id).is_none();
+        let is_own = |id: &BrokerId| self.changes.has_hit(*id) || self.first.broker(*id).is_none();
         fault.number > self.first.event_number && brokers.all(is_own)
     }
 
-    /// Chooses an answer, or presses the step's button: its acts begin.
+    /// Chooses a guess or presses the step's button, which starts the step's actions.
     pub fn guess(&mut self, nth: usize) {
-        if self.phase == Phase::Asking && self.missing().is_none() {
+        if self.phase == LessonPhase::Asking && self.missing_broker().is_none() {
             self.guess = Some(nth);
-            self.act();
+            self.start_actions();
         }
     }
 
-    fn act(&mut self) {
+    fn start_actions(&mut self) {
         self.before = Arc::clone(&self.latest);
-        self.acts = self.step().acts.clone().into();
-        self.phase = Phase::Acting;
+        self.pending_actions = self.step().acts.clone().into();
+        self.phase = LessonPhase::Acting;
     }
 
     /// Goes to the next step once this one is answered; after the last one the lesson is left.
-    pub fn go_on(&mut self) {
-        if self.phase != Phase::Answered {
+    pub fn next_step(&mut self) {
+        if self.phase != LessonPhase::Answered {
             return;
         }
-        if self.at + 1 == self.lesson.steps.len() {
+        if self.step_index + 1 == self.lesson.steps.len() {
             self.leave();
             return;
         }
-        self.at += 1;
+        self.step_index += 1;
         self.guess = None;
-        self.phase = Phase::Preparing;
+        self.phase = LessonPhase::Preparing;
     }
 
-    /// Does again what failed.
+    /// Retries the action that failed.
     pub fn try_again(&mut self) {
         self.failure = None;
     }
 
-    /// Takes back what the lesson did, at whatever point it is.
+    /// Starts undoing the lesson's changes, in any phase.
     pub fn leave(&mut self) {
-        self.again = false;
-        if self.phase != Phase::Left {
-            self.phase = Phase::Leaving;
+        self.restart = false;
+        if self.phase != LessonPhase::Left {
+            self.phase = LessonPhase::Leaving;
             self.failure = None;
-            self.acts.clear();
+            self.pending_actions.clear();
         }
     }
 
-    /// Takes everything back and begins anew.
+    /// Undoes everything and starts the lesson again.
     pub fn start_over(&mut self) {
         self.leave();
-        self.again = true;
+        self.restart = true;
     }
 
-    /// Looks at a picture and does what is next.
-    pub fn see(&mut self, picture: &Arc<ClusterSnapshot>, send: Send<'_>) {
-        self.latest = Arc::clone(picture);
+    /// Processes a snapshot and takes the next action.
+    pub fn advance(&mut self, snapshot: &Arc<ClusterSnapshot>, send: SendCommand<'_>) {
+        self.latest = Arc::clone(snapshot);
         if !self.take_outcome() || self.failure.is_some() {
             return;
         }
         match self.phase {
-            Phase::Preparing | Phase::Acting if !self.acts.is_empty() => self.do_next(send),
-            // What a question names may change while it stands.
-            Phase::Preparing | Phase::Asking => self.ask(),
-            Phase::Acting => {
+            LessonPhase::Preparing | LessonPhase::Acting if !self.pending_actions.is_empty() => {
+                self.do_next(send)
+            }
+            // The values in a question may change while it is shown.
+            LessonPhase::Preparing | LessonPhase::Asking => self.ask(),
+            LessonPhase::Acting => {
                 let until = self.step().until.clone();
-                if self.find(&until) {
-                    self.phase = Phase::Answered;
+                if self.evaluate_probes(&until) {
+                    self.phase = LessonPhase::Answered;
                 }
             }
-            Phase::Leaving => self.take_back(send),
-            Phase::Answered | Phase::Left => {}
+            LessonPhase::Leaving => self.undo_next(send),
+            LessonPhase::Answered | LessonPhase::Left => {}
         }
     }
 
-    /// Puts the question once everything in it is known and no broker is missing.
+    /// Shows the question once all its values are known and no broker is missing.
     fn ask(&mut self) {
-        if self.missing().is_some() {
+        if self.missing_broker().is_some() {
             return;
         }
         let know = self.step().know.clone();
-        if !self.find(&know) {
+        if !self.evaluate_probes(&know) {
             return;
         }
-        self.phase = Phase::Asking;
+        self.phase = LessonPhase::Asking;
         let step = self.step();
         if step.guesses.is_empty() && step.button.is_empty() {
-            self.act();
+            self.start_actions();
         }
     }
 
-    /// Looks for all of this; true when there is nothing left to wait for.
-    fn find(&mut self, findings: &[Finding]) -> bool {
-        let pictures = Pictures {
+    /// Evaluates the probes and stores their values. Returns true if all are satisfied.
+    fn evaluate_probes(&mut self, probes: &[LessonProbe]) -> bool {
+        let snapshots = SnapshotPair {
             before: &self.before,
             now: &self.latest,
         };
-        let look = |finding: &Finding| {
-            let of = self.facts.fill(&finding.of);
-            let fact = Finding {
-                of,
-                ..finding.clone()
+        let evaluate = |probe: &LessonProbe| {
+            let subject = self.facts.fill(&probe.of);
+            let fact = LessonProbe {
+                of: subject,
+                ..probe.clone()
             }
-            .look(&pictures);
-            fact.map(|fact| (finding.name.clone(), fact))
+            .evaluate(&snapshots);
+            fact.map(|fact| (probe.name.clone(), fact))
         };
-        let found: Option<Vec<_>> = findings.iter().map(look).collect();
+        let found: Option<Vec<_>> = probes.iter().map(evaluate).collect();
         for (name, fact) in found.iter().flatten() {
             if let Some(name) = name {
                 self.facts.set(name, fact.clone());
@@ -256,7 +257,8 @@ impl Run {
         found.is_some()
     }
 
-    /// False while a command is under way. The act it belongs to is over when it has succeeded.
+    /// Processes the outcome of the command in flight. Returns false while it is pending. Its action is complete once
+    /// it succeeds.
     fn take_outcome(&mut self) -> bool {
         let Some(id) = self.sent else {
             return true;
@@ -269,73 +271,75 @@ impl Run {
             .map(|outcome| outcome.result.clone())
         {
             None if !is_missed => return false,
-            // Leaving goes on whatever fails.
-            Some(Err(failure)) if self.phase != Phase::Leaving => self.failure = Some(failure),
-            None | Some(_) => drop(self.acts.pop_front()),
+            // Failures do not stop the undoing.
+            Some(Err(failure)) if self.phase != LessonPhase::Leaving => {
+                self.failure = Some(failure)
+            }
+            None | Some(_) => drop(self.pending_actions.pop_front()),
         }
         self.sent = None;
         true
     }
 
-    /// Begins the next act, or looks whether what it waits for has happened.
-    fn do_next(&mut self, send: Send<'_>) {
-        let Some(act) = self.acts.front().cloned() else {
+    /// Starts the next action, or checks the condition that it waits for.
+    fn do_next(&mut self, send: SendCommand<'_>) {
+        let Some(action) = self.pending_actions.front().cloned() else {
             return;
         };
-        let command = match act {
-            Act::Until(findings) => {
-                if self.find(&findings) {
-                    self.acts.pop_front();
+        let command = match action {
+            LessonAction::Until(probes) => {
+                if self.evaluate_probes(&probes) {
+                    self.pending_actions.pop_front();
                 }
                 return;
             }
-            // Nothing can be made while time stands still.
-            Act::Make(_) if self.latest.pace.paused => return,
-            Act::Make(start) => Ok(Command::ApplyStart {
+            // Nothing can be created while time is paused.
+            LessonAction::Make(_) if self.latest.pace.paused => return,
+            LessonAction::Make(start) => Ok(Command::ApplyStart {
                 from: StartFrom::Text {
-                    name: self.lesson.made_as(),
+                    name: self.lesson.start_file_name(),
                     text: self.facts.fill(&start),
                 },
             }),
-            Act::Run(command) => {
+            LessonAction::Run(command) => {
                 let command = self.facts.fill_value(&toml::Value::Table(command));
                 Command::deserialize(command).map_err(|error| error.to_string())
             }
         };
         let command = command.and_then(|command| {
-            self.touched.note(&command)?;
+            self.changes.record(&command)?;
             Ok(command)
         });
         match command {
             Ok(command) => self.sent = send(command),
-            Err(what) => self.failure = Some(broken(&self.lesson.name, what)),
+            Err(what) => self.failure = Some(invalid_lesson(&self.lesson.name, what)),
         }
     }
 
-    /// Sends the next command that takes something back.
-    fn take_back(&mut self, send: Send<'_>) {
-        let next = if self.returned == RETURNS {
+    /// Sends the next undo command.
+    fn undo_next(&mut self, send: SendCommand<'_>) {
+        let next = if self.undo_commands == MAX_UNDO_COMMANDS {
             None
-        } else if let Some(command) = self.touched.next(&self.first, &self.latest) {
+        } else if let Some(command) = self.changes.next_restore_command(&self.first, &self.latest) {
             Some(command)
-        } else if self.touched.settles(&self.latest) {
+        } else if self.changes.is_settling(&self.latest) {
             return;
-        } else if self.latest.pace.paused && self.has_made() {
-            // Nothing can be removed, either.
+        } else if self.latest.pace.paused && self.has_resources() {
+            // Nothing can be removed while time is paused.
             return;
-        } else if self.removals < REMOVALS && self.has_made() {
+        } else if self.removals < MAX_REMOVAL_ATTEMPTS && self.has_resources() {
             Some(Command::RemoveMade {
-                name: self.lesson.made_as(),
+                name: self.lesson.start_file_name(),
             })
         } else if let Some(command) =
-            self.touched
-                .last(&self.lesson.names, &self.first, &self.latest)
+            self.changes
+                .next_broker_removal(&self.lesson.names, &self.first, &self.latest)
         {
             Some(command)
         } else {
             match leftover(&self.lesson.names, &self.first, &self.latest) {
-                Some(Leftover::Haunted) => return,
-                Some(Leftover::Empty(command)) => Some(command),
+                Some(LeftoverGroup::HasCrashedMember) => return,
+                Some(LeftoverGroup::Empty(command)) => Some(command),
                 None => None,
             }
         };
@@ -346,26 +350,26 @@ impl Run {
         let removes = matches!(command, Command::RemoveMade { .. });
         self.sent = send(command);
         if self.sent.is_some() {
-            self.returned += 1;
+            self.undo_commands += 1;
             self.removals += u32::from(removes);
         }
     }
 
-    /// Something that it made is still there.
-    fn has_made(&self) -> bool {
-        let name = self.lesson.made_as();
+    /// Whether anything that the lesson created still exists.
+    fn has_resources(&self) -> bool {
+        let name = self.lesson.start_file_name();
         self.latest.made.iter().any(|made| made.name == name)
     }
 
     fn end(&mut self) {
-        self.phase = Phase::Left;
-        if self.again {
-            *self = Run::begin(Arc::clone(&self.lesson), &self.latest);
+        self.phase = LessonPhase::Left;
+        if self.restart {
+            *self = LessonRun::begin(Arc::clone(&self.lesson), &self.latest);
         }
     }
 }
 
-fn broken(lesson: &str, what: String) -> Failure {
+fn invalid_lesson(lesson: &str, what: String) -> Failure {
     Failure {
         name: "BAD_LESSON".into(),
         what: format!("the lesson \u{201c}{lesson}\u{201d} asks for what cannot be done: {what}"),
@@ -375,7 +379,7 @@ fn broken(lesson: &str, what: String) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use klar_inspect::{Done, Outcome};
+    use klar_inspect::{CommandOutcome, CommandSuccess};
 
     use super::*;
 
@@ -402,9 +406,9 @@ guesses = ["Nothing"]
             state: state.clone(),
             ..BrokerSnapshot::running(BrokerId(id))
         };
-        let done = Outcome {
+        let done = CommandOutcome {
             id: CommandId(1),
-            result: Ok(Done::default()),
+            result: Ok(CommandSuccess::default()),
         };
         Arc::new(ClusterSnapshot {
             brokers: (1..).zip(states).map(broker).collect(),
@@ -413,36 +417,39 @@ guesses = ["Nothing"]
         })
     }
 
-    /// Looks often enough for a command to be sent and to end.
-    fn see(run: &mut Run, states: &[BrokerState]) {
+    /// Advances the run often enough for a command to be sent and to complete.
+    fn see(run: &mut LessonRun, states: &[BrokerState]) {
         for _ in 0..3 {
-            run.see(&cluster(states), &mut |_| Some(CommandId(1)));
+            run.advance(&cluster(states), &mut |_| Some(CommandId(1)));
         }
     }
 
     #[test]
     fn a_question_waits_for_a_broker_that_somebody_else_took_down() {
         use BrokerState::{Killed, Paused, Running, Starting};
-        let missing = |run: &Run| run.missing().map(|broker| broker.id.0);
+        let missing = |run: &LessonRun| run.missing_broker().map(|broker| broker.id.0);
         let lesson = Arc::new(Lesson::parse(KILLS).unwrap());
-        let mut run = Run::begin(lesson, &cluster(&[Running, Running, Running, Killed]));
+        let mut run = LessonRun::begin(lesson, &cluster(&[Running, Running, Running, Killed]));
         see(&mut run, &[Running, Running, Running, Killed]);
         for state in [Killed, Paused, Starting] {
             see(&mut run, &[Running, Running, state, Killed]);
             run.guess(0);
-            assert_eq!((run.phase(), missing(&run)), (Phase::Asking, Some(3)));
+            assert_eq!((run.phase(), missing(&run)), (LessonPhase::Asking, Some(3)));
         }
         see(&mut run, &[Running, Running, Running, Killed]);
         assert_eq!(missing(&run), None, "the fourth was dead before");
         run.guess(0);
         see(&mut run, &[Killed, Running, Running, Killed]);
-        assert_eq!(run.phase(), Phase::Answered);
-        run.go_on();
+        assert_eq!(run.phase(), LessonPhase::Answered);
+        run.next_step();
         see(&mut run, &[Killed, Killed, Running, Killed]);
-        assert_eq!((run.phase(), missing(&run)), (Phase::Preparing, Some(2)));
+        assert_eq!(
+            (run.phase(), missing(&run)),
+            (LessonPhase::Preparing, Some(2))
+        );
         see(&mut run, &[Killed, Running, Running, Killed]);
         assert_eq!(missing(&run), None, "the first is dead by the lesson");
         run.guess(0);
-        assert_eq!(run.phase(), Phase::Acting);
+        assert_eq!(run.phase(), LessonPhase::Acting);
     }
 }

@@ -6,11 +6,11 @@ use klar_inspect::Command;
 use regex::Regex;
 use serde::Deserialize as _;
 
-use super::facts::{Fact, Facts};
-use super::restore::Touched;
+use super::facts::{LessonFact, LessonFacts};
+use super::restore::LessonChanges;
 use super::*;
 
-/// Words a text of a step may have.
+/// The most words in one text of a step.
 const WORDS: usize = 40;
 
 fn lessons() -> Vec<Lesson> {
@@ -18,7 +18,7 @@ fn lessons() -> Vec<Lesson> {
     TEXTS.iter().map(read).collect()
 }
 
-/// A start file's placeholders: nothing found may have such a name, or it would be filled in there.
+/// A start file's own placeholders. No measured value may have such a name, or it would be substituted there.
 const PLACEHOLDERS: [&str; 8] = [
     "n", "uuid", "name", "email", "city", "word", "now", "now_ms",
 ];
@@ -34,7 +34,7 @@ fn named(text: &str) -> Vec<String> {
 fn texts_name_only_what_was_found_by_then() {
     for lesson in lessons() {
         let mut known = BTreeSet::new();
-        let mut learn = |findings: &[Finding]| -> BTreeSet<String> {
+        let mut learn = |findings: &[LessonProbe]| -> BTreeSet<String> {
             known.extend(findings.iter().filter_map(|finding| finding.name.clone()));
             let taken = PLACEHOLDERS.iter().find(|name| known.contains(**name));
             assert_eq!(taken, None, "{}", lesson.name);
@@ -51,7 +51,7 @@ fn texts_name_only_what_was_found_by_then() {
                     .map(|text| (text.as_str(), asked.clone())),
             );
             for act in &step.acts {
-                if let Act::Until(findings) = act {
+                if let LessonAction::Until(findings) = act {
                     learn(findings);
                 }
             }
@@ -74,29 +74,29 @@ fn texts_name_only_what_was_found_by_then() {
 }
 
 #[test]
-fn whatever_a_lesson_does_is_a_command_that_can_be_taken_back() {
+fn every_lesson_action_is_a_reversible_command() {
     for lesson in lessons() {
-        let mut facts = Facts::default();
+        let mut facts = LessonFacts::default();
         let all = lesson.steps.iter();
         let acts = all.clone().flat_map(|step| &step.acts);
-        let mut findings: Vec<&Finding> = all
+        let mut findings: Vec<&LessonProbe> = all
             .flat_map(|step| step.know.iter().chain(&step.until))
             .collect();
         findings.extend(acts.clone().flat_map(|act| match act {
-            Act::Until(findings) => findings.as_slice(),
+            LessonAction::Until(findings) => findings.as_slice(),
             _ => &[],
         }));
         for name in findings.iter().filter_map(|finding| finding.name.as_ref()) {
-            facts.set(name, Fact::Number(1));
+            facts.set(name, LessonFact::Number(1));
         }
         for act in acts {
-            let Act::Run(command) = act else {
+            let LessonAction::Run(command) = act else {
                 continue;
             };
             let filled = facts.fill_value(&toml::Value::Table(command.clone()));
             let command = Command::deserialize(filled)
                 .unwrap_or_else(|error| panic!("{}: {command:?}: {error}", lesson.name));
-            Touched::default().note(&command).unwrap();
+            LessonChanges::default().record(&command).unwrap();
         }
     }
 }

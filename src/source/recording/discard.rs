@@ -1,5 +1,5 @@
-//! Frees old pictures on a separate thread. A picture of ten thousand topics has millions of allocations, and freeing them
-//! would freeze the window.
+//! Frees old snapshots on a separate thread. A snapshot of ten thousand topics has millions of allocations, and freeing
+//! them would freeze the window.
 
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -7,51 +7,51 @@ use std::thread;
 
 use klar_inspect::ClusterSnapshot;
 
-use super::Moment;
+use super::RecordedFrame;
 
-/// Topics from which on a picture is worth a thread.
+/// The topic count from which a snapshot is freed in the background.
 const MANY_TOPICS: usize = 500;
-/// Pictures that wait to be freed. Beyond them the window frees them itself, so memory stays within its limits.
-const WAITING_MOST: usize = 256;
+/// The most snapshots that wait to be freed. Beyond that the window frees them itself, so memory stays within its
+/// limits.
+const MAX_QUEUED: usize = 256;
 
-/// What nobody needs any more.
 #[derive(Debug)]
-pub(super) enum Old {
-    Moment(Arc<Moment>),
-    Picture(Arc<ClusterSnapshot>),
+pub(super) enum DiscardedSnapshot {
+    Frame(Arc<RecordedFrame>),
+    Snapshot(Arc<ClusterSnapshot>),
 }
 
-/// The way to the thread, which begins with the first large picture and ends with its owner.
+/// The channel to the thread, which starts with the first large snapshot and ends with its owner.
 #[derive(Debug, Default)]
-pub(super) struct Discard(Option<SyncSender<Old>>);
+pub(super) struct BackgroundDropper(Option<SyncSender<DiscardedSnapshot>>);
 
-impl Old {
+impl DiscardedSnapshot {
     fn topics(&self) -> usize {
         match self {
-            Old::Moment(moment) => moment.picture.topics.len(),
-            Old::Picture(picture) => picture.topics.len(),
+            DiscardedSnapshot::Frame(frame) => frame.snapshot.topics.len(),
+            DiscardedSnapshot::Snapshot(snapshot) => snapshot.topics.len(),
         }
     }
 }
 
-impl Discard {
-    /// Has something freed.
-    pub fn take(&mut self, old: Old) {
+impl BackgroundDropper {
+    /// Frees a snapshot, in the background if it is large.
+    pub fn discard(&mut self, old: DiscardedSnapshot) {
         if old.topics() < MANY_TOPICS {
             return;
         }
-        let to = self.0.get_or_insert_with(begin);
-        // What is not taken comes back, and is freed here.
+        let to = self.0.get_or_insert_with(spawn_thread);
+        // If the queue is full, the value comes back and is freed here.
         let _ = to.try_send(old);
     }
 }
 
-fn begin() -> SyncSender<Old> {
-    let (to, from) = sync_channel::<Old>(WAITING_MOST);
+fn spawn_thread() -> SyncSender<DiscardedSnapshot> {
+    let (to, from) = sync_channel::<DiscardedSnapshot>(MAX_QUEUED);
     let body = move || from.into_iter().for_each(drop);
-    // Without a thread nobody receives, and the window frees everything itself.
+    // If the thread cannot start, the window frees everything itself.
     let _ = thread::Builder::new()
-        .name("old-pictures".to_owned())
+        .name("old-snapshots".to_owned())
         .spawn(body);
     to
 }

@@ -1,12 +1,12 @@
-//! One file of a recording.
+//! The file format of a recording.
 //!
 //! ```text
 //! "klar rec"  version, u32 LE  zstd frame with checksum: one JSON value a line
 //! ```
 //!
-//! A line is a part, such as a topic at some moment, or a picture that names its parts by their numbers: parts that
-//! pictures share are written once and shared again when they are read. A part comes before the first picture that has it.
-//! Reading trusts nothing: not the order, not the numbers, not the size. A damaged file is shown up to the first damage.
+//! Each line is either a part, such as one version of a topic, or a snapshot that refers to its parts by index. Parts that
+//! snapshots share are written once and shared again when read. A part comes before the first snapshot that uses it.
+//! The reader validates order, indexes and sizes. A damaged file is shown up to the first damage.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::File;
@@ -16,36 +16,35 @@ use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_inspect::{
-    BrokerFiles, ClusterSnapshot, Event, GroupSnapshot, Lane, RecordAnswer, SegmentDetail,
-    TopicSnapshot, one_line,
+    BrokerFiles, ClusterEvent, ClusterSnapshot, GroupSnapshot, RecordLane, RecordLookup,
+    SegmentDetail, TopicSnapshot, one_line,
 };
 use serde::{Deserialize, Serialize};
 
-use super::{KEPT_BYTES, Moment, Recording, Settings, weight};
+use super::{BrokerSettingList, KEPT_BYTES, RecordedFrame, SnapshotRecording, memory_size};
 
 /// What a recording begins with.
 const MAGIC: &[u8; 8] = b"klar rec";
 /// The format that is written. Earlier ones are read, too.
 const VERSION: u32 = 1;
-/// zstd's usual level: pictures repeat each other, so a higher one gains little.
+/// zstd's default level. Snapshots repeat each other, so a higher one gains little.
 const LEVEL: i32 = 3;
 /// The most that zstd may look back, as a power of two: more memory than that is not given to a file.
 const WINDOW_LOG: u32 = 23;
-/// Bytes of one line: a topic with thousands of partitions, or a record of some MiB.
-const LINE_BYTES: u64 = 64 * 1024 * 1024;
-/// Memory that a recording may take once it is read. One that klar has written takes half of it.
+/// The longest line: enough for a topic with thousands of partitions, or a record of some MiB.
+const MAX_LINE_BYTES: u64 = 64 * 1024 * 1024;
+/// The most memory that a loaded recording may use. One that klar wrote needs half of it.
 const READ_BYTES: usize = 2 * KEPT_BYTES;
 /// The last moment a recording may show: the end of the year 9999.
-const LAST: Time = Time(253_402_300_799_999_999);
-/// The most that an offset or a time may be, and the least below 0: sums and differences of a few stay numbers.
-const FURTHEST: u64 = i64::MAX.unsigned_abs() / 4;
-/// Topics of one picture: a cluster has no more partitions.
-const TOPICS: usize = 100_000;
-/// Consumer groups of one picture.
-const GROUPS: usize = 100_000;
-/// Partitions whose records one picture shows: a window has room for some dozens.
-const LANES: usize = 4_096;
-/// Characters that are told of what is wrong in a line: it may quote all of it.
+const MAX_TIME: Time = Time(253_402_300_799_999_999);
+/// The largest absolute value of an offset or a time, so that sums and differences of a few cannot overflow.
+const MAX_MAGNITUDE: u64 = i64::MAX.unsigned_abs() / 4;
+/// The most topics in one snapshot. A cluster cannot have more partitions than this.
+const MAX_TOPICS: usize = 100_000;
+const MAX_GROUPS: usize = 100_000;
+/// The most lanes in one snapshot. A window has room for a few dozen.
+const MAX_LANES: usize = 4_096;
+/// The most characters reported of a parse error, which may quote the whole line.
 const WHY_CHARS: usize = 200;
 
 /// Why a file cannot be shown.
@@ -60,26 +59,26 @@ pub enum RecordingError {
     )]
     Newer(u32),
     #[error(
-        "it ends too early, after {pictures} pictures: it was not written or copied to its end"
+        "it ends too early, after {pictures} snapshots: it was not written or copied to its end"
     )]
     Cut { pictures: usize },
-    #[error("it is damaged in line {line}, after {pictures} pictures: {why}")]
+    #[error("it is damaged in line {line}, after {pictures} snapshots: {why}")]
     Damaged {
         line: u64,
         pictures: usize,
         why: String,
     },
     #[error(
-        "after {pictures} pictures it takes more than the {} MiB of memory that a recording may take",
+        "after {pictures} snapshots it takes more than the {} MiB of memory that a recording may take",
         READ_BYTES / 1024 / 1024
     )]
     TooLarge { pictures: usize },
-    #[error("there is no picture in it")]
+    #[error("it contains no snapshot")]
     Empty,
 }
 
 impl RecordingError {
-    /// What comes before it is as it was written.
+    /// Whether the error leaves the data before it usable.
     fn is_damage(&self) -> bool {
         matches!(
             self,
@@ -91,21 +90,21 @@ impl RecordingError {
 /// One line of the file.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Line {
-    Event(Arc<Event>),
-    Settings(Arc<Vec<Settings>>),
+enum RecordingLine {
+    Event(Arc<ClusterEvent>),
+    Settings(Arc<Vec<BrokerSettingList>>),
     Topic(Arc<TopicSnapshot>),
     Group(Arc<GroupSnapshot>),
-    Lane(Arc<Lane>),
-    Record(Arc<RecordAnswer>),
+    Lane(Arc<RecordLane>),
+    Record(Arc<RecordLookup>),
     Segment(Arc<SegmentDetail>),
     Files(Arc<BrokerFiles>),
-    Picture(Box<Picture>),
+    Picture(Box<StoredSnapshot>),
 }
 
-/// A picture whose parts are numbers: the place of each among the parts of its kind.
+/// A snapshot that refers to its shared parts by their index among the parts of the same kind.
 #[derive(Serialize, Deserialize)]
-struct Picture {
+struct StoredSnapshot {
     at: Time,
     seen: Time,
     unseen_before: bool,
@@ -119,7 +118,7 @@ struct Picture {
     rest: ClusterSnapshot,
 }
 
-impl Recording {
+impl SnapshotRecording {
     /// Writes everything that is kept.
     pub fn write(&self, to: impl Write) -> io::Result<()> {
         let mut to = to;
@@ -127,16 +126,16 @@ impl Recording {
         to.write_all(&VERSION.to_le_bytes())?;
         let mut zstd = zstd::Encoder::new(to, LEVEL)?;
         zstd.include_checksum(true)?;
-        let mut lines = Lines {
+        let mut lines = RecordingLineWriter {
             to: io::BufWriter::new(zstd),
         };
         for event in &self.events {
-            lines.write(&Line::Event(Arc::clone(event)))?;
+            lines.write(&RecordingLine::Event(Arc::clone(event)))?;
         }
-        let mut parts = Numbers::default();
-        for moment in self.moments() {
-            let picture = parts.picture(moment, &mut lines)?;
-            lines.write(&Line::Picture(Box::new(picture)))?;
+        let mut parts = PartIndex::default();
+        for frame in self.frames() {
+            let snapshot = parts.index_snapshot(frame, &mut lines)?;
+            lines.write(&RecordingLine::Picture(Box::new(snapshot)))?;
         }
         let zstd = lines
             .to
@@ -145,17 +144,18 @@ impl Recording {
         zstd.finish()?.flush()
     }
 
-    /// Reads what [`Recording::write`] wrote, of a damaged file what comes before: see [`Recording::damage`].
+    /// Reads a file that [`SnapshotRecording::write`] wrote. A damaged file is read up to the damage; see
+    /// [`SnapshotRecording::damage`]. Memory use is bounded whatever the file contains.
     ///
     /// # Errors
-    /// Says what is wrong with the file and where. It takes no more memory than a recording may, whatever is in it.
-    pub fn open(path: &Path) -> Result<Recording, RecordingError> {
+    /// The error says what is wrong with the file and where.
+    pub fn open(path: &Path) -> Result<SnapshotRecording, RecordingError> {
         let file = File::open(path).map_err(RecordingError::Unreadable)?;
-        Recording::read(BufReader::new(file))
+        SnapshotRecording::read(BufReader::new(file))
     }
 
-    /// The same from anywhere.
-    pub fn read(mut from: impl BufRead) -> Result<Recording, RecordingError> {
+    /// Like [`SnapshotRecording::open`], from any reader.
+    pub fn read(mut from: impl BufRead) -> Result<SnapshotRecording, RecordingError> {
         let mut head = [0; 12];
         let is_short = |error: io::Error| match error.kind() {
             io::ErrorKind::UnexpectedEof => RecordingError::Foreign,
@@ -177,9 +177,9 @@ impl Recording {
             Ok(zstd)
         });
         let zstd = zstd.map_err(RecordingError::Unreadable)?;
-        let mut reading = Reading::default();
-        let read = reading.all(BufReader::new(zstd));
-        let mut recording = reading.recording;
+        let mut loader = RecordingLoader::default();
+        let read = loader.read_lines(BufReader::new(zstd));
+        let mut recording = loader.recording;
         match read {
             Err(error) if recording.is_empty() || !error.is_damage() => return Err(error),
             Err(error) => recording.damage = Some(error.to_string()),
@@ -190,78 +190,83 @@ impl Recording {
     }
 }
 
-struct Lines<W: Write> {
+struct RecordingLineWriter<W: Write> {
     to: W,
 }
 
-impl<W: Write> Lines<W> {
-    fn write(&mut self, line: &Line) -> io::Result<()> {
+impl<W: Write> RecordingLineWriter<W> {
+    fn write(&mut self, line: &RecordingLine) -> io::Result<()> {
         serde_json::to_writer(&mut self.to, line)?;
         self.to.write_all(b"\n")
     }
 }
 
-/// The numbers of the parts that are written, by where they are in memory: all of them stay there meanwhile.
+/// The indexes of the parts written so far, keyed by address. All parts stay alive during the write.
 #[derive(Default)]
-struct Numbers {
+struct PartIndex {
     numbers: HashMap<usize, usize>,
     /// How many there are of each kind.
     counts: HashMap<&'static str, usize>,
 }
 
-impl Numbers {
-    /// A part's number; the first time, the part is written.
-    fn of<T, W: Write>(
+impl PartIndex {
+    /// Returns a part's index, and writes the part the first time.
+    fn index_of<T, W: Write>(
         &mut self,
         part: &Arc<T>,
-        line: fn(Arc<T>) -> Line,
-        lines: &mut Lines<W>,
+        line: fn(Arc<T>) -> RecordingLine,
+        lines: &mut RecordingLineWriter<W>,
     ) -> io::Result<usize> {
-        let place = Arc::as_ptr(part).addr();
-        if let Some(number) = self.numbers.get(&place) {
+        let address = Arc::as_ptr(part).addr();
+        if let Some(number) = self.numbers.get(&address) {
             return Ok(*number);
         }
         let count = self.counts.entry(std::any::type_name::<T>()).or_default();
         let number = *count;
         *count += 1;
-        self.numbers.insert(place, number);
+        self.numbers.insert(address, number);
         lines.write(&line(Arc::clone(part)))?;
         Ok(number)
     }
 
-    fn all<T, W: Write>(
+    fn index_all<T, W: Write>(
         &mut self,
         parts: &[Arc<T>],
-        line: fn(Arc<T>) -> Line,
-        lines: &mut Lines<W>,
+        line: fn(Arc<T>) -> RecordingLine,
+        lines: &mut RecordingLineWriter<W>,
     ) -> io::Result<Vec<usize>> {
-        let numbers = parts.iter().map(|part| self.of(part, line, lines));
+        let numbers = parts.iter().map(|part| self.index_of(part, line, lines));
         numbers.collect()
     }
 
-    fn one<T, W: Write>(
+    fn index_optional<T, W: Write>(
         &mut self,
         part: &Option<Arc<T>>,
-        line: fn(Arc<T>) -> Line,
-        lines: &mut Lines<W>,
+        line: fn(Arc<T>) -> RecordingLine,
+        lines: &mut RecordingLineWriter<W>,
     ) -> io::Result<Option<usize>> {
         let part = part.as_ref();
-        part.map(|part| self.of(part, line, lines)).transpose()
+        part.map(|part| self.index_of(part, line, lines))
+            .transpose()
     }
 
-    fn picture<W: Write>(&mut self, moment: &Moment, lines: &mut Lines<W>) -> io::Result<Picture> {
-        let picture = &moment.picture;
-        Ok(Picture {
-            at: moment.at,
-            seen: moment.seen,
-            unseen_before: moment.unseen_before,
-            settings: self.of(&moment.settings, Line::Settings, lines)?,
-            topics: self.all(&picture.topics, Line::Topic, lines)?,
-            groups: self.all(&picture.groups, Line::Group, lines)?,
-            lanes: self.all(&picture.lanes, Line::Lane, lines)?,
-            record: self.one(&picture.record, Line::Record, lines)?,
-            segment: self.one(&picture.segment, Line::Segment, lines)?,
-            files: self.one(&picture.files, Line::Files, lines)?,
+    fn index_snapshot<W: Write>(
+        &mut self,
+        frame: &RecordedFrame,
+        lines: &mut RecordingLineWriter<W>,
+    ) -> io::Result<StoredSnapshot> {
+        let snapshot = &frame.snapshot;
+        Ok(StoredSnapshot {
+            at: frame.at,
+            seen: frame.seen,
+            unseen_before: frame.unseen_before,
+            settings: self.index_of(&frame.settings, RecordingLine::Settings, lines)?,
+            topics: self.index_all(&snapshot.topics, RecordingLine::Topic, lines)?,
+            groups: self.index_all(&snapshot.groups, RecordingLine::Group, lines)?,
+            lanes: self.index_all(&snapshot.lanes, RecordingLine::Lane, lines)?,
+            record: self.index_optional(&snapshot.record, RecordingLine::Record, lines)?,
+            segment: self.index_optional(&snapshot.segment, RecordingLine::Segment, lines)?,
+            files: self.index_optional(&snapshot.files, RecordingLine::Files, lines)?,
             rest: ClusterSnapshot {
                 topics: Vec::new(),
                 groups: Vec::new(),
@@ -269,7 +274,7 @@ impl Numbers {
                 record: None,
                 segment: None,
                 files: None,
-                ..picture.clone()
+                ..snapshot.clone()
             },
         })
     }
@@ -277,168 +282,188 @@ impl Numbers {
 
 /// What has been read so far.
 #[derive(Default)]
-struct Reading {
-    recording: Recording,
-    settings: Vec<Arc<Vec<Settings>>>,
+struct RecordingLoader {
+    recording: SnapshotRecording,
+    settings: Vec<Arc<Vec<BrokerSettingList>>>,
     topics: Vec<Arc<TopicSnapshot>>,
-    /// The newest of each name: most of its configurations are those of the one before.
+    /// The newest version of each topic, whose configurations the next version usually shares.
     newest: BTreeMap<String, Arc<TopicSnapshot>>,
     groups: Vec<Arc<GroupSnapshot>>,
-    lanes: Vec<Arc<Lane>>,
-    records: Vec<Arc<RecordAnswer>>,
+    lanes: Vec<Arc<RecordLane>>,
+    records: Vec<Arc<RecordLookup>>,
     segments: Vec<Arc<SegmentDetail>>,
     files: Vec<Arc<BrokerFiles>>,
-    /// Memory of all that, whether or not a picture has it.
+    /// The memory of all parts, whether or not a snapshot refers to them.
     bytes: usize,
 }
 
-impl Reading {
-    fn all(&mut self, mut from: impl BufRead) -> Result<(), RecordingError> {
+impl RecordingLoader {
+    fn read_lines(&mut self, mut from: impl BufRead) -> Result<(), RecordingError> {
         let mut text = Vec::new();
         for line in 1.. {
             text.clear();
-            let pictures = self.recording.len();
-            let read = from.by_ref().take(LINE_BYTES).read_until(b'\n', &mut text);
+            let snapshots = self.recording.len();
+            let read = from
+                .by_ref()
+                .take(MAX_LINE_BYTES)
+                .read_until(b'\n', &mut text);
             let damaged = |why: String| RecordingError::Damaged {
                 line,
-                pictures,
+                pictures: snapshots,
                 why: one_line(&why).chars().take(WHY_CHARS).collect(),
             };
             match read {
                 Ok(0) => break,
                 Ok(_) if text.ends_with(b"\n") => {}
-                Ok(read) if read as u64 == LINE_BYTES => {
-                    return Err(RecordingError::TooLarge { pictures });
+                Ok(read) if read as u64 == MAX_LINE_BYTES => {
+                    return Err(RecordingError::TooLarge {
+                        pictures: snapshots,
+                    });
                 }
-                Ok(_) => return Err(RecordingError::Cut { pictures }),
+                Ok(_) => {
+                    return Err(RecordingError::Cut {
+                        pictures: snapshots,
+                    });
+                }
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                    return Err(RecordingError::Cut { pictures });
+                    return Err(RecordingError::Cut {
+                        pictures: snapshots,
+                    });
                 }
                 Err(error) => return Err(damaged(error.to_string())),
             }
             let parsed = serde_json::from_slice(&text);
             let parsed = parsed.map_err(|error| damaged(error.to_string()))?;
-            self.take(parsed).map_err(damaged)?;
-            // A part that pictures take turns to have is weighed each time, and that takes time.
+            self.add_line(parsed).map_err(damaged)?;
+            // A part that snapshots have only alternately is measured each time, which is slow, so this limit also
+            // bounds the time.
             if self.bytes.max(self.recording.bytes()) > READ_BYTES {
-                return Err(RecordingError::TooLarge { pictures });
+                return Err(RecordingError::TooLarge {
+                    pictures: snapshots,
+                });
             }
         }
         Ok(())
     }
 
-    fn take(&mut self, line: Line) -> Result<(), String> {
-        if weight::furthest(&line) > FURTHEST {
-            return Err("it has an offset or a time that cannot be".to_owned());
+    fn add_line(&mut self, line: RecordingLine) -> Result<(), String> {
+        if memory_size::max_magnitude(&line) > MAX_MAGNITUDE {
+            return Err("it has an invalid offset or time".to_owned());
         }
         self.bytes += match &line {
-            // They are weighed where they are taken.
-            Line::Topic(_) | Line::Picture(_) => 0,
-            Line::Event(event) => weight::of(&**event),
-            Line::Settings(settings) => weight::of(&**settings),
-            Line::Group(group) => weight::of(&**group),
-            Line::Lane(lane) => weight::of(&**lane),
-            Line::Record(record) => weight::of(&**record),
-            Line::Segment(segment) => weight::of(&**segment),
-            Line::Files(files) => weight::of(&**files),
+            // These are measured when they are added.
+            RecordingLine::Topic(_) | RecordingLine::Picture(_) => 0,
+            RecordingLine::Event(event) => memory_size::of(&**event),
+            RecordingLine::Settings(settings) => memory_size::of(&**settings),
+            RecordingLine::Group(group) => memory_size::of(&**group),
+            RecordingLine::Lane(lane) => memory_size::of(&**lane),
+            RecordingLine::Record(record) => memory_size::of(&**record),
+            RecordingLine::Segment(segment) => memory_size::of(&**segment),
+            RecordingLine::Files(files) => memory_size::of(&**files),
         };
         match line {
-            Line::Event(event) => return self.take_event(event),
-            Line::Settings(settings) => self.settings.push(settings),
-            Line::Topic(topic) => self.take_topic(topic),
-            Line::Group(group) => self.groups.push(group),
-            Line::Lane(lane) => self.lanes.push(lane),
-            Line::Record(record) => self.records.push(record),
-            Line::Segment(segment) => self.segments.push(segment),
-            Line::Files(files) => self.files.push(files),
-            Line::Picture(picture) => return self.take_picture(*picture),
+            RecordingLine::Event(event) => return self.add_event(event),
+            RecordingLine::Settings(settings) => self.settings.push(settings),
+            RecordingLine::Topic(topic) => self.add_topic(topic),
+            RecordingLine::Group(group) => self.groups.push(group),
+            RecordingLine::Lane(lane) => self.lanes.push(lane),
+            RecordingLine::Record(record) => self.records.push(record),
+            RecordingLine::Segment(segment) => self.segments.push(segment),
+            RecordingLine::Files(files) => self.files.push(files),
+            RecordingLine::Picture(snapshot) => return self.add_snapshot(*snapshot),
         }
         Ok(())
     }
 
-    fn take_event(&mut self, event: Arc<Event>) -> Result<(), String> {
+    fn add_event(&mut self, event: Arc<ClusterEvent>) -> Result<(), String> {
         let last = self.recording.events.back().map_or(0, |last| last.number);
         if event.number <= last {
             return Err(format!("event {} comes after event {last}", event.number));
         }
-        if !is_time(event.time) {
-            return Err(format!("event {} has a time that cannot be", event.number));
+        if !is_valid_time(event.time) {
+            return Err(format!("event {} has an invalid time", event.number));
         }
-        self.recording.take_events(&[event]);
+        self.recording.append_events(&[event]);
         Ok(())
     }
 
-    fn take_topic(&mut self, mut topic: Arc<TopicSnapshot>) {
+    fn add_topic(&mut self, mut topic: Arc<TopicSnapshot>) {
         let before = self.newest.get(&topic.name);
         if let Some(before) = before.filter(|before| before.configs == topic.configs) {
             Arc::make_mut(&mut topic).configs = Arc::clone(&before.configs);
         }
-        self.bytes += weight::of_topic(&topic, before.map(AsRef::as_ref));
+        self.bytes += memory_size::of_topic(&topic, before.map(AsRef::as_ref));
         self.newest.insert(topic.name.clone(), Arc::clone(&topic));
         self.topics.push(topic);
     }
 
-    fn take_picture(&mut self, picture: Picture) -> Result<(), String> {
-        let last = self.recording.moments().next_back();
+    fn add_snapshot(&mut self, snapshot: StoredSnapshot) -> Result<(), String> {
+        let last = self.recording.frames().next_back();
         let after = last.map_or(Time(0), |last| last.at);
-        let times = [picture.at, picture.seen, picture.rest.time];
-        if picture.at <= after || !times.into_iter().all(is_time) {
-            return Err("a picture has a time that cannot be".to_owned());
+        let times = [snapshot.at, snapshot.seen, snapshot.rest.time];
+        if snapshot.at <= after || !times.into_iter().all(is_valid_time) {
+            return Err("a snapshot has an invalid time".to_owned());
         }
         let rest = ClusterSnapshot {
-            topics: all(&self.topics, &picture.topics, TOPICS, "topic")?,
-            groups: all(&self.groups, &picture.groups, GROUPS, "group")?,
-            lanes: all(&self.lanes, &picture.lanes, LANES, "lane")?,
-            record: one(&self.records, picture.record, "record")?,
-            segment: one(&self.segments, picture.segment, "segment")?,
-            files: one(&self.files, picture.files, "directory")?,
-            // The recording has them once, and no searches.
+            topics: resolve_all(&self.topics, &snapshot.topics, MAX_TOPICS, "topic")?,
+            groups: resolve_all(&self.groups, &snapshot.groups, MAX_GROUPS, "group")?,
+            lanes: resolve_all(&self.lanes, &snapshot.lanes, MAX_LANES, "lane")?,
+            record: resolve_optional(&self.records, snapshot.record, "record")?,
+            segment: resolve_optional(&self.segments, snapshot.segment, "segment")?,
+            files: resolve_optional(&self.files, snapshot.files, "directory")?,
+            // The recording stores events once, and no search results.
             events: Vec::new(),
             browse: None,
-            ..picture.rest
+            ..snapshot.rest
         };
-        let own_bytes = weight::of_own(&rest);
+        let own_bytes = memory_size::of_own(&rest);
         self.bytes += own_bytes;
-        self.recording.add(Moment {
-            at: picture.at,
-            seen: picture.seen,
-            unseen_before: picture.unseen_before,
-            settings: get(&self.settings, picture.settings, "list of settings")?,
-            picture: rest,
+        self.recording.add(RecordedFrame {
+            at: snapshot.at,
+            seen: snapshot.seen,
+            unseen_before: snapshot.unseen_before,
+            settings: resolve(&self.settings, snapshot.settings, "list of settings")?,
+            snapshot: rest,
             own_bytes,
         });
         Ok(())
     }
 }
 
-fn is_time(time: Time) -> bool {
-    (Time(0)..=LAST).contains(&time)
+fn is_valid_time(time: Time) -> bool {
+    (Time(0)..=MAX_TIME).contains(&time)
 }
 
-fn get<T>(parts: &[Arc<T>], number: usize, what: &str) -> Result<Arc<T>, String> {
+fn resolve<T>(parts: &[Arc<T>], number: usize, what: &str) -> Result<Arc<T>, String> {
     let part = parts.get(number).cloned();
-    part.ok_or_else(|| format!("a picture has {what} {number}, which is not there"))
+    part.ok_or_else(|| format!("a snapshot has {what} {number}, which does not exist"))
 }
 
-/// So many parts at most, and each once: a picture is weighed part by part.
-fn all<T>(
+/// Resolves at most `max` indexes and rejects duplicates, because a snapshot is measured part by part.
+fn resolve_all<T>(
     parts: &[Arc<T>],
     numbers: &[usize],
-    most: usize,
+    max: usize,
     what: &str,
 ) -> Result<Vec<Arc<T>>, String> {
     let count = numbers.len();
-    if count > most {
-        return Err(format!("a picture has {count} {what}s, more than {most}"));
+    if count > max {
+        return Err(format!("a snapshot has {count} {what}s, more than {max}"));
     }
     let mut known = BTreeSet::new();
     if let Some(twice) = numbers.iter().find(|number| !known.insert(**number)) {
-        return Err(format!("a picture has {what} {twice} twice"));
+        return Err(format!("a snapshot has {what} {twice} twice"));
     }
-    let all = numbers.iter().map(|number| get(parts, *number, what));
+    let all = numbers.iter().map(|number| resolve(parts, *number, what));
     all.collect()
 }
 
-fn one<T>(parts: &[Arc<T>], number: Option<usize>, what: &str) -> Result<Option<Arc<T>>, String> {
-    number.map(|number| get(parts, number, what)).transpose()
+fn resolve_optional<T>(
+    parts: &[Arc<T>],
+    number: Option<usize>,
+    what: &str,
+) -> Result<Option<Arc<T>>, String> {
+    number
+        .map(|number| resolve(parts, number, what))
+        .transpose()
 }

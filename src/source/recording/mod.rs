@@ -1,207 +1,207 @@
-//! Pictures of the last minutes: what a window has seen.
+//! The history of snapshots that a window has seen in the last minutes.
 //!
-//! A [`Recorder`] keeps them within limits of time and memory. A [`Recording`] gives each back as it was, but for the
-//! results of searches, which are the only part that brokers are asked for again and again.
+//! A [`SnapshotRecorder`] keeps them within limits of time and memory. A [`SnapshotRecording`] returns each one
+//! unchanged, except that search results are left out.
 
 mod discard;
 mod file;
+mod memory_size;
 mod recorder;
-mod weight;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use klar_base::ids::Time;
-use klar_inspect::{ClusterSnapshot, EVENTS_KEPT, Event, EventGroup, Severity};
+use klar_inspect::{ClusterEvent, ClusterSnapshot, EVENTS_KEPT, EventCategory, EventSeverity};
 
 pub use self::file::RecordingError;
-pub use self::recorder::{KEPT_BYTES, KEPT_US, Recorder};
+pub use self::recorder::{KEPT_BYTES, KEPT_US, SnapshotRecorder};
 
-/// Names, values and whether they are the default: one broker's settings.
-type Settings = Vec<(String, String, bool)>;
+/// One broker's settings: name, value and whether it is the default.
+type BrokerSettingList = Vec<(String, String, bool)>;
 
-/// One kept picture.
+/// One recorded snapshot.
 #[derive(Debug)]
-pub struct Moment {
-    /// The picture's time in the cluster, and later than that of each picture before: time may stand still while
-    /// messages are let through one by one.
+pub struct RecordedFrame {
+    /// The snapshot's cluster time, adjusted to be later than that of every earlier one, because time may be paused
+    /// while messages are released one by one.
     pub at: Time,
-    /// When the window saw it, in the user's time.
+    /// The wall-clock time at which the window saw it.
     pub seen: Time,
-    /// Nobody looked between the picture before and this one.
+    /// Whether the recording has a gap before this snapshot.
     pub unseen_before: bool,
-    /// Without its events, which the recording has once for all pictures, and without settings.
-    picture: ClusterSnapshot,
-    /// By broker. They change so rarely that most pictures share them.
-    settings: Arc<Vec<Settings>>,
-    /// Memory of what no picture shares.
+    /// The snapshot without its events, which the recording stores once for all, and without broker settings.
+    snapshot: ClusterSnapshot,
+    /// The settings of each broker. They change so rarely that most snapshots share them.
+    settings: Arc<Vec<BrokerSettingList>>,
+    /// The memory that no other snapshot shares.
     own_bytes: usize,
 }
 
-/// Kept pictures, oldest first. A clone shares them.
+/// Recorded snapshots, oldest first. A clone shares them.
 #[derive(Debug, Clone, Default)]
-pub struct Recording {
-    moments: VecDeque<Arc<Moment>>,
-    /// What happened up to the newest picture, oldest first.
-    events: VecDeque<Arc<Event>>,
+pub struct SnapshotRecording {
+    frames: VecDeque<Arc<RecordedFrame>>,
+    /// The events up to the newest snapshot, oldest first.
+    events: VecDeque<Arc<ClusterEvent>>,
     bytes: usize,
     /// What is wrong with the rest of the file that it was read from.
     damage: Option<String>,
 }
 
-impl Recording {
+impl SnapshotRecording {
     pub fn is_empty(&self) -> bool {
-        self.moments.is_empty()
+        self.frames.is_empty()
     }
 
-    /// Pictures in it.
+    /// The number of snapshots.
     pub fn len(&self) -> usize {
-        self.moments.len()
+        self.frames.len()
     }
 
-    /// Memory it takes. What pictures share is counted once.
+    /// The memory in use. Shared parts are counted once.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// What is wrong with the file behind the last picture; `None` if it was read to its end.
+    /// What is wrong with the file after the last readable snapshot; `None` if it was read to its end.
     pub fn damage(&self) -> Option<&str> {
         self.damage.as_deref()
     }
 
-    /// All pictures' moments, oldest first.
-    pub fn moments(&self) -> impl DoubleEndedIterator<Item = &Moment> + ExactSizeIterator {
-        self.moments.iter().map(AsRef::as_ref)
+    /// All frames, oldest first.
+    pub fn frames(&self) -> impl DoubleEndedIterator<Item = &RecordedFrame> + ExactSizeIterator {
+        self.frames.iter().map(AsRef::as_ref)
     }
 
-    /// A picture's moment by its place.
-    pub fn moment(&self, nth: usize) -> Option<&Moment> {
-        self.moments.get(nth).map(AsRef::as_ref)
+    /// The frame at this index.
+    pub fn frame(&self, nth: usize) -> Option<&RecordedFrame> {
+        self.frames.get(nth).map(AsRef::as_ref)
     }
 
-    /// The first and the last moment; `None` of nothing.
+    /// The times of the first and the last frame; `None` if the recording is empty.
     pub fn span(&self) -> Option<(Time, Time)> {
-        Some((self.moments.front()?.at, self.moments.back()?.at))
+        Some((self.frames.front()?.at, self.frames.back()?.at))
     }
 
-    /// The place of the picture that showed the cluster at a time; `None` before the first.
-    pub fn nth_at(&self, time: Time) -> Option<usize> {
-        let until = self.moments.partition_point(|moment| moment.at <= time);
+    /// The index of the snapshot that was current at `time`; `None` before the first.
+    pub fn index_at(&self, time: Time) -> Option<usize> {
+        let until = self.frames.partition_point(|frame| frame.at <= time);
         until.checked_sub(1)
     }
 
-    /// The moment of the first picture that tells of an event, by its number; `None` if no picture does.
-    pub fn told_at(&self, event: u64) -> Option<Time> {
-        let is_before = |moment: &Arc<Moment>| moment.picture.event_number < event;
-        let first = self.moments.partition_point(is_before);
-        Some(self.moment(first)?.at)
+    /// The time of the first snapshot that includes the event with this number.
+    pub fn time_of_event(&self, event: u64) -> Option<Time> {
+        let is_before = |frame: &Arc<RecordedFrame>| frame.snapshot.event_number < event;
+        let first = self.frames.partition_point(is_before);
+        Some(self.frame(first)?.at)
     }
 
-    /// The moment of the first picture that tells of a fault, beyond those that the very first one knows of.
+    /// The time of the first snapshot with a fault that the very first snapshot does not already include.
     pub fn first_fault(&self) -> Option<Time> {
-        let known = self.moments.front()?.picture.event_number;
-        let is_fault = |event: &&Arc<Event>| {
+        let known = self.frames.front()?.snapshot.event_number;
+        let is_fault = |event: &&Arc<ClusterEvent>| {
             let (group, severity) = (event.kind.group(), event.kind.severity());
-            let is_bad = matches!(severity, Severity::Warning | Severity::Bad);
-            event.number > known && group == EventGroup::Faults && is_bad
+            let is_bad = matches!(severity, EventSeverity::Warning | EventSeverity::Bad);
+            event.number > known && group == EventCategory::Faults && is_bad
         };
-        self.told_at(self.events.iter().find(is_fault)?.number)
+        self.time_of_event(self.events.iter().find(is_fault)?.number)
     }
 
-    /// Stretches of time in which somebody looked, oldest first.
-    pub fn stretches(&self) -> Vec<(Time, Time)> {
-        let mut stretches: Vec<(Time, Time)> = Vec::new();
-        for moment in self.moments() {
-            match stretches.last_mut() {
-                Some((_, end)) if !moment.unseen_before => *end = moment.at,
-                _ => stretches.push((moment.at, moment.at)),
+    /// The time ranges without gaps, oldest first.
+    pub fn covered_ranges(&self) -> Vec<(Time, Time)> {
+        let mut ranges: Vec<(Time, Time)> = Vec::new();
+        for frame in self.frames() {
+            match ranges.last_mut() {
+                Some((_, end)) if !frame.unseen_before => *end = frame.at,
+                _ => ranges.push((frame.at, frame.at)),
             }
         }
-        stretches
+        ranges
     }
 
-    /// A picture as it was, by its place.
-    pub fn picture(&self, nth: usize) -> Option<Arc<ClusterSnapshot>> {
-        let moment = self.moments.get(nth)?;
-        let mut picture = moment.picture.clone();
-        for (broker, settings) in picture.brokers.iter_mut().zip(moment.settings.iter()) {
+    /// Restores the snapshot at this index.
+    pub fn snapshot(&self, nth: usize) -> Option<Arc<ClusterSnapshot>> {
+        let frame = self.frames.get(nth)?;
+        let mut snapshot = frame.snapshot.clone();
+        for (broker, settings) in snapshot.brokers.iter_mut().zip(frame.settings.iter()) {
             broker.settings.clone_from(settings);
         }
-        let newest = picture.event_number;
+        let newest = snapshot.event_number;
         let end = self.events.partition_point(|event| event.number <= newest);
         let first = end.saturating_sub(EVENTS_KEPT);
-        picture.events = self.events.range(first..end).cloned().collect();
-        Some(Arc::new(picture))
+        snapshot.events = self.events.range(first..end).cloned().collect();
+        Some(Arc::new(snapshot))
     }
 
-    /// Adds a picture that is newer than all others.
-    fn push(&mut self, picture: Arc<ClusterSnapshot>, seen: Time, unseen_before: bool) {
-        self.take_events(&picture.events);
-        let last = self.moments.back();
-        let mut picture = Arc::unwrap_or_clone(picture);
-        picture.events = Vec::new();
-        picture.browse = None;
-        let settings = picture.brokers.iter_mut();
-        let settings: Vec<Settings> = settings
+    /// Appends a snapshot, which must be newer than all others.
+    fn push(&mut self, snapshot: Arc<ClusterSnapshot>, seen: Time, unseen_before: bool) {
+        self.append_events(&snapshot.events);
+        let last = self.frames.back();
+        let mut snapshot = Arc::unwrap_or_clone(snapshot);
+        snapshot.events = Vec::new();
+        snapshot.browse = None;
+        let settings = snapshot.brokers.iter_mut();
+        let settings: Vec<BrokerSettingList> = settings
             .map(|broker| std::mem::take(&mut broker.settings))
             .collect();
         let settings = match last {
             Some(last) if *last.settings == settings => Arc::clone(&last.settings),
             _ => Arc::new(settings),
         };
-        let at = last.map_or(picture.time, |last| picture.time.max(last.at.plus_us(1)));
-        self.add(Moment {
+        let at = last.map_or(snapshot.time, |last| snapshot.time.max(last.at.plus_us(1)));
+        self.add(RecordedFrame {
             at,
             seen,
             unseen_before: unseen_before && last.is_some(),
-            own_bytes: weight::of_own(&picture),
-            picture,
+            own_bytes: memory_size::of_own(&snapshot),
+            snapshot,
             settings,
         });
     }
 
-    fn add(&mut self, moment: Moment) {
-        let last = self.moments.back();
-        self.bytes += moment.apart_from(last.map(AsRef::as_ref));
-        self.moments.push_back(Arc::new(moment));
+    fn add(&mut self, frame: RecordedFrame) {
+        let last = self.frames.back();
+        self.bytes += frame.unshared_bytes(last.map(AsRef::as_ref));
+        self.frames.push_back(Arc::new(frame));
     }
 
-    fn take_events(&mut self, events: &[Arc<Event>]) {
+    fn append_events(&mut self, events: &[Arc<ClusterEvent>]) {
         let known = self.events.back().map_or(0, |event| event.number);
         let new = events.partition_point(|event| event.number <= known);
         for event in &events[new..] {
-            self.bytes += weight::of(event);
+            self.bytes += memory_size::of(event);
             self.events.push_back(Arc::clone(event));
         }
     }
 
-    /// Forgets the oldest picture, and the events that no other one shows.
-    fn pop(&mut self) -> Option<Arc<Moment>> {
-        let oldest = self.moments.pop_front()?;
-        let next = self.moments.front().map(AsRef::as_ref);
-        self.bytes = self.bytes.saturating_sub(oldest.apart_from(next));
-        let shown = next.map_or(u64::MAX, |next| next.picture.event_number);
+    /// Removes the oldest snapshot, and the events that no other one includes.
+    fn pop(&mut self) -> Option<Arc<RecordedFrame>> {
+        let oldest = self.frames.pop_front()?;
+        let next = self.frames.front().map(AsRef::as_ref);
+        self.bytes = self.bytes.saturating_sub(oldest.unshared_bytes(next));
+        let shown = next.map_or(u64::MAX, |next| next.snapshot.event_number);
         let shown_from = shown.saturating_sub(EVENTS_KEPT as u64);
         let first = self
             .events
             .partition_point(|event| event.number <= shown_from);
         for event in self.events.drain(..first) {
-            self.bytes = self.bytes.saturating_sub(weight::of(&event));
+            self.bytes = self.bytes.saturating_sub(memory_size::of(&event));
         }
         Some(oldest)
     }
 }
 
-impl Moment {
-    /// Memory of what this picture does not share with the one beside it.
-    fn apart_from(&self, beside: Option<&Moment>) -> usize {
-        let settings = match beside {
-            Some(beside) if Arc::ptr_eq(&self.settings, &beside.settings) => 0,
-            _ => weight::of(&*self.settings),
+impl RecordedFrame {
+    /// The memory that this frame does not share with its neighbour.
+    fn unshared_bytes(&self, neighbour: Option<&RecordedFrame>) -> usize {
+        let settings = match neighbour {
+            Some(neighbour) if Arc::ptr_eq(&self.settings, &neighbour.settings) => 0,
+            _ => memory_size::of(&*self.settings),
         };
         let none = ClusterSnapshot::default();
-        let picture = beside.map_or(&none, |beside| &beside.picture);
-        self.own_bytes + settings + weight::of_shared(&self.picture, picture)
+        let snapshot = neighbour.map_or(&none, |neighbour| &neighbour.snapshot);
+        self.own_bytes + settings + memory_size::of_shared(&self.snapshot, snapshot)
     }
 }
 

@@ -1,189 +1,200 @@
-//! Keeps the pictures that a window sees: a few while little happens, and all of them around an event.
+//! Records the snapshots that a window sees: a few while little happens, and all of them around an event.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use klar_base::ids::Time;
-use klar_inspect::{ClusterSnapshot, Event, EventGroup};
+use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory};
 
-use super::Recording;
-use super::discard::{Discard, Old};
+use super::SnapshotRecording;
+use super::discard::{BackgroundDropper, DiscardedSnapshot};
 
-/// How long pictures are kept, microseconds of the user's time.
+/// How long snapshots are kept, in microseconds of wall-clock time.
 pub const KEPT_US: u64 = 5 * 60 * 1_000_000;
-/// Memory they may take.
+/// The most memory that they may use.
 pub const KEPT_BYTES: usize = 128 * 1024 * 1024;
 
-/// While little happens, one picture is kept of so many microseconds.
+/// The interval between kept snapshots while little happens, in microseconds.
 const SPARSE_US: u64 = 250_000;
-/// Every picture is kept from so long before something happens, microseconds …
+/// All snapshots are kept for this long before a notable event, in microseconds.
 const BEFORE_US: u64 = 1_000_000;
-/// … until so long after it.
+/// All snapshots are kept for this long after a notable event, in microseconds.
 const AFTER_US: u64 = 3_000_000;
-/// Pictures that wait for what happens next.
-const WAITING_MOST: usize = 64;
-/// A picture that waited so long to be seen tells that nobody looked, microseconds.
+/// The most snapshots that are not yet kept or dropped.
+const MAX_PENDING: usize = 64;
+/// A snapshot that was seen this late indicates a gap in the recording. In microseconds.
 const LATE_US: u64 = 1_000_000;
 
-/// Pictures of the last minutes, and those that are not decided about.
+/// Decides which of the last minutes' snapshots to keep.
 #[derive(Debug)]
-pub struct Recorder {
-    kept: Recording,
-    waiting: VecDeque<Waiting>,
+pub struct SnapshotRecorder {
+    kept: SnapshotRecording,
+    pending: VecDeque<PendingSnapshot>,
     newest: Option<Arc<ClusterSnapshot>>,
-    /// When something happened last, among the pictures that are decided about.
-    told: Option<Time>,
-    /// Nobody looked after the newest picture.
+    /// When the last notable event was seen, among the snapshots already decided.
+    last_notable: Option<Time>,
+    /// Whether a gap follows the newest snapshot.
     unseen: bool,
-    /// A picture was left out for want of room.
+    /// Whether a snapshot was dropped for lack of memory.
     left_out: bool,
     held: bool,
-    most_us: u64,
-    most_bytes: usize,
-    /// A remote picture with this many topics exceeded the limit alone. Weighing each next one would stall the window.
+    max_age_us: u64,
+    max_bytes: usize,
+    /// A remote snapshot with this many topics exceeded the limit alone. Measuring each further one would stall the
+    /// window.
     too_many_topics: usize,
-    discard: Discard,
+    discard: BackgroundDropper,
 }
 
-/// A picture that may be left out.
+/// A snapshot that is not yet kept or dropped.
 #[derive(Debug)]
-struct Waiting {
-    picture: Arc<ClusterSnapshot>,
+struct PendingSnapshot {
+    snapshot: Arc<ClusterSnapshot>,
     seen: Time,
     unseen_before: bool,
-    /// It is the first to tell of something.
-    tells: bool,
+    /// Whether it is the first snapshot with a notable event.
+    has_notable_event: bool,
 }
 
-impl Default for Recorder {
-    fn default() -> Recorder {
-        Recorder::within(KEPT_US, KEPT_BYTES)
+impl Default for SnapshotRecorder {
+    fn default() -> SnapshotRecorder {
+        SnapshotRecorder::with_limits(KEPT_US, KEPT_BYTES)
     }
 }
 
-impl Recorder {
-    /// A recorder with these limits: microseconds and bytes.
-    pub fn within(most_us: u64, most_bytes: usize) -> Recorder {
-        Recorder {
-            kept: Recording::default(),
-            waiting: VecDeque::new(),
+impl SnapshotRecorder {
+    /// A recorder with these limits of age and memory.
+    pub fn with_limits(max_age_us: u64, max_bytes: usize) -> SnapshotRecorder {
+        SnapshotRecorder {
+            kept: SnapshotRecording::default(),
+            pending: VecDeque::new(),
             newest: None,
-            told: None,
+            last_notable: None,
             unseen: false,
             left_out: false,
             held: false,
-            most_us,
-            most_bytes,
+            max_age_us,
+            max_bytes,
             too_many_topics: usize::MAX,
-            discard: Discard::default(),
+            discard: BackgroundDropper::default(),
         }
     }
 
-    /// A recorder that has kept this.
-    pub fn of(kept: Recording) -> Recorder {
-        Recorder {
+    /// A recorder that starts with this recording.
+    pub fn from_recording(kept: SnapshotRecording) -> SnapshotRecorder {
+        SnapshotRecorder {
             kept,
-            ..Recorder::default()
+            ..SnapshotRecorder::default()
         }
     }
 
-    /// What is kept. The pictures of the last second are in it once it is held.
-    pub fn kept(&self) -> &Recording {
+    /// The recording. It includes the last second's snapshots only once the recorder is held.
+    pub fn recording(&self) -> &SnapshotRecording {
         &self.kept
     }
 
-    /// Takes note of the newest picture. Call once a frame, with the same picture as often as you like.
+    /// Offers the newest snapshot. Call this once per frame; repeating a snapshot is fine.
     ///
-    /// `late_us` says how long the picture waited to be seen. While somebody looks at the past it is `held`: nothing is
-    /// forgotten, and what there is no room for is left out.
-    pub fn see(&mut self, wall: Time, late_us: u64, picture: &Arc<ClusterSnapshot>, held: bool) {
-        let is_known = |newest: &Arc<ClusterSnapshot>| Arc::ptr_eq(newest, picture);
-        if !self.newest.as_ref().is_some_and(is_known) && !picture.brokers.is_empty() {
-            self.take(wall, late_us, picture);
+    /// `late_us` is how long the snapshot waited to be seen. While the user is viewing the past, the recorder is
+    /// `held`: nothing is evicted, and new snapshots that do not fit are dropped.
+    pub fn observe(
+        &mut self,
+        wall: Time,
+        late_us: u64,
+        snapshot: &Arc<ClusterSnapshot>,
+        held: bool,
+    ) {
+        let is_known = |newest: &Arc<ClusterSnapshot>| Arc::ptr_eq(newest, snapshot);
+        if !self.newest.as_ref().is_some_and(is_known) && !snapshot.brokers.is_empty() {
+            self.enqueue(wall, late_us, snapshot);
         }
         let begins = held && !self.held;
         self.held = held;
-        let is_due = |one: &Waiting| wall.since_us(one.seen) >= BEFORE_US;
-        while self.waiting.len() > WAITING_MOST
-            || !self.waiting.is_empty() && begins
-            || self.waiting.front().is_some_and(is_due)
+        let is_due = |one: &PendingSnapshot| wall.since_us(one.seen) >= BEFORE_US;
+        while self.pending.len() > MAX_PENDING
+            || !self.pending.is_empty() && begins
+            || self.pending.front().is_some_and(is_due)
         {
             self.decide(begins);
         }
         if !held {
-            self.forget(wall);
+            self.evict(wall);
         }
     }
 
-    fn take(&mut self, wall: Time, late_us: u64, picture: &Arc<ClusterSnapshot>) {
+    fn enqueue(&mut self, wall: Time, late_us: u64, snapshot: &Arc<ClusterSnapshot>) {
         if let Some(newest) = &self.newest
-            && (picture.time < newest.time || picture.event_number < newest.event_number)
+            && (snapshot.time < newest.time || snapshot.event_number < newest.event_number)
         {
             // Another cluster, or a test that goes back in time.
-            *self = Recorder::within(self.most_us, self.most_bytes);
+            *self = SnapshotRecorder::with_limits(self.max_age_us, self.max_bytes);
         }
-        let known = self.newest.as_ref().unwrap_or(picture).event_number;
-        let new = picture.events.iter().rev();
+        let known = self.newest.as_ref().unwrap_or(snapshot).event_number;
+        let new = snapshot.events.iter().rev();
         let mut new = new.take_while(|event| event.number > known);
         let late_us = if late_us < LATE_US { 0 } else { late_us };
-        self.waiting.push_back(Waiting {
-            picture: Arc::clone(picture),
+        self.pending.push_back(PendingSnapshot {
+            snapshot: Arc::clone(snapshot),
             seen: Time(wall.0.saturating_sub_unsigned(late_us)),
             unseen_before: std::mem::replace(&mut self.unseen, late_us > 0),
-            tells: new.any(|event| is_told(event)),
+            has_notable_event: new.any(|event| is_notable(event)),
         });
-        self.newest = Some(Arc::clone(picture));
+        self.newest = Some(Arc::clone(snapshot));
     }
 
-    /// Keeps the oldest picture that waits, or leaves it out.
-    fn decide(&mut self, keeps: bool) {
-        let Some(one) = self.waiting.pop_front() else {
+    /// Keeps or drops the oldest pending snapshot.
+    fn decide(&mut self, force_keep: bool) {
+        let Some(one) = self.pending.pop_front() else {
             return;
         };
-        if one.tells {
-            self.told = Some(one.seen);
+        if one.has_notable_event {
+            self.last_notable = Some(one.seen);
         }
-        let is_after = |told: Time| one.seen.since_us(told) <= AFTER_US;
-        let near = self.told.is_some_and(is_after) || self.waiting.iter().any(|next| next.tells);
+        let is_after = |notable_at: Time| one.seen.since_us(notable_at) <= AFTER_US;
+        let near = self.last_notable.is_some_and(is_after)
+            || self.pending.iter().any(|next| next.has_notable_event);
         let apart = |from: Time, to: Time| to.since_us(from) >= SPARSE_US;
-        let last = self.kept.moments.back();
+        let last = self.kept.frames.back();
         let is_due = last.is_none_or(|last| apart(last.seen, one.seen));
-        // What things came to stays in sight for as long as they rest.
-        let next = self.waiting.front();
-        let rests = next.is_none_or(|next| apart(one.seen, next.seen));
-        let is_too_large = one.picture.topics.len() >= self.too_many_topics;
-        if is_too_large || self.held && self.kept.bytes() >= self.most_bytes {
+        // Keep the last snapshot before a quiet period, because it stands for all of that period.
+        let next = self.pending.front();
+        let is_quiet_after = next.is_none_or(|next| apart(one.seen, next.seen));
+        let is_too_large = one.snapshot.topics.len() >= self.too_many_topics;
+        if is_too_large || self.held && self.kept.bytes() >= self.max_bytes {
             self.left_out = true;
-        } else if keeps || near || is_due || rests || one.unseen_before {
+        } else if force_keep || near || is_due || is_quiet_after || one.unseen_before {
             let unseen_before = one.unseen_before | std::mem::take(&mut self.left_out);
-            self.kept.push(one.picture, one.seen, unseen_before);
+            self.kept.push(one.snapshot, one.seen, unseen_before);
             return;
         }
-        self.discard.take(Old::Picture(one.picture));
+        self.discard
+            .discard(DiscardedSnapshot::Snapshot(one.snapshot));
     }
 
-    /// Forgets what is too old or too much. The picture that shows how the time that is kept began stays.
-    fn forget(&mut self, wall: Time) {
-        let is_old = |kept: &Recording| {
-            let second = kept.moment(1);
-            second.is_some_and(|second| wall.since_us(second.seen) >= self.most_us)
+    /// Evicts snapshots beyond the limits of age and memory. The one that was current at the start of the kept period
+    /// stays.
+    fn evict(&mut self, wall: Time) {
+        let is_old = |kept: &SnapshotRecording| {
+            let second = kept.frame(1);
+            second.is_some_and(|second| wall.since_us(second.seen) >= self.max_age_us)
         };
-        let is_much = |kept: &Recording| !kept.is_empty() && kept.bytes() > self.most_bytes;
-        while is_old(&self.kept) || is_much(&self.kept) {
+        let is_over_budget =
+            |kept: &SnapshotRecording| !kept.is_empty() && kept.bytes() > self.max_bytes;
+        while is_old(&self.kept) || is_over_budget(&self.kept) {
             if let Some(oldest) = self.kept.pop() {
-                if self.kept.is_empty() && oldest.picture.remote.is_some() {
-                    self.too_many_topics = oldest.picture.topics.len();
+                if self.kept.is_empty() && oldest.snapshot.remote.is_some() {
+                    self.too_many_topics = oldest.snapshot.topics.len();
                 }
-                self.discard.take(Old::Moment(oldest));
+                self.discard.discard(DiscardedSnapshot::Frame(oldest));
             }
         }
     }
 }
 
-/// Whether something happened that is worth every picture around it.
-fn is_told(event: &Event) -> bool {
+/// Whether all snapshots around this event should be kept.
+fn is_notable(event: &ClusterEvent) -> bool {
     !matches!(
         event.kind.group(),
-        EventGroup::Topics | EventGroup::Logs | EventGroup::Clients
+        EventCategory::Topics | EventCategory::Logs | EventCategory::Clients
     )
 }

@@ -1,19 +1,19 @@
-//! Which made-up pictures are kept, and that each comes back unchanged.
+//! Tests which synthetic snapshots are kept, and that each comes back unchanged.
 
 use klar_base::ids::{BrokerId, PartitionIndex, TopicId};
 use klar_inspect::{BrokerSnapshot, EventKind, PartitionSnapshot, TopicSnapshot};
 
 use super::*;
 
-/// More lanes than a picture may have.
+/// More lanes than a snapshot may have.
 const LANES_TOO_MANY: usize = 5_000;
-/// Milliseconds from picture to picture.
+/// Milliseconds between snapshots.
 const EVERY_MS: i64 = 33;
 
 /// A cluster whose first topic is written to all the time.
-struct Cluster {
-    picture: ClusterSnapshot,
-    recorder: Recorder,
+struct RecorderFixture {
+    snapshot: ClusterSnapshot,
+    recorder: SnapshotRecorder,
 }
 
 fn topic(name: &str, records: u64) -> Arc<TopicSnapshot> {
@@ -30,44 +30,44 @@ fn topic(name: &str, records: u64) -> Arc<TopicSnapshot> {
     })
 }
 
-impl Cluster {
-    fn new(recorder: Recorder) -> Cluster {
+impl RecorderFixture {
+    fn new(recorder: SnapshotRecorder) -> RecorderFixture {
         let mut broker = BrokerSnapshot::running(BrokerId(1));
         broker.settings = vec![("num.partitions".into(), "3".into(), true)];
-        let picture = ClusterSnapshot {
+        let snapshot = ClusterSnapshot {
             brokers: vec![broker],
             topics: vec![topic("busy", 0), topic("resting", 7)],
             ..ClusterSnapshot::default()
         };
-        Cluster { picture, recorder }
+        RecorderFixture { snapshot, recorder }
     }
 
-    /// So many milliseconds later another record is there, and the window sees it.
-    fn pass(&mut self, ms: i64) -> Arc<ClusterSnapshot> {
-        self.picture.time = self.picture.time.plus_ms(ms);
-        let written = self.picture.topics[0].partitions[0].records_in + 1;
-        self.picture.topics[0] = topic("busy", written);
-        self.see(0, false)
+    /// Advances by `ms`, adds a record and shows the snapshot to the recorder.
+    fn advance(&mut self, ms: i64) -> Arc<ClusterSnapshot> {
+        self.snapshot.time = self.snapshot.time.plus_ms(ms);
+        let written = self.snapshot.topics[0].partitions[0].records_in + 1;
+        self.snapshot.topics[0] = topic("busy", written);
+        self.observe(0, false)
     }
 
-    fn see(&mut self, late_us: u64, held: bool) -> Arc<ClusterSnapshot> {
-        let picture = Arc::new(self.picture.clone());
-        let wall = picture.time.plus_us(late_us);
-        self.recorder.see(wall, late_us, &picture, held);
-        picture
+    fn observe(&mut self, late_us: u64, held: bool) -> Arc<ClusterSnapshot> {
+        let snapshot = Arc::new(self.snapshot.clone());
+        let wall = snapshot.time.plus_us(late_us);
+        self.recorder.observe(wall, late_us, &snapshot, held);
+        snapshot
     }
 
     fn pass_all(&mut self, ms: i64) {
         for _ in 0..ms / EVERY_MS {
-            self.pass(EVERY_MS);
+            self.advance(EVERY_MS);
         }
     }
 
     fn kill(&mut self) {
-        self.picture.event_number += 1;
-        self.picture.events.push(Arc::new(Event {
-            number: self.picture.event_number,
-            time: self.picture.time,
+        self.snapshot.event_number += 1;
+        self.snapshot.events.push(Arc::new(ClusterEvent {
+            number: self.snapshot.event_number,
+            time: self.snapshot.time,
             broker: Some(BrokerId(1)),
             kind: EventKind::BrokerKilled {
                 cause: "somebody asked for it".into(),
@@ -75,27 +75,30 @@ impl Cluster {
         }));
     }
 
-    /// Pictures kept of a stretch of time, milliseconds.
+    /// The number of snapshots kept in a time range, given in milliseconds.
     fn kept(&self, from: i64, to: i64) -> usize {
-        let within = |moment: &&Moment| (from..to).contains(&moment.at.as_ms());
-        self.recorder.kept().moments().filter(within).count()
+        let within = |moment: &&RecordedFrame| (from..to).contains(&moment.at.as_ms());
+        self.recorder.recording().frames().filter(within).count()
     }
 }
 
-/// What the parts of all pictures take, counted anew.
-fn weighed(recording: &Recording) -> usize {
-    let events = recording.events.iter().map(|event| weight::of(&**event));
+/// The size of all snapshots' parts, measured from scratch.
+fn weighed(recording: &SnapshotRecording) -> usize {
+    let events = recording
+        .events
+        .iter()
+        .map(|event| memory_size::of(&**event));
     let mut last = None;
-    let moments = recording.moments().map(|moment| {
+    let moments = recording.frames().map(|moment| {
         let before = last.replace(moment);
-        moment.apart_from(before)
+        moment.unshared_bytes(before)
     });
     events.chain(moments).sum()
 }
 
 #[test]
-fn few_pictures_are_kept_while_little_happens_and_all_around_a_fault() {
-    let mut cluster = Cluster::new(Recorder::default());
+fn few_snapshots_are_kept_while_idle_and_all_around_a_fault() {
+    let mut cluster = RecorderFixture::new(SnapshotRecorder::default());
     cluster.pass_all(20_000);
     cluster.kill();
     cluster.pass_all(20_000);
@@ -108,55 +111,55 @@ fn few_pictures_are_kept_while_little_happens_and_all_around_a_fault() {
     assert!((35..=42).contains(&after), "{after}");
     assert!(around >= 3_300 / EVERY_MS as usize - 2, "{around}");
     assert_eq!(
-        cluster.recorder.kept().bytes(),
-        weighed(cluster.recorder.kept())
+        cluster.recorder.recording().bytes(),
+        weighed(cluster.recorder.recording())
     );
 }
 
 #[test]
-fn a_picture_comes_back_as_it_was_and_shares_what_did_not_change() {
-    let mut cluster = Cluster::new(Recorder::default());
-    let first = cluster.pass(1_000);
+fn snapshot_is_restored_and_shares_unchanged_parts() {
+    let mut cluster = RecorderFixture::new(SnapshotRecorder::default());
+    let first = cluster.advance(1_000);
     cluster.kill();
-    let second = cluster.pass(1_000);
-    cluster.pass(5_000);
-    let kept = cluster.recorder.kept();
-    assert_eq!(kept.picture(0).unwrap(), first);
-    assert_eq!(kept.picture(1).unwrap(), second);
-    let resting = |nth| kept.moment(nth).unwrap().picture.topics[1].clone();
+    let second = cluster.advance(1_000);
+    cluster.advance(5_000);
+    let kept = cluster.recorder.recording();
+    assert_eq!(kept.snapshot(0).unwrap(), first);
+    assert_eq!(kept.snapshot(1).unwrap(), second);
+    let resting = |nth| kept.frame(nth).unwrap().snapshot.topics[1].clone();
     assert!(Arc::ptr_eq(&resting(0), &resting(1)));
     assert!(
-        kept.moment(1).unwrap().apart_from(kept.moment(0))
-            < weight::of_shared(&second, &ClusterSnapshot::default())
+        kept.frame(1).unwrap().unshared_bytes(kept.frame(0))
+            < memory_size::of_shared(&second, &ClusterSnapshot::default())
     );
-    // The place of a moment, between pictures and before all of them.
-    assert_eq!(kept.nth_at(first.time.plus_ms(999)), Some(0));
-    assert_eq!(kept.nth_at(second.time), Some(1));
-    assert_eq!(kept.nth_at(Time(0)), None);
+    // The index for a time between snapshots, and for one before all of them.
+    assert_eq!(kept.index_at(first.time.plus_ms(999)), Some(0));
+    assert_eq!(kept.index_at(second.time), Some(1));
+    assert_eq!(kept.index_at(Time(0)), None);
 }
 
-/// A recording of a minute with a death in it, as a file.
-fn written() -> (Recording, Vec<u8>) {
-    let mut cluster = Cluster::new(Recorder::default());
+/// A one-minute recording with a broker kill, as a file.
+fn written() -> (SnapshotRecording, Vec<u8>) {
+    let mut cluster = RecorderFixture::new(SnapshotRecorder::default());
     cluster.pass_all(2_000);
     cluster.kill();
     cluster.pass_all(3_000);
-    let kept = cluster.recorder.kept().clone();
+    let kept = cluster.recorder.recording().clone();
     let mut file = Vec::new();
     kept.write(&mut file).unwrap();
     (kept, file)
 }
 
 #[test]
-fn a_file_brings_back_every_picture_and_shares_what_they_share() {
+fn file_round_trip_keeps_every_snapshot_and_its_sharing() {
     let (kept, file) = written();
-    let read = Recording::read(&*file).unwrap();
+    let read = SnapshotRecording::read(&*file).unwrap();
     assert_eq!(read.len(), kept.len());
-    for (nth, (moment, was)) in read.moments().zip(kept.moments()).enumerate() {
+    for (nth, (moment, was)) in read.frames().zip(kept.frames()).enumerate() {
         assert_eq!((moment.at, moment.seen), (was.at, was.seen));
-        assert_eq!(read.picture(nth), kept.picture(nth));
+        assert_eq!(read.snapshot(nth), kept.snapshot(nth));
     }
-    assert_eq!(read.stretches(), kept.stretches());
+    assert_eq!(read.covered_ranges(), kept.covered_ranges());
     assert_eq!(read.bytes(), kept.bytes());
     assert_eq!(read.bytes(), weighed(&read));
 }
@@ -164,7 +167,7 @@ fn a_file_brings_back_every_picture_and_shares_what_they_share() {
 #[test]
 fn a_foreign_or_newer_file_is_refused_and_a_damaged_one_shown_up_to_there() {
     let (kept, file) = written();
-    let refused = |bytes: &[u8]| Recording::read(bytes).unwrap_err().to_string();
+    let refused = |bytes: &[u8]| SnapshotRecording::read(bytes).unwrap_err().to_string();
     for length in [0, 5, 11] {
         assert_eq!(refused(&file[..length]), "it is not a recording of klar");
     }
@@ -174,11 +177,11 @@ fn a_foreign_or_newer_file_is_refused_and_a_damaged_one_shown_up_to_there() {
     );
     for share in [3, 10, 50, 90, 99] {
         let cut = &file[..(file.len() * share / 100).max(12)];
-        let why = match Recording::read(cut) {
+        let why = match SnapshotRecording::read(cut) {
             Ok(read) => {
                 assert!(read.len() <= kept.len());
                 for nth in 0..read.len() {
-                    assert_eq!(read.picture(nth), kept.picture(nth));
+                    assert_eq!(read.snapshot(nth), kept.snapshot(nth));
                 }
                 read.damage().unwrap_or_default().to_owned()
             }
@@ -186,7 +189,11 @@ fn a_foreign_or_newer_file_is_refused_and_a_damaged_one_shown_up_to_there() {
         };
         assert!(why.contains("ends too early"), "{why}");
     }
-    assert!(!Recording::read(&file[..file.len() - 1]).unwrap().is_empty());
+    assert!(
+        !SnapshotRecording::read(&file[..file.len() - 1])
+            .unwrap()
+            .is_empty()
+    );
     let mut newer = file.clone();
     newer[8] = 9;
     assert!(
@@ -198,7 +205,7 @@ fn a_foreign_or_newer_file_is_refused_and_a_damaged_one_shown_up_to_there() {
     for at in (12..file.len()).step_by(file.len() / 60 + 1) {
         let mut damaged = file.clone();
         damaged[at] ^= 0x10;
-        if let Ok(read) = Recording::read(&*damaged) {
+        if let Ok(read) = SnapshotRecording::read(&*damaged) {
             // zstd passes over some bits of its header.
             let is_whole = read.len() == kept.len();
             assert!(is_whole || read.damage().is_some(), "byte {at}");
@@ -214,17 +221,17 @@ fn file_of(lines: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn what_is_written_well_and_makes_no_sense_is_refused_in_its_line() {
+fn well_formed_but_invalid_line_is_rejected_with_its_number() {
     for (lines, expected) in [
-        ("", "there is no picture in it"),
+        ("", "it contains no snapshot"),
         (
             "{\"lane\": 7}\n",
-            "damaged in line 1, after 0 pictures: invalid type",
+            "damaged in line 1, after 0 snapshots: invalid type",
         ),
         ("{\"from_the_future\": 7}\n", "unknown variant"),
         ("{\"settings\": []}\n{\"settings\": [", "ends too early"),
     ] {
-        let refused = Recording::read(&*file_of(lines.as_bytes())).unwrap_err();
+        let refused = SnapshotRecording::read(&*file_of(lines.as_bytes())).unwrap_err();
         let refused = refused.to_string();
         assert!(refused.contains(expected), "{refused}");
     }
@@ -238,55 +245,51 @@ fn text() -> String {
 }
 
 #[test]
-fn a_picture_with_parts_or_numbers_that_cannot_be_is_refused() {
+fn snapshot_with_invalid_parts_or_numbers_is_rejected() {
     let text = text();
     let many = format!("\"lanes\":{:?}", vec![0; LANES_TOO_MANY]);
     for (was, becomes, expected) in [
         (
             "\"topics\":[0,1]",
             "\"topics\":[0,99]",
-            "a picture has topic 99, which is not there",
+            "a snapshot has topic 99, which does not exist",
         ),
         (
             "\"topics\":[0,1]",
             "\"topics\":[0,1,1]",
-            "a picture has topic 1 twice",
+            "a snapshot has topic 1 twice",
         ),
         (
             "\"lanes\":[]",
             many.as_str(),
-            "a picture has 5000 lanes, more than",
+            "a snapshot has 5000 lanes, more than",
         ),
         (
             "\"log_end\":0",
             "\"log_end\":9223372036854775807",
-            "an offset or a time that cannot be",
+            "an invalid offset or time",
         ),
-        (
-            "\"time\":",
-            "\"time\":-",
-            "event 1 has a time that cannot be",
-        ),
+        ("\"time\":", "\"time\":-", "event 1 has an invalid time"),
     ] {
         let wrong = text.replacen(was, becomes, 1);
         assert_ne!(text, wrong);
-        let refused = Recording::read(&*file_of(wrong.as_bytes())).unwrap_err();
+        let refused = SnapshotRecording::read(&*file_of(wrong.as_bytes())).unwrap_err();
         let refused = refused.to_string();
         assert!(refused.contains(expected), "{refused}");
     }
 }
 
 #[test]
-fn pictures_before_the_damage_are_shown_and_it_is_said_where_that_is() {
+fn damaged_file_loads_up_to_the_damage_and_reports_it() {
     let text = text();
-    let whole = Recording::read(&*file_of(text.as_bytes())).unwrap();
+    let whole = SnapshotRecording::read(&*file_of(text.as_bytes())).unwrap();
     assert_eq!(whole.damage(), None);
     let lines = text.lines().count();
     let wrong = format!("{text}{{\"lane\": 7}}\n{text}");
-    let read = Recording::read(&*file_of(wrong.as_bytes())).unwrap();
+    let read = SnapshotRecording::read(&*file_of(wrong.as_bytes())).unwrap();
     assert_eq!(read.len(), whole.len());
     let place = format!(
-        "damaged in line {}, after {} pictures",
+        "damaged in line {}, after {} snapshots",
         lines + 1,
         whole.len()
     );
@@ -297,7 +300,7 @@ fn pictures_before_the_damage_are_shown_and_it_is_said_where_that_is() {
 #[test]
 fn a_small_file_that_grows_without_end_is_refused() {
     let endless = vec![b' '; 65 * 1024 * 1024];
-    let refused = Recording::read(&*file_of(&endless)).unwrap_err();
+    let refused = SnapshotRecording::read(&*file_of(&endless)).unwrap_err();
     assert!(
         matches!(refused, RecordingError::TooLarge { pictures: 0 }),
         "{refused}"
@@ -305,29 +308,29 @@ fn a_small_file_that_grows_without_end_is_refused() {
 }
 
 #[test]
-fn what_is_too_old_is_forgotten_but_not_how_the_rest_began() {
-    let mut cluster = Cluster::new(Recorder::within(10_000_000, KEPT_BYTES));
+fn old_snapshots_are_evicted_except_the_starting_state() {
+    let mut cluster = RecorderFixture::new(SnapshotRecorder::with_limits(10_000_000, KEPT_BYTES));
     cluster.pass_all(60_000);
-    let (first, last) = cluster.recorder.kept().span().unwrap();
+    let (first, last) = cluster.recorder.recording().span().unwrap();
     let kept_ms = last.since_us(first) / 1_000;
     assert!((8_500..=10_500).contains(&kept_ms), "{kept_ms}");
-    // Nothing happens for a long time: that is what the last picture shows.
-    cluster.pass(3_600_000);
-    cluster.pass(2_000);
-    let (first, _) = cluster.recorder.kept().span().unwrap();
-    assert!(cluster.picture.time.since_us(first) > 3_600_000_000);
+    // Nothing happens for a long time, and the last snapshot stands for all of it.
+    cluster.advance(3_600_000);
+    cluster.advance(2_000);
+    let (first, _) = cluster.recorder.recording().span().unwrap();
+    assert!(cluster.snapshot.time.since_us(first) > 3_600_000_000);
     assert_eq!(
-        cluster.recorder.kept().bytes(),
-        weighed(cluster.recorder.kept())
+        cluster.recorder.recording().bytes(),
+        weighed(cluster.recorder.recording())
     );
 }
 
 #[test]
-fn what_is_too_much_is_forgotten_and_while_somebody_looks_back_nothing_is_added() {
+fn memory_limit_evicts_or_drops_new_snapshots_while_held() {
     let most = 200_000;
-    let mut cluster = Cluster::new(Recorder::within(KEPT_US, most));
+    let mut cluster = RecorderFixture::new(SnapshotRecorder::with_limits(KEPT_US, most));
     cluster.pass_all(60_000);
-    let kept = cluster.recorder.kept();
+    let kept = cluster.recorder.recording();
     assert!(
         kept.bytes() <= most && kept.bytes() > most / 2,
         "{}",
@@ -336,51 +339,51 @@ fn what_is_too_much_is_forgotten_and_while_somebody_looks_back_nothing_is_added(
     assert_eq!(kept.bytes(), weighed(kept));
     let (first, _) = kept.span().unwrap();
     for _ in 0..1_000 {
-        cluster.picture.time = cluster.picture.time.plus_ms(EVERY_MS);
-        cluster.picture.topics[0] = topic("busy", 0);
-        cluster.see(0, true);
+        cluster.snapshot.time = cluster.snapshot.time.plus_ms(EVERY_MS);
+        cluster.snapshot.topics[0] = topic("busy", 0);
+        cluster.observe(0, true);
     }
-    let kept = cluster.recorder.kept();
+    let kept = cluster.recorder.recording();
     assert_eq!(kept.span().unwrap().0, first, "it is looked at");
     assert!(kept.bytes() <= most + 20_000, "{}", kept.bytes());
     cluster.pass_all(1_500);
-    let kept = cluster.recorder.kept();
+    let kept = cluster.recorder.recording();
     assert!(kept.bytes() <= most && kept.span().unwrap().0 > first);
     assert!(
-        kept.moments().any(|moment| moment.unseen_before),
+        kept.frames().any(|moment| moment.unseen_before),
         "it says that something is missing"
     );
 }
 
 #[test]
-fn time_in_which_nobody_looked_is_no_stretch_of_it() {
-    let mut cluster = Cluster::new(Recorder::default());
+fn unobserved_time_is_a_gap() {
+    let mut cluster = RecorderFixture::new(SnapshotRecorder::default());
     cluster.pass_all(3_000);
-    let left = cluster.picture.time;
+    let left = cluster.snapshot.time;
     // Made while the window was still there, seen when it came back.
-    cluster.picture.time = cluster.picture.time.plus_ms(EVERY_MS);
-    cluster.see(60_000_000, false);
-    let last_seen = cluster.picture.time;
-    cluster.picture.time = cluster.picture.time.plus_ms(60_000);
-    let back = cluster.picture.time;
+    cluster.snapshot.time = cluster.snapshot.time.plus_ms(EVERY_MS);
+    cluster.observe(60_000_000, false);
+    let last_seen = cluster.snapshot.time;
+    cluster.snapshot.time = cluster.snapshot.time.plus_ms(60_000);
+    let back = cluster.snapshot.time;
     cluster.pass_all(3_000);
-    let stretches = cluster.recorder.kept().stretches();
+    let stretches = cluster.recorder.recording().covered_ranges();
     assert_eq!(stretches.len(), 2, "{stretches:?}");
     assert!(stretches[0].1 >= left && stretches[0].1 <= last_seen);
     assert!(stretches[1].0 > back);
 }
 
 #[test]
-fn steps_while_time_stands_still_are_moments_of_their_own() {
-    let mut cluster = Cluster::new(Recorder::default());
-    cluster.pass(1_000);
+fn steps_while_time_is_paused_are_separate_frames() {
+    let mut cluster = RecorderFixture::new(SnapshotRecorder::default());
+    cluster.advance(1_000);
     for _ in 0..3 {
         cluster.kill();
-        cluster.see(0, false);
+        cluster.observe(0, false);
     }
-    cluster.see(0, true);
-    let kept = cluster.recorder.kept();
+    cluster.observe(0, true);
+    let kept = cluster.recorder.recording();
     assert!(kept.len() >= 4);
-    let times: Vec<Time> = kept.moments().map(|moment| moment.at).collect();
+    let times: Vec<Time> = kept.frames().map(|moment| moment.at).collect();
     assert!(times.is_sorted_by(|a, b| a < b), "{times:?}");
 }

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_inspect::{
-    Cell, CellKind, KEY_BYTES, KeyStart, LANE_KEYS, Lane, TransactionOutcome, TransactionSpan,
-    count_keys,
+    CellKind, KEY_BYTES, KeyPrefix, LANE_KEYS, RecordCell, RecordLane, TransactionOutcome,
+    TransactionSpan, count_keys,
 };
-use klar_wire::records::{BatchView, Codec, ControlType, RecordSummary, murmur2};
+use klar_wire::records::{BatchView, CompressionCodec, ControlType, RecordSummary, murmur2};
 
-use super::spans::{Batch, spans};
+use super::spans::{LaneBatch, spans};
 
 /// A lane decompresses at most this much of one batch, because a broker's thread does the work. Records beyond it get no
 /// cells, like those that cannot be read.
@@ -21,26 +21,26 @@ const LANE_BATCH_BYTES: usize = 40 * 1024 * 1024;
 /// A batch that cannot be read is charged this many bytes beyond its records, which its decoder may have produced.
 const FAILED_BATCH_BYTES: usize = 4 * 1024 * 1024;
 
-/// What is known of one lane.
+/// The cached cells and batches of one lane.
 #[derive(Debug, Default)]
-pub struct Window {
+pub struct LaneContents {
     from: Offset,
     /// One past the last offset looked at.
     to: Offset,
-    cells: VecDeque<Held>,
-    batches: VecDeque<Batch>,
-    shown: Option<Arc<Lane>>,
+    cells: VecDeque<CachedCell>,
+    batches: VecDeque<LaneBatch>,
+    built: Option<Arc<RecordLane>>,
 }
 
-/// A cell, and the beginning of its record's key: the log is not read again to name keys.
+/// A cell with the start of its record's key, so that naming keys needs no second read.
 #[derive(Debug, Clone, Copy)]
-struct Held {
-    cell: Cell,
-    start: [u8; KEY_BYTES],
+struct CachedCell {
+    cell: RecordCell,
+    key_start: [u8; KEY_BYTES],
     key_len: u32,
 }
 
-impl Window {
+impl LaneContents {
     pub fn from(&self) -> Offset {
         self.from
     }
@@ -67,15 +67,15 @@ impl Window {
         spans(self.batches.iter(), later)
     }
 
-    /// Forgets what is not wanted any more, or everything if the windows do not touch.
+    /// Moves the range, dropping what is outside it, or everything if the old and new ranges do not touch.
     pub fn move_to(&mut self, log: Range<Offset>, from: Offset, count: u32) {
         let from = from.max(log.start);
         let below = from + i64::from(count);
         if from < self.from || from > self.to || self.to > log.end {
-            *self = Window {
+            *self = LaneContents {
                 from,
                 to: from,
-                ..Window::default()
+                ..LaneContents::default()
             };
             return;
         }
@@ -84,7 +84,7 @@ impl Window {
         while self
             .cells
             .front()
-            .is_some_and(|held| held.cell.offset < from)
+            .is_some_and(|cached| cached.cell.offset < from)
         {
             self.cells.pop_front();
         }
@@ -94,7 +94,7 @@ impl Window {
         while self
             .cells
             .back()
-            .is_some_and(|held| held.cell.offset >= below)
+            .is_some_and(|cached| cached.cell.offset >= below)
         {
             self.cells.pop_back();
         }
@@ -107,37 +107,37 @@ impl Window {
         }
         self.to = self.to.min(below);
         if (old_from, old_to) != (self.from, self.to) {
-            self.shown = None;
+            self.built = None;
         }
     }
 
     /// Adds the next batch as far as it lies below an offset. Returns the bytes it had to decompress.
-    pub fn take_batch(&mut self, batch: &BatchView<'_>, below: Offset) -> usize {
+    pub fn add_batch(&mut self, batch: &BatchView<'_>, below: Offset) -> usize {
         let header = batch.header();
-        let known = Batch::of(batch);
+        let known = LaneBatch::from_view(batch);
         if self.batches.back() != Some(&known) {
             self.batches.push_back(known);
         }
         let from = self.to;
-        let unpacked = self.take_cells(batch, from..below);
-        // A batch whose records do not unpack has no cells, and is looked at once.
+        let decompressed = self.add_cells(batch, from..below);
+        // A batch that does not decompress has no cells, and is tried only once.
         self.to = known.end.min(below).max(self.to);
-        self.shown = None;
-        if header.codec() == Ok(Codec::None) {
+        self.built = None;
+        if header.codec() == Ok(CompressionCodec::None) {
             0
         } else {
-            unpacked
+            decompressed
         }
     }
 
     /// Passes over offsets that cannot be read, at least one.
     pub fn skip_to(&mut self, next: Offset) {
         self.to = next.max(self.to + 1);
-        self.shown = None;
+        self.built = None;
     }
 
-    /// Makes cells of a batch's records; the bytes that took.
-    fn take_cells(&mut self, batch: &BatchView<'_>, wanted: Range<Offset>) -> usize {
+    /// Adds cells for a batch's records and returns the bytes decompressed.
+    fn add_cells(&mut self, batch: &BatchView<'_>, wanted: Range<Offset>) -> usize {
         let Ok(mut records) = batch.records(LANE_BATCH_BYTES) else {
             return FAILED_BATCH_BYTES;
         };
@@ -145,11 +145,11 @@ impl Window {
             match records.next_summary() {
                 Ok(Some(record)) if record.offset < wanted.end => {
                     // Offsets that repeat or go back are damage, and would let a lane grow without a limit.
-                    let last = self.cells.back().map(|held| held.cell.offset);
+                    let last = self.cells.back().map(|cached| cached.cell.offset);
                     if record.offset >= wanted.start && last.is_none_or(|last| last < record.offset)
                     {
                         let control = batch.header().is_control();
-                        self.cells.push_back(hold(&record, control));
+                        self.cells.push_back(cached_cell(&record, control));
                     }
                 }
                 Ok(_) => break 0,
@@ -160,77 +160,79 @@ impl Window {
         usize::try_from(bytes).map_or(usize::MAX, |bytes| bytes.saturating_add(failed_bytes))
     }
 
-    pub fn show(
+    pub fn to_lane(
         &mut self,
         topic: &str,
         partition: PartitionIndex,
         transactions: Vec<TransactionSpan>,
-    ) -> Arc<Lane> {
-        // A transaction may end behind the lane.
-        let shown = self.shown.take();
-        self.shown = shown.filter(|lane| lane.transactions == transactions);
+    ) -> Arc<RecordLane> {
+        // A transaction's outcome may change through a marker beyond the lane.
+        let shown = self.built.take();
+        self.built = shown.filter(|lane| lane.transactions == transactions);
         let build = || {
-            Arc::new(Lane {
+            Arc::new(RecordLane {
                 transactions,
                 topic: topic.to_owned(),
                 partition,
                 from: self.from,
                 to: self.to,
-                cells: self.cells.iter().map(|held| held.cell).collect(),
+                cells: self.cells.iter().map(|cached| cached.cell).collect(),
                 batches: self
                     .batches
                     .iter()
                     .map(|one| (one.first, one.end))
                     .collect(),
-                keys: keys_of(&self.cells),
+                keys: top_keys(&self.cells),
             })
         };
-        Arc::clone(self.shown.get_or_insert_with(build))
+        Arc::clone(self.built.get_or_insert_with(build))
     }
 }
 
-/// The keys seen most, those seen equally often by hash.
-fn keys_of(cells: &VecDeque<Held>) -> Vec<KeyStart> {
-    let hashes = cells.iter().filter_map(|held| held.cell.key_hash);
+/// The most frequent keys; ties are ordered by hash.
+fn top_keys(cells: &VecDeque<CachedCell>) -> Vec<KeyPrefix> {
+    let hashes = cells.iter().filter_map(|cached| cached.cell.key_hash);
     let mut counted = count_keys(hashes.collect());
     counted.sort_by_key(|(_, times)| Reverse(*times));
     let most = counted.into_iter().take(LANE_KEYS);
     let named = most.filter_map(|(hash, _)| {
-        let held = cells.iter().find(|held| held.cell.key_hash == Some(hash))?;
-        let shown = held.start.len().min(held.key_len as usize);
-        Some(KeyStart {
+        let cached = cells
+            .iter()
+            .find(|cached| cached.cell.key_hash == Some(hash))?;
+        let shown = cached.key_start.len().min(cached.key_len as usize);
+        Some(KeyPrefix {
             hash,
-            start: held.start[..shown].to_vec(),
-            len: held.key_len,
+            start: cached.key_start[..shown].to_vec(),
+            len: cached.key_len,
         })
     });
     named.collect()
 }
 
-fn hold(record: &RecordSummary<'_>, control: bool) -> Held {
+fn cached_cell(record: &RecordSummary<'_>, control: bool) -> CachedCell {
     let key = record.key.unwrap_or_default();
-    let mut start = [0; KEY_BYTES];
+    let mut key_start = [0; KEY_BYTES];
     let shown = key.len().min(KEY_BYTES);
-    start[..shown].copy_from_slice(&key[..shown]);
-    Held {
+    key_start[..shown].copy_from_slice(&key[..shown]);
+    CachedCell {
         cell: cell(record, control),
-        start,
+        key_start,
         key_len: u32::try_from(key.len()).unwrap_or(u32::MAX),
     }
 }
 
-fn cell(record: &RecordSummary<'_>, control: bool) -> Cell {
+fn cell(record: &RecordSummary<'_>, control: bool) -> RecordCell {
     let bytes = record.key.map_or(0, <[u8]>::len) + record.value_bytes.unwrap_or(0);
-    Cell {
+    RecordCell {
         offset: record.offset,
         key_hash: record.key.filter(|_| !control).map(murmur2),
         bytes: u32::try_from(bytes).unwrap_or(u32::MAX),
-        kind: kind(record, control),
+        kind: cell_kind(record, control),
     }
 }
 
 /// What a record is, for its colour.
-pub(super) fn kind(record: &RecordSummary<'_>, control: bool) -> CellKind {
+pub(super) fn cell_kind(record: &RecordSummary<'_>, control: bool) -> CellKind {
     match (control, record.control_type()) {
         (true, Some(ControlType::Commit)) => CellKind::Commit,
         (true, Some(ControlType::Abort)) => CellKind::Abort,

@@ -1,11 +1,11 @@
-//! Record batches as pictures show them: the cells of a lane, its transactions, one record in detail. *Pure.*
+//! Converts record batches for display: the cells of a lane, its transactions, and one record in detail.
 //!
-//! The batches may come from a broker's log or from a Fetch answer; this module reads neither.
+//! The batches may come from a broker's log or from a Fetch response; this module does no I/O.
 
 mod lane;
 mod record;
 mod spans;
 
-pub use lane::Window;
-pub use record::{batch_detail, record_in};
-pub use spans::outcome;
+pub use lane::LaneContents;
+pub use record::{batch_detail, record_detail};
+pub use spans::transaction_outcome;

@@ -1,20 +1,20 @@
 //! One record with its batch, in full.
 
 use klar_base::ids::PartitionIndex;
-use klar_inspect::{BatchDetail, DETAIL_BYTES, RecordAnswer, RecordDetail, RecordFocus};
+use klar_inspect::{BatchDetail, DETAIL_BYTES, RecordDetail, RecordFocus, RecordLookup};
 use klar_wire::records::{
-    BatchError, BatchView, MAX_DECOMPRESSED_BYTES, Record, partition_for_key,
+    BatchError, BatchView, MAX_DECOMPRESSED_BYTES, RecordView, partition_for_key,
 };
 
-use super::lane::kind;
+use super::lane::cell_kind;
 
 /// Headers shown of a record.
-const HEADERS_SHOWN: usize = 1_000;
+const MAX_HEADERS_SHOWN: usize = 1_000;
 
 /// The focused record from the batch that covers its offset, in a topic with so many partitions.
-pub fn record_in(batch: &BatchView<'_>, focus: &RecordFocus, partitions: i32) -> RecordAnswer {
+pub fn record_detail(batch: &BatchView<'_>, focus: &RecordFocus, partitions: i32) -> RecordLookup {
     match find(batch, focus, partitions) {
-        Ok(Some(detail)) => RecordAnswer::Found(Box::new(detail)),
+        Ok(Some(detail)) => RecordLookup::Found(Box::new(detail)),
         Ok(None) => focus.absent("The batch is there, but its record was compacted away."),
         Err(why) => focus.absent(format!("Its batch does not unpack: {why}.")),
     }
@@ -44,7 +44,7 @@ fn find(
 }
 
 fn detail(
-    record: &Record<'_>,
+    record: &RecordView<'_>,
     focus: &RecordFocus,
     batch: &BatchView<'_>,
     partitions: i32,
@@ -52,13 +52,13 @@ fn detail(
     let control = batch.header().is_control();
     let cut = |part: &[u8]| part[..part.len().min(DETAIL_BYTES)].to_vec();
     let len = |part: Option<&[u8]>| part.map_or(0, |part| part.len() as u64);
-    let headers = record.headers().take(HEADERS_SHOWN);
+    let headers = record.headers().take(MAX_HEADERS_SHOWN);
     RecordDetail {
         topic: focus.topic.clone(),
         partition: focus.partition,
         offset: record.offset,
         timestamp_ms: record.timestamp_ms,
-        kind: kind(&record.summary(), control),
+        kind: cell_kind(&record.summary(), control),
         key: record.key.map(cut),
         key_len: len(record.key),
         value: record.value.map(cut),
@@ -75,7 +75,7 @@ fn by_key(key: Option<&[u8]>, partitions: i32) -> Option<PartitionIndex> {
     key.map(|key| partition_for_key(key, partitions))
 }
 
-/// A batch's header as pictures show it, without a place in a file.
+/// A batch's header for display, without its file position.
 pub fn batch_detail(batch: &BatchView<'_>, uncompressed_bytes: u64) -> BatchDetail {
     let header = batch.header();
     BatchDetail {

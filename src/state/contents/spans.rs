@@ -8,31 +8,31 @@ use klar_wire::records::{BatchView, EndMarker};
 
 /// A batch in a lane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Batch {
+pub(super) struct LaneBatch {
     pub first: Offset,
     /// One past its last offset.
     pub end: Offset,
-    part: Option<Part>,
+    txn: Option<BatchTxnInfo>,
 }
 
-/// What a batch is to its transaction.
+/// A batch's role in its transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Part {
+struct BatchTxnInfo {
     producer: ProducerId,
     epoch: ProducerEpoch,
-    /// Of a marker: whether the transaction committed.
+    /// For a marker, whether the transaction committed.
     ends: Option<bool>,
 }
 
-impl Batch {
-    pub fn of(batch: &BatchView<'_>) -> Batch {
+impl LaneBatch {
+    pub fn from_view(batch: &BatchView<'_>) -> LaneBatch {
         let header = batch.header();
-        let ends = EndMarker::of(batch).map(|marker| marker.committed);
+        let ends = EndMarker::from_batch(batch).map(|marker| marker.committed);
         let belongs = ends.is_some() || header.is_transactional() && !header.is_control();
-        Batch {
+        LaneBatch {
             first: header.base_offset,
             end: header.next_offset(),
-            part: belongs.then_some(Part {
+            txn: belongs.then_some(BatchTxnInfo {
                 producer: header.producer_id,
                 epoch: header.producer_epoch,
                 ends,
@@ -43,14 +43,14 @@ impl Batch {
 
 /// The transactions that wrote these batches, by where they begin.
 pub(super) fn spans<'a>(
-    batches: impl Iterator<Item = &'a Batch>,
+    batches: impl Iterator<Item = &'a LaneBatch>,
     mut later: impl FnMut(ProducerId, Offset) -> TransactionOutcome,
 ) -> Vec<TransactionSpan> {
     let mut spans: Vec<TransactionSpan> = Vec::new();
     // Those whose marker has not come yet, by producer.
     let mut open: BTreeMap<ProducerId, usize> = BTreeMap::new();
     for batch in batches {
-        let Some(part) = batch.part else {
+        let Some(part) = batch.txn else {
             continue;
         };
         let place = *open.entry(part.producer).or_insert_with(|| {
@@ -68,7 +68,7 @@ pub(super) fn spans<'a>(
             continue;
         };
         spans[place].marker = Some(batch.first);
-        spans[place].outcome = outcome(committed);
+        spans[place].outcome = transaction_outcome(committed);
         open.remove(&part.producer);
     }
     for (producer, place) in open {
@@ -80,7 +80,7 @@ pub(super) fn spans<'a>(
 }
 
 /// How a transaction ended.
-pub fn outcome(committed: bool) -> TransactionOutcome {
+pub fn transaction_outcome(committed: bool) -> TransactionOutcome {
     if committed {
         TransactionOutcome::Committed
     } else {

@@ -7,30 +7,28 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
-use klar_wire::Reader;
+use klar_wire::WireReader;
 use klar_wire::messages::consumer_protocol_assignment::ConsumerProtocolAssignment;
 use klar_wire::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
 
-use super::alarms::{Alarm, Alarms};
-use super::record::{ClassicRecord, MemberRecord, Record};
+use super::output::{GroupNotice, GroupOutput, GroupReply};
+use super::record::{ClassicRecord, GroupRecord, MemberRecord};
 use super::shard::GroupConfig;
-use super::turn::{News, Reply, Turn};
-use super::{Refusal, after};
+use super::timers::{GroupTimer, GroupTimers};
+use super::{GroupError, deadline_after};
 
 /// The protocol type whose member metadata says which topics are subscribed to.
 pub(super) const CONSUMER: &str = "consumer";
-/// The newest version of that metadata that is read; a newer one is read like it.
-pub(super) const NEWEST_SUBSCRIPTION: i16 = 3;
+/// The newest known version of that metadata. A newer one is parsed as this version.
+pub(super) const MAX_SUBSCRIPTION_VERSION: i16 = 3;
 
-/// Where a classic group is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ClassicState {
-    /// Nobody is in it.
     #[default]
     Empty,
-    /// Its members are to join again.
+    /// It waits for its members to rejoin.
     PreparingRebalance,
-    /// They have joined; the leader has not said yet who reads what.
+    /// They have joined, and it waits for the leader's assignment.
     CompletingRebalance,
     Stable,
     /// There is no such group.
@@ -52,97 +50,96 @@ impl ClassicState {
 
 /// One member of a classic group.
 #[derive(Debug)]
-pub struct Member {
-    pub instance: Option<String>,
+pub struct ClassicMember {
+    pub instance_id: Option<String>,
     pub client_id: String,
     pub client_host: String,
     pub session_timeout_ms: i32,
     pub rebalance_timeout_ms: i32,
-    /// The assignors it knows, the one it likes best first, each with what it says to it.
+    /// Its protocols (assignors) in order of preference, each with its metadata.
     pub protocols: Vec<(String, Bytes)>,
     pub assignment: Bytes,
-    /// Who has been in the group longer has the smaller one.
-    pub(super) seniority: u64,
+    /// The order of joining: older members have smaller values.
+    pub(super) join_order: u64,
     pub(super) awaits_join: Option<ConnectionId>,
     pub(super) awaits_sync: Option<ConnectionId>,
     /// It has fetched its assignment of this generation.
     pub(super) synced: bool,
-    /// Its session is over then, unless it is heard before.
-    pub(super) session_until: Time,
-    /// It has never been in a generation, and must have been in one by then.
-    pub(super) new_until: Option<Time>,
+    /// When its session expires without a heartbeat.
+    pub(super) session_deadline: Time,
+    /// For a new member, the deadline for completing its first rebalance.
+    pub(super) new_member_deadline: Option<Time>,
 }
 
-impl Member {
-    /// What it says to a protocol.
+impl ClassicMember {
+    /// Its metadata for a protocol.
     pub fn metadata(&self, protocol: &str) -> Option<&Bytes> {
         let mut protocols = self.protocols.iter();
         protocols.find(|(name, _)| name == protocol).map(|(_, m)| m)
     }
 
-    /// Bytes it says of itself.
-    pub(super) fn bytes(&self) -> usize {
-        let names = self.instance.as_ref().map_or(0, String::len) + self.client_id.len();
-        names + bytes_of(&self.protocols)
+    /// The size of its metadata.
+    pub(super) fn metadata_bytes(&self) -> usize {
+        let names = self.instance_id.as_ref().map_or(0, String::len) + self.client_id.len();
+        names + protocols_bytes(&self.protocols)
     }
 
-    fn speaks(&self, protocol: &str) -> bool {
+    fn supports_protocol(&self, protocol: &str) -> bool {
         self.metadata(protocol).is_some()
     }
 }
 
-/// A group whose members agree among themselves.
+/// A group of the classic protocol, whose leader computes the assignment.
 #[derive(Debug, Default)]
 pub struct ClassicGroup {
     pub(super) state: ClassicState,
-    /// Since when, milliseconds since the Unix epoch.
+    /// When it entered its state, in milliseconds since the Unix epoch.
     pub(super) since_ms: i64,
     pub(super) generation: i32,
     pub(super) protocol_type: Option<String>,
     pub(super) protocol: Option<String>,
     pub(super) leader: Option<String>,
-    pub(super) members: BTreeMap<String, Member>,
-    /// Member ids given out that have not joined yet, with how long they may take.
+    pub(super) members: BTreeMap<String, ClassicMember>,
+    /// Member ids that were issued and have not joined yet, with their deadlines.
     pub(super) pending: BTreeMap<String, Time>,
-    /// Until when joins or syncs are waited for.
-    pub(super) rebalance_until: Option<Time>,
+    /// The deadline for joins or syncs.
+    pub(super) rebalance_deadline: Option<Time>,
     /// The first rebalance waits for more members.
-    pub(super) initial: Option<Initial>,
-    pub(super) seniority: u64,
+    pub(super) initial_delay: Option<InitialRebalanceDelay>,
+    pub(super) last_join_order: u64,
     /// Why it rebalances, or last did.
-    pub(super) why: String,
+    pub(super) rebalance_reason: String,
 }
 
 /// A first rebalance that waits for more members.
 #[derive(Debug)]
-pub(super) struct Initial {
-    /// No longer than until then.
+pub(super) struct InitialRebalanceDelay {
+    /// The delay is not extended beyond this.
     pub latest: Time,
-    /// Somebody came since it waits.
-    pub grown: bool,
+    /// A member joined during the current delay.
+    pub member_added: bool,
 }
 
-/// What a group may use while a verb is carried out on it.
-pub(super) struct Scope<'a> {
+/// What an operation on a classic group needs from its shard.
+pub(super) struct ClassicContext<'a> {
     pub now: Time,
     pub name: &'a str,
     pub config: &'a GroupConfig,
-    pub alarms: &'a mut Alarms,
-    pub turn: &'a mut Turn,
+    pub timers: &'a mut GroupTimers,
+    pub output: &'a mut GroupOutput,
 }
 
-impl Scope<'_> {
-    pub fn set(&mut self, at: Time, alarm: Alarm) {
-        self.alarms.set(at, self.name, alarm);
+impl ClassicContext<'_> {
+    pub fn set_timer(&mut self, at: Time, timer: GroupTimer) {
+        self.timers.set(at, self.name, timer);
     }
 
-    pub fn forget(&mut self, alarm: &Alarm) {
-        self.alarms.forget(self.name, alarm);
+    pub fn cancel_timer(&mut self, timer: &GroupTimer) {
+        self.timers.cancel(self.name, timer);
     }
 }
 
 impl ClassicGroup {
-    /// Where it is.
     pub fn state(&self) -> ClassicState {
         self.state
     }
@@ -162,19 +159,18 @@ impl ClassicGroup {
         self.protocol_type.as_deref()
     }
 
-    /// Who says who reads what.
+    /// The leader's member id.
     pub fn leader(&self) -> Option<&str> {
         self.leader.as_deref()
     }
 
-    /// Its members, by member id.
-    pub fn members(&self) -> &BTreeMap<String, Member> {
+    pub fn members(&self) -> &BTreeMap<String, ClassicMember> {
         &self.members
     }
 
     /// Why it rebalances, or last did.
-    pub fn why(&self) -> &str {
-        &self.why
+    pub fn rebalance_reason(&self) -> &str {
+        &self.rebalance_reason
     }
 
     /// Since when it is in its state, milliseconds since the Unix epoch.
@@ -182,13 +178,13 @@ impl ClassicGroup {
         self.since_ms
     }
 
-    /// Whether there never was more to it than offsets.
-    pub(super) fn is_bare(&self) -> bool {
+    /// Whether it has never had members, and so only stores offsets.
+    pub(super) fn is_simple(&self) -> bool {
         self.protocol_type.is_none() && self.members.is_empty() && self.pending.is_empty()
     }
 
-    /// The topics its members subscribe to, if they say so.
-    pub(super) fn subscribed(&self) -> Option<BTreeSet<String>> {
+    /// The topics its members subscribe to; `None` if that is unknown.
+    pub(super) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
         if self.protocol_type.as_deref() != Some(CONSUMER) {
             return None;
         }
@@ -200,35 +196,40 @@ impl ClassicGroup {
         Some(topics)
     }
 
-    /// Goes over to another state.
-    pub(super) fn become_state(&mut self, scope: &mut Scope, state: ClassicState) {
+    /// Changes the state and emits an event.
+    pub(super) fn transition_to(&mut self, context: &mut ClassicContext, state: ClassicState) {
         if state == self.state {
             return;
         }
-        scope.turn.news.push(News::StateChanged {
-            group: scope.name.to_owned(),
+        context.output.events.push(GroupNotice::StateChanged {
+            group: context.name.to_owned(),
             from: self.state.name(),
             to: state.name(),
             generation: self.generation,
             members: self.members.len(),
-            why: self.why.clone(),
+            reason: self.rebalance_reason.clone(),
         });
         self.state = state;
-        self.since_ms = scope.now.as_ms();
+        self.since_ms = context.now.as_ms();
     }
 
-    /// Whether every member and at least one of the protocols offered fit together.
+    /// Whether the protocol type matches and all members support one of the offered protocols.
     pub(super) fn supports(&self, protocol_type: &str, offered: &[(String, Bytes)]) -> bool {
         if self.members.is_empty() {
             return !protocol_type.is_empty() && !offered.is_empty();
         }
-        let common = |(name, _): &&(String, Bytes)| self.members.values().all(|m| m.speaks(name));
+        let common =
+            |(name, _): &&(String, Bytes)| self.members.values().all(|m| m.supports_protocol(name));
         self.protocol_type.as_deref() == Some(protocol_type) && offered.iter().any(|p| common(&p))
     }
 
-    /// The protocol all members speak that most like best; of several the first by name.
-    pub(super) fn best_protocol(&self) -> Option<String> {
-        let spoken = |name: &str| self.members.values().all(|member| member.speaks(name));
+    /// Among the protocols that all members support, the one most prefer; ties go to the first by name.
+    pub(super) fn select_protocol(&self) -> Option<String> {
+        let spoken = |name: &str| {
+            self.members
+                .values()
+                .all(|member| member.supports_protocol(name))
+        };
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {
             let mut names = member.protocols.iter().map(|(name, _)| name.as_str());
@@ -250,36 +251,40 @@ impl ClassicGroup {
     /// The member with this `group.instance.id`.
     pub(super) fn by_instance(&self, instance: &str) -> Option<&str> {
         let mut members = self.members.iter();
-        let found = members.find(|(_, m)| m.instance.as_deref() == Some(instance));
+        let found = members.find(|(_, m)| m.instance_id.as_deref() == Some(instance));
         found.map(|(id, _)| id.as_str())
     }
 
-    /// Whether a member is who it says it is.
-    pub(super) fn known(&self, id: &str, instance: Option<&str>) -> Result<(), Refusal> {
+    /// Checks a request's member id and instance id.
+    pub(super) fn validate_member(
+        &self,
+        id: &str,
+        instance: Option<&str>,
+    ) -> Result<(), GroupError> {
         if let Some(instance) = instance {
             return match self.by_instance(instance) {
-                None => Err(Refusal::UnknownMember),
-                Some(current) if current != id => Err(Refusal::FencedInstance),
+                None => Err(GroupError::UnknownMember),
+                Some(current) if current != id => Err(GroupError::FencedInstance),
                 Some(_) => Ok(()),
             };
         }
         let known = self.members.contains_key(id);
-        known.then_some(()).ok_or(Refusal::UnknownMember)
+        known.then_some(()).ok_or(GroupError::UnknownMember)
     }
 
-    /// A member was heard.
-    pub(super) fn heard(&mut self, now: Time, id: &str) {
+    /// Renews a member's session.
+    pub(super) fn renew_session(&mut self, now: Time, id: &str) {
         if let Some(member) = self.members.get_mut(id) {
-            member.session_until = after(now, member.session_timeout_ms);
+            member.session_deadline = deadline_after(now, member.session_timeout_ms);
         }
     }
 
-    /// What is to be written of it.
-    pub(super) fn record(&self, name: &str) -> Record {
+    /// The record that stores this group.
+    pub(super) fn to_record(&self, name: &str) -> GroupRecord {
         let protocol = self.protocol.as_deref().unwrap_or_default();
-        let member = |(id, member): (&String, &Member)| MemberRecord {
+        let member = |(id, member): (&String, &ClassicMember)| MemberRecord {
             id: id.clone(),
-            instance: member.instance.clone(),
+            instance_id: member.instance_id.clone(),
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
             rebalance_timeout_ms: member.rebalance_timeout_ms,
@@ -287,7 +292,7 @@ impl ClassicGroup {
             subscription: member.metadata(protocol).cloned().unwrap_or_default(),
             assignment: member.assignment.clone(),
         };
-        Record::Classic {
+        GroupRecord::Classic {
             group: name.to_owned(),
             state: Some(ClassicRecord {
                 protocol_type: self.protocol_type.clone().unwrap_or_default(),
@@ -300,7 +305,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Becomes what was written.
+    /// Replaces the state with that of a record.
     pub(super) fn apply(&mut self, record: Option<&ClassicRecord>) {
         *self = ClassicGroup::default();
         let Some(record) = record else {
@@ -313,21 +318,21 @@ impl ClassicGroup {
         self.leader.clone_from(&record.leader);
         let protocol = record.protocol.clone().unwrap_or_default();
         for member in &record.members {
-            self.seniority += 1;
-            let read = Member {
-                instance: member.instance.clone(),
+            self.last_join_order += 1;
+            let read = ClassicMember {
+                instance_id: member.instance_id.clone(),
                 client_id: member.client_id.clone(),
                 client_host: member.client_host.clone(),
                 session_timeout_ms: member.session_timeout_ms,
                 rebalance_timeout_ms: member.rebalance_timeout_ms,
                 protocols: vec![(protocol.clone(), member.subscription.clone())],
                 assignment: member.assignment.clone(),
-                seniority: self.seniority,
+                join_order: self.last_join_order,
                 awaits_join: None,
                 awaits_sync: None,
                 synced: true,
-                session_until: Time::default(),
-                new_until: None,
+                session_deadline: Time::default(),
+                new_member_deadline: None,
             };
             self.members.insert(member.id.clone(), read);
         }
@@ -336,86 +341,86 @@ impl ClassicGroup {
         }
     }
 
-    /// Begins to count sessions after its records were read.
-    pub(super) fn resume(&mut self, scope: &mut Scope) {
+    /// Starts the session timers after the group was loaded.
+    pub(super) fn resume(&mut self, context: &mut ClassicContext) {
         for (id, member) in &mut self.members {
-            member.session_until = after(scope.now, member.session_timeout_ms);
-            scope.set(member.session_until, Alarm::Session(id.clone()));
+            member.session_deadline = deadline_after(context.now, member.session_timeout_ms);
+            context.set_timer(member.session_deadline, GroupTimer::Session(id.clone()));
         }
         if self.leader.is_none() && !self.members.is_empty() {
-            // It had just come back to the classic protocol: nobody leads it yet.
-            self.rebalance(scope, "the group has no leader".to_owned());
+            // It was just downgraded to the classic protocol and has no leader yet.
+            self.rebalance(context, "the group has no leader".to_owned());
         }
     }
 
-    /// Tells everybody who waits that this broker coordinates them no more.
-    pub(super) fn refuse_waiting(&mut self, refusal: Refusal, turn: &mut Turn) {
+    /// Fails all pending JoinGroup and SyncGroup requests.
+    pub(super) fn fail_pending_requests(&mut self, error: GroupError, output: &mut GroupOutput) {
         for (id, member) in &mut self.members {
             if let Some(to) = member.awaits_join.take() {
-                turn.reply(to, Reply::NotJoined(refusal, id.clone()));
+                output.reply(to, GroupReply::JoinFailed(error, id.clone()));
             }
             if let Some(to) = member.awaits_sync.take() {
-                turn.reply(to, Reply::Synced(Err(refusal)));
+                output.reply(to, GroupReply::Synced(Err(error)));
             }
         }
     }
 
-    /// What must hold at any moment.
-    pub(super) fn check(&self) {
+    /// Panics if the group is inconsistent.
+    pub(super) fn check_invariants(&self) {
         let empty = self.members.is_empty();
         match self.state {
             ClassicState::Empty => assert!(empty, "an empty group has no members"),
             ClassicState::Dead => panic!("a group that is gone is not kept"),
-            ClassicState::PreparingRebalance => assert!(self.rebalance_until.is_some()),
+            ClassicState::PreparingRebalance => assert!(self.rebalance_deadline.is_some()),
             ClassicState::CompletingRebalance | ClassicState::Stable => {
-                assert!(!empty, "somebody is in a generation");
+                assert!(!empty, "a generation has members");
                 let leader = self.leader.as_ref().expect("a generation has a leader");
                 assert!(self.members.contains_key(leader), "the leader is a member");
                 assert!(self.members.values().all(|m| m.awaits_join.is_none()));
             }
         }
-        let instances: Vec<&String> = self.members.values().flat_map(|m| &m.instance).collect();
+        let instances: Vec<&String> = self.members.values().flat_map(|m| &m.instance_id).collect();
         let distinct: BTreeSet<&String> = instances.iter().copied().collect();
-        assert_eq!(instances.len(), distinct.len(), "an instance is one member");
+        assert_eq!(instances.len(), distinct.len(), "instance ids are unique");
         assert!(self.pending.keys().all(|id| !self.members.contains_key(id)));
     }
 }
 
-/// Bytes a member says to assignors.
-pub(super) fn bytes_of(protocols: &[(String, Bytes)]) -> usize {
+/// The size of a member's protocols with their metadata.
+pub(super) fn protocols_bytes(protocols: &[(String, Bytes)]) -> usize {
     protocols
         .iter()
-        .map(|(name, said)| name.len() + said.len())
+        .map(|(name, metadata)| name.len() + metadata.len())
         .sum()
 }
 
-/// The topics a member of a consumer group subscribes to, from what it says to its assignor.
+/// The topics in a consumer's subscription metadata.
 pub fn subscription(metadata: &Bytes) -> Option<Vec<String>> {
     read_subscription(metadata).map(|read| read.topics)
 }
 
-/// What a member of a consumer group says to its assignor.
+/// Parses a consumer's subscription metadata.
 pub(super) fn read_subscription(metadata: &Bytes) -> Option<ConsumerProtocolSubscription> {
     let (version, rest) = metadata.split_first_chunk::<2>()?;
-    let version = i16::from_be_bytes(*version).min(NEWEST_SUBSCRIPTION);
-    let mut reader = Reader::new(Bytes::copy_from_slice(rest));
+    let version = i16::from_be_bytes(*version).min(MAX_SUBSCRIPTION_VERSION);
+    let mut reader = WireReader::new(Bytes::copy_from_slice(rest));
     ConsumerProtocolSubscription::decode(&mut reader, version.max(0)).ok()
 }
 
-/// What a member of a consumer group is to read, from its assignment; nothing if that cannot be read.
-pub fn assigned(assignment: &Bytes) -> Vec<(String, Vec<i32>)> {
+/// The partitions in a consumer's assignment; empty if it cannot be parsed.
+pub fn assigned_partitions(assignment: &Bytes) -> Vec<(String, Vec<i32>)> {
     let read = read_assignment(assignment).unwrap_or_default();
     let topics = read.assigned_partitions.into_iter();
     topics.map(|t| (t.topic, t.partitions)).collect()
 }
 
-/// A member's assignment; nobody has assigned anything where it is empty. `None` if it cannot be read.
+/// Parses a consumer's assignment, where no bytes mean no partitions. `None` if it is malformed.
 pub(super) fn read_assignment(assignment: &Bytes) -> Option<ConsumerProtocolAssignment> {
     if assignment.is_empty() {
         return Some(ConsumerProtocolAssignment::default());
     }
     let (version, rest) = assignment.split_first_chunk::<2>()?;
-    let version = i16::from_be_bytes(*version).clamp(0, NEWEST_SUBSCRIPTION);
-    let mut reader = Reader::new(Bytes::copy_from_slice(rest));
+    let version = i16::from_be_bytes(*version).clamp(0, MAX_SUBSCRIPTION_VERSION);
+    let mut reader = WireReader::new(Bytes::copy_from_slice(rest));
     ConsumerProtocolAssignment::decode(&mut reader, version).ok()
 }

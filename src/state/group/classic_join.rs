@@ -1,68 +1,70 @@
 //! JoinGroup: joining a group, and rejoining with a subscription.
 //!
-//! A member without an id is given one and asked to come back with it (KIP-394), so that a client that never reads
-//! its answer leaves no member behind. A member with a `group.instance.id` that starts again takes its old place
-//! (KIP-345).
+//! A member without an id is given one and must rejoin with it (KIP-394), so that a client that never reads its
+//! response leaves no member behind. A restarted member with a `group.instance.id` takes its old place (KIP-345).
 
 use bytes::Bytes;
 use klar_wire::messages::join_group::JoinGroupRequest;
 
-use super::alarms::Alarm;
-use super::classic::{ClassicGroup, ClassicState, Member, Scope, bytes_of};
-use super::turn::{Caller, Reply};
-use super::{MAX_GROUP_BYTES, MAX_TEXT_BYTES, Refusal, after};
+use super::classic::{ClassicContext, ClassicGroup, ClassicMember, ClassicState, protocols_bytes};
+use super::output::{GroupCaller, GroupReply};
+use super::timers::GroupTimer;
+use super::{GroupError, MAX_GROUP_BYTES, MAX_TEXT_BYTES, deadline_after};
 
 /// First version in which members come back with the id they were given.
-const ID_REQUIRED: i16 = 4;
+const MEMBER_ID_REQUIRED_VERSION: i16 = 4;
 /// First version in which a leader can be told not to assign (KIP-814).
-const SKIPS_ASSIGNMENT: i16 = 9;
+const SKIP_ASSIGNMENT_VERSION: i16 = 9;
 /// Milliseconds a new member may wait for its first rebalance to complete.
-const NEW_MEMBER_MS: i32 = 300_000;
-/// Bytes of a client's name that its member ids begin with.
-const MAX_FRONT_BYTES: usize = 255;
+const NEW_MEMBER_TIMEOUT_MS: i32 = 300_000;
+/// How much of a client's name is used as the prefix of its member ids.
+const MAX_ID_PREFIX_BYTES: usize = 255;
 /// Bytes kept of the reason a client gives for joining or leaving.
 const MAX_REASON_BYTES: usize = 255;
 /// Member ids one group gives out that have not joined yet.
 const MAX_PENDING: usize = 10_000;
 
-/// A member is in a generation.
+/// The result of a successful JoinGroup.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Joined {
+pub struct JoinGroupResult {
     pub generation: i32,
     pub protocol_type: Option<String>,
     pub protocol: Option<String>,
     pub leader: String,
     pub member_id: String,
     pub skip_assignment: bool,
-    /// For the leader: everybody, with what they say to the chosen protocol.
+    /// For the leader: all members, with their metadata for the chosen protocol.
     pub members: Vec<JoinedMember>,
 }
 
-/// One of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinedMember {
-    pub id: String,
-    pub instance: Option<String>,
+    pub member_id: String,
+    pub instance_id: Option<String>,
     pub metadata: Bytes,
 }
 
-/// A refusal, with the member id it is told to.
-pub(super) type NotJoined = (Refusal, String);
+/// An error, and the member id for the response.
+pub(super) type JoinError = (GroupError, String);
 
-/// What a member says in its request.
-pub(super) struct Offer<'a> {
-    caller: &'a Caller<'a>,
+/// A JoinGroup request with its caller and version.
+pub(super) struct JoinAttempt<'a> {
+    caller: &'a GroupCaller<'a>,
     pub request: &'a JoinGroupRequest,
     version: i16,
     pub protocols: Vec<(String, Bytes)>,
 }
 
-impl<'a> Offer<'a> {
-    pub fn new(caller: &'a Caller<'a>, request: &'a JoinGroupRequest, version: i16) -> Offer<'a> {
-        // The frame is not kept for the few bytes of it.
+impl<'a> JoinAttempt<'a> {
+    pub fn new(
+        caller: &'a GroupCaller<'a>,
+        request: &'a JoinGroupRequest,
+        version: i16,
+    ) -> JoinAttempt<'a> {
+        // Copy the metadata, so that it does not keep the whole frame alive.
         let copied = |metadata: &Bytes| Bytes::copy_from_slice(metadata);
         let protocols = request.protocols.iter();
-        Offer {
+        JoinAttempt {
             caller,
             request,
             version,
@@ -72,7 +74,7 @@ impl<'a> Offer<'a> {
         }
     }
 
-    pub fn instance(&self) -> Option<&'a str> {
+    pub fn instance_id(&self) -> Option<&'a str> {
         self.request.group_instance_id.as_deref()
     }
 
@@ -84,240 +86,273 @@ impl<'a> Offer<'a> {
         }
     }
 
-    /// Bytes the member says of itself.
-    pub fn bytes(&self) -> usize {
-        let names = self.instance().map_or(0, str::len) + self.caller.client_id.len();
-        names + bytes_of(&self.protocols)
+    /// The size of the member's metadata.
+    pub fn metadata_bytes(&self) -> usize {
+        let names = self.instance_id().map_or(0, str::len) + self.caller.client_id.len();
+        names + protocols_bytes(&self.protocols)
     }
 
     /// Whether a new member is given an id and comes back with it.
     pub fn needs_id(&self) -> bool {
-        self.version >= ID_REQUIRED
+        self.version >= MEMBER_ID_REQUIRED_VERSION
     }
 
-    /// Refuses what could not be written down once everybody has joined.
-    pub fn check_texts(&self) -> Result<(), Refusal> {
+    /// Rejects names that are too long for the group's record.
+    pub fn check_name_lengths(&self) -> Result<(), GroupError> {
         let names = self.protocols.iter().map(|(name, _)| name.as_str());
         let mut texts = names
-            .chain(self.instance())
+            .chain(self.instance_id())
             .chain([&*self.request.protocol_type]);
         if texts.any(|text| text.len() > MAX_TEXT_BYTES) {
-            Err(Refusal::InvalidRequest("a name is longer than 32767 bytes"))
+            Err(GroupError::InvalidRequest(
+                "a name is longer than 32767 bytes",
+            ))
         } else {
             Ok(())
         }
     }
 
-    pub fn fresh_id(&self) -> String {
-        let front = self.instance().unwrap_or(self.caller.client_id);
-        let front = &front[..front.floor_char_boundary(MAX_FRONT_BYTES)];
-        let fresh = self.caller.fresh;
+    pub fn new_member_id(&self) -> String {
+        let prefix = self.instance_id().unwrap_or(self.caller.client_id);
+        let prefix = &prefix[..prefix.floor_char_boundary(MAX_ID_PREFIX_BYTES)];
+        let fresh = self.caller.unique_id;
         let (a, b, c) = (fresh >> 96, fresh >> 80 & 0xffff, fresh >> 64 & 0xffff);
         let (d, e) = (fresh >> 48 & 0xffff, fresh & 0xffff_ffff_ffff);
-        format!("{front}-{a:08x}-{b:04x}-{c:04x}-{d:04x}-{e:012x}")
+        format!("{prefix}-{a:08x}-{b:04x}-{c:04x}-{d:04x}-{e:012x}")
     }
 
-    /// Why it comes, in a sentence for people.
-    pub fn why(&self, what: &str, id: &str) -> String {
-        let who = super::called(self.caller.client_id, id);
+    /// Formats the reason for the rebalance that this join causes.
+    pub fn rebalance_reason(&self, what: &str, id: &str) -> String {
+        let who = super::display_name(self.caller.client_id, id);
         with_reason(format!("{who} {what}"), self.request.reason.as_deref())
     }
 }
 
 impl ClassicGroup {
-    /// A member joins, or joins again. Without an error it is answered by and by.
-    pub(super) fn join(&mut self, scope: &mut Scope, offer: &Offer) -> Result<(), NotJoined> {
-        let id = &offer.request.member_id;
-        let refuse = |refusal| Err((refusal, id.clone()));
-        if let Err(refusal) = offer.check_texts() {
-            return refuse(refusal);
+    /// Handles a join or rejoin. On success the reply follows when the rebalance completes.
+    pub(super) fn join(
+        &mut self,
+        context: &mut ClassicContext,
+        attempt: &JoinAttempt,
+    ) -> Result<(), JoinError> {
+        let id = &attempt.request.member_id;
+        let refuse = |error| Err((error, id.clone()));
+        if let Err(error) = attempt.check_name_lengths() {
+            return refuse(error);
         }
-        if !self.supports(&offer.request.protocol_type, &offer.protocols) {
-            return refuse(Refusal::InconsistentProtocol);
+        if !self.supports(&attempt.request.protocol_type, &attempt.protocols) {
+            return refuse(GroupError::InconsistentProtocol);
         }
-        if self.is_full(scope, offer) || self.is_too_large_with(offer) {
-            return refuse(Refusal::GroupFull);
+        if self.is_full(context, attempt) || self.is_too_large_with(attempt) {
+            return refuse(GroupError::GroupFull);
         }
         if id.is_empty() {
-            return self.join_unknown(scope, offer);
+            return self.join_unknown(context, attempt);
         }
-        if offer.instance().is_none() && self.pending.remove(id).is_some() {
-            scope.forget(&Alarm::Pending(id.clone()));
-            self.add(scope, offer, id.clone());
+        if attempt.instance_id().is_none() && self.pending.remove(id).is_some() {
+            context.cancel_timer(&GroupTimer::Pending(id.clone()));
+            self.add_member(context, attempt, id.clone());
             return Ok(());
         }
-        match self.known(id, offer.instance()) {
-            Err(refusal) => refuse(refusal),
-            Ok(()) => self.join_again(scope, offer, id),
+        match self.validate_member(id, attempt.instance_id()) {
+            Err(error) => refuse(error),
+            Ok(()) => self.rejoin(context, attempt, id),
         }
     }
 
-    fn is_full(&self, scope: &Scope, offer: &Offer) -> bool {
-        let id = &offer.request.member_id;
-        let replaces = offer
-            .instance()
+    fn is_full(&self, context: &ClassicContext, attempt: &JoinAttempt) -> bool {
+        let id = &attempt.request.member_id;
+        let replaces = attempt
+            .instance_id()
             .is_some_and(|i| self.by_instance(i).is_some());
         let counted = self.members.contains_key(id) || self.pending.contains_key(id) || replaces;
-        let most = scope.config.max_size;
+        let most = context.config.max_size;
         !counted && (self.members.len() >= most || self.pending.len() >= MAX_PENDING)
     }
 
-    fn is_too_large_with(&self, offer: &Offer) -> bool {
+    fn is_too_large_with(&self, attempt: &JoinAttempt) -> bool {
         let others = self.members.iter();
-        let others = others.filter(|(id, _)| **id != offer.request.member_id);
-        let bytes: usize = others.map(|(_, member)| member.bytes()).sum();
-        bytes + offer.bytes() > MAX_GROUP_BYTES
+        let others = others.filter(|(id, _)| **id != attempt.request.member_id);
+        let bytes: usize = others.map(|(_, member)| member.metadata_bytes()).sum();
+        bytes + attempt.metadata_bytes() > MAX_GROUP_BYTES
     }
 
-    fn join_unknown(&mut self, scope: &mut Scope, offer: &Offer) -> Result<(), NotJoined> {
-        let id = offer.fresh_id();
-        if let Some(instance) = offer.instance() {
+    fn join_unknown(
+        &mut self,
+        context: &mut ClassicContext,
+        attempt: &JoinAttempt,
+    ) -> Result<(), JoinError> {
+        let id = attempt.new_member_id();
+        if let Some(instance) = attempt.instance_id() {
             match self.by_instance(instance).map(str::to_owned) {
-                Some(before) => self.replace(scope, offer, &before, id),
-                None => self.add(scope, offer, id),
+                Some(before) => self.replace_static_member(context, attempt, &before, id),
+                None => self.add_member(context, attempt, id),
             }
             return Ok(());
         }
-        if offer.needs_id() {
-            let until = after(scope.now, offer.request.session_timeout_ms);
+        if attempt.needs_id() {
+            let until = deadline_after(context.now, attempt.request.session_timeout_ms);
             self.pending.insert(id.clone(), until);
-            scope.set(until, Alarm::Pending(id.clone()));
-            return Err((Refusal::MemberIdRequired, id));
+            context.set_timer(until, GroupTimer::Pending(id.clone()));
+            return Err((GroupError::MemberIdRequired, id));
         }
-        self.add(scope, offer, id);
+        self.add_member(context, attempt, id);
         Ok(())
     }
 
-    fn member(&mut self, scope: &Scope, offer: &Offer) -> Member {
-        self.seniority += 1;
-        Member {
-            instance: offer.instance().map(str::to_owned),
-            client_id: offer.caller.client_id.to_owned(),
-            client_host: offer.caller.client_host.to_owned(),
-            session_timeout_ms: offer.request.session_timeout_ms,
-            rebalance_timeout_ms: offer.rebalance_timeout_ms(),
-            protocols: offer.protocols.clone(),
+    fn new_member(&mut self, context: &ClassicContext, attempt: &JoinAttempt) -> ClassicMember {
+        self.last_join_order += 1;
+        ClassicMember {
+            instance_id: attempt.instance_id().map(str::to_owned),
+            client_id: attempt.caller.client_id.to_owned(),
+            client_host: attempt.caller.client_host.to_owned(),
+            session_timeout_ms: attempt.request.session_timeout_ms,
+            rebalance_timeout_ms: attempt.rebalance_timeout_ms(),
+            protocols: attempt.protocols.clone(),
             assignment: Bytes::new(),
-            seniority: self.seniority,
-            awaits_join: Some(offer.caller.connection),
+            join_order: self.last_join_order,
+            awaits_join: Some(attempt.caller.connection),
             awaits_sync: None,
             synced: false,
-            session_until: after(scope.now, offer.request.session_timeout_ms),
-            new_until: Some(after(scope.now, NEW_MEMBER_MS)),
+            session_deadline: deadline_after(context.now, attempt.request.session_timeout_ms),
+            new_member_deadline: Some(deadline_after(context.now, NEW_MEMBER_TIMEOUT_MS)),
         }
     }
 
-    fn add(&mut self, scope: &mut Scope, offer: &Offer, id: String) {
-        let member = self.member(scope, offer);
-        self.protocol_type = Some(offer.request.protocol_type.clone());
-        scope.set(member.session_until, Alarm::Session(id.clone()));
-        if let Some(initial) = &mut self.initial {
-            initial.grown = true;
+    fn add_member(&mut self, context: &mut ClassicContext, attempt: &JoinAttempt, id: String) {
+        let member = self.new_member(context, attempt);
+        self.protocol_type = Some(attempt.request.protocol_type.clone());
+        context.set_timer(member.session_deadline, GroupTimer::Session(id.clone()));
+        if let Some(initial) = &mut self.initial_delay {
+            initial.member_added = true;
         }
-        let why = offer.why("joins", &id);
+        let cause = attempt.rebalance_reason("joins", &id);
         self.members.insert(id, member);
-        self.rebalance(scope, why);
+        self.rebalance(context, cause);
     }
 
     /// A static member has started again under a new member id.
-    fn replace(&mut self, scope: &mut Scope, offer: &Offer, before: &str, id: String) {
-        let mut member = self.member(scope, offer);
+    fn replace_static_member(
+        &mut self,
+        context: &mut ClassicContext,
+        attempt: &JoinAttempt,
+        before: &str,
+        id: String,
+    ) {
+        let mut member = self.new_member(context, attempt);
         let old = self.members.remove(before).expect("it was found");
-        scope.forget(&Alarm::Session(before.to_owned()));
+        context.cancel_timer(&GroupTimer::Session(before.to_owned()));
         if let Some(to) = old.awaits_join {
-            let fenced = Reply::NotJoined(Refusal::FencedInstance, before.to_owned());
-            scope.turn.reply(to, fenced);
+            let fenced = GroupReply::JoinFailed(GroupError::FencedInstance, before.to_owned());
+            context.output.reply(to, fenced);
         }
         if let Some(to) = old.awaits_sync {
-            let fenced = Reply::Synced(Err(Refusal::FencedInstance));
-            scope.turn.reply(to, fenced);
+            let fenced = GroupReply::Synced(Err(GroupError::FencedInstance));
+            context.output.reply(to, fenced);
         }
         member.assignment = old.assignment;
-        member.seniority = old.seniority;
+        member.join_order = old.join_order;
         member.synced = true;
-        member.new_until = None;
-        scope.set(member.session_until, Alarm::Session(id.clone()));
+        member.new_member_deadline = None;
+        context.set_timer(member.session_deadline, GroupTimer::Session(id.clone()));
         self.members.insert(id.clone(), member);
         let leader_before = self.leader.clone().unwrap_or_default();
         if leader_before == before {
             self.leader = Some(id.clone());
         }
-        // As in Kafka, other topics are no reason to rebalance: the leader hears of them with the next one.
-        let stays = self.best_protocol() == self.protocol;
+        // As in Kafka, changed topics cause no rebalance: the leader sees them in the next one.
+        let stays = self.select_protocol() == self.protocol;
         match self.state {
             ClassicState::Stable if stays => {
-                scope.turn.records.push(self.record(scope.name));
-                let skips = offer.version >= SKIPS_ASSIGNMENT;
-                self.tell_current(scope, &id, (!skips).then_some(leader_before));
+                context.output.records.push(self.to_record(context.name));
+                let skips = attempt.version >= SKIP_ASSIGNMENT_VERSION;
+                self.reply_with_current_generation(context, &id, (!skips).then_some(leader_before));
             }
-            _ => self.rebalance(scope, offer.why("took its static place again", &id)),
+            _ => self.rebalance(
+                context,
+                attempt.rebalance_reason("took its static place again", &id),
+            ),
         }
     }
 
-    /// Answers a member that joined with the generation that is.
-    fn tell_current(&mut self, scope: &mut Scope, id: &str, leader: Option<String>) {
+    /// Replies to a joining member with the current generation.
+    fn reply_with_current_generation(
+        &mut self,
+        context: &mut ClassicContext,
+        id: &str,
+        leader: Option<String>,
+    ) {
         let member = self.members.get_mut(id).expect("it joined");
         let Some(to) = member.awaits_join.take() else {
             return;
         };
-        let mut joined = self.joined(id);
+        let mut joined = self.join_result(id);
         joined.skip_assignment = !joined.members.is_empty();
         if let Some(leader) = leader {
-            // It cannot be told to skip the assignment, so it is told that another leads.
+            // This version cannot skip the assignment, so the response names another leader.
             joined.leader = leader;
             joined.members.clear();
             joined.skip_assignment = false;
         }
-        scope.turn.reply(to, Reply::Joined(Box::new(joined)));
+        context
+            .output
+            .reply(to, GroupReply::Joined(Box::new(joined)));
     }
 
-    fn join_again(&mut self, scope: &mut Scope, offer: &Offer, id: &str) -> Result<(), NotJoined> {
+    fn rejoin(
+        &mut self,
+        context: &mut ClassicContext,
+        attempt: &JoinAttempt,
+        id: &str,
+    ) -> Result<(), JoinError> {
         let leads = self.leader.as_deref() == Some(id);
         let member = self.members.get_mut(id).expect("it is known");
-        let same = member.protocols == offer.protocols;
+        let same = member.protocols == attempt.protocols;
         let again = match self.state {
             ClassicState::PreparingRebalance => true,
             ClassicState::CompletingRebalance => !same,
             ClassicState::Stable => leads || !same,
             ClassicState::Empty | ClassicState::Dead => {
-                return Err((Refusal::UnknownMember, id.to_owned()));
+                return Err((GroupError::UnknownMember, id.to_owned()));
             }
         };
-        if let Some(earlier) = member.awaits_join.replace(offer.caller.connection) {
-            // It asked once more before the first was answered: nobody reads that answer any more.
-            let stale = Reply::NotJoined(Refusal::RebalanceInProgress, id.to_owned());
-            scope.turn.reply(earlier, stale);
+        if let Some(earlier) = member.awaits_join.replace(attempt.caller.connection) {
+            // The member retried before its first request was answered, so that one is obsolete.
+            let stale = GroupReply::JoinFailed(GroupError::RebalanceInProgress, id.to_owned());
+            context.output.reply(earlier, stale);
         }
-        member.session_until = after(scope.now, offer.request.session_timeout_ms);
+        member.session_deadline = deadline_after(context.now, attempt.request.session_timeout_ms);
         if !again {
             let member = self.members.get_mut(id).expect("it is known");
             let to = member.awaits_join.take().expect("it was put there");
-            let joined = self.joined(id);
-            scope.turn.reply(to, Reply::Joined(Box::new(joined)));
+            let joined = self.join_result(id);
+            context
+                .output
+                .reply(to, GroupReply::Joined(Box::new(joined)));
             return Ok(());
         }
-        member.protocols.clone_from(&offer.protocols);
-        member.session_timeout_ms = offer.request.session_timeout_ms;
-        member.rebalance_timeout_ms = offer.rebalance_timeout_ms();
+        member.protocols.clone_from(&attempt.protocols);
+        member.session_timeout_ms = attempt.request.session_timeout_ms;
+        member.rebalance_timeout_ms = attempt.rebalance_timeout_ms();
         let what = if same {
             "joins again"
         } else {
             "has another subscription"
         };
-        self.rebalance(scope, offer.why(what, id));
+        self.rebalance(context, attempt.rebalance_reason(what, id));
         Ok(())
     }
 
-    /// What a member is told of the generation that is.
-    pub(super) fn joined(&self, id: &str) -> Joined {
+    /// A member's JoinGroup result for the current generation.
+    pub(super) fn join_result(&self, id: &str) -> JoinGroupResult {
         let leads = self.leader.as_deref() == Some(id);
         let protocol = self.protocol.as_deref().unwrap_or_default();
-        let member = |(id, member): (&String, &Member)| JoinedMember {
-            id: id.clone(),
-            instance: member.instance.clone(),
+        let member = |(id, member): (&String, &ClassicMember)| JoinedMember {
+            member_id: id.clone(),
+            instance_id: member.instance_id.clone(),
             metadata: member.metadata(protocol).cloned().unwrap_or_default(),
         };
-        Joined {
+        JoinGroupResult {
             generation: self.generation,
             protocol_type: self.protocol_type.clone(),
             protocol: self.protocol.clone(),
@@ -333,7 +368,7 @@ impl ClassicGroup {
     }
 }
 
-/// A sentence with what a client says why, as far as Kafka's own clients say it (KIP-800).
+/// Appends the reason that the client gave, if any (KIP-800).
 pub(super) fn with_reason(what: String, reason: Option<&str>) -> String {
     match reason {
         Some(reason) if !reason.is_empty() => {

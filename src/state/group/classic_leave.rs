@@ -1,79 +1,90 @@
-//! LeaveGroup, and sessions that end by themselves.
+//! LeaveGroup and session expiry in classic groups.
 
-use super::Refusal;
-use super::alarms::Alarm;
-use super::classic::{ClassicGroup, ClassicState, Scope};
+use super::GroupError;
+use super::classic::{ClassicContext, ClassicGroup, ClassicState};
 use super::classic_join::with_reason;
-use super::turn::Reply;
+use super::output::GroupReply;
+use super::timers::GroupTimer;
 
-/// Who is to leave: by member id, or a static member by its instance.
+/// A member to remove: by member id, or a static member by its instance id.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Leaver {
+pub struct LeavingMember {
     pub member_id: String,
-    pub instance: Option<String>,
+    pub instance_id: Option<String>,
     pub reason: Option<String>,
 }
 
 impl ClassicGroup {
-    /// Members leave: one result for each.
+    /// Removes members and returns one result for each.
     pub(super) fn leave(
         &mut self,
-        scope: &mut Scope,
-        leavers: &[Leaver],
-    ) -> Vec<Result<(), Refusal>> {
-        let mut results = Vec::with_capacity(leavers.len());
-        for leaver in leavers {
-            results.push(self.leave_one(scope, leaver));
+        context: &mut ClassicContext,
+        leaving_members: &[LeavingMember],
+    ) -> Vec<Result<(), GroupError>> {
+        let mut results = Vec::with_capacity(leaving_members.len());
+        for leaving in leaving_members {
+            results.push(self.leave_one(context, leaving));
         }
         results
     }
 
-    fn leave_one(&mut self, scope: &mut Scope, leaver: &Leaver) -> Result<(), Refusal> {
-        if self.pending.remove(&leaver.member_id).is_some() {
-            scope.forget(&Alarm::Pending(leaver.member_id.clone()));
-            let why = "a member left before it had joined".to_owned();
-            self.rebalance_or_empty(scope, with_reason(why, leaver.reason.as_deref()));
+    fn leave_one(
+        &mut self,
+        context: &mut ClassicContext,
+        leaving: &LeavingMember,
+    ) -> Result<(), GroupError> {
+        if self.pending.remove(&leaving.member_id).is_some() {
+            context.cancel_timer(&GroupTimer::Pending(leaving.member_id.clone()));
+            let cause = "a member left before it had joined".to_owned();
+            self.on_members_removed(context, with_reason(cause, leaving.reason.as_deref()));
             return Ok(());
         }
-        let id = match &leaver.instance {
+        let id = match &leaving.instance_id {
             Some(instance) => {
-                let current = self.by_instance(instance).ok_or(Refusal::UnknownMember)?;
+                let current = self
+                    .by_instance(instance)
+                    .ok_or(GroupError::UnknownMember)?;
                 // A tool that removes a static member need not know its member id.
-                if leaver.member_id.is_empty() || leaver.member_id == current {
+                if leaving.member_id.is_empty() || leaving.member_id == current {
                     current.to_owned()
                 } else {
-                    return Err(Refusal::FencedInstance);
+                    return Err(GroupError::FencedInstance);
                 }
             }
-            None => leaver.member_id.clone(),
+            None => leaving.member_id.clone(),
         };
-        self.known(&id, None)?;
-        let why = format!("{} left", self.called(&id));
-        self.drop_member(scope, &id, Refusal::UnknownMember);
-        let why = with_reason(why, leaver.reason.as_deref());
-        self.rebalance_or_empty(scope, why);
+        self.validate_member(&id, None)?;
+        let cause = format!("{} left", self.display_name(&id));
+        self.drop_member(context, &id, GroupError::UnknownMember);
+        let cause = with_reason(cause, leaving.reason.as_deref());
+        self.on_members_removed(context, cause);
         Ok(())
     }
 
-    /// A member as its client calls itself.
-    pub(super) fn called<'a>(&'a self, id: &'a str) -> &'a str {
+    /// A member's name in messages.
+    pub(super) fn display_name<'a>(&'a self, id: &'a str) -> &'a str {
         let member = self.members.get(id);
-        super::called(member.map_or("", |member| &member.client_id), id)
+        super::display_name(member.map_or("", |member| &member.client_id), id)
     }
 
-    /// Takes a member out; whoever waits for its answer is told why there is none.
-    pub(super) fn drop_member(&mut self, scope: &mut Scope, id: &str, refusal: Refusal) {
+    /// Removes a member and fails its pending requests with `error`.
+    pub(super) fn drop_member(
+        &mut self,
+        context: &mut ClassicContext,
+        id: &str,
+        error: GroupError,
+    ) {
         let Some(member) = self.members.remove(id) else {
             return;
         };
-        scope.forget(&Alarm::Session(id.to_owned()));
+        context.cancel_timer(&GroupTimer::Session(id.to_owned()));
         if let Some(to) = member.awaits_join {
-            scope
-                .turn
-                .reply(to, Reply::NotJoined(refusal, id.to_owned()));
+            context
+                .output
+                .reply(to, GroupReply::JoinFailed(error, id.to_owned()));
         }
         if let Some(to) = member.awaits_sync {
-            scope.turn.reply(to, Reply::Synced(Err(refusal)));
+            context.output.reply(to, GroupReply::Synced(Err(error)));
         }
         if self.leader.as_deref() == Some(id) && self.state != ClassicState::PreparingRebalance {
             // Only until the rebalance that follows has chosen another.
@@ -81,38 +92,40 @@ impl ClassicGroup {
         }
     }
 
-    /// Looks whether a member's session is over.
-    pub(super) fn on_session_alarm(&mut self, scope: &mut Scope, id: &str) {
+    /// Removes a member if its session has expired.
+    pub(super) fn on_session_timer(&mut self, context: &mut ClassicContext, id: &str) {
         let Some(member) = self.members.get(id) else {
             return;
         };
         let waits = member.awaits_join.is_some() || member.awaits_sync.is_some();
-        let too_new = member.new_until.is_some_and(|until| until <= scope.now);
+        let too_new = member
+            .new_member_deadline
+            .is_some_and(|until| until <= context.now);
         let until = if waits && !too_new {
-            // Its request is here: it will be heard of when that is answered.
-            super::after(scope.now, member.session_timeout_ms.max(1))
+            // A member with a pending request cannot heartbeat, so its session is extended.
+            super::deadline_after(context.now, member.session_timeout_ms.max(1))
         } else {
-            member.session_until
+            member.session_deadline
         };
-        if until > scope.now {
-            return scope.set(until, Alarm::Session(id.to_owned()));
+        if until > context.now {
+            return context.set_timer(until, GroupTimer::Session(id.to_owned()));
         }
         let timeout_ms = member.session_timeout_ms;
-        let who = self.called(id);
-        let why = format!("{who} was not heard for session.timeout.ms = {timeout_ms}");
-        self.drop_member(scope, id, Refusal::UnknownMember);
-        self.rebalance_or_empty(scope, why);
+        let who = self.display_name(id);
+        let cause = format!("{who} was not heard for session.timeout.ms = {timeout_ms}");
+        self.drop_member(context, id, GroupError::UnknownMember);
+        self.on_members_removed(context, cause);
     }
 
-    /// Looks whether a member id given out is still to be waited for.
-    pub(super) fn on_pending_alarm(&mut self, scope: &mut Scope, id: &str) {
+    /// Forgets an issued member id if it has expired.
+    pub(super) fn on_pending_timer(&mut self, context: &mut ClassicContext, id: &str) {
         if self
             .pending
             .get(id)
-            .is_some_and(|until| *until <= scope.now)
+            .is_some_and(|until| *until <= context.now)
         {
             self.pending.remove(id);
-            self.complete_join_if_all(scope);
+            self.try_complete_join(context);
         }
     }
 }

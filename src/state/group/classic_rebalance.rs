@@ -1,188 +1,198 @@
 //! A classic group's rebalance: everybody joins again, then a new generation begins.
 
 use bytes::Bytes;
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 
-use super::Refusal;
-use super::after;
-use super::alarms::Alarm;
-use super::classic::{ClassicGroup, ClassicState, Initial, Scope};
-use super::turn::Reply;
+use super::GroupError;
+use super::classic::{ClassicContext, ClassicGroup, ClassicState, InitialRebalanceDelay};
+use super::deadline_after;
+use super::output::GroupReply;
+use super::timers::GroupTimer;
 
 impl ClassicGroup {
-    /// Has everybody join again, unless they are being waited for already.
-    pub(super) fn rebalance(&mut self, scope: &mut Scope, why: String) {
+    /// Starts a rebalance, unless the group is already preparing one.
+    pub(super) fn rebalance(&mut self, context: &mut ClassicContext, reason: String) {
         if self.state != ClassicState::PreparingRebalance {
-            self.prepare(scope, why);
+            self.prepare_rebalance(context, reason);
         }
-        self.complete_join_if_all(scope);
+        self.try_complete_join(context);
     }
 
-    fn prepare(&mut self, scope: &mut Scope, why: String) {
-        self.why = why;
+    fn prepare_rebalance(&mut self, context: &mut ClassicContext, reason: String) {
+        self.rebalance_reason = reason;
         let unassigned = self.state == ClassicState::CompletingRebalance;
         for member in self.members.values_mut() {
-            // They joined a generation in which nobody was assigned anything. A static member may not have noticed it.
-            if unassigned && member.instance.is_none() {
+            // The generation that they joined never got an assignment. A static member may not have noticed it.
+            if unassigned && member.instance_id.is_none() {
                 member.assignment = Bytes::new();
             }
             if let Some(to) = member.awaits_sync.take() {
-                let again = Reply::Synced(Err(Refusal::RebalanceInProgress));
-                scope.turn.reply(to, again);
+                let again = GroupReply::Synced(Err(GroupError::RebalanceInProgress));
+                context.output.reply(to, again);
             }
         }
         let timeout_ms = self.rebalance_timeout_ms();
-        let delay_ms = scope.config.initial_rebalance_delay_ms.min(timeout_ms);
+        let delay_ms = context.config.initial_rebalance_delay_ms.min(timeout_ms);
         let first = self.state == ClassicState::Empty;
         let delayed = first && delay_ms > 0;
         let until = if delayed {
-            after(scope.now, delay_ms)
+            deadline_after(context.now, delay_ms)
         } else {
-            after(scope.now, timeout_ms)
+            deadline_after(context.now, timeout_ms)
         };
-        self.initial = delayed.then(|| Initial {
-            latest: after(scope.now, timeout_ms),
-            grown: false,
+        self.initial_delay = delayed.then(|| InitialRebalanceDelay {
+            latest: deadline_after(context.now, timeout_ms),
+            member_added: false,
         });
-        self.wait_until(scope, until);
-        self.become_state(scope, ClassicState::PreparingRebalance);
+        self.set_rebalance_deadline(context, until);
+        self.transition_to(context, ClassicState::PreparingRebalance);
         if (first && !delayed) || self.members.is_empty() {
             // Such a rebalance does not wait for a client that was only given a member id: that client may be gone.
-            self.complete_join(scope);
+            self.complete_join(context);
         }
     }
 
-    fn wait_until(&mut self, scope: &mut Scope, until: klar_base::ids::Time) {
-        self.rebalance_until = Some(until);
-        scope.set(until, Alarm::Rebalance);
+    fn set_rebalance_deadline(
+        &mut self,
+        context: &mut ClassicContext,
+        until: klar_base::ids::Time,
+    ) {
+        self.rebalance_deadline = Some(until);
+        context.set_timer(until, GroupTimer::Rebalance);
     }
 
-    /// Begins the next generation if everybody is there.
-    pub(super) fn complete_join_if_all(&mut self, scope: &mut Scope) {
+    /// Begins the next generation if all members have joined.
+    pub(super) fn try_complete_join(&mut self, context: &mut ClassicContext) {
         let joined = self.members.values().all(|m| m.awaits_join.is_some());
-        let waits = self.initial.is_some() || !self.pending.is_empty();
+        let waits = self.initial_delay.is_some() || !self.pending.is_empty();
         if self.state == ClassicState::PreparingRebalance && joined && !waits {
-            self.complete_join(scope);
+            self.complete_join(context);
         }
     }
 
-    /// The time to join, or to fetch an assignment, is over.
-    pub(super) fn on_rebalance_alarm(&mut self, scope: &mut Scope) {
-        let due = self.rebalance_until.is_some_and(|at| at <= scope.now);
+    /// Handles the timeout for joining or syncing.
+    pub(super) fn on_rebalance_timer(&mut self, context: &mut ClassicContext) {
+        let due = self.rebalance_deadline.is_some_and(|at| at <= context.now);
         if !due {
             return;
         }
         match self.state {
-            ClassicState::PreparingRebalance => self.end_joining(scope),
-            ClassicState::CompletingRebalance | ClassicState::Stable => self.end_syncing(scope),
-            ClassicState::Empty | ClassicState::Dead => self.rebalance_until = None,
+            ClassicState::PreparingRebalance => self.on_join_timeout(context),
+            ClassicState::CompletingRebalance | ClassicState::Stable => {
+                self.on_sync_timeout(context)
+            }
+            ClassicState::Empty | ClassicState::Dead => self.rebalance_deadline = None,
         }
     }
 
-    fn end_joining(&mut self, scope: &mut Scope) {
-        if let Some(initial) = self.initial.take() {
-            let longer = after(scope.now, scope.config.initial_rebalance_delay_ms);
+    fn on_join_timeout(&mut self, context: &mut ClassicContext) {
+        if let Some(initial) = self.initial_delay.take() {
+            let longer = deadline_after(context.now, context.config.initial_rebalance_delay_ms);
             let until = longer.min(initial.latest);
-            if initial.grown && until > scope.now {
+            if initial.member_added && until > context.now {
                 let latest = initial.latest;
-                let grown = false;
-                self.initial = Some(Initial { latest, grown });
-                return self.wait_until(scope, until);
+                let member_added = false;
+                self.initial_delay = Some(InitialRebalanceDelay {
+                    latest,
+                    member_added,
+                });
+                return self.set_rebalance_deadline(context, until);
             }
         }
-        self.complete_join(scope);
+        self.complete_join(context);
     }
 
-    /// Whoever has not fetched its assignment in time is out.
-    fn end_syncing(&mut self, scope: &mut Scope) {
-        self.rebalance_until = None;
+    /// Removes the members that have not synced in time.
+    fn on_sync_timeout(&mut self, context: &mut ClassicContext) {
+        self.rebalance_deadline = None;
         let late = self
             .members
             .iter()
             .filter(|(_, m)| !m.synced && m.awaits_sync.is_none());
         let mut late: Vec<String> = late.map(|(id, _)| id.clone()).collect();
         if self.state == ClassicState::CompletingRebalance && late.is_empty() {
-            // Everybody waits for a leader that is there and does not assign.
+            // All members are waiting for a leader that does not assign.
             late.extend(self.leader.clone());
         }
         let Some(first) = late.first().cloned() else {
             return;
         };
-        let why = format!("{} did not sync in time", self.called(&first));
+        let reason = format!("{} did not sync in time", self.display_name(&first));
         for id in &late {
-            self.drop_member(scope, id, Refusal::UnknownMember);
+            self.drop_member(context, id, GroupError::UnknownMember);
         }
-        self.rebalance_or_empty(scope, why);
+        self.on_members_removed(context, reason);
     }
 
-    /// Begins the next generation with who is there.
-    fn complete_join(&mut self, scope: &mut Scope) {
-        self.initial = None;
+    /// Begins the next generation with the members that have joined.
+    fn complete_join(&mut self, context: &mut ClassicContext) {
+        self.initial_delay = None;
         self.members.retain(|id, member| {
-            let stays = member.awaits_join.is_some() || member.instance.is_some();
+            let stays = member.awaits_join.is_some() || member.instance_id.is_some();
             if !stays {
-                scope.forget(&Alarm::Session(id.clone()));
+                context.cancel_timer(&GroupTimer::Session(id.clone()));
             }
             stays
         });
         if self.members.is_empty() {
-            return self.become_empty(scope);
+            return self.become_empty(context);
         }
         let joined = self.members.iter().filter(|(_, m)| m.awaits_join.is_some());
-        let Some(senior) = joined
-            .min_by_key(|(_, m)| m.seniority)
+        let Some(oldest) = joined
+            .min_by_key(|(_, m)| m.join_order)
             .map(|(id, _)| id.clone())
         else {
-            // Only static members that are away: they are waited for once more.
-            let until = after(scope.now, self.rebalance_timeout_ms().max(1));
-            return self.wait_until(scope, until);
+            // Only absent static members are left, so wait for them once more.
+            let until = deadline_after(context.now, self.rebalance_timeout_ms().max(1));
+            return self.set_rebalance_deadline(context, until);
         };
         let leader = self.leader.take().filter(|id| {
             let member = self.members.get(id);
             member.is_some_and(|m| m.awaits_join.is_some())
         });
-        self.leader = Some(leader.unwrap_or(senior));
-        if !planted(Plant::ReusesGenerations) || self.generation < 1 {
+        self.leader = Some(leader.unwrap_or(oldest));
+        if !is_planted(PlantedBug::ReusesGenerations) || self.generation < 1 {
             self.generation = self.generation.wrapping_add(1).max(1);
         }
-        self.protocol = self.best_protocol();
-        self.become_state(scope, ClassicState::CompletingRebalance);
-        let until = after(scope.now, self.rebalance_timeout_ms());
-        self.wait_until(scope, until);
+        self.protocol = self.select_protocol();
+        self.transition_to(context, ClassicState::CompletingRebalance);
+        let until = deadline_after(context.now, self.rebalance_timeout_ms());
+        self.set_rebalance_deadline(context, until);
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {
-            let joined = self.joined(&id);
+            let joined = self.join_result(&id);
             let Some(member) = self.members.get_mut(&id) else {
                 continue;
             };
             member.synced = false;
             if let Some(to) = member.awaits_join.take() {
-                member.new_until = None;
-                member.session_until = after(scope.now, member.session_timeout_ms);
-                scope.turn.reply(to, Reply::Joined(Box::new(joined)));
+                member.new_member_deadline = None;
+                member.session_deadline = deadline_after(context.now, member.session_timeout_ms);
+                context
+                    .output
+                    .reply(to, GroupReply::Joined(Box::new(joined)));
             }
         }
     }
 
-    /// The last member is gone.
-    pub(super) fn become_empty(&mut self, scope: &mut Scope) {
+    pub(super) fn become_empty(&mut self, context: &mut ClassicContext) {
         self.generation = self.generation.wrapping_add(1).max(1);
         self.protocol = None;
         self.leader = None;
-        self.rebalance_until = None;
-        scope.forget(&Alarm::Rebalance);
-        self.initial = None;
-        self.become_state(scope, ClassicState::Empty);
-        scope.turn.records.push(self.record(scope.name));
+        self.rebalance_deadline = None;
+        context.cancel_timer(&GroupTimer::Rebalance);
+        self.initial_delay = None;
+        self.transition_to(context, ClassicState::Empty);
+        context.output.records.push(self.to_record(context.name));
     }
 
-    /// After members went: the others join again, if there are any.
-    pub(super) fn rebalance_or_empty(&mut self, scope: &mut Scope, why: String) {
+    /// Call after removing members: the others rejoin, if there are any.
+    pub(super) fn on_members_removed(&mut self, context: &mut ClassicContext, reason: String) {
         match self.state {
             ClassicState::Empty | ClassicState::Dead => {}
-            ClassicState::PreparingRebalance => self.complete_join_if_all(scope),
+            ClassicState::PreparingRebalance => self.try_complete_join(context),
             ClassicState::CompletingRebalance | ClassicState::Stable => {
-                self.rebalance(scope, why);
+                self.rebalance(context, reason);
             }
         }
     }

@@ -2,75 +2,78 @@
 
 use bytes::Bytes;
 use klar_base::ids::Time;
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_wire::messages::heartbeat::HeartbeatRequest;
 use klar_wire::messages::sync_group::SyncGroupRequest;
 
-use super::classic::{ClassicGroup, ClassicState, Scope};
-use super::turn::{Caller, Reply};
-use super::{MAX_GROUP_BYTES, Refusal};
+use super::classic::{ClassicContext, ClassicGroup, ClassicState};
+use super::output::{GroupCaller, GroupReply};
+use super::{GroupError, MAX_GROUP_BYTES};
 
-/// What a member is to read.
+/// The result of a successful SyncGroup.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Synced {
+pub struct SyncGroupResult {
     pub protocol_type: Option<String>,
     pub protocol: Option<String>,
     pub assignment: Bytes,
 }
 
 impl ClassicGroup {
-    /// A member fetches its assignment; the leader brings everybody's. Without an error it is answered by and by.
+    /// Handles SyncGroup; the leader's request carries all assignments. On success the reply follows once they have
+    /// arrived.
     pub(super) fn sync(
         &mut self,
-        scope: &mut Scope,
-        caller: &Caller,
+        context: &mut ClassicContext,
+        caller: &GroupCaller,
         request: &SyncGroupRequest,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), GroupError> {
         let id = &request.member_id;
-        self.known(id, request.group_instance_id.as_deref())?;
+        self.validate_member(id, request.group_instance_id.as_deref())?;
         if request.generation_id != self.generation {
-            return Err(Refusal::IllegalGeneration);
+            return Err(GroupError::IllegalGeneration);
         }
-        let differs = |said: &Option<String>, is: &Option<String>| said.is_some() && said != is;
+        let differs = |requested: &Option<String>, is: &Option<String>| {
+            requested.is_some() && requested != is
+        };
         if differs(&request.protocol_type, &self.protocol_type)
             || differs(&request.protocol_name, &self.protocol)
         {
-            return Err(Refusal::InconsistentProtocol);
+            return Err(GroupError::InconsistentProtocol);
         }
         match self.state {
-            ClassicState::Empty | ClassicState::Dead => return Err(Refusal::UnknownMember),
-            ClassicState::PreparingRebalance => return Err(Refusal::RebalanceInProgress),
+            ClassicState::Empty | ClassicState::Dead => return Err(GroupError::UnknownMember),
+            ClassicState::PreparingRebalance => return Err(GroupError::RebalanceInProgress),
             ClassicState::CompletingRebalance | ClassicState::Stable => {}
         }
         let brought = request.assignments.iter();
         let brought: usize = brought.map(|one| one.assignment.len()).sum();
         if brought > MAX_GROUP_BYTES {
-            return Err(Refusal::InvalidRequest(
+            return Err(GroupError::InvalidRequest(
                 "The assignments of the group are larger than 8 MiB.",
             ));
         }
-        self.heard(scope.now, id);
+        self.renew_session(context.now, id);
         let member = self.members.get_mut(id).expect("it is known");
         if let Some(earlier) = member.awaits_sync.replace(caller.connection) {
-            let stale = Reply::Synced(Err(Refusal::RebalanceInProgress));
-            scope.turn.reply(earlier, stale);
+            let stale = GroupReply::Synced(Err(GroupError::RebalanceInProgress));
+            context.output.reply(earlier, stale);
         }
         let leads = self.leader.as_ref() == Some(id);
         if self.state == ClassicState::CompletingRebalance && leads {
-            self.assign(scope, request);
+            self.assign(context, request);
         }
         if self.state == ClassicState::Stable {
-            self.answer_syncs(scope);
+            self.complete_syncs(context);
         }
         Ok(())
     }
 
-    /// Who is not named reads nothing.
-    fn assign(&mut self, scope: &mut Scope, request: &SyncGroupRequest) {
+    /// Stores the leader's assignment. Members that it omits get an empty one.
+    fn assign(&mut self, context: &mut ClassicContext, request: &SyncGroupRequest) {
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();
         }
-        if planted(Plant::SharesAssignments) {
+        if is_planted(PlantedBug::SharesAssignments) {
             let mut all = request.assignments.iter();
             let own = all.find(|one| one.member_id == request.member_id);
             let shared = own.map(|one| Bytes::copy_from_slice(&one.assignment));
@@ -79,45 +82,45 @@ impl ClassicGroup {
             }
         }
         for one in &request.assignments {
-            if planted(Plant::SharesAssignments) {
+            if is_planted(PlantedBug::SharesAssignments) {
                 break;
             }
             if let Some(member) = self.members.get_mut(&one.member_id) {
                 member.assignment = Bytes::copy_from_slice(&one.assignment);
             }
         }
-        self.become_state(scope, ClassicState::Stable);
-        scope.turn.records.push(self.record(scope.name));
+        self.transition_to(context, ClassicState::Stable);
+        context.output.records.push(self.to_record(context.name));
     }
 
-    fn answer_syncs(&mut self, scope: &mut Scope) {
+    fn complete_syncs(&mut self, context: &mut ClassicContext) {
         for member in self.members.values_mut() {
             if let Some(to) = member.awaits_sync.take() {
                 member.synced = true;
-                let synced = Synced {
+                let synced = SyncGroupResult {
                     protocol_type: self.protocol_type.clone(),
                     protocol: self.protocol.clone(),
                     assignment: member.assignment.clone(),
                 };
-                scope.turn.reply(to, Reply::Synced(Ok(synced)));
+                context.output.reply(to, GroupReply::Synced(Ok(synced)));
             }
         }
     }
 
-    /// A member says that it lives, and hears whether it is to join again.
+    /// Handles Heartbeat. REBALANCE_IN_PROGRESS tells the member to rejoin.
     pub(super) fn heartbeat(
         &mut self,
         now: Time,
         request: &HeartbeatRequest,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), GroupError> {
         let id = &request.member_id;
-        self.known(id, request.group_instance_id.as_deref())?;
+        self.validate_member(id, request.group_instance_id.as_deref())?;
         if request.generation_id != self.generation {
-            return Err(Refusal::IllegalGeneration);
+            return Err(GroupError::IllegalGeneration);
         }
-        self.heard(now, id);
+        self.renew_session(now, id);
         match self.state {
-            ClassicState::PreparingRebalance => Err(Refusal::RebalanceInProgress),
+            ClassicState::PreparingRebalance => Err(GroupError::RebalanceInProgress),
             _ => Ok(()),
         }
     }

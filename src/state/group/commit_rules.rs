@@ -1,186 +1,197 @@
 //! Who may commit a group's offsets, and who may fetch them.
 
 use klar_base::ids::Time;
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 
-use super::Refusal;
+use super::GroupError;
 use super::classic::{ClassicGroup, ClassicState};
 use super::consumer::ConsumerGroup;
 use super::kind::GroupKind;
-use super::offsets::CommitOne;
-use super::shard::{MAX_GROUPS, Shard};
-use super::turn::Caller;
-use crate::metadata::Image;
+use super::offsets::PartitionCommit;
+use super::output::GroupCaller;
+use super::shard::{GroupShard, MAX_GROUPS};
+use crate::metadata::MetadataImage;
 
-/// As whom offsets are committed.
+/// The member identity in an offset commit.
 #[derive(Debug, Clone, Copy)]
-pub struct CommitAs<'a> {
+pub struct CommitIdentity<'a> {
     pub member_id: &'a str,
-    pub instance: Option<&'a str>,
-    /// The generation or member epoch; negative for who is no member.
+    pub instance_id: Option<&'a str>,
+    /// The generation or member epoch; negative for a client that is not a member.
     pub epoch: i32,
     /// Whether the request is of a version that knows member epochs.
-    pub knows_epochs: bool,
+    pub supports_member_epochs: bool,
 }
 
-impl CommitAs<'_> {
-    /// Whether it says nothing of a member, as TxnOffsetCommit could not before KIP-447.
-    fn is_nobody(&self) -> bool {
-        self.epoch < 0 && self.member_id.is_empty() && self.instance.is_none()
+impl CommitIdentity<'_> {
+    /// Whether it names no member, like TxnOffsetCommit before KIP-447.
+    fn is_anonymous(&self) -> bool {
+        self.epoch < 0 && self.member_id.is_empty() && self.instance_id.is_none()
     }
 }
 
-impl Shard {
+impl GroupShard {
     /// Whether these offsets may be committed in the name of this member.
-    pub(super) fn may_commit(
+    pub(super) fn validate_commit(
         &mut self,
-        caller: &Caller,
+        caller: &GroupCaller,
         group: &str,
-        by: CommitAs,
-        offsets: &[CommitOne],
-    ) -> Result<(), Refusal> {
-        let most = self.config.offset_metadata_max_bytes;
-        let may_found = self.may_found(by);
+        identity: CommitIdentity,
+        offsets: &[PartitionCommit],
+    ) -> Result<(), GroupError> {
+        let max_metadata = self.config.offset_metadata_max_bytes;
+        let may_create = self.validate_group_creation(identity);
         match self.groups.get_mut(group).map(|group| &mut group.kind) {
-            None => may_found,
-            Some(GroupKind::Classic(classic)) => classic.may_commit(caller.now, by),
+            None => may_create,
+            Some(GroupKind::Classic(classic)) => classic.validate_commit(caller.now, identity),
             Some(GroupKind::Consumer(consumer)) => {
-                if !by.knows_epochs && consumer.speaks_only_epochs(by) {
-                    return Err(Refusal::OldVersion);
+                if !identity.supports_member_epochs && consumer.uses_consumer_protocol(identity) {
+                    return Err(GroupError::OldVersion);
                 }
-                let judged = offsets.iter().filter(|one| !one.is_too_long(most));
-                consumer.may_commit(by, judged, caller.topics)
+                let checked = offsets.iter().filter(|one| !one.is_too_long(max_metadata));
+                consumer.validate_commit(identity, checked, caller.topics)
             }
         }
     }
 
-    /// The same within a transaction. A rebalance does not keep it from committing, only a newer generation does.
-    pub(super) fn may_commit_later(
+    /// Validates a transactional commit. A rebalance does not prevent it, only a newer generation does.
+    pub(super) fn validate_txn_commit(
         &self,
-        caller: &Caller,
+        caller: &GroupCaller,
         group: &str,
-        by: CommitAs,
-        offsets: &[CommitOne],
-    ) -> Result<(), Refusal> {
-        let most = self.config.offset_metadata_max_bytes;
+        identity: CommitIdentity,
+        offsets: &[PartitionCommit],
+    ) -> Result<(), GroupError> {
+        let max_metadata = self.config.offset_metadata_max_bytes;
         match self.groups.get(group).map(|group| &group.kind) {
-            None => self.may_found(by),
-            Some(_) if by.is_nobody() => Ok(()),
-            Some(GroupKind::Classic(classic)) => classic.may_commit_later(by),
+            None => self.validate_group_creation(identity),
+            Some(_) if identity.is_anonymous() => Ok(()),
+            Some(GroupKind::Classic(classic)) => classic.validate_txn_commit(identity),
             Some(GroupKind::Consumer(consumer)) => {
-                let judged = offsets.iter().filter(|one| !one.is_too_long(most));
-                match consumer.may_commit(by, judged, caller.topics) {
-                    Err(Refusal::StaleMemberEpoch) if !by.knows_epochs => {
-                        Err(Refusal::IllegalGeneration)
+                let checked = offsets.iter().filter(|one| !one.is_too_long(max_metadata));
+                match consumer.validate_commit(identity, checked, caller.topics) {
+                    Err(GroupError::StaleMemberEpoch) if !identity.supports_member_epochs => {
+                        Err(GroupError::IllegalGeneration)
                     }
-                    judged => judged,
+                    checked => checked,
                 }
             }
         }
     }
 
-    /// Whether a commit may make a group that is not there.
-    fn may_found(&self, by: CommitAs) -> Result<(), Refusal> {
-        match by.epoch {
-            _ if self.groups.len() >= MAX_GROUPS => Err(Refusal::NotAvailable),
+    /// Whether a commit may create the group.
+    fn validate_group_creation(&self, identity: CommitIdentity) -> Result<(), GroupError> {
+        match identity.epoch {
+            _ if self.groups.len() >= MAX_GROUPS => Err(GroupError::NotAvailable),
             ..0 => Ok(()),
-            // Nobody is a member of what is not there.
-            _ if by.knows_epochs => Err(Refusal::GroupNotFound),
-            _ => Err(Refusal::IllegalGeneration),
+            // A group that does not exist has no members.
+            _ if identity.supports_member_epochs => Err(GroupError::GroupNotFound),
+            _ => Err(GroupError::IllegalGeneration),
         }
     }
 
-    /// Whether a member may be told what its group has committed; who is no member may always.
-    pub fn may_fetch(&self, group: &str, member: Option<&str>, epoch: i32) -> Result<(), Refusal> {
-        let stranger = member.is_none() && epoch < 0;
-        match self.consumer(group) {
-            Some(consumer) if !stranger => consumer.is_in(member.unwrap_or_default(), epoch),
+    /// Whether a member may fetch its group's offsets. Non-members always may.
+    pub fn validate_offset_fetch(
+        &self,
+        group: &str,
+        member: Option<&str>,
+        epoch: i32,
+    ) -> Result<(), GroupError> {
+        let is_non_member = member.is_none() && epoch < 0;
+        match self.consumer_group(group) {
+            Some(consumer) if !is_non_member => {
+                consumer.validate_member_epoch(member.unwrap_or_default(), epoch)
+            }
             _ => Ok(()),
         }
     }
 }
 
 impl ConsumerGroup {
-    /// A member that has gone on to a newer epoch may still say an older one, of partitions that were its own since then
-    /// (KIP-1251): it committed before it heard.
-    fn may_commit<'a>(
+    /// A member may commit with an older epoch if it has owned the partitions since that epoch (KIP-1251): it sent the
+    /// commit before it learned the new one.
+    fn validate_commit<'a>(
         &self,
-        by: CommitAs,
-        mut offsets: impl Iterator<Item = &'a CommitOne>,
-        topics: &Image,
-    ) -> Result<(), Refusal> {
-        if by.epoch < 0 && self.members().is_empty() {
+        identity: CommitIdentity,
+        mut offsets: impl Iterator<Item = &'a PartitionCommit>,
+        topics: &MetadataImage,
+    ) -> Result<(), GroupError> {
+        if identity.epoch < 0 && self.members().is_empty() {
             return Ok(());
         }
-        let member = self.members().get(by.member_id);
-        let member = member.ok_or(Refusal::UnknownMember)?;
-        let own_since = |one: &CommitOne| {
-            let topic = topics.topic_named(&one.topic)?;
-            member.current.since.get(&(topic.id, one.partition))
+        let member = self.members().get(identity.member_id);
+        let member = member.ok_or(GroupError::UnknownMember)?;
+        let own_since = |one: &PartitionCommit| {
+            let topic = topics.topic_by_name(&one.topic)?;
+            member
+                .current
+                .assignment_epochs
+                .get(&(topic.id, one.partition))
         };
-        let own = |one: &CommitOne| own_since(one).is_some_and(|epoch| *epoch <= by.epoch);
-        if by.epoch < member.current.epoch && offsets.all(own) {
+        let own =
+            |one: &PartitionCommit| own_since(one).is_some_and(|epoch| *epoch <= identity.epoch);
+        if identity.epoch < member.current.epoch && offsets.all(own) {
             Ok(())
         } else {
-            self.is_in(by.member_id, by.epoch)
+            self.validate_member_epoch(identity.member_id, identity.epoch)
         }
     }
 
-    /// Whether this is a member that has an epoch and no generation.
-    fn speaks_only_epochs(&self, by: CommitAs) -> bool {
-        let member = self.members().get(by.member_id);
+    /// Whether this is a member of the consumer protocol.
+    fn uses_consumer_protocol(&self, identity: CommitIdentity) -> bool {
+        let member = self.members().get(identity.member_id);
         member.is_some_and(|member| !member.is_classic())
     }
 
     /// Whether there is such a member, and it is in this epoch.
-    fn is_in(&self, id: &str, epoch: i32) -> Result<(), Refusal> {
-        let member = self.members().get(id).ok_or(Refusal::UnknownMember)?;
+    fn validate_member_epoch(&self, id: &str, epoch: i32) -> Result<(), GroupError> {
+        let member = self.members().get(id).ok_or(GroupError::UnknownMember)?;
         match member.current.epoch == epoch {
             true => Ok(()),
-            // To who speaks the classic protocol its epoch is a generation.
-            false if member.is_classic() => Err(Refusal::IllegalGeneration),
-            false => Err(Refusal::StaleMemberEpoch),
+            // For a classic member the epoch is its generation.
+            false if member.is_classic() => Err(GroupError::IllegalGeneration),
+            false => Err(GroupError::StaleMemberEpoch),
         }
     }
 }
 
 impl ClassicGroup {
-    fn may_commit(&mut self, now: Time, by: CommitAs) -> Result<(), Refusal> {
-        let stale = by.epoch >= 0 && by.epoch != self.generation;
-        if stale && planted(Plant::CommitsStaleGenerations) {
+    fn validate_commit(&mut self, now: Time, identity: CommitIdentity) -> Result<(), GroupError> {
+        let stale = identity.epoch >= 0 && identity.epoch != self.generation;
+        if stale && is_planted(PlantedBug::CommitsStaleGenerations) {
             return Ok(());
         }
-        if by.epoch < 0 && self.state == ClassicState::Empty {
-            // As in Kafka, whatever it calls itself: nobody's reading is moved.
+        if identity.epoch < 0 && self.state == ClassicState::Empty {
+            // As in Kafka, any member id is accepted: no consumer's position is affected.
             return Ok(());
         }
-        if by.is_nobody() || self.state == ClassicState::Empty {
-            // Whoever commits by hand must not move what members read.
-            return Err(Refusal::UnknownMember);
+        if identity.is_anonymous() || self.state == ClassicState::Empty {
+            // A non-member must not move the positions of active members.
+            return Err(GroupError::UnknownMember);
         }
-        self.known(by.member_id, by.instance)?;
-        if by.epoch != self.generation {
-            return Err(Refusal::IllegalGeneration);
+        self.validate_member(identity.member_id, identity.instance_id)?;
+        if identity.epoch != self.generation {
+            return Err(GroupError::IllegalGeneration);
         }
         match self.state {
-            ClassicState::CompletingRebalance => Err(Refusal::RebalanceInProgress),
+            ClassicState::CompletingRebalance => Err(GroupError::RebalanceInProgress),
             _ => {
-                self.heard(now, by.member_id);
+                self.renew_session(now, identity.member_id);
                 Ok(())
             }
         }
     }
 
     /// Whether a transaction may commit offsets as this member, whatever the group is doing.
-    fn may_commit_later(&self, by: CommitAs) -> Result<(), Refusal> {
-        if by.epoch < 0 && self.state == ClassicState::Empty {
+    fn validate_txn_commit(&self, identity: CommitIdentity) -> Result<(), GroupError> {
+        if identity.epoch < 0 && self.state == ClassicState::Empty {
             return Ok(());
         }
-        self.known(by.member_id, by.instance)?;
-        if by.epoch == self.generation {
+        self.validate_member(identity.member_id, identity.instance_id)?;
+        if identity.epoch == self.generation {
             Ok(())
         } else {
-            Err(Refusal::IllegalGeneration)
+            Err(GroupError::IllegalGeneration)
         }
     }
 }

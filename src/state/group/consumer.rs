@@ -1,42 +1,44 @@
-//! A group of the new protocol (KIP-848), in which the coordinator assigns the partitions.
+//! A group of the consumer protocol (KIP-848), in which the coordinator assigns the partitions.
 //!
-//! All state that matters is stored, so the next coordinator continues where the last one stopped, even in the middle of a
-//! rebalance. Only [`ConsumerGroup::apply`] changes it. The times of the last heartbeats are the exception: they stay in
-//! memory, and the next coordinator restarts the timeouts.
+//! All state that matters is stored, so the next coordinator continues where the last one stopped, even in the middle
+//! of a rebalance. Only [`ConsumerGroup::apply`] changes it. The members' deadlines are the exception: they stay in
+//! memory, and the next coordinator restarts them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Time, TopicId};
 
-use super::consumer_record::{About, ConsumerPart, Current, GroupEpoch, MemberState, Resolved};
-use super::partitions::Partitions;
+use super::consumer_record::{
+    ConsumerMemberInfo, ConsumerPart, CurrentAssignment, GroupEpoch, ReconciliationState,
+    ResolvedPattern,
+};
+use super::partitions::PartitionSet;
 
-/// The member epoch of a static member that is away (KIP-345).
-pub(super) const AWAY: i32 = -2;
+/// The member epoch of a static member that has left temporarily (KIP-345).
+pub(super) const STATIC_LEAVE_EPOCH: i32 = -2;
 /// The epoch of a group that nobody has joined yet, as in Kafka since KAFKA-20268. The first member brings the second.
 pub(super) const FIRST_EPOCH: i32 = 1;
 
-/// Where a group of the new protocol is.
+/// The state of a group of the consumer protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum ConsumerState {
-    /// Nobody is in it.
+pub enum ConsumerGroupState {
     #[default]
     Empty,
-    /// Members, subscriptions or topics changed; who is to read what is not decided yet.
+    /// The group epoch has grown, and the target assignment is not computed yet.
     Assigning,
-    /// Not every member has come to what it is to read.
+    /// Some members have not reached their target assignment.
     Reconciling,
     Stable,
 }
 
-impl ConsumerState {
+impl ConsumerGroupState {
     /// Kafka's name for it.
     pub fn name(self) -> &'static str {
         match self {
-            ConsumerState::Empty => "Empty",
-            ConsumerState::Assigning => "Assigning",
-            ConsumerState::Reconciling => "Reconciling",
-            ConsumerState::Stable => "Stable",
+            ConsumerGroupState::Empty => "Empty",
+            ConsumerGroupState::Assigning => "Assigning",
+            ConsumerGroupState::Reconciling => "Reconciling",
+            ConsumerGroupState::Stable => "Stable",
         }
     }
 }
@@ -44,47 +46,47 @@ impl ConsumerState {
 /// One member of such a group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ConsumerMember {
-    pub about: About,
-    pub current: Current,
+    pub info: ConsumerMemberInfo,
+    pub current: CurrentAssignment,
 }
 
 impl ConsumerMember {
     /// Whether it speaks the classic protocol.
     pub fn is_classic(&self) -> bool {
-        self.about.classic.is_some()
+        self.info.classic.is_some()
     }
 }
 
 /// A group of the new protocol.
 #[derive(Debug, Default)]
 pub struct ConsumerGroup {
-    pub(super) kept: Kept,
-    pub(super) clocks: BTreeMap<String, Clock>,
-    /// The state of topics its epoch was last compared with; a number of [`super::Shard`]'s.
-    pub(super) topics_seen: u64,
-    /// The state people were last told, since when, and why its epoch last grew.
-    pub(super) told: ConsumerState,
+    pub(super) stored: StoredConsumerGroup,
+    pub(super) deadlines: BTreeMap<String, MemberDeadlines>,
+    /// The shard's `topics_version` when the subscribed topics were last checked.
+    pub(super) checked_topics_version: u64,
+    /// The last reported state, when it began, and why the epoch last grew.
+    pub(super) reported_state: ConsumerGroupState,
     pub(super) since_ms: i64,
-    pub(super) why: String,
+    pub(super) rebalance_reason: String,
 }
 
-/// What is written of a group, and what follows from that.
+/// The part of a group that is stored in records, and what is derived from it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Kept {
+pub(super) struct StoredConsumerGroup {
     pub epoch: i32,
     pub topics_hash: i64,
     /// The group epoch the targets were made for.
     pub target_epoch: i32,
-    pub targets: BTreeMap<String, Partitions>,
+    pub targets: BTreeMap<String, PartitionSet>,
     pub members: BTreeMap<String, ConsumerMember>,
-    pub patterns: BTreeMap<String, Resolved>,
+    pub patterns: BTreeMap<String, ResolvedPattern>,
     /// The member that owns a partition, or has not given it up yet.
     pub owners: BTreeMap<(TopicId, i32), String>,
 }
 
-impl Default for Kept {
-    fn default() -> Kept {
-        Kept {
+impl Default for StoredConsumerGroup {
+    fn default() -> StoredConsumerGroup {
+        StoredConsumerGroup {
             epoch: FIRST_EPOCH,
             topics_hash: 0,
             target_epoch: FIRST_EPOCH,
@@ -96,49 +98,48 @@ impl Default for Kept {
     }
 }
 
-/// What is waited for from a member.
+/// A member's deadlines.
 #[derive(Debug, Default)]
-pub(super) struct Clock {
-    /// Its session is over then, unless it is heard before.
-    pub session_until: Time,
-    /// It must have done what is waited for by then: given up its partitions; one that speaks the classic protocol
-    /// must have joined again, or synced.
-    pub step_by: Option<Time>,
+pub(super) struct MemberDeadlines {
+    /// When its session expires without a heartbeat.
+    pub session_deadline: Time,
+    /// When it must have revoked its partitions or, for a classic member, rejoined or synced.
+    pub rebalance_deadline: Option<Time>,
 }
 
 impl ConsumerGroup {
-    /// Where it is.
-    pub fn state(&self) -> ConsumerState {
-        let kept = &self.kept;
-        let arrived = |member: &ConsumerMember| {
-            member.current.state == MemberState::Stable && member.current.epoch == kept.target_epoch
+    pub fn state(&self) -> ConsumerGroupState {
+        let stored = &self.stored;
+        let is_reconciled = |member: &ConsumerMember| {
+            member.current.state == ReconciliationState::Stable
+                && member.current.epoch == stored.target_epoch
         };
         match () {
-            () if kept.members.is_empty() => ConsumerState::Empty,
-            () if kept.epoch > kept.target_epoch => ConsumerState::Assigning,
-            () if kept.members.values().all(arrived) => ConsumerState::Stable,
-            () => ConsumerState::Reconciling,
+            () if stored.members.is_empty() => ConsumerGroupState::Empty,
+            () if stored.epoch > stored.target_epoch => ConsumerGroupState::Assigning,
+            () if stored.members.values().all(is_reconciled) => ConsumerGroupState::Stable,
+            () => ConsumerGroupState::Reconciling,
         }
     }
 
-    /// How often members, subscriptions or topics have changed.
+    /// The group epoch, which grows when members, subscriptions or topics change.
     pub fn epoch(&self) -> i32 {
-        self.kept.epoch
+        self.stored.epoch
     }
 
-    /// The group epoch who reads what was decided for.
+    /// The group epoch of the target assignment.
     pub fn target_epoch(&self) -> i32 {
-        self.kept.target_epoch
+        self.stored.target_epoch
     }
 
     /// Its members, by member id.
     pub fn members(&self) -> &BTreeMap<String, ConsumerMember> {
-        &self.kept.members
+        &self.stored.members
     }
 
-    /// What a member is to own.
-    pub fn target(&self, id: &str) -> Option<&Partitions> {
-        self.kept.targets.get(id)
+    /// A member's target assignment.
+    pub fn target(&self, id: &str) -> Option<&PartitionSet> {
+        self.stored.targets.get(id)
     }
 
     /// Since when it is in its state, milliseconds since the Unix epoch.
@@ -147,22 +148,22 @@ impl ConsumerGroup {
     }
 
     /// Why its epoch last grew.
-    pub fn why(&self) -> &str {
-        &self.why
+    pub fn rebalance_reason(&self) -> &str {
+        &self.rebalance_reason
     }
 
     /// The names of the topics a member subscribes to, by name and by regular expression.
     pub fn subscription<'a>(&'a self, member: &'a ConsumerMember) -> BTreeSet<&'a str> {
-        let pattern = member.about.pattern.as_ref();
-        let resolved = pattern.and_then(|pattern| self.kept.patterns.get(pattern));
+        let pattern = member.info.pattern.as_ref();
+        let resolved = pattern.and_then(|pattern| self.stored.patterns.get(pattern));
         let matched = resolved.into_iter().flat_map(|resolved| &resolved.topics);
-        let named = member.about.topics.iter();
+        let named = member.info.topics.iter();
         named.chain(matched).map(String::as_str).collect()
     }
 
     /// The names of all topics its members subscribe to.
-    pub(super) fn subscribed(&self) -> BTreeSet<&str> {
-        let members = self.kept.members.values();
+    pub(super) fn subscribed_topics(&self) -> BTreeSet<&str> {
+        let members = self.stored.members.values();
         members
             .flat_map(|member| self.subscription(member))
             .collect()
@@ -170,79 +171,91 @@ impl ConsumerGroup {
 
     /// The member with this `group.instance.id`.
     pub(super) fn by_instance(&self, instance: &str) -> Option<(&String, &ConsumerMember)> {
-        let mut members = self.kept.members.iter();
-        members.find(|(_, m)| m.about.instance.as_deref() == Some(instance))
+        let mut members = self.stored.members.iter();
+        members.find(|(_, m)| m.info.instance_id.as_deref() == Some(instance))
     }
 
-    /// Takes over what was written of it.
+    /// Applies one of its records.
     pub(super) fn apply(&mut self, part: &ConsumerPart) {
-        let kept = &mut self.kept;
+        let stored = &mut self.stored;
         match part {
             ConsumerPart::Group(Some(GroupEpoch { epoch, topics_hash })) => {
-                kept.epoch = *epoch;
-                kept.topics_hash = *topics_hash;
+                stored.epoch = *epoch;
+                stored.topics_hash = *topics_hash;
             }
-            // Whoever keeps the group forgets it.
+            // The shard removes the group.
             ConsumerPart::Group(None) => {}
-            ConsumerPart::Member { id, about } => match about {
-                Some(about) => kept.member(id).about.clone_from(about),
+            ConsumerPart::Member { id, info } => match info {
+                Some(info) => stored.member(id).info.clone_from(info),
                 None => {
-                    kept.put_current(id, Current::default());
-                    kept.members.remove(id);
-                    self.clocks.remove(id);
+                    stored.put_current(id, CurrentAssignment::default());
+                    stored.members.remove(id);
+                    self.deadlines.remove(id);
                 }
             },
-            ConsumerPart::TargetEpoch(epoch) => kept.target_epoch = epoch.unwrap_or(FIRST_EPOCH),
+            ConsumerPart::TargetEpoch(epoch) => stored.target_epoch = epoch.unwrap_or(FIRST_EPOCH),
             ConsumerPart::Target { id, partitions } => match partitions {
                 Some(partitions) => {
-                    kept.targets.insert(id.clone(), partitions.clone());
+                    stored.targets.insert(id.clone(), partitions.clone());
                 }
                 None => {
-                    kept.targets.remove(id);
+                    stored.targets.remove(id);
                 }
             },
             ConsumerPart::Current { id, current } => match current {
-                Some(current) => kept.put_current(id, current.clone()),
-                None if kept.members.contains_key(id) => kept.put_current(id, Current::default()),
+                Some(current) => stored.put_current(id, current.clone()),
+                None if stored.members.contains_key(id) => {
+                    stored.put_current(id, CurrentAssignment::default())
+                }
                 None => {}
             },
             ConsumerPart::Pattern { pattern, resolved } => match resolved {
                 Some(resolved) => {
-                    kept.patterns.insert(pattern.clone(), resolved.clone());
+                    stored.patterns.insert(pattern.clone(), resolved.clone());
                 }
                 None => {
-                    kept.patterns.remove(pattern);
+                    stored.patterns.remove(pattern);
                 }
             },
         }
     }
 
-    /// What must hold at any moment.
-    pub(super) fn check(&self) {
-        let kept = &self.kept;
+    /// Panics if the group is inconsistent.
+    pub(super) fn check_invariants(&self) {
+        let stored = &self.stored;
         let mut owners = BTreeMap::new();
-        for (id, member) in &kept.members {
+        for (id, member) in &stored.members {
             let current = &member.current;
             for partition in current.owned() {
                 let other = owners.insert(partition, id.clone());
                 assert_eq!(other, None, "C4: {partition:?} is {id}'s, too");
             }
             assert!(
-                current.epoch <= kept.target_epoch,
+                current.epoch <= stored.target_epoch,
                 "C4: {id} is in epoch {} of {}",
                 current.epoch,
-                kept.target_epoch
+                stored.target_epoch
             );
-            let dated = current.since.len() == current.assigned.len() + current.revoking.len();
-            assert!(dated, "{id} has what it has since some epoch: {current:?}");
-            let revokes = current.state == MemberState::UnrevokedPartitions;
+            let has_epochs =
+                current.assignment_epochs.len() == current.assigned.len() + current.revoking.len();
+            assert!(
+                has_epochs,
+                "every partition of {id} has an assignment epoch: {current:?}"
+            );
+            let revokes = current.state == ReconciliationState::UnrevokedPartitions;
             assert_eq!(revokes, !current.revoking.is_empty(), "{id}: {current:?}");
         }
-        assert_eq!(owners, kept.owners, "owners are those members have");
-        assert!(kept.target_epoch <= kept.epoch, "targets are of an epoch");
+        assert_eq!(
+            owners, stored.owners,
+            "owners match the members' assignments"
+        );
+        assert!(
+            stored.target_epoch <= stored.epoch,
+            "the target epoch is not ahead of the group epoch"
+        );
         let mut targets = BTreeSet::new();
-        for (id, target) in &kept.targets {
-            assert!(kept.members.contains_key(id), "{id} is a member");
+        for (id, target) in &stored.targets {
+            assert!(stored.members.contains_key(id), "{id} is a member");
             for partition in target.iter() {
                 assert!(
                     targets.insert(partition),
@@ -250,24 +263,24 @@ impl ConsumerGroup {
                 );
             }
         }
-        let instances = kept
+        let instances = stored
             .members
             .values()
-            .filter_map(|m| m.about.instance.as_ref());
+            .filter_map(|m| m.info.instance_id.as_ref());
         let mut seen = BTreeSet::new();
         assert!(
             instances.into_iter().all(|i| seen.insert(i)),
-            "an instance is one member"
+            "instance ids are unique"
         );
     }
 }
 
-impl Kept {
+impl StoredConsumerGroup {
     fn member(&mut self, id: &str) -> &mut ConsumerMember {
         self.members.entry(id.to_owned()).or_default()
     }
 
-    fn put_current(&mut self, id: &str, current: Current) {
+    fn put_current(&mut self, id: &str, current: CurrentAssignment) {
         let before = std::mem::take(&mut self.member(id).current);
         for partition in before.owned() {
             if self.owners.get(&partition).is_some_and(|owner| owner == id) {

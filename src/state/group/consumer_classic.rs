@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use klar_base::ids::Time;
-use klar_wire::Writer;
+use klar_wire::WireWriter;
 use klar_wire::messages::consumer_protocol_assignment::{
     ConsumerProtocolAssignment, TopicPartition,
 };
@@ -16,96 +16,104 @@ use klar_wire::messages::consumer_protocol_subscription::ConsumerProtocolSubscri
 use klar_wire::messages::heartbeat::HeartbeatRequest;
 use klar_wire::messages::sync_group::SyncGroupRequest;
 
-use super::classic::{CONSUMER, NEWEST_SUBSCRIPTION, read_subscription};
-use super::classic_join::{Joined, NotJoined, Offer};
-use super::classic_leave::Leaver;
-use super::classic_sync::Synced;
+use super::classic::{CONSUMER, MAX_SUBSCRIPTION_VERSION, read_subscription};
+use super::classic_join::{JoinAttempt, JoinError, JoinGroupResult};
+use super::classic_leave::LeavingMember;
+use super::classic_sync::SyncGroupResult;
 use super::consumer::{ConsumerGroup, ConsumerMember};
-use super::consumer_heartbeat::Seat;
-use super::consumer_record::{About, ClassicSide, MemberState};
-use super::partitions::Partitions;
-use super::shard::Shard;
-use super::turn::{Caller, Reply, Turn};
-use super::{MAX_TEXT_BYTES, Refusal, after};
-use crate::metadata::Image;
+use super::consumer_heartbeat::ResolvedMember;
+use super::consumer_record::{ClassicMemberInfo, ConsumerMemberInfo, ReconciliationState};
+use super::output::{GroupCaller, GroupOutput, GroupReply};
+use super::partitions::PartitionSet;
+use super::shard::GroupShard;
+use super::{GroupError, MAX_TEXT_BYTES, deadline_after};
+use crate::metadata::MetadataImage;
 
-impl Shard {
-    /// JoinGroup into a group of the new protocol that has members.
+impl GroupShard {
+    /// Handles JoinGroup for a consumer-protocol group that has members.
     pub(super) fn join_consumer(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
-        offer: &Offer,
-    ) -> Result<(), NotJoined> {
-        let request = offer.request;
+        output: &mut GroupOutput,
+        caller: &GroupCaller,
+        attempt: &JoinAttempt,
+    ) -> Result<(), JoinError> {
+        let request = attempt.request;
         let name = &request.group_id;
-        let refuse = |refusal| (refusal, request.member_id.clone());
-        let (seat, new) = self.classic_seat(caller, offer).map_err(refuse)?;
-        if request.member_id.is_empty() && offer.instance().is_none() && offer.needs_id() {
-            return Err((Refusal::MemberIdRequired, seat.id));
+        let refuse = |error| (error, request.member_id.clone());
+        let (resolved, new) = self
+            .resolve_classic_member(caller, attempt)
+            .map_err(refuse)?;
+        if request.member_id.is_empty() && attempt.instance_id().is_none() && attempt.needs_id() {
+            return Err((GroupError::MemberIdRequired, resolved.id));
         }
-        let said = understand(offer).map_err(refuse)?;
-        let owned = owned_in(&said, caller.topics);
+        let reported = parse_subscription(attempt).map_err(refuse)?;
+        let owned = owned_partitions(&reported, caller.topics);
         if new && !owned.is_empty() && !request.member_id.is_empty() {
-            // It was thrown out and does not know it: what it reads may be another's by now.
-            return Err(refuse(Refusal::UnknownMember));
+            // The member was removed and does not know it; its partitions may have another owner by now.
+            return Err(refuse(GroupError::UnknownMember));
         }
-        let about = about(&seat.before.about, caller, offer, said);
-        self.check_bytes(name, &seat, &about).map_err(refuse)?;
-        // Nothing is refused from here on: what is written stands.
-        let current = self.sit_and_step(turn, caller, name, &seat, about, Some(&owned));
-        self.tell_consumer_state(turn, caller.now, name);
+        let info = updated_info(&resolved.before.info, caller, attempt, reported);
+        self.check_group_size(name, &resolved, &info)
+            .map_err(refuse)?;
+        // Nothing fails from here on, because records are written.
+        let current =
+            self.update_and_reconcile(output, caller, name, &resolved, info, Some(&owned));
+        self.report_consumer_state(output, caller.now, name);
         if self.may_downgrade(name) {
             // It took the place of the last member of the new protocol.
-            let why = offer.why("joins", &seat.id);
-            self.downgrade(turn, caller.now, caller.topics, name, why);
+            let reason = attempt.rebalance_reason("joins", &resolved.id);
+            self.downgrade(output, caller.now, caller.topics, name, reason);
         }
-        let joined = Joined {
+        let joined = JoinGroupResult {
             generation: current.epoch,
             protocol_type: Some(CONSUMER.to_owned()),
-            protocol: offer.protocols.first().map(|(name, _)| name.clone()),
+            protocol: attempt.protocols.first().map(|(name, _)| name.clone()),
             leader: String::new(),
-            member_id: seat.id,
+            member_id: resolved.id,
             skip_assignment: false,
             members: Vec::new(),
         };
-        turn.reply(caller.connection, Reply::Joined(Box::new(joined)));
+        output.reply(caller.connection, GroupReply::Joined(Box::new(joined)));
         Ok(())
     }
 
-    /// Finds the member a JoinGroup is from, or a place for it; and whether it is a new one.
-    fn classic_seat(&self, caller: &Caller, offer: &Offer) -> Result<(Seat, bool), Refusal> {
-        offer.check_texts()?;
-        if offer.request.member_id.len() > MAX_TEXT_BYTES {
-            return Err(Refusal::InvalidRequest(
+    /// Finds or creates the member that a JoinGroup is from, and returns whether it is new.
+    fn resolve_classic_member(
+        &self,
+        caller: &GroupCaller,
+        attempt: &JoinAttempt,
+    ) -> Result<(ResolvedMember, bool), GroupError> {
+        attempt.check_name_lengths()?;
+        if attempt.request.member_id.len() > MAX_TEXT_BYTES {
+            return Err(GroupError::InvalidRequest(
                 "MemberId is longer than 32767 bytes.",
             ));
         }
-        let group = self.consumer(&offer.request.group_id);
-        let group = group.ok_or(Refusal::UnknownMember)?;
-        if !group.takes_classic(offer) {
-            return Err(Refusal::InconsistentProtocol);
+        let group = self.consumer_group(&attempt.request.group_id);
+        let group = group.ok_or(GroupError::UnknownMember)?;
+        if !group.supports_classic_protocols(attempt) {
+            return Err(GroupError::InconsistentProtocol);
         }
-        let seat = group.classic_seat(caller, offer)?;
-        let new = seat.replaces.is_none() && !group.members().contains_key(&seat.id);
+        let resolved = group.resolve_classic_member(caller, attempt)?;
+        let new = resolved.replaces.is_none() && !group.members().contains_key(&resolved.id);
         if new && group.members().len() >= self.config.consumer_max_size {
-            Err(Refusal::GroupFull)
+            Err(GroupError::GroupFull)
         } else {
-            Ok((seat, new))
+            Ok((resolved, new))
         }
     }
 
     /// SyncGroup: what the member owns in its epoch.
     pub(super) fn sync_consumer(
         &mut self,
-        caller: &Caller,
+        caller: &GroupCaller,
         request: &SyncGroupRequest,
-    ) -> Result<Synced, Refusal> {
+    ) -> Result<SyncGroupResult, GroupError> {
         let (name, id) = (&request.group_id, &request.member_id);
-        let group = self.consumer(name).ok_or(Refusal::UnknownMember)?;
+        let group = self.consumer_group(name).ok_or(GroupError::UnknownMember)?;
         let instance = request.group_instance_id.as_deref();
-        let (member, side) = group.classic_member(id, instance)?;
-        let protocol = side.protocols.first().map(|(name, _)| name);
+        let (member, classic_info) = group.classic_member(id, instance)?;
+        let protocol = classic_info.protocols.first().map(|(name, _)| name);
         let other_type = request
             .protocol_type
             .as_deref()
@@ -113,234 +121,250 @@ impl Shard {
         if other_type
             || (request.protocol_name.is_some() && request.protocol_name.as_ref() != protocol)
         {
-            return Err(Refusal::InconsistentProtocol);
+            return Err(GroupError::InconsistentProtocol);
         }
         if request.generation_id != member.current.epoch {
-            return Err(Refusal::IllegalGeneration);
+            return Err(GroupError::IllegalGeneration);
         }
-        let revokes = member.current.state == MemberState::UnrevokedPartitions;
+        let revokes = member.current.state == ReconciliationState::UnrevokedPartitions;
         if group.epoch() > member.current.epoch && !revokes {
             self.await_rejoin(caller.now, name, id);
-            return Err(Refusal::RebalanceInProgress);
+            return Err(GroupError::RebalanceInProgress);
         }
-        let synced = Synced {
+        let synced = SyncGroupResult {
             protocol_type: Some(CONSUMER.to_owned()),
             protocol: protocol.cloned(),
-            assignment: assignment(&member.current.assigned, caller.topics, side),
+            assignment: encode_assignment(&member.current.assigned, caller.topics, classic_info),
         };
-        self.await_step(name, id, None);
-        self.hear(caller.now, name, id);
+        self.set_rebalance_deadline(name, id, None);
+        self.renew_session(caller.now, name, id);
         Ok(synced)
     }
 
     /// Heartbeat: whether the member is to join again.
     pub(super) fn heartbeat_consumer(
         &mut self,
-        caller: &Caller,
+        caller: &GroupCaller,
         request: &HeartbeatRequest,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), GroupError> {
         let now = caller.now;
         let (name, id) = (&request.group_id, &request.member_id);
-        let group = self.consumer(name).ok_or(Refusal::UnknownMember)?;
+        let group = self.consumer_group(name).ok_or(GroupError::UnknownMember)?;
         let instance = request.group_instance_id.as_deref();
         let (member, _) = group.classic_member(id, instance)?;
         if request.generation_id != member.current.epoch {
-            return Err(Refusal::IllegalGeneration);
+            return Err(GroupError::IllegalGeneration);
         }
-        // Where nobody speaks the new protocol, nobody else notices that topics have changed.
-        let has_a_step = group.has_a_step(id, member)
-            || (group.topics_seen != self.topics_version && group.reads_others(caller.topics));
-        self.hear(now, name, id);
-        if has_a_step {
+        // With only classic members, nothing else would notice that the topics have changed.
+        let needs_rejoin = group.needs_rejoin(id, member)
+            || (group.checked_topics_version != self.topics_version
+                && group.have_topics_changed(caller.topics));
+        self.renew_session(now, name, id);
+        if needs_rejoin {
             self.await_rejoin(now, name, id);
-            return Err(Refusal::RebalanceInProgress);
+            return Err(GroupError::RebalanceInProgress);
         }
         Ok(())
     }
 
-    /// The member was told to join again: it has its rebalance timeout for that, from the first time on.
+    /// Starts the rebalance timeout when a member is first asked to rejoin.
     fn await_rejoin(&mut self, now: Time, name: &str, id: &str) {
         if self
-            .clock(name, id)
-            .is_some_and(|clock| clock.step_by.is_some())
+            .member_deadlines(name, id)
+            .is_some_and(|deadlines| deadlines.rebalance_deadline.is_some())
         {
             return;
         }
-        let group = self.consumer(name);
+        let group = self.consumer_group(name);
         let member = group.and_then(|group| group.members().get(id));
-        let timeout_ms = member.map_or(0, |member| member.about.rebalance_timeout_ms);
-        self.await_step(name, id, Some(after(now, timeout_ms)));
+        let timeout_ms = member.map_or(0, |member| member.info.rebalance_timeout_ms);
+        self.set_rebalance_deadline(name, id, Some(deadline_after(now, timeout_ms)));
     }
 
     /// LeaveGroup: one result for each.
     pub(super) fn leave_consumer(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
+        output: &mut GroupOutput,
+        caller: &GroupCaller,
         name: &str,
-        leavers: &[Leaver],
-    ) -> Vec<Result<(), Refusal>> {
-        let mut going: BTreeSet<String> = BTreeSet::new();
-        let mut results = Vec::with_capacity(leavers.len());
-        for leaver in leavers {
-            let found = self.consumer(name).ok_or(Refusal::UnknownMember);
-            let found = found.and_then(|group| group.leaver(leaver));
+        leaving_members: &[LeavingMember],
+    ) -> Vec<Result<(), GroupError>> {
+        let mut removed: BTreeSet<String> = BTreeSet::new();
+        let mut results = Vec::with_capacity(leaving_members.len());
+        for leaving in leaving_members {
+            let found = self.consumer_group(name).ok_or(GroupError::UnknownMember);
+            let found = found.and_then(|group| group.leaving_member_id(leaving));
             results.push(found.map(|id| {
-                going.insert(id);
+                removed.insert(id);
             }));
         }
-        if let Some(first) = going.first() {
+        if let Some(first) = removed.first() {
             let member = self
-                .consumer(name)
+                .consumer_group(name)
                 .and_then(|group| group.members().get(first));
-            let client_id = member.map_or("", |member| member.about.client_id.as_str());
-            let first = super::called(client_id, first);
-            let why = match going.len() {
+            let client_id = member.map_or("", |member| member.info.client_id.as_str());
+            let first = super::display_name(client_id, first);
+            let reason = match removed.len() {
                 1 => format!("{first} left"),
                 more => format!("{first} and {} more left", more - 1),
             };
-            let ids: Vec<&String> = going.iter().collect();
-            self.end_membership(turn, caller.now, caller.topics, name, &ids, why);
-            self.tell_consumer_state(turn, caller.now, name);
+            let ids: Vec<&String> = removed.iter().collect();
+            self.end_membership(output, caller.now, caller.topics, name, &ids, reason);
+            self.report_consumer_state(output, caller.now, name);
         }
         results
     }
 }
 
 impl ConsumerGroup {
-    /// Whether what a member offers fits what the others of the classic protocol speak.
-    fn takes_classic(&self, offer: &Offer) -> bool {
+    /// Whether a joining member shares a protocol with all other classic members.
+    fn supports_classic_protocols(&self, attempt: &JoinAttempt) -> bool {
         let others = self.members().iter();
-        let others = others.filter(|(id, _)| **id != offer.request.member_id);
-        let sides: Vec<&ClassicSide> = others
-            .filter_map(|(_, m)| m.about.classic.as_ref())
+        let others = others.filter(|(id, _)| **id != attempt.request.member_id);
+        let classic_infos: Vec<&ClassicMemberInfo> = others
+            .filter_map(|(_, m)| m.info.classic.as_ref())
             .collect();
         let common = |name: &String| {
-            let speaks = |side: &&ClassicSide| side.protocols.iter().any(|(n, _)| n == name);
-            sides.iter().all(speaks)
+            let speaks = |classic_info: &&ClassicMemberInfo| {
+                classic_info.protocols.iter().any(|(n, _)| n == name)
+            };
+            classic_infos.iter().all(speaks)
         };
-        offer.request.protocol_type == CONSUMER
-            && offer.protocols.iter().any(|(name, _)| common(name))
+        attempt.request.protocol_type == CONSUMER
+            && attempt.protocols.iter().any(|(name, _)| common(name))
     }
 
-    /// Finds the member a JoinGroup is from, or a place for it.
-    fn classic_seat(&self, caller: &Caller, offer: &Offer) -> Result<Seat, Refusal> {
-        let said = &offer.request.member_id;
-        let id = if said.is_empty() {
-            caller.fresh_id()
+    /// Finds or creates the member that a JoinGroup is from.
+    fn resolve_classic_member(
+        &self,
+        caller: &GroupCaller,
+        attempt: &JoinAttempt,
+    ) -> Result<ResolvedMember, GroupError> {
+        let reported = &attempt.request.member_id;
+        let id = if reported.is_empty() {
+            caller.new_member_id()
         } else {
-            said.clone()
+            reported.clone()
         };
-        let mut sits = self.members().get(&id);
-        if let Some(instance) = offer.instance() {
+        let mut existing = self.members().get(&id);
+        if let Some(instance) = attempt.instance_id() {
             match self.by_instance(instance) {
-                None if said.is_empty() => {}
-                None => return Err(Refusal::UnknownMember),
-                Some((other, member)) if said.is_empty() => {
-                    return Ok(Seat::of_returned(id, other, member));
+                None if reported.is_empty() => {}
+                None => return Err(GroupError::UnknownMember),
+                Some((other, member)) if reported.is_empty() => {
+                    return Ok(ResolvedMember::for_restarted_static(id, other, member));
                 }
-                Some((other, _)) if *other != id => return Err(Refusal::FencedInstance),
-                Some((_, member)) => sits = Some(member),
+                Some((other, _)) if *other != id => return Err(GroupError::FencedInstance),
+                Some((_, member)) => existing = Some(member),
             }
         }
-        Ok(Seat {
+        Ok(ResolvedMember {
             id,
             replaces: None,
-            before: sits.cloned().unwrap_or_default(),
+            before: existing.cloned().unwrap_or_default(),
         })
     }
 
-    /// A member that speaks the classic protocol, if it is who it says it is.
+    /// Validates and returns a member that uses the classic protocol.
     fn classic_member(
         &self,
         id: &str,
         instance: Option<&str>,
-    ) -> Result<(&ConsumerMember, &ClassicSide), Refusal> {
+    ) -> Result<(&ConsumerMember, &ClassicMemberInfo), GroupError> {
         if let Some(instance) = instance {
-            let (current, _) = self.by_instance(instance).ok_or(Refusal::UnknownMember)?;
+            let (current, _) = self
+                .by_instance(instance)
+                .ok_or(GroupError::UnknownMember)?;
             if current != id {
-                return Err(Refusal::FencedInstance);
+                return Err(GroupError::FencedInstance);
             }
         }
-        let member = self.members().get(id).ok_or(Refusal::UnknownMember)?;
-        let side = member.about.classic.as_ref();
-        Ok((member, side.ok_or(Refusal::UnknownMember)?))
+        let member = self.members().get(id).ok_or(GroupError::UnknownMember)?;
+        let classic_info = member.info.classic.as_ref();
+        Ok((member, classic_info.ok_or(GroupError::UnknownMember)?))
     }
 
-    /// Who is to leave, whatever it speaks: by member id, or a static member by its instance.
-    fn leaver(&self, leaver: &Leaver) -> Result<String, Refusal> {
-        let id = &leaver.member_id;
-        let Some(instance) = &leaver.instance else {
+    /// The id of the member to remove, of either protocol. A static member is found by its instance id.
+    fn leaving_member_id(&self, leaving: &LeavingMember) -> Result<String, GroupError> {
+        let id = &leaving.member_id;
+        let Some(instance) = &leaving.instance_id else {
             let known = self.members().contains_key(id);
-            return known.then(|| id.clone()).ok_or(Refusal::UnknownMember);
+            return known.then(|| id.clone()).ok_or(GroupError::UnknownMember);
         };
-        let (current, _) = self.by_instance(instance).ok_or(Refusal::UnknownMember)?;
+        let (current, _) = self
+            .by_instance(instance)
+            .ok_or(GroupError::UnknownMember)?;
         if id.is_empty() || id == current {
             Ok(current.clone())
         } else {
-            Err(Refusal::FencedInstance)
+            Err(GroupError::FencedInstance)
         }
     }
 
-    /// Whether a member would come further by joining again: the epoch has grown, it is to give something up, or all
-    /// that others still had is free.
-    fn has_a_step(&self, id: &str, member: &ConsumerMember) -> bool {
+    /// Whether a member should rejoin: the epoch has grown, it must revoke partitions, or all that it waits for are
+    /// free.
+    fn needs_rejoin(&self, id: &str, member: &ConsumerMember) -> bool {
         let current = &member.current;
         if current.epoch < self.epoch() {
             return true;
         }
         match current.state {
-            MemberState::Stable => false,
-            MemberState::UnrevokedPartitions => true,
-            MemberState::UnreleasedPartitions => {
+            ReconciliationState::Stable => false,
+            ReconciliationState::UnrevokedPartitions => true,
+            ReconciliationState::UnreleasedPartitions => {
                 let target = self.target(id).cloned().unwrap_or_default();
-                let missing = target.without(&current.assigned);
-                // Joining again may mean to give everything up for a while: it is worth it once nothing is waited for.
-                missing.iter().all(|at| !self.kept.owners.contains_key(&at))
+                let missing = target.difference(&current.assigned);
+                // Rejoining may revoke all its partitions for a while, so wait until none is missing.
+                missing
+                    .iter()
+                    .all(|at| !self.stored.owners.contains_key(&at))
             }
         }
     }
 }
 
-/// What a member says to its assignor.
-fn understand(offer: &Offer) -> Result<ConsumerProtocolSubscription, Refusal> {
-    let first = offer.protocols.first();
-    let said = first.and_then(|(_, metadata)| read_subscription(metadata));
-    said.ok_or(Refusal::InconsistentProtocol)
+fn parse_subscription(attempt: &JoinAttempt) -> Result<ConsumerProtocolSubscription, GroupError> {
+    let first = attempt.protocols.first();
+    let reported = first.and_then(|(_, metadata)| read_subscription(metadata));
+    reported.ok_or(GroupError::InconsistentProtocol)
 }
 
-/// Who the member is and what it subscribes to, now that it has said so.
-fn about(
-    before: &About,
-    caller: &Caller,
-    offer: &Offer,
-    said: ConsumerProtocolSubscription,
-) -> About {
-    let mut topics = said.topics;
+/// The member's metadata, updated from its JoinGroup.
+fn updated_info(
+    before: &ConsumerMemberInfo,
+    caller: &GroupCaller,
+    attempt: &JoinAttempt,
+    reported: ConsumerProtocolSubscription,
+) -> ConsumerMemberInfo {
+    let mut topics = reported.topics;
     topics.sort();
     topics.dedup();
-    About {
-        instance: (offer.instance().map(str::to_owned)).or_else(|| before.instance.clone()),
-        rack: said.rack_id.or_else(|| before.rack.clone()),
+    ConsumerMemberInfo {
+        instance_id: (attempt.instance_id().map(str::to_owned))
+            .or_else(|| before.instance_id.clone()),
+        rack: reported.rack_id.or_else(|| before.rack.clone()),
         client_id: caller.client_id.to_owned(),
         client_host: caller.client_host.to_owned(),
         topics,
         pattern: None,
-        rebalance_timeout_ms: offer.rebalance_timeout_ms(),
+        rebalance_timeout_ms: attempt.rebalance_timeout_ms(),
         assignor: None,
-        classic: Some(ClassicSide {
-            session_timeout_ms: offer.request.session_timeout_ms,
-            protocols: offer.protocols.clone(),
+        classic: Some(ClassicMemberInfo {
+            session_timeout_ms: attempt.request.session_timeout_ms,
+            protocols: attempt.protocols.clone(),
         }),
     }
 }
 
-/// What a member says it owns, as far as its topics are there. One that gives everything up before it joins says
-/// nothing, and owns nothing.
-fn owned_in(said: &ConsumerProtocolSubscription, topics: &Image) -> Partitions {
-    let mut owned = Partitions::default();
-    for topic in &said.owned_partitions {
-        if let Some(id) = topics.topic_named(&topic.topic).map(|topic| topic.id) {
+/// The existing partitions that a member reports as owned. A member that revokes everything before it joins reports
+/// none.
+fn owned_partitions(
+    reported: &ConsumerProtocolSubscription,
+    topics: &MetadataImage,
+) -> PartitionSet {
+    let mut owned = PartitionSet::default();
+    for topic in &reported.owned_partitions {
+        if let Some(id) = topics.topic_by_name(&topic.topic).map(|topic| topic.id) {
             topic
                 .partitions
                 .iter()
@@ -350,8 +374,12 @@ fn owned_in(said: &ConsumerProtocolSubscription, topics: &Image) -> Partitions {
     owned
 }
 
-/// Partitions in the words of the classic protocol, in the version the member speaks.
-pub(super) fn assignment(partitions: &Partitions, topics: &Image, side: &ClassicSide) -> Bytes {
+/// Encodes partitions as a classic assignment, in the version of the member's subscription.
+pub(super) fn encode_assignment(
+    partitions: &PartitionSet,
+    topics: &MetadataImage,
+    classic_info: &ClassicMemberInfo,
+) -> Bytes {
     let of_topic = |(id, indexes): (_, &std::collections::BTreeSet<i32>)| {
         Some(TopicPartition {
             topic: topics.topic(id)?.name.clone(),
@@ -362,15 +390,15 @@ pub(super) fn assignment(partitions: &Partitions, topics: &Image, side: &Classic
         assigned_partitions: partitions.topics().filter_map(of_topic).collect(),
         user_data: None,
     };
-    let said = side.protocols.first();
-    let version = said.and_then(|(_, metadata)| metadata.first_chunk::<2>());
+    let reported = classic_info.protocols.first();
+    let version = reported.and_then(|(_, metadata)| metadata.first_chunk::<2>());
     let version = version.map_or(0, |bytes| i16::from_be_bytes(*bytes));
-    let version = version.clamp(0, NEWEST_SUBSCRIPTION);
-    let mut writer = Writer::new();
+    let version = version.clamp(0, MAX_SUBSCRIPTION_VERSION);
+    let mut writer = WireWriter::new();
     writer.i16(version);
     match message.encode(&mut writer, version) {
         Ok(()) => writer.finish_value(),
-        // Names of topics are shorter than what the wire can carry.
+        // Cannot happen: topic names fit their length field.
         Err(_) => Bytes::new(),
     }
 }

@@ -8,119 +8,124 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Time, TopicId};
 
-use super::assignor::{Assignor, Subscriber};
+use super::assignor::{AssignorMember, ServerAssignor};
 use super::consumer::{ConsumerGroup, ConsumerMember};
-use super::consumer_record::{ConsumerPart, GroupEpoch, Resolved};
+use super::consumer_record::{ConsumerPart, GroupEpoch, ResolvedPattern};
 use super::kind::GroupKind;
-use super::partitions::Partitions;
-use super::shard::Shard;
+use super::output::{GroupCaller, GroupNotice, GroupOutput};
+use super::partitions::PartitionSet;
+use super::shard::GroupShard;
 use super::topic_pattern::TopicPattern;
-use super::turn::{Caller, News, Turn};
-use crate::metadata::Image;
+use crate::metadata::MetadataImage;
 
-impl Shard {
-    /// Topics were made, changed or deleted: groups look at theirs with their next heartbeat.
-    pub fn topics_changed(&mut self) {
+impl GroupShard {
+    /// Call when topics were created, changed or deleted. Each group checks its topics with its next heartbeat.
+    pub fn on_topics_changed(&mut self) {
         self.topics_version += 1;
     }
 
-    /// Has the epoch grow if there is a reason to: the one given, or other topics.
-    pub(super) fn renew_epoch(
+    /// Bumps the group epoch if `reason` is given or the subscribed topics have changed.
+    pub(super) fn maybe_bump_epoch(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
+        output: &mut GroupOutput,
+        caller: &GroupCaller,
         name: &str,
-        why: Option<String>,
+        reason: Option<String>,
     ) {
         let version = self.topics_version;
-        let looked = self
-            .consumer(name)
-            .is_some_and(|g| g.topics_seen == version);
-        if looked && why.is_none() {
+        let up_to_date = self
+            .consumer_group(name)
+            .is_some_and(|g| g.checked_topics_version == version);
+        if up_to_date && reason.is_none() {
             return;
         }
-        let matched_others = self.resolve_patterns(turn, caller, name, !looked);
-        let Some(group) = self.consumer(name) else {
+        let matches_changed = self.resolve_patterns(output, caller, name, !up_to_date);
+        let Some(group) = self.consumer_group(name) else {
             return;
         };
-        let (epoch, before) = (group.epoch(), group.kept.topics_hash);
+        let (epoch, before) = (group.epoch(), group.stored.topics_hash);
         let undecided = epoch > group.target_epoch();
-        let topics_hash = hash_of(&group.subscribed(), caller.topics);
-        let others = matched_others || topics_hash != before;
-        let grows = why.is_some() || (others && !undecided);
-        if grows || others {
+        let topics_hash = hash_topics(&group.subscribed_topics(), caller.topics);
+        let topics_changed = matches_changed || topics_hash != before;
+        let grows = reason.is_some() || (topics_changed && !undecided);
+        if grows || topics_changed {
             let epoch = if grows {
                 epoch.wrapping_add(1).max(1)
             } else {
-                // It has grown already and nothing was decided for it yet.
+                // The epoch was already bumped and has no target assignment yet.
                 epoch
             };
             let epoch = Some(GroupEpoch { epoch, topics_hash });
-            self.write_part(turn, name, ConsumerPart::Group(epoch));
+            self.write_part(output, name, ConsumerPart::Group(epoch));
         }
         if let Some(GroupKind::Consumer(group)) = self.groups.get_mut(name).map(|g| &mut g.kind) {
-            group.topics_seen = version;
+            group.checked_topics_version = version;
             if grows {
                 let topics = || "the topics it reads have changed".to_owned();
-                group.why = why.unwrap_or_else(topics);
+                group.rebalance_reason = reason.unwrap_or_else(topics);
             }
         }
     }
 
-    /// Resolves regular expressions that are new, or all of them; whether any stands for other topics than before.
+    /// Resolves the new regular expressions, or all of them. Returns whether any matches different topics than before.
     fn resolve_patterns(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
+        output: &mut GroupOutput,
+        caller: &GroupCaller,
         name: &str,
         all: bool,
     ) -> bool {
-        self.drop_patterns(turn, name);
-        let Some(group) = self.consumer(name) else {
+        self.drop_unused_patterns(output, name);
+        let Some(group) = self.consumer_group(name) else {
             return false;
         };
         let mut changes = Vec::new();
         for pattern in group.patterns_in_use() {
-            let before = group.kept.patterns.get(pattern);
+            let before = group.stored.patterns.get(pattern);
             if before.is_some() && !all {
                 continue;
             }
-            let topics = matched(pattern, caller.topics);
+            let topics = matching_topics(pattern, caller.topics);
             if before.is_none_or(|before| before.topics != topics) {
                 changes.push((pattern.to_owned(), topics));
             }
         }
         let changed = !changes.is_empty();
         for (pattern, topics) in changes {
-            let resolved = Some(Resolved {
+            let resolved = Some(ResolvedPattern {
                 topics,
                 at_ms: caller.now.as_ms(),
             });
-            self.write_part(turn, name, ConsumerPart::Pattern { pattern, resolved });
+            self.write_part(output, name, ConsumerPart::Pattern { pattern, resolved });
         }
         changed
     }
 
     /// Forgets regular expressions nobody subscribes to any more.
-    pub(super) fn drop_patterns(&mut self, turn: &mut Turn, name: &str) {
-        let Some(group) = self.consumer(name) else {
+    pub(super) fn drop_unused_patterns(&mut self, output: &mut GroupOutput, name: &str) {
+        let Some(group) = self.consumer_group(name) else {
             return;
         };
         let used = group.patterns_in_use();
-        let known = group.kept.patterns.keys();
-        let gone: Vec<String> = known
+        let known = group.stored.patterns.keys();
+        let unused: Vec<String> = known
             .filter(|p| !used.contains(p.as_str()))
             .cloned()
             .collect();
-        for pattern in gone {
+        for pattern in unused {
             let resolved = None;
-            self.write_part(turn, name, ConsumerPart::Pattern { pattern, resolved });
+            self.write_part(output, name, ConsumerPart::Pattern { pattern, resolved });
         }
     }
 
-    /// Decides who is to own what, if that was not decided for this epoch.
-    pub(super) fn renew_targets(&mut self, turn: &mut Turn, image: &Image, name: &str) {
-        let Some(group) = self.consumer(name) else {
+    /// Computes the target assignment, unless this epoch has one.
+    pub(super) fn update_target_assignment(
+        &mut self,
+        output: &mut GroupOutput,
+        image: &MetadataImage,
+        name: &str,
+    ) {
+        let Some(group) = self.consumer_group(name) else {
             return;
         };
         let epoch = group.epoch();
@@ -131,74 +136,83 @@ impl Shard {
         let targets = group.assign(assignor, image);
         for (id, partitions) in targets {
             let partitions = Some(partitions);
-            self.write_part(turn, name, ConsumerPart::Target { id, partitions });
+            self.write_part(output, name, ConsumerPart::Target { id, partitions });
         }
-        self.write_part(turn, name, ConsumerPart::TargetEpoch(Some(epoch)));
+        self.write_part(output, name, ConsumerPart::TargetEpoch(Some(epoch)));
     }
 
-    /// Says that a group is in another state, if it is.
-    pub(super) fn tell_consumer_state(&mut self, turn: &mut Turn, now: Time, name: &str) {
-        if turn.records.is_empty() {
+    /// Emits an event if the group's state has changed.
+    pub(super) fn report_consumer_state(
+        &mut self,
+        output: &mut GroupOutput,
+        now: Time,
+        name: &str,
+    ) {
+        if output.records.is_empty() {
             return;
         }
         let Some(GroupKind::Consumer(group)) = self.groups.get_mut(name).map(|g| &mut g.kind)
         else {
             return;
         };
-        let (from, to) = (group.told, group.state());
+        let (from, to) = (group.reported_state, group.state());
         if from == to {
             return;
         }
-        group.told = to;
+        group.reported_state = to;
         group.since_ms = now.as_ms();
-        turn.news.push(News::StateChanged {
+        output.events.push(GroupNotice::StateChanged {
             group: name.to_owned(),
             from: from.name(),
             to: to.name(),
             generation: group.epoch(),
             members: group.members().len(),
-            why: group.why.clone(),
+            reason: group.rebalance_reason.clone(),
         });
     }
 }
 
 impl ConsumerGroup {
-    /// Whether the topics its members subscribe to are others than those its epoch is about.
-    pub(super) fn reads_others(&self, topics: &Image) -> bool {
-        hash_of(&self.subscribed(), topics) != self.kept.topics_hash
+    /// Whether the subscribed topics have changed since the group epoch was set.
+    pub(super) fn have_topics_changed(&self, topics: &MetadataImage) -> bool {
+        hash_topics(&self.subscribed_topics(), topics) != self.stored.topics_hash
     }
 
     fn patterns_in_use(&self) -> BTreeSet<&str> {
         let members = self.members().values();
         members
-            .filter_map(|member| member.about.pattern.as_deref())
+            .filter_map(|member| member.info.pattern.as_deref())
             .collect()
     }
 
     /// The assignor most of its members want; the first of `allowed` if none wants any.
-    pub(super) fn assignor(&self, allowed: &[Assignor]) -> Assignor {
-        let votes = |assignor: &Assignor| {
+    pub(super) fn assignor(&self, allowed: &[ServerAssignor]) -> ServerAssignor {
+        let votes = |assignor: &ServerAssignor| {
             let members = self.members().values();
             members
-                .filter(|m| m.about.assignor.as_deref() == Some(assignor.name()))
+                .filter(|m| m.info.assignor.as_deref() == Some(assignor.name()))
                 .count()
         };
-        // The last of equals is the one that counts, so the first comes last.
+        // `max_by_key` returns the last maximum, so reverse the list to prefer the first.
         let most = allowed.iter().rev().max_by_key(|assignor| votes(assignor));
-        most.copied().unwrap_or(Assignor::Uniform)
+        most.copied().unwrap_or(ServerAssignor::Uniform)
     }
 
-    /// What members are to own, of those for whom that is something else than before.
-    fn assign(&self, assignor: Assignor, image: &Image) -> Vec<(String, Partitions)> {
-        let nothing = Partitions::default();
+    /// The new target assignments of the members whose target changes.
+    fn assign(
+        &self,
+        assignor: ServerAssignor,
+        image: &MetadataImage,
+    ) -> Vec<(String, PartitionSet)> {
+        let nothing = PartitionSet::default();
         let mut topics = BTreeMap::new();
         let mut subscribers = Vec::with_capacity(self.members().len());
         for (id, member) in self.members() {
-            subscribers.push(Subscriber {
+            subscribers.push(AssignorMember {
                 id,
-                instance: member.about.instance.as_deref(),
+                instance: member.info.instance_id.as_deref(),
                 topics: self.topics_of(member, image, &mut topics),
-                before: self.target(id).unwrap_or(&nothing),
+                previous_target: self.target(id).unwrap_or(&nothing),
             });
         }
         let assigned = assignor.assign(&subscribers, &topics);
@@ -208,16 +222,16 @@ impl ConsumerGroup {
             .collect()
     }
 
-    /// The topics a member subscribes to that there are; their numbers of partitions are put into `counts`.
+    /// The existing topics that a member subscribes to. Their partition counts are added to `counts`.
     fn topics_of(
         &self,
         member: &ConsumerMember,
-        image: &Image,
+        image: &MetadataImage,
         counts: &mut BTreeMap<TopicId, i32>,
     ) -> BTreeSet<TopicId> {
         let mut topics = BTreeSet::new();
         for name in self.subscription(member) {
-            if let Some(topic) = image.topic_named(name) {
+            if let Some(topic) = image.topic_by_name(name) {
                 let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
                 counts.insert(topic.id, count);
                 topics.insert(topic.id);
@@ -227,10 +241,10 @@ impl ConsumerGroup {
     }
 }
 
-/// The topics an expression stands for, by name.
-fn matched(pattern: &str, image: &Image) -> Vec<String> {
+/// The names of the topics that match an expression.
+fn matching_topics(pattern: &str, image: &MetadataImage) -> Vec<String> {
     let Ok(compiled) = TopicPattern::new(pattern) else {
-        // Another coordinator took it, of a klar that knows more of it.
+        // A coordinator of a newer klar accepted this expression.
         return Vec::new();
     };
     let topics = image.topics_by_name();
@@ -240,10 +254,10 @@ fn matched(pattern: &str, image: &Image) -> Vec<String> {
         .collect()
 }
 
-/// A number for topics with their ids and partitions: FNV-1a, 0 if there are none.
-pub(super) fn hash_of(names: &BTreeSet<&str>, image: &Image) -> i64 {
+/// An FNV-1a hash of the topics' ids and partition counts; 0 if there are none.
+pub(super) fn hash_topics(names: &BTreeSet<&str>, image: &MetadataImage) -> i64 {
     let mut hash: u64 = 0;
-    for topic in names.iter().filter_map(|name| image.topic_named(name)) {
+    for topic in names.iter().filter_map(|name| image.topic_by_name(name)) {
         let mut own: u64 = 0xcbf2_9ce4_8422_2325;
         let count = (topic.partitions.len() as u64).to_be_bytes();
         for byte in topic.id.0.iter().chain(&count) {

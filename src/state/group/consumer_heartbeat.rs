@@ -8,179 +8,191 @@ use klar_wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, TopicPartitions,
 };
 
-use super::after;
-use super::alarms::Alarm;
-use super::assignor::Assignor;
-use super::consumer::{AWAY, ConsumerGroup, ConsumerMember};
-use super::consumer_reconcile::{Target, reconcile, revoke_unsubscribed};
-use super::consumer_record::{About, ConsumerPart, Current, MemberState};
+use super::assignor::ServerAssignor;
+use super::consumer::{ConsumerGroup, ConsumerMember, STATIC_LEAVE_EPOCH};
+use super::consumer_reconcile::{TargetAssignment, reconcile, revoke_unsubscribed};
+use super::consumer_record::{
+    ConsumerMemberInfo, ConsumerPart, CurrentAssignment, ReconciliationState,
+};
+use super::deadline_after;
 use super::kind::GroupKind;
-use super::partitions::Partitions;
-use super::record::Record;
-use super::shard::{GroupConfig, MAX_GROUPS, Shard};
+use super::output::{GroupCaller, GroupOutput, GroupReply};
+use super::partitions::PartitionSet;
+use super::record::GroupRecord;
+use super::shard::{GroupConfig, GroupShard, MAX_GROUPS};
+use super::timers::GroupTimer;
 use super::topic_pattern::TopicPattern;
-use super::turn::{Caller, Reply, Turn};
-use super::{MAX_GROUP_BYTES, MAX_TEXT_BYTES, Refusal};
+use super::{GroupError, MAX_GROUP_BYTES, MAX_TEXT_BYTES};
 
-/// The member epochs that mean something else.
-const JOINS: i32 = 0;
-const LEAVES: i32 = -1;
+/// Member epochs with a special meaning.
+const JOIN_EPOCH: i32 = 0;
+const LEAVE_EPOCH: i32 = -1;
 /// First version in which members make their ids themselves (KIP-1082).
-const OWN_ID: i16 = 1;
+const CLIENT_MEMBER_ID_VERSION: i16 = 1;
 /// Different regular expressions the members of a group may subscribe to.
 const MAX_PATTERNS: usize = 256;
 
-/// What a member is told.
+/// The result of a successful ConsumerGroupHeartbeat.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConsumerHeard {
+pub struct ConsumerHeartbeatResult {
     pub member_id: String,
     pub epoch: i32,
     pub heartbeat_interval_ms: i32,
-    /// Everything it is to own now; `None` if that is what it was told before.
-    pub assignment: Option<Partitions>,
+    /// Its whole assignment; `None` if that is unchanged.
+    pub assignment: Option<PartitionSet>,
 }
 
-/// Which member a request is from, as it was before.
+/// The member that a request is from, with its state before the request.
 #[derive(Default)]
-pub(super) struct Seat {
+pub(super) struct ResolvedMember {
     pub id: String,
-    /// A static member takes the place of this one.
+    /// The id of the static member that it replaces.
     pub replaces: Option<String>,
     pub before: ConsumerMember,
 }
 
-impl Shard {
-    /// ConsumerGroupHeartbeat in this version.
+impl GroupShard {
+    /// Handles ConsumerGroupHeartbeat.
     pub fn consumer_heartbeat(
         &mut self,
-        caller: &Caller,
+        caller: &GroupCaller,
         request: &ConsumerGroupHeartbeatRequest,
         version: i16,
-    ) -> Turn {
-        let mut turn = Turn::default();
-        let heard =
+    ) -> GroupOutput {
+        let mut output = GroupOutput::default();
+        let result =
             validate(&self.config, request, version).and_then(|()| match request.member_epoch {
-                LEAVES | AWAY => self.consumer_leave(&mut turn, caller, request),
-                _ => self.consumer_stay(&mut turn, caller, request),
+                LEAVE_EPOCH | STATIC_LEAVE_EPOCH => {
+                    self.consumer_leave(&mut output, caller, request)
+                }
+                _ => self.handle_member_heartbeat(&mut output, caller, request),
             });
-        self.tell_consumer_state(&mut turn, caller.now, &request.group_id);
-        turn.reply(caller.connection, Reply::ConsumerHeartbeat(heard));
-        turn
+        self.report_consumer_state(&mut output, caller.now, &request.group_id);
+        output.reply(caller.connection, GroupReply::ConsumerHeartbeat(result));
+        output
     }
 
-    /// A member was heard although nothing can be decided for it now: it is not to be thrown out for that.
-    pub fn consumer_heard(&mut self, caller: &Caller, group: &str, id: &str) -> Turn {
-        self.hear(caller.now, group, id);
-        Turn::default()
-    }
-
-    fn consumer_stay(
+    /// Renews a member's session when its heartbeat cannot be processed, so that it is not removed for that.
+    pub fn keep_session_alive(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
+        caller: &GroupCaller,
+        group: &str,
+        id: &str,
+    ) -> GroupOutput {
+        self.renew_session(caller.now, group, id);
+        GroupOutput::default()
+    }
+
+    fn handle_member_heartbeat(
+        &mut self,
+        output: &mut GroupOutput,
+        caller: &GroupCaller,
         request: &ConsumerGroupHeartbeatRequest,
-    ) -> Result<ConsumerHeard, Refusal> {
+    ) -> Result<ConsumerHeartbeatResult, GroupError> {
         let name = &request.group_id;
-        let owned = request.topic_partitions.as_deref().map(partitions_in);
-        if request.member_epoch == JOINS {
+        let owned = request.topic_partitions.as_deref().map(to_partition_set);
+        if request.member_epoch == JOIN_EPOCH {
             self.check_pattern(name, request.subscribed_topic_regex.as_deref())?;
-            let said = Seat::default().about(caller, request);
-            let bytes = request.member_id.len() + said.bytes();
-            self.upgrade_if_classic(turn, caller, name, bytes)?;
+            let reported = ResolvedMember::default().updated_info(caller, request);
+            let bytes = request.member_id.len() + reported.metadata_bytes();
+            self.upgrade_if_classic(output, caller, name, bytes)?;
         }
-        let seat = self.seat(caller, request, owned.as_ref())?;
-        let about = seat.about(caller, request);
-        self.check_pattern(name, about.pattern.as_deref())?;
-        self.check_bytes(name, &seat, &about)?;
-        // Nothing is refused from here on: what is written stands.
-        let current = self.sit_and_step(turn, caller, name, &seat, about, owned.as_ref());
-        let whole = request.rebalance_timeout_ms != -1
+        let resolved = self.resolve_member(caller, request, owned.as_ref())?;
+        let info = resolved.updated_info(caller, request);
+        self.check_pattern(name, info.pattern.as_deref())?;
+        self.check_group_size(name, &resolved, &info)?;
+        // Nothing fails from here on, because records are written.
+        let current =
+            self.update_and_reconcile(output, caller, name, &resolved, info, owned.as_ref());
+        let is_full_request = request.rebalance_timeout_ms != -1
             && (request.subscribed_topic_names.is_some()
                 || request.subscribed_topic_regex.is_some())
             && owned.is_some();
-        let news = whole
-            || request.member_epoch == JOINS
-            || current.assigned != seat.before.current.assigned;
-        Ok(ConsumerHeard {
-            member_id: seat.id,
+        let send_assignment = is_full_request
+            || request.member_epoch == JOIN_EPOCH
+            || current.assigned != resolved.before.current.assigned;
+        Ok(ConsumerHeartbeatResult {
+            member_id: resolved.id,
             epoch: current.epoch,
             heartbeat_interval_ms: self.config.heartbeat_interval_ms(name),
-            assignment: news.then_some(current.assigned),
+            assignment: send_assignment.then_some(current.assigned),
         })
     }
 
-    /// Writes down what a member says, and takes it a step towards what it is to own.
-    pub(super) fn sit_and_step(
+    /// Stores a member's metadata, updates the group epoch and target assignment, and reconciles the member.
+    pub(super) fn update_and_reconcile(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
+        output: &mut GroupOutput,
+        caller: &GroupCaller,
         name: &str,
-        seat: &Seat,
-        about: About,
-        owned: Option<&Partitions>,
-    ) -> Current {
-        let why = self.sit_down(turn, name, seat, about);
-        self.renew_epoch(turn, caller, name, why);
-        self.renew_targets(turn, caller.topics, name);
-        self.step_on(turn, caller, name, &seat.id, owned)
+        resolved: &ResolvedMember,
+        info: ConsumerMemberInfo,
+        owned: Option<&PartitionSet>,
+    ) -> CurrentAssignment {
+        let reason = self.update_member(output, name, resolved, info);
+        self.maybe_bump_epoch(output, caller, name, reason);
+        self.update_target_assignment(output, caller.topics, name);
+        self.reconcile_member(output, caller, name, &resolved.id, owned)
     }
 
-    /// Finds the member a request is from, or a place for it.
-    fn seat(
+    /// Finds or creates the member that a request is from.
+    fn resolve_member(
         &self,
-        caller: &Caller,
+        caller: &GroupCaller,
         request: &ConsumerGroupHeartbeatRequest,
-        owned: Option<&Partitions>,
-    ) -> Result<Seat, Refusal> {
-        let joins = request.member_epoch == JOINS;
+        owned: Option<&PartitionSet>,
+    ) -> Result<ResolvedMember, GroupError> {
+        let joins = request.member_epoch == JOIN_EPOCH;
         let none = ConsumerGroup::default();
         let found = self.groups.get(&request.group_id);
         let group = match found.map(|group| &group.kind) {
             Some(GroupKind::Consumer(group)) => group,
             Some(GroupKind::Classic(classic)) if joins && classic.members.is_empty() => &none,
             None if joins && self.groups.len() < MAX_GROUPS => &none,
-            None if joins => return Err(Refusal::NotAvailable),
-            _ => return Err(Refusal::GroupNotFound),
+            None if joins => return Err(GroupError::NotAvailable),
+            _ => return Err(GroupError::GroupNotFound),
         };
         let id = if request.member_id.is_empty() {
-            caller.fresh_id()
+            caller.new_member_id()
         } else {
             request.member_id.clone()
         };
-        let seat = group.seat(id, request, owned)?;
-        let new = !group.members().contains_key(&seat.id) && seat.replaces.is_none();
+        let resolved = group.resolve_member(id, request, owned)?;
+        let new = !group.members().contains_key(&resolved.id) && resolved.replaces.is_none();
         if new && group.members().len() >= self.config.consumer_max_size {
-            return Err(Refusal::GroupFull);
+            return Err(GroupError::GroupFull);
         }
-        Ok(seat)
+        Ok(resolved)
     }
 
-    /// Refuses what is too much for one group together with what the others say.
-    pub(super) fn check_bytes(
+    /// Rejects metadata that would take the group over its size limit.
+    pub(super) fn check_group_size(
         &self,
         name: &str,
-        seat: &Seat,
-        about: &About,
-    ) -> Result<(), Refusal> {
-        if *about == seat.before.about {
+        resolved: &ResolvedMember,
+        info: &ConsumerMemberInfo,
+    ) -> Result<(), GroupError> {
+        if *info == resolved.before.info {
             return Ok(());
         }
-        let members = self.consumer(name).into_iter();
+        let members = self.consumer_group(name).into_iter();
         let members = members.flat_map(|group| group.members());
-        let others =
-            members.filter(|(id, _)| **id != seat.id && Some(*id) != seat.replaces.as_ref());
-        let others: usize = others.map(|(id, m)| id.len() + m.about.bytes()).sum();
-        if others + seat.id.len() + about.bytes() > MAX_GROUP_BYTES {
-            Err(Refusal::GroupFull)
+        let others = members
+            .filter(|(id, _)| **id != resolved.id && Some(*id) != resolved.replaces.as_ref());
+        let others: usize = others
+            .map(|(id, m)| id.len() + m.info.metadata_bytes())
+            .sum();
+        if others + resolved.id.len() + info.metadata_bytes() > MAX_GROUP_BYTES {
+            Err(GroupError::GroupFull)
         } else {
             Ok(())
         }
     }
 
-    /// Refuses an expression nobody subscribes to yet if it is none.
-    fn check_pattern(&self, name: &str, pattern: Option<&str>) -> Result<(), Refusal> {
-        let group = self.consumer(name);
-        let patterns = group.map(|group| &group.kept.patterns);
+    /// Rejects a new regular expression if it is invalid or the group has too many.
+    fn check_pattern(&self, name: &str, pattern: Option<&str>) -> Result<(), GroupError> {
+        let group = self.consumer_group(name);
+        let patterns = group.map(|group| &group.stored.patterns);
         let Some(pattern) = pattern else {
             return Ok(());
         };
@@ -188,38 +200,37 @@ impl Shard {
             return Ok(());
         }
         if patterns.is_some_and(|patterns| patterns.len() >= MAX_PATTERNS) {
-            return Err(Refusal::InvalidRegularExpression);
+            return Err(GroupError::InvalidRegularExpression);
         }
         TopicPattern::new(pattern).map(|_| ())
     }
 
-    /// Writes down who a member is and what it subscribes to, where that is new. Why the group's epoch is to grow for
-    /// that, if it is.
-    fn sit_down(
+    /// Stores a member's metadata if it has changed. Returns the reason for a new group epoch, if there is one.
+    fn update_member(
         &mut self,
-        turn: &mut Turn,
+        output: &mut GroupOutput,
         name: &str,
-        seat: &Seat,
-        about: About,
+        resolved: &ResolvedMember,
+        info: ConsumerMemberInfo,
     ) -> Option<String> {
-        let id = &seat.id;
-        self.empty_to_consumer(turn, name);
-        if let Some(before) = &seat.replaces {
-            self.replace_member(turn, name, before, seat);
+        let id = &resolved.id;
+        self.empty_to_consumer(output, name);
+        if let Some(before) = &resolved.replaces {
+            self.replace_member(output, name, before, resolved);
         }
-        let group = self.consumer(name);
+        let group = self.consumer_group(name);
         let known = group.is_some_and(|group| group.members().contains_key(id));
         let first = group.is_some_and(|group| group.epoch() == 0);
         // Counting the votes walks all members, which a mere heartbeat must not do.
-        let votes_anew = about.assignor != seat.before.about.assignor;
-        let assignor = votes_anew.then(|| self.preferred_assignor(name));
-        let same = about == seat.before.about;
-        let resubscribed =
-            about.topics != seat.before.about.topics || about.pattern != seat.before.about.pattern;
-        let who = super::called(&about.client_id, id).to_owned();
+        let assignor_changed = info.assignor != resolved.before.info.assignor;
+        let assignor = assignor_changed.then(|| self.preferred_assignor(name));
+        let same = info == resolved.before.info;
+        let resubscribed = info.topics != resolved.before.info.topics
+            || info.pattern != resolved.before.info.pattern;
+        let who = super::display_name(&info.client_id, id).to_owned();
         if !known || !same {
-            let (id, about) = (id.clone(), Some(about));
-            self.write_part(turn, name, ConsumerPart::Member { id, about });
+            let (id, info) = (id.clone(), Some(info));
+            self.write_part(output, name, ConsumerPart::Member { id, info });
         }
         if first || (resubscribed && !known) {
             Some(format!("{who} joins"))
@@ -234,20 +245,28 @@ impl Shard {
     }
 
     /// The assignor that the members of a group prefer.
-    fn preferred_assignor(&self, name: &str) -> Assignor {
+    fn preferred_assignor(&self, name: &str) -> ServerAssignor {
         let none = ConsumerGroup::default();
-        self.assignor_of(self.consumer(name).unwrap_or(&none))
+        self.assignor_of(self.consumer_group(name).unwrap_or(&none))
     }
 
     /// A static member is back under another member id (KIP-345): it gets what the one before had.
-    fn replace_member(&mut self, turn: &mut Turn, name: &str, before: &str, seat: &Seat) {
-        let target = self.consumer(name).and_then(|group| group.target(before));
+    fn replace_member(
+        &mut self,
+        output: &mut GroupOutput,
+        name: &str,
+        before: &str,
+        resolved: &ResolvedMember,
+    ) {
+        let target = self
+            .consumer_group(name)
+            .and_then(|group| group.target(before));
         let target = target.cloned();
-        self.remove_member(turn, name, before);
-        let id = || seat.id.clone();
+        self.remove_member(output, name, before);
+        let id = || resolved.id.clone();
         let member = ConsumerPart::Member {
             id: id(),
-            about: Some(seat.before.about.clone()),
+            info: Some(resolved.before.info.clone()),
         };
         let target = ConsumerPart::Target {
             id: id(),
@@ -255,33 +274,33 @@ impl Shard {
         };
         let current = ConsumerPart::Current {
             id: id(),
-            current: Some(seat.before.current.clone()),
+            current: Some(resolved.before.current.clone()),
         };
         for part in [member, target, current] {
-            self.write_part(turn, name, part);
+            self.write_part(output, name, part);
         }
     }
 
-    /// Takes a member a step towards what it is to own.
-    fn step_on(
+    /// Moves a member one step towards its target assignment.
+    fn reconcile_member(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
+        output: &mut GroupOutput,
+        caller: &GroupCaller,
         name: &str,
         id: &str,
-        owned: Option<&Partitions>,
-    ) -> Current {
-        let group = self.consumer(name).expect("its member was written");
-        let kept = &group.kept;
-        let member = kept.members.get(id).expect("it was written");
-        let nothing = Partitions::default();
-        let target = Target {
-            epoch: kept.target_epoch,
-            partitions: kept.targets.get(id).unwrap_or(&nothing),
+        owned: Option<&PartitionSet>,
+    ) -> CurrentAssignment {
+        let group = self.consumer_group(name).expect("its member was written");
+        let stored = &group.stored;
+        let member = stored.members.get(id).expect("it was written");
+        let nothing = PartitionSet::default();
+        let target = TargetAssignment {
+            epoch: stored.target_epoch,
+            partitions: stored.targets.get(id).unwrap_or(&nothing),
         };
-        let is_free = |topic, index| !kept.owners.contains_key(&(topic, index));
+        let is_free = |topic, index| !stored.owners.contains_key(&(topic, index));
         let mut next = reconcile(&member.current, &target, is_free, owned);
-        if next.state == MemberState::UnrevokedPartitions {
+        if next.state == ReconciliationState::UnrevokedPartitions {
             let names = group.subscription(member);
             // The partitions of a deleted topic go with the next target.
             let topic = |id| caller.topics.topic(id);
@@ -290,222 +309,242 @@ impl Shard {
             });
         }
         let changed = next != member.current;
-        let timeout_ms = member.about.rebalance_timeout_ms;
+        let timeout_ms = member.info.rebalance_timeout_ms;
         let is_classic = member.is_classic();
         if changed {
             let (id, current) = (id.to_owned(), Some(next.clone()));
-            self.write_part(turn, name, ConsumerPart::Current { id, current });
+            self.write_part(output, name, ConsumerPart::Current { id, current });
         }
-        self.hear(caller.now, name, id);
-        // One of the classic protocol has joined: it must sync next. The others must give up what they are asked to.
-        let waits = is_classic || next.state == MemberState::UnrevokedPartitions;
+        self.renew_session(caller.now, name, id);
+        // A classic member has just joined and must sync next. Others must revoke their partitions in time.
+        let waits = is_classic || next.state == ReconciliationState::UnrevokedPartitions;
         if changed || is_classic {
-            let by = waits.then(|| after(caller.now, timeout_ms));
-            self.await_step(name, id, by);
+            let deadline = waits.then(|| deadline_after(caller.now, timeout_ms));
+            self.set_rebalance_deadline(name, id, deadline);
         }
         next
     }
 
-    /// A member was heard.
-    pub(super) fn hear(&mut self, now: Time, name: &str, id: &str) {
+    /// Renews a member's session.
+    pub(super) fn renew_session(&mut self, now: Time, name: &str, id: &str) {
         let Some(GroupKind::Consumer(group)) = self.groups.get_mut(name).map(|g| &mut g.kind)
         else {
             return;
         };
-        let Some(member) = group.kept.members.get(id) else {
+        let Some(member) = group.stored.members.get(id) else {
             return;
         };
-        let until = after(now, self.config.session_timeout_ms(name, member));
-        let before = group.clocks.get(id).map(|clock| clock.session_until);
-        group.clocks.entry(id.to_owned()).or_default().session_until = until;
-        // One that was set for later would be too late.
+        let until = deadline_after(now, self.config.session_timeout_ms(name, member));
+        let before = group
+            .deadlines
+            .get(id)
+            .map(|deadlines| deadlines.session_deadline);
+        group
+            .deadlines
+            .entry(id.to_owned())
+            .or_default()
+            .session_deadline = until;
+        // An existing timer would fire too late.
         if before.is_none_or(|before| until < before) {
-            self.alarms.set(until, name, Alarm::Session(id.to_owned()));
+            self.timers
+                .set(until, name, GroupTimer::Session(id.to_owned()));
         }
     }
 
-    /// By when a member must have done what is waited for, if anything is.
-    pub(super) fn await_step(&mut self, name: &str, id: &str, by: Option<Time>) {
-        if let Some(clock) = self.clock(name, id) {
-            clock.step_by = by;
+    /// Sets or clears a member's rebalance deadline.
+    pub(super) fn set_rebalance_deadline(&mut self, name: &str, id: &str, deadline: Option<Time>) {
+        if let Some(deadlines) = self.member_deadlines(name, id) {
+            deadlines.rebalance_deadline = deadline;
         }
-        if let Some(by) = by {
-            self.alarms.set(by, name, Alarm::Step(id.to_owned()));
+        if let Some(deadline) = deadline {
+            self.timers
+                .set(deadline, name, GroupTimer::MemberRebalance(id.to_owned()));
         }
     }
 
-    /// A group of the new protocol.
-    pub(super) fn consumer(&self, name: &str) -> Option<&ConsumerGroup> {
+    /// The group with this name, if it uses the consumer protocol.
+    pub(super) fn consumer_group(&self, name: &str) -> Option<&ConsumerGroup> {
         match self.groups.get(name).map(|group| &group.kind) {
             Some(GroupKind::Consumer(group)) => Some(group),
             _ => None,
         }
     }
 
-    pub(super) fn write_part(&mut self, turn: &mut Turn, name: &str, part: ConsumerPart) {
-        let record = Record::Consumer {
+    pub(super) fn write_part(&mut self, output: &mut GroupOutput, name: &str, part: ConsumerPart) {
+        let record = GroupRecord::Consumer {
             group: name.to_owned(),
             part,
         };
         self.apply(&record);
-        turn.records.push(record);
+        output.records.push(record);
     }
 }
 
 impl ConsumerGroup {
-    fn seat(
+    fn resolve_member(
         &self,
         id: String,
         request: &ConsumerGroupHeartbeatRequest,
-        owned: Option<&Partitions>,
-    ) -> Result<Seat, Refusal> {
-        let joins = request.member_epoch == JOINS;
-        let mut sits = self.members().get(&id);
+        owned: Option<&PartitionSet>,
+    ) -> Result<ResolvedMember, GroupError> {
+        let joins = request.member_epoch == JOIN_EPOCH;
+        let mut existing = self.members().get(&id);
         if let Some(instance) = request.instance_id.as_deref() {
             // Searching by instance walks all members, which a mere heartbeat must not do.
             let own = self.members().get_key_value(&id);
-            let own = own.filter(|(_, member)| member.about.instance.as_deref() == Some(instance));
+            let own =
+                own.filter(|(_, member)| member.info.instance_id.as_deref() == Some(instance));
             match own.or_else(|| self.by_instance(instance)) {
                 None if joins => {}
-                None => return Err(Refusal::UnknownMember),
-                // One of the classic protocol starts again without leaving.
+                None => return Err(GroupError::UnknownMember),
+                // A classic static member restarts without leaving.
                 Some((other, member))
-                    if joins && (member.current.epoch == AWAY || member.is_classic()) =>
+                    if joins
+                        && (member.current.epoch == STATIC_LEAVE_EPOCH || member.is_classic()) =>
                 {
-                    return Ok(Seat::of_returned(id, other, member));
+                    return Ok(ResolvedMember::for_restarted_static(id, other, member));
                 }
                 Some((other, _)) if joins && *other != id => {
-                    return Err(Refusal::UnreleasedInstance);
+                    return Err(GroupError::UnreleasedInstance);
                 }
-                Some((other, _)) if *other != id => return Err(Refusal::FencedInstance),
-                Some((_, member)) => sits = Some(member),
+                Some((other, _)) if *other != id => return Err(GroupError::FencedInstance),
+                Some((_, member)) => existing = Some(member),
             }
         }
-        match sits {
+        match existing {
             Some(member) if !joins => member.check_epoch(request.member_epoch, owned)?,
-            // Who joins again owns nothing: it goes on from there with what is its own.
+            // A rejoining member owns nothing, and continues with its existing assignment.
             Some(_) => {}
             None if joins => {}
-            None => return Err(Refusal::UnknownMember),
+            None => return Err(GroupError::UnknownMember),
         }
-        Ok(Seat {
+        Ok(ResolvedMember {
             id,
             replaces: None,
-            before: sits.cloned().unwrap_or_default(),
+            before: existing.cloned().unwrap_or_default(),
         })
     }
 }
 
 impl ConsumerMember {
-    /// Compares the epoch a member says it is in with the one it is in.
-    fn check_epoch(&self, said: i32, owned: Option<&Partitions>) -> Result<(), Refusal> {
+    /// Validates the member epoch in a request.
+    fn check_epoch(&self, reported: i32, owned: Option<&PartitionSet>) -> Result<(), GroupError> {
         let current = &self.current;
-        // The answer that took it over to its epoch may have been lost.
-        let lost = said == current.previous_epoch
-            && said < current.epoch
-            && owned.is_some_and(|owned| owned.is_within(&current.assigned));
-        if said == current.epoch || lost {
+        // The response with its current epoch may have been lost.
+        let lost = reported == current.previous_epoch
+            && reported < current.epoch
+            && owned.is_some_and(|owned| owned.is_subset(&current.assigned));
+        if reported == current.epoch || lost {
             Ok(())
         } else {
-            Err(Refusal::FencedMemberEpoch)
+            Err(GroupError::FencedMemberEpoch)
         }
     }
 }
 
-impl Seat {
-    /// Of a static member that has started again under this member id.
-    pub fn of_returned(id: String, other: &str, member: &ConsumerMember) -> Seat {
-        let current = Current {
-            epoch: JOINS,
-            previous_epoch: JOINS,
-            state: MemberState::Stable,
+impl ResolvedMember {
+    /// A static member that restarted with a new member id.
+    pub fn for_restarted_static(
+        id: String,
+        other: &str,
+        member: &ConsumerMember,
+    ) -> ResolvedMember {
+        let current = CurrentAssignment {
+            epoch: JOIN_EPOCH,
+            previous_epoch: JOIN_EPOCH,
+            state: ReconciliationState::Stable,
             assigned: member.current.assigned.clone(),
-            ..Current::default()
+            ..CurrentAssignment::default()
         };
         let before = ConsumerMember {
-            about: member.about.clone(),
-            current: current.dated(&member.current.since, JOINS),
+            info: member.info.clone(),
+            current: current.with_assignment_epochs(&member.current.assignment_epochs, JOIN_EPOCH),
         };
-        Seat {
+        ResolvedMember {
             id,
             replaces: Some(other.to_owned()),
             before,
         }
     }
 
-    /// Who the member is and what it subscribes to, now that it has said so.
-    fn about(&self, caller: &Caller, request: &ConsumerGroupHeartbeatRequest) -> About {
-        let mut about = self.before.about.clone();
-        about.classic = None;
-        caller.client_id.clone_into(&mut about.client_id);
-        caller.client_host.clone_into(&mut about.client_host);
-        let change = |field: &mut Option<String>, said: &Option<String>| {
-            if said.is_some() {
-                field.clone_from(said);
+    /// The member's metadata, updated from a request.
+    fn updated_info(
+        &self,
+        caller: &GroupCaller,
+        request: &ConsumerGroupHeartbeatRequest,
+    ) -> ConsumerMemberInfo {
+        let mut info = self.before.info.clone();
+        info.classic = None;
+        caller.client_id.clone_into(&mut info.client_id);
+        caller.client_host.clone_into(&mut info.client_host);
+        let change = |field: &mut Option<String>, reported: &Option<String>| {
+            if reported.is_some() {
+                field.clone_from(reported);
             }
         };
-        change(&mut about.instance, &request.instance_id);
-        change(&mut about.rack, &request.rack_id);
-        change(&mut about.assignor, &request.server_assignor);
+        change(&mut info.instance_id, &request.instance_id);
+        change(&mut info.rack, &request.rack_id);
+        change(&mut info.assignor, &request.server_assignor);
         if request.rebalance_timeout_ms != -1 {
-            about.rebalance_timeout_ms = request.rebalance_timeout_ms;
+            info.rebalance_timeout_ms = request.rebalance_timeout_ms;
         }
         if let Some(topics) = &request.subscribed_topic_names {
-            about.topics.clone_from(topics);
-            about.topics.sort();
-            about.topics.dedup();
+            info.topics.clone_from(topics);
+            info.topics.sort();
+            info.topics.dedup();
         }
         if let Some(pattern) = &request.subscribed_topic_regex {
-            // Without a letter it is no subscription any more.
-            about.pattern = (!pattern.is_empty()).then(|| pattern.clone());
+            // An empty pattern removes the regex subscription.
+            info.pattern = (!pattern.is_empty()).then(|| pattern.clone());
         }
-        about
+        info
     }
 }
 
-fn partitions_in(topics: &[TopicPartitions]) -> Partitions {
+fn to_partition_set(topics: &[TopicPartitions]) -> PartitionSet {
     let all = topics.iter();
     all.flat_map(|t| t.partitions.iter().map(|index| (t.topic_id, *index)))
         .collect()
 }
 
-/// Refuses what makes no sense in any group, in Kafka's order and words.
+/// Validates the request's fields, in Kafka's order and with its messages.
 fn validate(
     config: &GroupConfig,
     request: &ConsumerGroupHeartbeatRequest,
     version: i16,
-) -> Result<(), Refusal> {
+) -> Result<(), GroupError> {
     let is_empty = |text: &Option<String>| text.as_deref().is_some_and(str::is_empty);
     let epoch = request.member_epoch;
-    let has_id = version >= OWN_ID || epoch > JOINS || epoch == LEAVES;
+    let has_id = version >= CLIENT_MEMBER_ID_VERSION || epoch > JOIN_EPOCH || epoch == LEAVE_EPOCH;
     let owns_nothing = request.topic_partitions.as_ref().is_some_and(Vec::is_empty);
     let subscribes =
         request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
-    let why = match epoch {
+    let reason = match epoch {
         _ if has_id && request.member_id.is_empty() => "MemberId can't be empty.",
         _ if request.group_id.is_empty() => "GroupId can't be empty.",
         _ if request.member_id.len() > MAX_TEXT_BYTES => "MemberId is longer than 32767 bytes.",
         _ if is_empty(&request.instance_id) => "InstanceId can't be empty.",
         _ if is_empty(&request.rack_id) => "RackId can't be empty.",
-        JOINS if request.rebalance_timeout_ms == -1 => {
+        JOIN_EPOCH if request.rebalance_timeout_ms == -1 => {
             "RebalanceTimeoutMs must be provided in first request."
         }
-        JOINS if !owns_nothing => "TopicPartitions must be empty when (re-)joining.",
-        JOINS if !subscribes => {
+        JOIN_EPOCH if !owns_nothing => "TopicPartitions must be empty when (re-)joining.",
+        JOIN_EPOCH if !subscribes => {
             "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining."
         }
-        AWAY if request.instance_id.is_none() => "InstanceId can't be null.",
-        ..AWAY => "MemberEpoch is invalid.",
+        STATIC_LEAVE_EPOCH if request.instance_id.is_none() => "InstanceId can't be null.",
+        ..STATIC_LEAVE_EPOCH => "MemberEpoch is invalid.",
         _ => "",
     };
-    if !why.is_empty() {
-        return Err(Refusal::InvalidRequest(why));
+    if !reason.is_empty() {
+        return Err(GroupError::InvalidRequest(reason));
     }
     let wanted = request.server_assignor.as_deref();
-    let known = |name: &str| Assignor::named(name).is_some_and(|a| config.assignors.contains(&a));
+    let known =
+        |name: &str| ServerAssignor::from_name(name).is_some_and(|a| config.assignors.contains(&a));
     if wanted.is_none_or(known) {
         Ok(())
     } else {
-        Err(Refusal::UnsupportedAssignor)
+        Err(GroupError::UnsupportedAssignor)
     }
 }

@@ -3,44 +3,46 @@
 use klar_base::ids::Time;
 use klar_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 
-use super::Refusal;
-use super::after;
-use super::alarms::Alarm;
-use super::consumer::{AWAY, Clock};
-use super::consumer_epoch::hash_of;
-use super::consumer_heartbeat::ConsumerHeard;
-use super::consumer_record::{ConsumerPart, Current, GroupEpoch, MemberState, Since};
+use super::GroupError;
+use super::consumer::{MemberDeadlines, STATIC_LEAVE_EPOCH};
+use super::consumer_epoch::hash_topics;
+use super::consumer_heartbeat::ConsumerHeartbeatResult;
+use super::consumer_record::{
+    AssignmentEpochs, ConsumerPart, CurrentAssignment, GroupEpoch, ReconciliationState,
+};
+use super::deadline_after;
 use super::kind::GroupKind;
-use super::partitions::Partitions;
-use super::shard::Shard;
-use super::turn::{Caller, Turn};
-use crate::metadata::Image;
+use super::output::{GroupCaller, GroupOutput};
+use super::partitions::PartitionSet;
+use super::shard::GroupShard;
+use super::timers::GroupTimer;
+use crate::metadata::MetadataImage;
 
-impl Shard {
+impl GroupShard {
     pub(super) fn consumer_leave(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
+        output: &mut GroupOutput,
+        caller: &GroupCaller,
         request: &ConsumerGroupHeartbeatRequest,
-    ) -> Result<ConsumerHeard, Refusal> {
+    ) -> Result<ConsumerHeartbeatResult, GroupError> {
         let (name, id) = (&request.group_id, &request.member_id);
-        let group = self.consumer(name).ok_or(Refusal::GroupNotFound)?;
+        let group = self.consumer_group(name).ok_or(GroupError::GroupNotFound)?;
         let found = match request.instance_id.as_deref() {
             Some(instance) => group.by_instance(instance),
             None => group.members().get_key_value(id),
         };
-        let (known, member) = found.ok_or(Refusal::UnknownMember)?;
+        let (known, member) = found.ok_or(GroupError::UnknownMember)?;
         if known != id {
-            return Err(Refusal::FencedInstance);
+            return Err(GroupError::FencedInstance);
         }
-        if request.member_epoch == AWAY {
+        if request.member_epoch == STATIC_LEAVE_EPOCH {
             let current = member.current.clone();
-            self.go_away(turn, name, id, current);
+            self.leave_temporarily(output, name, id, current);
         } else {
-            let why = format!("{} left", super::called(&member.about.client_id, id));
-            self.end_membership(turn, caller.now, caller.topics, name, &[id], why);
+            let reason = format!("{} left", super::display_name(&member.info.client_id, id));
+            self.end_membership(output, caller.now, caller.topics, name, &[id], reason);
         }
-        Ok(ConsumerHeard {
+        Ok(ConsumerHeartbeatResult {
             member_id: id.clone(),
             epoch: request.member_epoch,
             heartbeat_interval_ms: 0,
@@ -48,66 +50,71 @@ impl Shard {
         })
     }
 
-    /// A static member is away: what it has stays its own until its session is over.
-    fn go_away(&mut self, turn: &mut Turn, name: &str, id: &str, current: Current) {
-        let current = Current {
-            epoch: AWAY,
-            state: MemberState::Stable,
-            revoking: Partitions::default(),
+    /// A static member leaves temporarily and keeps its partitions until its session expires.
+    fn leave_temporarily(
+        &mut self,
+        output: &mut GroupOutput,
+        name: &str,
+        id: &str,
+        current: CurrentAssignment,
+    ) {
+        let current = CurrentAssignment {
+            epoch: STATIC_LEAVE_EPOCH,
+            state: ReconciliationState::Stable,
+            revoking: PartitionSet::default(),
             ..current
         };
-        // As in Kafka: who comes back may say any epoch of what it kept.
-        let current = Some(current.dated(&Since::new(), 0));
+        // As in Kafka, the returning member may commit its partitions with any epoch.
+        let current = Some(current.with_assignment_epochs(&AssignmentEpochs::new(), 0));
         let part = ConsumerPart::Current {
             id: id.to_owned(),
             current,
         };
-        self.write_part(turn, name, part);
-        if let Some(clock) = self.clock(name, id) {
-            clock.step_by = None;
+        self.write_part(output, name, part);
+        if let Some(deadlines) = self.member_deadlines(name, id) {
+            deadlines.rebalance_deadline = None;
         }
     }
 
-    /// Members are out: what they had is free, and the others are to share it. If all that are left speak the classic
-    /// protocol, the group does so from now on.
+    /// Removes members and bumps the group epoch. If only classic members remain, the group is downgraded.
     pub(super) fn end_membership(
         &mut self,
-        turn: &mut Turn,
+        output: &mut GroupOutput,
         now: Time,
-        topics: &Image,
+        topics: &MetadataImage,
         name: &str,
         ids: &[&String],
-        why: String,
+        reason: String,
     ) {
         for id in ids {
-            self.remove_member(turn, name, id);
+            self.remove_member(output, name, id);
         }
-        self.drop_patterns(turn, name);
+        self.drop_unused_patterns(output, name);
         if self.may_downgrade(name) {
-            return self.downgrade(turn, now, topics, name, why);
+            return self.downgrade(output, now, topics, name, reason);
         }
         let Some(GroupKind::Consumer(group)) = self.groups.get_mut(name).map(|g| &mut g.kind)
         else {
             return;
         };
-        group.why = why;
+        group.rebalance_reason = reason;
         // The next heartbeat resolves the remaining patterns again.
-        group.topics_seen = 0;
+        group.checked_topics_version = 0;
         let is_empty = group.members().is_empty();
         let epoch = Some(GroupEpoch {
             epoch: group.epoch().wrapping_add(1).max(1),
-            topics_hash: hash_of(&group.subscribed(), topics),
+            topics_hash: hash_topics(&group.subscribed_topics(), topics),
         });
-        self.write_part(turn, name, ConsumerPart::Group(epoch));
+        self.write_part(output, name, ConsumerPart::Group(epoch));
         if is_empty {
-            // Nobody is left to decide anything for.
+            // An empty group needs no assignment.
             let epoch = epoch.map(|group| group.epoch);
-            self.write_part(turn, name, ConsumerPart::TargetEpoch(epoch));
+            self.write_part(output, name, ConsumerPart::TargetEpoch(epoch));
         }
     }
 
-    /// Writes that there is no such member any more.
-    pub(super) fn remove_member(&mut self, turn: &mut Turn, name: &str, id: &str) {
+    /// Writes the tombstones of a member.
+    pub(super) fn remove_member(&mut self, output: &mut GroupOutput, name: &str, id: &str) {
         let id = || id.to_owned();
         let parts = [
             ConsumerPart::Current {
@@ -120,99 +127,109 @@ impl Shard {
             },
             ConsumerPart::Member {
                 id: id(),
-                about: None,
+                info: None,
             },
         ];
         for part in parts {
-            self.write_part(turn, name, part);
+            self.write_part(output, name, part);
         }
-        self.alarms.forget(name, &Alarm::Session(id()));
-        self.alarms.forget(name, &Alarm::Step(id()));
+        self.timers.cancel(name, &GroupTimer::Session(id()));
+        self.timers.cancel(name, &GroupTimer::MemberRebalance(id()));
     }
 
-    /// Writes that there is no such group any more; what it committed stays.
-    pub(super) fn end_consumer_group(&mut self, turn: &mut Turn, name: &str) {
-        self.drop_patterns(turn, name);
-        self.write_part(turn, name, ConsumerPart::TargetEpoch(None));
-        self.write_part(turn, name, ConsumerPart::Group(None));
+    /// Writes the tombstones of a group; its offsets stay.
+    pub(super) fn delete_consumer_group(&mut self, output: &mut GroupOutput, name: &str) {
+        self.drop_unused_patterns(output, name);
+        self.write_part(output, name, ConsumerPart::TargetEpoch(None));
+        self.write_part(output, name, ConsumerPart::Group(None));
     }
 
-    pub(super) fn clock(&mut self, name: &str, id: &str) -> Option<&mut Clock> {
+    pub(super) fn member_deadlines(
+        &mut self,
+        name: &str,
+        id: &str,
+    ) -> Option<&mut MemberDeadlines> {
         match self.groups.get_mut(name).map(|group| &mut group.kind) {
-            Some(GroupKind::Consumer(group)) => group.clocks.get_mut(id),
+            Some(GroupKind::Consumer(group)) => group.deadlines.get_mut(id),
             _ => None,
         }
     }
 
-    /// Looks whether what was waited for from a member has come.
-    pub(super) fn on_consumer_alarm(
+    /// Removes a member whose session or rebalance timeout has expired.
+    pub(super) fn on_consumer_timer(
         &mut self,
-        turn: &mut Turn,
+        output: &mut GroupOutput,
         now: Time,
-        topics: &Image,
+        topics: &MetadataImage,
         name: &str,
-        alarm: Alarm,
+        timer: GroupTimer,
     ) {
-        let group = self.consumer(name);
+        let group = self.consumer_group(name);
         let member = |id| group.and_then(|group| group.members().get(id));
-        let (session_ms, is_classic, who) = match &alarm {
-            Alarm::Session(id) | Alarm::Step(id) => member(id)
+        let (session_ms, is_classic, who) = match &timer {
+            GroupTimer::Session(id) | GroupTimer::MemberRebalance(id) => member(id)
                 .map(|m| {
-                    let who = super::called(&m.about.client_id, id).to_owned();
+                    let who = super::display_name(&m.info.client_id, id).to_owned();
                     (self.config.session_timeout_ms(name, m), m.is_classic(), who)
                 })
                 .unwrap_or_default(),
-            // Of the classic group it was.
-            Alarm::Pending(_) | Alarm::Rebalance => return,
+            // Left over from when it was a classic group.
+            GroupTimer::Pending(_) | GroupTimer::Rebalance => return,
         };
-        let (id, until, why) = match &alarm {
-            Alarm::Session(id) => {
-                let until = self.clock(name, id).map(|clock| clock.session_until);
-                let why = format!("{who} was not heard for {session_ms} ms");
-                (id.clone(), until, why)
+        let (id, until, reason) = match &timer {
+            GroupTimer::Session(id) => {
+                let until = self
+                    .member_deadlines(name, id)
+                    .map(|deadlines| deadlines.session_deadline);
+                let reason = format!("{who} was not heard for {session_ms} ms");
+                (id.clone(), until, reason)
             }
-            Alarm::Step(id) => {
-                let until = self.clock(name, id).and_then(|clock| clock.step_by);
+            GroupTimer::MemberRebalance(id) => {
+                let until = self
+                    .member_deadlines(name, id)
+                    .and_then(|deadlines| deadlines.rebalance_deadline);
                 let what = if is_classic {
                     "join again or sync"
                 } else {
                     "give up its partitions"
                 };
-                let why = format!("{who} did not {what} in time");
-                (id.clone(), until, why)
+                let reason = format!("{who} did not {what} in time");
+                (id.clone(), until, reason)
             }
-            Alarm::Pending(_) | Alarm::Rebalance => return,
+            GroupTimer::Pending(_) | GroupTimer::Rebalance => return,
         };
         match until {
-            Some(until) if until > now => self.alarms.set(until, name, alarm),
+            Some(until) if until > now => self.timers.set(until, name, timer),
             Some(_) => {
-                self.end_membership(turn, now, topics, name, &[&id], why);
-                self.tell_consumer_state(turn, now, name);
+                self.end_membership(output, now, topics, name, &[&id], reason);
+                self.report_consumer_state(output, now, name);
             }
             None => {}
         }
     }
 
-    /// Begins to count sessions after its records were read.
+    /// Starts the members' timers after the group was loaded.
     pub(super) fn resume_consumer(&mut self, now: Time, name: &str) {
         let Some(GroupKind::Consumer(group)) = self.groups.get_mut(name).map(|g| &mut g.kind)
         else {
             return;
         };
-        group.told = group.state();
+        group.reported_state = group.state();
         group.since_ms = now.as_ms();
-        for (id, member) in &group.kept.members {
-            let until = after(now, self.config.session_timeout_ms(name, member));
-            let revokes = member.current.state == MemberState::UnrevokedPartitions;
-            let by = after(now, member.about.rebalance_timeout_ms);
-            let clock = Clock {
-                session_until: until,
-                step_by: revokes.then_some(by),
+        for (id, member) in &group.stored.members {
+            let until = deadline_after(now, self.config.session_timeout_ms(name, member));
+            let revokes = member.current.state == ReconciliationState::UnrevokedPartitions;
+            let by = deadline_after(now, member.info.rebalance_timeout_ms);
+            let deadlines = MemberDeadlines {
+                session_deadline: until,
+                rebalance_deadline: revokes.then_some(by),
             };
-            group.clocks.insert(id.clone(), clock);
-            self.alarms.set(until, name, Alarm::Session(id.clone()));
+            group.deadlines.insert(id.clone(), deadlines);
+            self.timers
+                .set(until, name, GroupTimer::Session(id.clone()));
             if revokes {
-                self.alarms.set(by, name, Alarm::Step(id.clone()));
+                self.timers
+                    .set(by, name, GroupTimer::MemberRebalance(id.clone()));
             }
         }
     }

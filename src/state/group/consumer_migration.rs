@@ -10,32 +10,33 @@ use std::collections::BTreeSet;
 use klar_base::ids::{Time, TopicId};
 use klar_wire::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
 
-use super::alarms::Alarm;
 use super::classic::{
-    CONSUMER, ClassicGroup, ClassicState, Member, read_assignment, read_subscription,
+    CONSUMER, ClassicGroup, ClassicMember, ClassicState, read_assignment, read_subscription,
 };
 use super::consumer::{ConsumerMember, FIRST_EPOCH};
-use super::consumer_classic::assignment;
+use super::consumer_classic::encode_assignment;
 use super::consumer_record::{
-    About, ClassicSide, ConsumerPart, Current, GroupEpoch, MemberState, Since,
+    AssignmentEpochs, ClassicMemberInfo, ConsumerMemberInfo, ConsumerPart, CurrentAssignment,
+    GroupEpoch, ReconciliationState,
 };
 use super::kind::GroupKind;
-use super::partitions::Partitions;
-use super::record::{ClassicRecord, Record};
-use super::shard::Shard;
-use super::turn::{Caller, News, Turn};
-use super::{MAX_GROUP_BYTES, Refusal};
-use crate::metadata::Image;
+use super::output::{GroupCaller, GroupNotice, GroupOutput};
+use super::partitions::PartitionSet;
+use super::record::{ClassicRecord, GroupRecord};
+use super::shard::GroupShard;
+use super::timers::GroupTimer;
+use super::{GroupError, MAX_GROUP_BYTES};
+use crate::metadata::MetadataImage;
 
-impl Shard {
-    /// A member of the new protocol is about to join: a classic group that has members goes over to it, if it can.
+impl GroupShard {
+    /// Upgrades a classic group with members, if allowed, before a consumer-protocol member joins.
     pub(super) fn upgrade_if_classic(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
+        output: &mut GroupOutput,
+        caller: &GroupCaller,
         name: &str,
         joiner_bytes: usize,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), GroupError> {
         let Some(GroupKind::Classic(classic)) = self.groups.get_mut(name).map(|g| &mut g.kind)
         else {
             return Ok(());
@@ -43,83 +44,84 @@ impl Shard {
         if classic.members.is_empty() {
             return Ok(());
         }
-        if !self.config.migration.upgrades() || classic.protocol_type() != Some(CONSUMER) {
-            return Err(Refusal::GroupNotFound);
+        if !self.config.migration.allows_upgrade() || classic.protocol_type() != Some(CONSUMER) {
+            return Err(GroupError::GroupNotFound);
         }
         match classic.members.len().cmp(&self.config.consumer_max_size) {
-            Ordering::Greater => return Err(Refusal::GroupNotFound),
-            Ordering::Equal => return Err(Refusal::GroupFull),
+            Ordering::Greater => return Err(GroupError::GroupNotFound),
+            Ordering::Equal => return Err(GroupError::GroupFull),
             Ordering::Less => {}
         }
-        let parts = classic.as_consumer(caller.topics);
-        let parts = parts.ok_or(Refusal::GroupNotFound)?;
-        let said = parts.iter().map(|part| match part {
-            ConsumerPart::Member { id, about } => id.len() + about.as_ref().map_or(0, About::bytes),
+        let parts = classic.to_consumer_parts(caller.topics);
+        let parts = parts.ok_or(GroupError::GroupNotFound)?;
+        let reported = parts.iter().map(|part| match part {
+            ConsumerPart::Member { id, info } => {
+                id.len() + info.as_ref().map_or(0, ConsumerMemberInfo::metadata_bytes)
+            }
             _ => 0,
         });
-        // Nothing is refused from here on: the group is not left halfway.
-        if said.sum::<usize>() + joiner_bytes > MAX_GROUP_BYTES {
-            return Err(Refusal::GroupFull);
+        // This is the last check, so the group is never left half upgraded.
+        if reported.sum::<usize>() + joiner_bytes > MAX_GROUP_BYTES {
+            return Err(GroupError::GroupFull);
         }
-        // Whoever waits joins again, and finds the other protocol.
-        classic.refuse_waiting(Refusal::RebalanceInProgress, turn);
+        // Members with pending requests rejoin and find the upgraded group.
+        classic.fail_pending_requests(GroupError::RebalanceInProgress, output);
         let from = classic.state().name();
         let pending: Vec<String> = classic.pending.keys().cloned().collect();
-        self.alarms.forget(name, &Alarm::Rebalance);
+        self.timers.cancel(name, &GroupTimer::Rebalance);
         for id in pending {
-            self.alarms.forget(name, &Alarm::Pending(id));
+            self.timers.cancel(name, &GroupTimer::Pending(id));
         }
-        self.write_gone(turn, name);
+        self.write_group_tombstone(output, name);
         let mut ids = Vec::new();
         for part in parts {
             if let ConsumerPart::Member { id, .. } = &part {
                 ids.push(id.clone());
             }
-            self.write_part(turn, name, part);
+            self.write_part(output, name, part);
         }
         for id in &ids {
-            self.alarms.forget(name, &Alarm::Session(id.clone()));
-            self.hear(caller.now, name, id);
+            self.timers.cancel(name, &GroupTimer::Session(id.clone()));
+            self.renew_session(caller.now, name, id);
         }
         let Some(GroupKind::Consumer(group)) = self.groups.get_mut(name).map(|g| &mut g.kind)
         else {
             return Ok(());
         };
-        group.told = group.state();
+        group.reported_state = group.state();
         group.since_ms = caller.now.as_ms();
-        turn.news.push(News::StateChanged {
+        output.events.push(GroupNotice::StateChanged {
             group: name.to_owned(),
             from,
-            to: group.told.name(),
+            to: group.reported_state.name(),
             generation: group.epoch(),
             members: ids.len(),
-            why: "a member of the consumer protocol joins: the group speaks it from now on"
+            reason: "a member of the consumer protocol joins: the group speaks it from now on"
                 .to_owned(),
         });
         Ok(())
     }
 
-    /// A classic group without members is one of the new protocol from now on. Its epochs go on where its generations
-    /// ended, so that no number means two things.
-    pub(super) fn empty_to_consumer(&mut self, turn: &mut Turn, name: &str) {
+    /// Converts an empty classic group. Its epochs continue from its generation, so that no number is reused.
+    pub(super) fn empty_to_consumer(&mut self, output: &mut GroupOutput, name: &str) {
         let Some(GroupKind::Classic(classic)) = self.groups.get(name).map(|g| &g.kind) else {
             return;
         };
-        if classic.is_bare() {
+        if classic.is_simple() {
             return;
         }
         let epoch = classic.generation().max(FIRST_EPOCH);
-        self.write_gone(turn, name);
+        self.write_group_tombstone(output, name);
         let topics_hash = 0;
         let group = Some(GroupEpoch { epoch, topics_hash });
-        self.write_part(turn, name, ConsumerPart::Group(group));
-        self.write_part(turn, name, ConsumerPart::TargetEpoch(Some(epoch)));
+        self.write_part(output, name, ConsumerPart::Group(group));
+        self.write_part(output, name, ConsumerPart::TargetEpoch(Some(epoch)));
     }
 
-    /// The other way round.
-    pub(super) fn empty_to_classic(&mut self, turn: &mut Turn, now: Time, name: &str) {
-        let generation = self.consumer(name).map_or(0, |group| group.epoch());
-        self.end_consumer_group(turn, name);
+    /// Converts an empty consumer-protocol group to a classic one.
+    pub(super) fn empty_to_classic(&mut self, output: &mut GroupOutput, now: Time, name: &str) {
+        let generation = self.consumer_group(name).map_or(0, |group| group.epoch());
+        self.delete_consumer_group(output, name);
         let state = Some(ClassicRecord {
             protocol_type: CONSUMER.to_owned(),
             generation,
@@ -129,33 +131,33 @@ impl Shard {
             members: Vec::new(),
         });
         let group = name.to_owned();
-        let record = Record::Classic { group, state };
+        let record = GroupRecord::Classic { group, state };
         self.apply(&record);
-        turn.records.push(record);
+        output.records.push(record);
     }
 
-    /// Whether all members a group has left speak the classic protocol and it may go back to that.
+    /// Whether only classic members remain and the group may be downgraded.
     pub(super) fn may_downgrade(&self, name: &str) -> bool {
-        let Some(group) = self.consumer(name) else {
+        let Some(group) = self.consumer_group(name) else {
             return false;
         };
         let members = group.members();
-        self.config.migration.downgrades()
+        self.config.migration.allows_downgrade()
             && !members.is_empty()
             && members.len() <= self.config.max_size
             && members.values().all(ConsumerMember::is_classic)
     }
 
-    /// A group of the new protocol whose members all speak the classic one goes back to that, and rebalances.
+    /// Converts a group with only classic members to a classic group, which then rebalances.
     pub(super) fn downgrade(
         &mut self,
-        turn: &mut Turn,
+        output: &mut GroupOutput,
         now: Time,
-        topics: &Image,
+        topics: &MetadataImage,
         name: &str,
-        why: String,
+        reason: String,
     ) {
-        let Some(group) = self.consumer(name) else {
+        let Some(group) = self.consumer_group(name) else {
             return;
         };
         let from = group.state().name();
@@ -169,37 +171,37 @@ impl Shard {
         };
         let ids: Vec<String> = group.members().keys().cloned().collect();
         for (id, member) in group.members() {
-            if let Some(side) = &member.about.classic {
-                classic.seat_again(id, member, side, topics);
+            if let Some(classic_info) = &member.info.classic {
+                classic.add_downgraded_member(id, member, classic_info, topics);
             }
         }
-        classic.protocol = classic.best_protocol();
+        classic.protocol = classic.select_protocol();
         for id in &ids {
-            self.remove_member(turn, name, id);
+            self.remove_member(output, name, id);
         }
-        self.end_consumer_group(turn, name);
-        // Without a leader: whoever reads this has it rebalance, too.
-        turn.records.push(classic.record(name));
+        self.delete_consumer_group(output, name);
+        // The record has no leader, so a coordinator that loads it rebalances too.
+        output.records.push(classic.to_record(name));
         let group = self.groups.entry(name.to_owned()).or_default();
         group.kind = GroupKind::Classic(classic);
-        let why = format!("{why}; all that are left speak the classic protocol");
-        self.on_classic(now, name, turn, |classic, scope| {
-            scope.turn.news.push(News::StateChanged {
-                group: scope.name.to_owned(),
+        let reason = format!("{reason}; all that are left speak the classic protocol");
+        self.with_classic_group(now, name, output, |classic, context| {
+            context.output.events.push(GroupNotice::StateChanged {
+                group: context.name.to_owned(),
                 from,
                 to: classic.state().name(),
                 generation,
                 members: classic.members.len(),
-                why: why.clone(),
+                reason: reason.clone(),
             });
-            classic.resume(scope);
+            classic.resume(context);
         });
     }
 }
 
 impl ClassicGroup {
-    /// What is to be written of it as a group of the new protocol; `None` if what a member says cannot be read.
-    fn as_consumer(&self, topics: &Image) -> Option<Vec<ConsumerPart>> {
+    /// The group's records as a consumer-protocol group; `None` if a member's metadata cannot be converted.
+    fn to_consumer_parts(&self, topics: &MetadataImage) -> Option<Vec<ConsumerPart>> {
         let epoch = self.generation();
         let mut parts = vec![ConsumerPart::Group(Some(GroupEpoch {
             epoch,
@@ -209,26 +211,26 @@ impl ClassicGroup {
         let mut owned = Vec::new();
         let mut claims = Vec::new();
         for (id, member) in &self.members {
-            let said = self.said(member)?;
-            // What an assignor of its own says beside partitions, the coordinator could not say.
+            let reported = self.subscription_of(member)?;
+            // A custom assignor's user data cannot be carried over.
             let assigned = read_assignment(&member.assignment)?;
             if assigned.user_data.is_some_and(|data| !data.is_empty()) {
                 return None;
             }
             let assigned = assigned.assigned_partitions.into_iter();
             let assigned = assigned.map(|one| (one.topic, one.partitions));
-            owned.push((id.clone(), existing(topics, assigned, &mut taken)));
-            claims.push(said.owned_partitions.clone());
-            let about = Some(about(member, said));
+            owned.push((id.clone(), claim_partitions(topics, assigned, &mut taken)));
+            claims.push(reported.owned_partitions.clone());
+            let info = Some(to_member_info(member, reported));
             parts.push(ConsumerPart::Member {
                 id: id.clone(),
-                about,
+                info,
             });
         }
-        // Who never heard what its generation gives it still reads what it said it owned when it joined.
+        // A member that has not received this generation's assignment still owns what it reported when it joined.
         for ((_, partitions), claimed) in owned.iter_mut().zip(claims) {
             let claimed = claimed.into_iter().map(|one| (one.topic, one.partitions));
-            for (topic, index) in existing(topics, claimed, &mut taken).iter() {
+            for (topic, index) in claim_partitions(topics, claimed, &mut taken).iter() {
                 partitions.insert(topic, index);
             }
         }
@@ -238,63 +240,62 @@ impl ClassicGroup {
                 id: id.clone(),
                 partitions: Some(partitions.clone()),
             });
-            let current = Current {
+            let current = CurrentAssignment {
                 epoch,
                 previous_epoch: epoch,
-                state: MemberState::Stable,
+                state: ReconciliationState::Stable,
                 assigned: partitions,
-                ..Current::default()
+                ..CurrentAssignment::default()
             };
-            let current = Some(current.dated(&Since::new(), epoch));
+            let current = Some(current.with_assignment_epochs(&AssignmentEpochs::new(), epoch));
             parts.push(ConsumerPart::Current { id, current });
         }
         Some(parts)
     }
 
-    fn said(&self, member: &Member) -> Option<ConsumerProtocolSubscription> {
+    fn subscription_of(&self, member: &ClassicMember) -> Option<ConsumerProtocolSubscription> {
         let chosen = self.protocol().and_then(|name| member.metadata(name));
         let first = || member.protocols.first().map(|(_, metadata)| metadata);
         read_subscription(chosen.or_else(first)?)
     }
 
-    /// Takes over a member of a group of the new protocol with what it owns.
-    fn seat_again(
+    /// Adds a member of a downgraded group, with its current assignment.
+    fn add_downgraded_member(
         &mut self,
         id: &str,
         member: &ConsumerMember,
-        side: &ClassicSide,
-        topics: &Image,
+        classic_info: &ClassicMemberInfo,
+        topics: &MetadataImage,
     ) {
-        self.seniority += 1;
-        let seated = Member {
-            instance: member.about.instance.clone(),
-            client_id: member.about.client_id.clone(),
-            client_host: member.about.client_host.clone(),
-            session_timeout_ms: side.session_timeout_ms,
-            rebalance_timeout_ms: member.about.rebalance_timeout_ms,
-            protocols: side.protocols.clone(),
-            assignment: assignment(&member.current.assigned, topics, side),
-            seniority: self.seniority,
+        self.last_join_order += 1;
+        let converted = ClassicMember {
+            instance_id: member.info.instance_id.clone(),
+            client_id: member.info.client_id.clone(),
+            client_host: member.info.client_host.clone(),
+            session_timeout_ms: classic_info.session_timeout_ms,
+            rebalance_timeout_ms: member.info.rebalance_timeout_ms,
+            protocols: classic_info.protocols.clone(),
+            assignment: encode_assignment(&member.current.assigned, topics, classic_info),
+            join_order: self.last_join_order,
             awaits_join: None,
             awaits_sync: None,
             synced: true,
-            session_until: Time::default(),
-            new_until: None,
+            session_deadline: Time::default(),
+            new_member_deadline: None,
         };
-        self.members.insert(id.to_owned(), seated);
+        self.members.insert(id.to_owned(), converted);
     }
 }
 
-/// Those of the partitions that there are and that nobody has taken yet: a leader may have given one to two members,
-/// the coordinator does not.
-fn existing(
-    topics: &Image,
+/// Claims those partitions that exist and are not taken yet. A classic leader may have assigned one to two members.
+fn claim_partitions(
+    topics: &MetadataImage,
     named: impl Iterator<Item = (String, Vec<i32>)>,
     taken: &mut BTreeSet<(TopicId, i32)>,
-) -> Partitions {
-    let mut partitions = Partitions::default();
+) -> PartitionSet {
+    let mut partitions = PartitionSet::default();
     for (topic, indexes) in named {
-        let Some(topic) = topics.topic_named(&topic) else {
+        let Some(topic) = topics.topic_by_name(&topic) else {
             continue;
         };
         for index in indexes {
@@ -307,20 +308,23 @@ fn existing(
     partitions
 }
 
-fn about(member: &Member, said: ConsumerProtocolSubscription) -> About {
-    let mut topics = said.topics;
+fn to_member_info(
+    member: &ClassicMember,
+    reported: ConsumerProtocolSubscription,
+) -> ConsumerMemberInfo {
+    let mut topics = reported.topics;
     topics.sort();
     topics.dedup();
-    About {
-        instance: member.instance.clone(),
-        rack: said.rack_id,
+    ConsumerMemberInfo {
+        instance_id: member.instance_id.clone(),
+        rack: reported.rack_id,
         client_id: member.client_id.clone(),
         client_host: member.client_host.clone(),
         topics,
         pattern: None,
         rebalance_timeout_ms: member.rebalance_timeout_ms,
         assignor: None,
-        classic: Some(ClassicSide {
+        classic: Some(ClassicMemberInfo {
             session_timeout_ms: member.session_timeout_ms,
             protocols: member.protocols.clone(),
         }),

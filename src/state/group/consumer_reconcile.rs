@@ -6,73 +6,73 @@
 
 use klar_base::ids::TopicId;
 
-use super::consumer_record::{Current, MemberState, Since};
-use super::partitions::Partitions;
+use super::consumer_record::{AssignmentEpochs, CurrentAssignment, ReconciliationState};
+use super::partitions::PartitionSet;
 
-/// Where a member is to go.
-pub(super) struct Target<'a> {
+/// A member's target assignment.
+pub(super) struct TargetAssignment<'a> {
     pub epoch: i32,
-    pub partitions: &'a Partitions,
+    pub partitions: &'a PartitionSet,
 }
 
-/// What a member owns from now on. `owned` is what it says it owns, if it says so.
+/// Computes a member's next assignment. `owned` is what it reports as owned, if it does.
 pub(super) fn reconcile(
-    current: &Current,
-    target: &Target,
+    current: &CurrentAssignment,
+    target: &TargetAssignment,
     is_free: impl Fn(TopicId, i32) -> bool,
-    owned: Option<&Partitions>,
-) -> Current {
-    let still_owns = |revoking: &Partitions| owned.is_none_or(|owned| owned.overlaps(revoking));
+    owned: Option<&PartitionSet>,
+) -> CurrentAssignment {
+    let still_owns = |revoking: &PartitionSet| owned.is_none_or(|owned| owned.overlaps(revoking));
     let waits = match current.state {
-        MemberState::Stable => current.epoch == target.epoch,
-        MemberState::UnrevokedPartitions => still_owns(&current.revoking),
-        MemberState::UnreleasedPartitions => false,
+        ReconciliationState::Stable => current.epoch == target.epoch,
+        ReconciliationState::UnrevokedPartitions => still_owns(&current.revoking),
+        ReconciliationState::UnreleasedPartitions => false,
     };
     if waits {
         return current.clone();
     }
-    let mut assigned = current.assigned.in_both(target.partitions);
-    let revoking = current.assigned.without(&assigned);
+    let mut assigned = current.assigned.intersection(target.partitions);
+    let revoking = current.assigned.difference(&assigned);
     if !revoking.is_empty() && still_owns(&revoking) {
-        let next = Current {
+        let next = CurrentAssignment {
             epoch: current.epoch,
             previous_epoch: current.epoch,
-            state: MemberState::UnrevokedPartitions,
+            state: ReconciliationState::UnrevokedPartitions,
             assigned,
             revoking,
-            since: Since::new(),
+            assignment_epochs: AssignmentEpochs::new(),
         };
-        return next.dated(&current.since, target.epoch);
+        return next.with_assignment_epochs(&current.assignment_epochs, target.epoch);
     }
-    let mut state = MemberState::Stable;
-    for (topic, index) in target.partitions.without(&assigned).iter() {
+    let mut state = ReconciliationState::Stable;
+    for (topic, index) in target.partitions.difference(&assigned).iter() {
         // The target may give back what the member has just revoked.
         if is_free(topic, index) || current.revoking.contains(topic, index) {
             assigned.insert(topic, index)
         } else {
-            state = MemberState::UnreleasedPartitions
+            state = ReconciliationState::UnreleasedPartitions
         }
     }
-    let next = Current {
+    let next = CurrentAssignment {
         epoch: target.epoch,
         previous_epoch: current.epoch,
         state,
         assigned,
-        revoking: Partitions::default(),
-        since: Since::new(),
+        revoking: PartitionSet::default(),
+        assignment_epochs: AssignmentEpochs::new(),
     };
-    let mut since = current.since.clone();
+    let mut since = current.assignment_epochs.clone();
     since.retain(|(topic, index), _| !current.revoking.contains(*topic, *index));
-    next.dated(&since, target.epoch)
+    next.with_assignment_epochs(&since, target.epoch)
 }
 
 /// A member that is still revoking partitions also revokes those of the topics that it has unsubscribed from meanwhile.
 pub(super) fn revoke_unsubscribed(
-    mut current: Current,
+    mut current: CurrentAssignment,
     is_subscribed: impl Fn(TopicId) -> bool,
-) -> Current {
+) -> CurrentAssignment {
     let assigned = current.assigned.iter();
-    let unsubscribed: Partitions = assigned
+    let unsubscribed: PartitionSet = assigned
         .filter(|(topic, _)| !is_subscribed(*topic))
         .collect();
     for (topic, index) in unsubscribed.iter() {
@@ -89,56 +89,77 @@ mod tests {
 
     const T: TopicId = TopicId([1; 16]);
 
-    fn set(indexes: &[i32]) -> Partitions {
+    fn set(indexes: &[i32]) -> PartitionSet {
         indexes.iter().map(|index| (T, *index)).collect()
     }
 
-    fn at(epoch: i32, state: MemberState, assigned: &[i32], revoking: &[i32]) -> Current {
-        Current {
+    fn at(
+        epoch: i32,
+        state: ReconciliationState,
+        assigned: &[i32],
+        revoking: &[i32],
+    ) -> CurrentAssignment {
+        CurrentAssignment {
             epoch,
             previous_epoch: 0,
             state,
             assigned: set(assigned),
             revoking: set(revoking),
-            since: Since::new(),
+            assignment_epochs: AssignmentEpochs::new(),
         }
     }
 
-    /// A member, its target, what is free, what it says it owns; where it comes to.
-    type Case<'a> = (Current, &'a [i32], &'a [i32], Option<&'a [i32]>, Current);
+    /// The current assignment, the target, the free partitions, the reported ones, and the expected result.
+    type Case<'a> = (
+        CurrentAssignment,
+        &'a [i32],
+        &'a [i32],
+        Option<&'a [i32]>,
+        CurrentAssignment,
+    );
 
     fn check(target_epoch: i32, cases: &[Case]) {
         for (current, target, free, owned, wanted) in cases {
             let (free, owned) = (set(free), owned.map(set));
-            let target = Target {
+            let target = TargetAssignment {
                 epoch: target_epoch,
                 partitions: &set(target),
             };
             let is_free = |topic, index| free.contains(topic, index);
             let got = reconcile(current, &target, is_free, owned.as_ref());
-            let expected = Current {
+            let expected = CurrentAssignment {
                 previous_epoch: got.previous_epoch,
-                since: got.since.clone(),
+                assignment_epochs: got.assignment_epochs.clone(),
                 ..wanted.clone()
             };
             assert_eq!(got, expected, "{current:?} towards {target_epoch}");
         }
     }
 
-    fn stable(epoch: i32, assigned: &[i32]) -> Current {
-        at(epoch, MemberState::Stable, assigned, &[])
+    fn stable(epoch: i32, assigned: &[i32]) -> CurrentAssignment {
+        at(epoch, ReconciliationState::Stable, assigned, &[])
     }
 
-    fn waits(epoch: i32, assigned: &[i32]) -> Current {
-        at(epoch, MemberState::UnreleasedPartitions, assigned, &[])
+    fn waits(epoch: i32, assigned: &[i32]) -> CurrentAssignment {
+        at(
+            epoch,
+            ReconciliationState::UnreleasedPartitions,
+            assigned,
+            &[],
+        )
     }
 
-    fn gives_up(epoch: i32, assigned: &[i32], revoking: &[i32]) -> Current {
-        at(epoch, MemberState::UnrevokedPartitions, assigned, revoking)
+    fn gives_up(epoch: i32, assigned: &[i32], revoking: &[i32]) -> CurrentAssignment {
+        at(
+            epoch,
+            ReconciliationState::UnrevokedPartitions,
+            assigned,
+            revoking,
+        )
     }
 
     #[test]
-    fn a_member_goes_on_at_once_where_it_has_nothing_to_give_up() {
+    fn a_member_with_nothing_to_revoke_advances_at_once() {
         check(
             4,
             &[
@@ -158,16 +179,23 @@ mod tests {
 
     #[test]
     fn a_partition_is_a_members_own_since_the_epoch_in_which_it_got_it() {
-        let has = stable(3, &[1, 2]).dated(&Since::from([((T, 1), 2)]), 3);
-        let target = Target {
+        let has =
+            stable(3, &[1, 2]).with_assignment_epochs(&AssignmentEpochs::from([((T, 1), 2)]), 3);
+        let target = TargetAssignment {
             epoch: 5,
             partitions: &set(&[1, 7]),
         };
         let asked = reconcile(&has, &target, |_, _| true, None);
-        assert_eq!(asked.since, Since::from([((T, 1), 2), ((T, 2), 3)]));
+        assert_eq!(
+            asked.assignment_epochs,
+            AssignmentEpochs::from([((T, 1), 2), ((T, 2), 3)])
+        );
         let owned = set(&[1]);
         let next = reconcile(&asked, &target, |_, _| true, Some(&owned));
-        assert_eq!(next.since, Since::from([((T, 1), 2), ((T, 7), 5)]));
+        assert_eq!(
+            next.assignment_epochs,
+            AssignmentEpochs::from([((T, 1), 2), ((T, 7), 5)])
+        );
     }
 
     #[test]

@@ -18,51 +18,54 @@ use klar_wire::messages::consumer_group_target_assignment_member_key::ConsumerGr
 use klar_wire::messages::consumer_group_target_assignment_member_value as target_value;
 use klar_wire::messages::consumer_group_target_assignment_metadata_key::ConsumerGroupTargetAssignmentMetadataKey;
 use klar_wire::messages::consumer_group_target_assignment_metadata_value::ConsumerGroupTargetAssignmentMetadataValue;
-use klar_wire::{EncodeError, Reader, Writer, versioned};
+use klar_wire::{EncodeError, WireReader, WireWriter, encode_versioned};
 
-use super::classic::bytes_of;
-use super::partitions::Partitions;
-use super::record::{KeyValue, Record, RecordError, opened_value};
+use super::classic::protocols_bytes;
+use super::partitions::PartitionSet;
+use super::record::{GroupRecord, GroupRecordError, KeyValue, split_value_version};
 
-/// One part of a group; without a value that part is gone.
+/// One record of a group; `None` is a tombstone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConsumerPart {
     /// The group itself.
     Group(Option<GroupEpoch>),
-    /// Who a member is and what it subscribes to.
-    Member { id: String, about: Option<About> },
+    /// A member's metadata and subscription.
+    Member {
+        id: String,
+        info: Option<ConsumerMemberInfo>,
+    },
     /// The group epoch the target assignment was made for.
     TargetEpoch(Option<i32>),
-    /// What a member is to own.
+    /// A member's target assignment.
     Target {
         id: String,
-        partitions: Option<Partitions>,
+        partitions: Option<PartitionSet>,
     },
-    /// What a member owns.
+    /// A member's current assignment.
     Current {
         id: String,
-        current: Option<Current>,
+        current: Option<CurrentAssignment>,
     },
-    /// The topics a regular expression stands for.
+    /// The topics that a regular expression matches.
     Pattern {
         pattern: String,
-        resolved: Option<Resolved>,
+        resolved: Option<ResolvedPattern>,
     },
 }
 
-/// How often members, subscriptions or topics have changed.
+/// The group epoch, which grows when members, subscriptions or topics change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GroupEpoch {
     pub epoch: i32,
-    /// Of the topics subscribed to with their partitions; 0 if there are none.
+    /// A hash of the subscribed topics and their partition counts; 0 if there are none.
     pub topics_hash: i64,
 }
 
-/// Who a member is and what it subscribes to.
+/// A member's metadata and subscription.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct About {
+pub struct ConsumerMemberInfo {
     /// `group.instance.id`: a static member.
-    pub instance: Option<String>,
+    pub instance_id: Option<String>,
     pub rack: Option<String>,
     pub client_id: String,
     pub client_host: String,
@@ -70,82 +73,88 @@ pub struct About {
     pub topics: Vec<String>,
     /// The regular expression it subscribes to.
     pub pattern: Option<String>,
-    /// How long it may take to give up partitions; −1 if it did not say.
+    /// How long it may take to revoke partitions; −1 if it was not given.
     pub rebalance_timeout_ms: i32,
     /// The assignor it wants.
     pub assignor: Option<String>,
-    /// What it says in its JoinGroup, if it speaks the classic protocol.
-    pub classic: Option<ClassicSide>,
+    /// Its JoinGroup metadata, if it uses the classic protocol.
+    pub classic: Option<ClassicMemberInfo>,
 }
 
-impl About {
-    /// Bytes a member says of itself.
-    pub(super) fn bytes(&self) -> usize {
+impl ConsumerMemberInfo {
+    /// The size of the member's metadata.
+    pub(super) fn metadata_bytes(&self) -> usize {
         let text = |text: &Option<String>| text.as_ref().map_or(0, String::len);
-        let texts = [&self.instance, &self.rack, &self.pattern, &self.assignor];
+        let texts = [&self.instance_id, &self.rack, &self.pattern, &self.assignor];
         let texts: usize = texts.into_iter().map(text).sum();
         let topics: usize = self.topics.iter().map(String::len).sum();
         let classic = self.classic.as_ref();
-        texts + topics + self.client_id.len() + classic.map_or(0, |side| bytes_of(&side.protocols))
+        texts
+            + topics
+            + self.client_id.len()
+            + classic.map_or(0, |classic_info| protocols_bytes(&classic_info.protocols))
     }
 }
 
-/// What a member says that speaks the classic protocol in a group of the new one.
+/// The metadata of a classic member in a consumer-protocol group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ClassicSide {
+pub struct ClassicMemberInfo {
     pub session_timeout_ms: i32,
-    /// The assignors it knows, the one it likes best first, each with what it says to it.
+    /// Its protocols (assignors) in order of preference, each with its metadata.
     pub protocols: Vec<(String, Bytes)>,
 }
 
 /// Where a member is on its way to its target assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum MemberState {
+pub enum ReconciliationState {
     /// It has everything it can have in its epoch.
     #[default]
     Stable,
-    /// It is to give up partitions and has not said yet that it did.
+    /// It must revoke partitions and has not confirmed that yet.
     UnrevokedPartitions,
-    /// Others still have partitions it is to own.
+    /// Some of its target partitions still belong to other members.
     UnreleasedPartitions,
 }
 
 /// What a member owns, as far as the coordinator knows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Current {
-    /// The group epoch it has come to; −2 for a static member that is away.
+pub struct CurrentAssignment {
+    /// The member epoch; −2 for a static member that has left temporarily.
     pub epoch: i32,
-    /// The one before.
     pub previous_epoch: i32,
-    pub state: MemberState,
-    pub assigned: Partitions,
-    /// It owns them, too, until it says that it does not.
-    pub revoking: Partitions,
-    /// The epoch in which it got each of both.
-    pub since: Since,
+    pub state: ReconciliationState,
+    pub assigned: PartitionSet,
+    /// It still owns these until it confirms their revocation.
+    pub revoking: PartitionSet,
+    /// The epoch in which it got each assigned or revoking partition.
+    pub assignment_epochs: AssignmentEpochs,
 }
 
 /// Epochs by partition.
-pub type Since = BTreeMap<(TopicId, i32), i32>;
+pub type AssignmentEpochs = BTreeMap<(TopicId, i32), i32>;
 
-impl Current {
+impl CurrentAssignment {
     /// What the member is assigned, and what it has not revoked yet.
     pub fn owned(&self) -> impl Iterator<Item = (TopicId, i32)> {
         self.assigned.iter().chain(self.revoking.iter())
     }
 
-    /// Notes since when it has what it has: what it had `before`, since then.
+    /// Sets the assignment epochs: from `before` where present, otherwise `epoch`.
     #[must_use]
-    pub(super) fn dated(mut self, before: &Since, epoch: i32) -> Current {
+    pub(super) fn with_assignment_epochs(
+        mut self,
+        before: &AssignmentEpochs,
+        epoch: i32,
+    ) -> CurrentAssignment {
         let dated = |at| (at, before.get(&at).copied().unwrap_or(epoch));
-        self.since = self.owned().map(dated).collect();
+        self.assignment_epochs = self.owned().map(dated).collect();
         self
     }
 }
 
 /// The topics a regular expression stood for when it was last resolved.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Resolved {
+pub struct ResolvedPattern {
     pub topics: Vec<String>,
     /// When, milliseconds since the Unix epoch.
     pub at_ms: i64,
@@ -161,47 +170,47 @@ const PATTERN: i16 = 16;
 /// The version every value is written in, and the newest that can be read.
 const VERSION: i16 = 0;
 
-impl MemberState {
+impl ReconciliationState {
     /// Kafka's name for it.
     pub fn name(self) -> &'static str {
         match self {
-            MemberState::Stable => "STABLE",
-            MemberState::UnrevokedPartitions => "UNREVOKED_PARTITIONS",
-            MemberState::UnreleasedPartitions => "UNRELEASED_PARTITIONS",
+            ReconciliationState::Stable => "STABLE",
+            ReconciliationState::UnrevokedPartitions => "UNREVOKED_PARTITIONS",
+            ReconciliationState::UnreleasedPartitions => "UNRELEASED_PARTITIONS",
         }
     }
 
     fn code(self) -> i8 {
         match self {
-            MemberState::Stable => 0,
-            MemberState::UnrevokedPartitions => 1,
-            MemberState::UnreleasedPartitions => 2,
+            ReconciliationState::Stable => 0,
+            ReconciliationState::UnrevokedPartitions => 1,
+            ReconciliationState::UnreleasedPartitions => 2,
         }
     }
 
-    /// A state this klar does not know is taken for one in which nothing is awaited of the member.
-    fn with_code(code: i8) -> MemberState {
+    /// An unknown state is treated as stable.
+    fn from_code(code: i8) -> ReconciliationState {
         match code {
-            1 => MemberState::UnrevokedPartitions,
-            2 => MemberState::UnreleasedPartitions,
-            _ => MemberState::Stable,
+            1 => ReconciliationState::UnrevokedPartitions,
+            2 => ReconciliationState::UnreleasedPartitions,
+            _ => ReconciliationState::Stable,
         }
     }
 }
 
 fn value<T>(
     of: Option<&T>,
-    body: impl FnOnce(&T, &mut Writer) -> Result<(), EncodeError>,
+    body: impl FnOnce(&T, &mut WireWriter) -> Result<(), EncodeError>,
 ) -> Result<Option<Bytes>, EncodeError> {
-    of.map(|of| versioned(VERSION, |w| body(of, w))).transpose()
+    of.map(|of| encode_versioned(VERSION, |w| body(of, w)))
+        .transpose()
 }
 
 impl ConsumerPart {
-    /// Whether it says that something is gone.
-    pub(super) fn is_gone(&self) -> bool {
+    pub(super) fn is_tombstone(&self) -> bool {
         match self {
             ConsumerPart::Group(epoch) => epoch.is_none(),
-            ConsumerPart::Member { about, .. } => about.is_none(),
+            ConsumerPart::Member { info, .. } => info.is_none(),
             ConsumerPart::TargetEpoch(epoch) => epoch.is_none(),
             ConsumerPart::Target { partitions, .. } => partitions.is_none(),
             ConsumerPart::Current { current, .. } => current.is_none(),
@@ -214,21 +223,21 @@ impl ConsumerPart {
         Ok(match self {
             ConsumerPart::Group(epoch) => {
                 let key = ConsumerGroupMetadataKey { group_id };
-                let key = versioned(GROUP, |w| key.encode(w, GROUP))?;
+                let key = encode_versioned(GROUP, |w| key.encode(w, GROUP))?;
                 (key, value(epoch.as_ref(), encode_epoch)?)
             }
-            ConsumerPart::Member { id, about } => {
+            ConsumerPart::Member { id, info } => {
                 let member_id = id.clone();
                 let key = ConsumerGroupMemberMetadataKey {
                     group_id,
                     member_id,
                 };
-                let key = versioned(MEMBER, |w| key.encode(w, MEMBER))?;
-                (key, value(about.as_ref(), encode_about)?)
+                let key = encode_versioned(MEMBER, |w| key.encode(w, MEMBER))?;
+                (key, value(info.as_ref(), encode_member_info)?)
             }
             ConsumerPart::TargetEpoch(epoch) => {
                 let key = ConsumerGroupTargetAssignmentMetadataKey { group_id };
-                let key = versioned(TARGET_EPOCH, |w| key.encode(w, TARGET_EPOCH))?;
+                let key = encode_versioned(TARGET_EPOCH, |w| key.encode(w, TARGET_EPOCH))?;
                 (key, value(epoch.as_ref(), encode_target_epoch)?)
             }
             ConsumerPart::Target { id, partitions } => {
@@ -237,7 +246,7 @@ impl ConsumerPart {
                     group_id,
                     member_id,
                 };
-                let key = versioned(TARGET, |w| key.encode(w, TARGET))?;
+                let key = encode_versioned(TARGET, |w| key.encode(w, TARGET))?;
                 (key, value(partitions.as_ref(), encode_target)?)
             }
             ConsumerPart::Current { id, current } => {
@@ -246,7 +255,7 @@ impl ConsumerPart {
                     group_id,
                     member_id,
                 };
-                let key = versioned(CURRENT, |w| key.encode(w, CURRENT))?;
+                let key = encode_versioned(CURRENT, |w| key.encode(w, CURRENT))?;
                 (key, value(current.as_ref(), encode_current)?)
             }
             ConsumerPart::Pattern { pattern, resolved } => {
@@ -255,14 +264,14 @@ impl ConsumerPart {
                     group_id,
                     regular_expression,
                 };
-                let key = versioned(PATTERN, |w| key.encode(w, PATTERN))?;
+                let key = encode_versioned(PATTERN, |w| key.encode(w, PATTERN))?;
                 (key, value(resolved.as_ref(), encode_resolved)?)
             }
         })
     }
 }
 
-fn encode_epoch(epoch: &GroupEpoch, w: &mut Writer) -> Result<(), EncodeError> {
+fn encode_epoch(epoch: &GroupEpoch, w: &mut WireWriter) -> Result<(), EncodeError> {
     let message = ConsumerGroupMetadataValue {
         epoch: epoch.epoch,
         metadata_hash: epoch.topics_hash,
@@ -270,18 +279,18 @@ fn encode_epoch(epoch: &GroupEpoch, w: &mut Writer) -> Result<(), EncodeError> {
     message.encode(w, VERSION)
 }
 
-fn encode_about(about: &About, w: &mut Writer) -> Result<(), EncodeError> {
-    let about = about.clone();
+fn encode_member_info(info: &ConsumerMemberInfo, w: &mut WireWriter) -> Result<(), EncodeError> {
+    let info = info.clone();
     let message = ConsumerGroupMemberMetadataValue {
-        instance_id: about.instance,
-        rack_id: about.rack,
-        client_id: about.client_id,
-        client_host: about.client_host,
-        subscribed_topic_names: about.topics,
-        subscribed_topic_regex: about.pattern,
-        rebalance_timeout_ms: about.rebalance_timeout_ms,
-        server_assignor: about.assignor,
-        classic_member_metadata: about.classic.map(|classic| ClassicMemberMetadata {
+        instance_id: info.instance_id,
+        rack_id: info.rack,
+        client_id: info.client_id,
+        client_host: info.client_host,
+        subscribed_topic_names: info.topics,
+        subscribed_topic_regex: info.pattern,
+        rebalance_timeout_ms: info.rebalance_timeout_ms,
+        server_assignor: info.assignor,
+        classic_member_metadata: info.classic.map(|classic| ClassicMemberMetadata {
             session_timeout_ms: classic.session_timeout_ms,
             supported_protocols: classic
                 .protocols
@@ -293,14 +302,14 @@ fn encode_about(about: &About, w: &mut Writer) -> Result<(), EncodeError> {
     message.encode(w, VERSION)
 }
 
-fn encode_target_epoch(epoch: &i32, w: &mut Writer) -> Result<(), EncodeError> {
+fn encode_target_epoch(epoch: &i32, w: &mut WireWriter) -> Result<(), EncodeError> {
     let message = ConsumerGroupTargetAssignmentMetadataValue {
         assignment_epoch: *epoch,
     };
     message.encode(w, VERSION)
 }
 
-fn encode_target(partitions: &Partitions, w: &mut Writer) -> Result<(), EncodeError> {
+fn encode_target(partitions: &PartitionSet, w: &mut WireWriter) -> Result<(), EncodeError> {
     let topic = |(topic_id, indexes): (_, &std::collections::BTreeSet<i32>)| {
         let partitions = indexes.iter().copied().collect();
         target_value::TopicPartition {
@@ -314,8 +323,8 @@ fn encode_target(partitions: &Partitions, w: &mut Writer) -> Result<(), EncodeEr
     message.encode(w, VERSION)
 }
 
-fn encode_current(current: &Current, w: &mut Writer) -> Result<(), EncodeError> {
-    let since = |topic, index: &i32| current.since.get(&(topic, *index)).copied();
+fn encode_current(current: &CurrentAssignment, w: &mut WireWriter) -> Result<(), EncodeError> {
+    let since = |topic, index: &i32| current.assignment_epochs.get(&(topic, *index)).copied();
     let topic = |(topic_id, indexes): (_, &std::collections::BTreeSet<i32>)| {
         current_value::TopicPartitions {
             topic_id,
@@ -333,10 +342,10 @@ fn encode_current(current: &Current, w: &mut Writer) -> Result<(), EncodeError> 
     message.encode(w, VERSION)
 }
 
-fn encode_resolved(resolved: &Resolved, w: &mut Writer) -> Result<(), EncodeError> {
+fn encode_resolved(resolved: &ResolvedPattern, w: &mut WireWriter) -> Result<(), EncodeError> {
     let message = ConsumerGroupRegularExpressionValue {
         topics: resolved.topics.clone(),
-        // Kafka puts the offset of the metadata there; here every change of topics has it resolved anew.
+        // Kafka stores the metadata offset here; klar resolves the pattern again after every topic change.
         version: 0,
         timestamp: resolved.at_ms,
     };
@@ -346,52 +355,52 @@ fn encode_resolved(resolved: &Resolved, w: &mut Writer) -> Result<(), EncodeErro
 /// Reads a record of one of these kinds; `None` if it is of another.
 pub(super) fn decode(
     kind: i16,
-    key: &mut Reader,
+    key: &mut WireReader,
     value: Option<&[u8]>,
-) -> Result<Option<Record>, RecordError> {
-    let value = value.map(|value| opened_value(value, kind, VERSION));
+) -> Result<Option<GroupRecord>, GroupRecordError> {
+    let value = value.map(|value| split_value_version(value, kind, VERSION));
     let mut value = value.transpose()?.map(|(_, reader)| reader);
     let (group, part) = match kind {
         GROUP => {
             let key = ConsumerGroupMetadataKey::decode(key, kind)?;
-            let epoch = value.as_mut().map(epoch_in).transpose()?;
+            let epoch = value.as_mut().map(decode_epoch).transpose()?;
             (key.group_id, ConsumerPart::Group(epoch))
         }
         MEMBER => {
             let key = ConsumerGroupMemberMetadataKey::decode(key, kind)?;
-            let about = value.as_mut().map(about_in).transpose()?;
+            let info = value.as_mut().map(decode_member_info).transpose()?;
             let id = key.member_id;
-            (key.group_id, ConsumerPart::Member { id, about })
+            (key.group_id, ConsumerPart::Member { id, info })
         }
         TARGET_EPOCH => {
             let key = ConsumerGroupTargetAssignmentMetadataKey::decode(key, kind)?;
-            let epoch = value.as_mut().map(target_epoch_in).transpose()?;
+            let epoch = value.as_mut().map(decode_target_epoch).transpose()?;
             (key.group_id, ConsumerPart::TargetEpoch(epoch))
         }
         TARGET => {
             let key = ConsumerGroupTargetAssignmentMemberKey::decode(key, kind)?;
-            let partitions = value.as_mut().map(target_in).transpose()?;
+            let partitions = value.as_mut().map(decode_target).transpose()?;
             let id = key.member_id;
             (key.group_id, ConsumerPart::Target { id, partitions })
         }
         CURRENT => {
             let key = current_key::ConsumerGroupCurrentMemberAssignmentKey::decode(key, kind)?;
-            let current = value.as_mut().map(current_in).transpose()?;
+            let current = value.as_mut().map(decode_current).transpose()?;
             let id = key.member_id;
             (key.group_id, ConsumerPart::Current { id, current })
         }
         PATTERN => {
             let key = ConsumerGroupRegularExpressionKey::decode(key, kind)?;
-            let resolved = value.as_mut().map(resolved_in).transpose()?;
+            let resolved = value.as_mut().map(decode_resolved).transpose()?;
             let pattern = key.regular_expression;
             (key.group_id, ConsumerPart::Pattern { pattern, resolved })
         }
         _ => return Ok(None),
     };
-    Ok(Some(Record::Consumer { group, part }))
+    Ok(Some(GroupRecord::Consumer { group, part }))
 }
 
-fn epoch_in(value: &mut Reader) -> Result<GroupEpoch, RecordError> {
+fn decode_epoch(value: &mut WireReader) -> Result<GroupEpoch, GroupRecordError> {
     let value = ConsumerGroupMetadataValue::decode(value, VERSION)?;
     Ok(GroupEpoch {
         epoch: value.epoch,
@@ -399,10 +408,10 @@ fn epoch_in(value: &mut Reader) -> Result<GroupEpoch, RecordError> {
     })
 }
 
-fn about_in(value: &mut Reader) -> Result<About, RecordError> {
+fn decode_member_info(value: &mut WireReader) -> Result<ConsumerMemberInfo, GroupRecordError> {
     let value = ConsumerGroupMemberMetadataValue::decode(value, VERSION)?;
-    Ok(About {
-        instance: value.instance_id,
+    Ok(ConsumerMemberInfo {
+        instance_id: value.instance_id,
         rack: value.rack_id,
         client_id: value.client_id,
         client_host: value.client_host,
@@ -410,24 +419,24 @@ fn about_in(value: &mut Reader) -> Result<About, RecordError> {
         pattern: value.subscribed_topic_regex,
         rebalance_timeout_ms: value.rebalance_timeout_ms,
         assignor: value.server_assignor,
-        classic: value.classic_member_metadata.map(classic_in),
+        classic: value.classic_member_metadata.map(to_classic_info),
     })
 }
 
-fn classic_in(value: ClassicMemberMetadata) -> ClassicSide {
+fn to_classic_info(value: ClassicMemberMetadata) -> ClassicMemberInfo {
     let protocols = value.supported_protocols.into_iter();
-    ClassicSide {
+    ClassicMemberInfo {
         session_timeout_ms: value.session_timeout_ms,
         protocols: protocols.map(|p| (p.name, p.metadata)).collect(),
     }
 }
 
-fn target_epoch_in(value: &mut Reader) -> Result<i32, RecordError> {
+fn decode_target_epoch(value: &mut WireReader) -> Result<i32, GroupRecordError> {
     let value = ConsumerGroupTargetAssignmentMetadataValue::decode(value, VERSION)?;
     Ok(value.assignment_epoch)
 }
 
-fn target_in(value: &mut Reader) -> Result<Partitions, RecordError> {
+fn decode_target(value: &mut WireReader) -> Result<PartitionSet, GroupRecordError> {
     let value = target_value::ConsumerGroupTargetAssignmentMemberValue::decode(value, VERSION)?;
     let topics = value.topic_partitions.into_iter();
     Ok(topics
@@ -439,11 +448,11 @@ fn target_in(value: &mut Reader) -> Result<Partitions, RecordError> {
         .collect())
 }
 
-fn current_in(value: &mut Reader) -> Result<Current, RecordError> {
+fn decode_current(value: &mut WireReader) -> Result<CurrentAssignment, GroupRecordError> {
     let value = current_value::ConsumerGroupCurrentMemberAssignmentValue::decode(value, VERSION)?;
-    let mut since = Since::new();
+    let mut since = AssignmentEpochs::new();
     let mut partitions = |topics: Vec<current_value::TopicPartitions>| {
-        let mut all = Partitions::default();
+        let mut all = PartitionSet::default();
         for topic in topics {
             let epochs = topic.assignment_epochs.unwrap_or_default();
             for (n, index) in topic.partitions.into_iter().enumerate() {
@@ -455,21 +464,21 @@ fn current_in(value: &mut Reader) -> Result<Current, RecordError> {
         }
         all
     };
-    let current = Current {
+    let current = CurrentAssignment {
         epoch: value.member_epoch,
         previous_epoch: value.previous_member_epoch,
-        state: MemberState::with_code(value.state),
+        state: ReconciliationState::from_code(value.state),
         assigned: partitions(value.assigned_partitions),
         revoking: partitions(value.partitions_pending_revocation),
-        since: Since::new(),
+        assignment_epochs: AssignmentEpochs::new(),
     };
-    // Before KIP-1251 nobody wrote since when.
-    Ok(current.dated(&since, value.member_epoch))
+    // Records from before KIP-1251 have no assignment epochs.
+    Ok(current.with_assignment_epochs(&since, value.member_epoch))
 }
 
-fn resolved_in(value: &mut Reader) -> Result<Resolved, RecordError> {
+fn decode_resolved(value: &mut WireReader) -> Result<ResolvedPattern, GroupRecordError> {
     let value = ConsumerGroupRegularExpressionValue::decode(value, VERSION)?;
-    Ok(Resolved {
+    Ok(ResolvedPattern {
         topics: value.topics,
         at_ms: value.timestamp,
     })

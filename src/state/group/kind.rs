@@ -3,25 +3,25 @@
 use super::classic::ClassicGroup;
 use super::consumer::ConsumerGroup;
 use super::consumer_record::ConsumerPart;
-use super::offsets::Offsets;
+use super::offsets::OffsetTable;
 use super::pending::PendingOffsets;
 use super::record::ClassicRecord;
 
 /// One group of a shard.
 #[derive(Debug, Default)]
-pub struct Group {
+pub struct GroupEntry {
     pub(super) kind: GroupKind,
-    pub(super) offsets: Offsets,
+    pub(super) offsets: OffsetTable,
     pub(super) pending: PendingOffsets,
-    pub(super) changed: u64,
+    pub(super) revision: u64,
 }
 
-/// How a group's members agree who reads what.
+/// A group's protocol, with its state.
 #[derive(Debug)]
 pub enum GroupKind {
-    /// Among themselves, through JoinGroup and SyncGroup; also what only commits offsets.
+    /// The classic protocol (JoinGroup and SyncGroup); also a group that only commits offsets.
     Classic(ClassicGroup),
-    /// Not at all: the coordinator tells them, through ConsumerGroupHeartbeat (KIP-848).
+    /// The consumer protocol (ConsumerGroupHeartbeat, KIP-848).
     Consumer(ConsumerGroup),
 }
 
@@ -31,31 +31,29 @@ impl Default for GroupKind {
     }
 }
 
-impl Group {
-    /// How its members agree.
+impl GroupEntry {
     pub fn kind(&self) -> &GroupKind {
         &self.kind
     }
 
-    /// A number that is another after every change of it.
-    pub fn changed(&self) -> u64 {
-        self.changed
+    /// A number that changes with every change of the group.
+    pub fn revision(&self) -> u64 {
+        self.revision
     }
 
-    /// What it has committed.
-    pub fn offsets(&self) -> &Offsets {
+    pub fn offsets(&self) -> &OffsetTable {
         &self.offsets
     }
 
-    /// Whether nothing is known of it any more.
-    pub(super) fn is_bare(&self) -> bool {
+    /// Whether it has no members, metadata or offsets, and so can be removed.
+    pub(super) fn is_removable(&self) -> bool {
         match &self.kind {
-            GroupKind::Classic(classic) => self.has_no_offsets() && classic.is_bare(),
+            GroupKind::Classic(classic) => self.has_no_offsets() && classic.is_simple(),
             GroupKind::Consumer(_) => false,
         }
     }
 
-    /// Whether nobody is in it or about to join.
+    /// Whether it has no members, not even pending ones.
     pub(super) fn is_empty(&self) -> bool {
         match &self.kind {
             GroupKind::Classic(classic) => classic.members.is_empty() && classic.pending.is_empty(),
@@ -63,11 +61,11 @@ impl Group {
         }
     }
 
-    /// Takes over what was written of a classic group, and is one from then on.
+    /// Applies a classic group's record, which makes this a classic group.
     pub(super) fn apply_classic(&mut self, state: Option<&ClassicRecord>) {
         match &mut self.kind {
             GroupKind::Classic(classic) => classic.apply(state),
-            // That the classic group it was is gone was known.
+            // The tombstone of the classic group that this one replaced.
             GroupKind::Consumer(_) if state.is_none() => {}
             GroupKind::Consumer(_) => {
                 let mut classic = ClassicGroup::default();
@@ -77,15 +75,15 @@ impl Group {
         }
     }
 
-    /// Takes over what was written of a group of the new protocol, and is one from then on.
+    /// Applies a consumer-protocol record, which makes this a consumer-protocol group.
     pub(super) fn apply_consumer(&mut self, part: &ConsumerPart) {
         match &mut self.kind {
             GroupKind::Consumer(_) if *part == ConsumerPart::Group(None) => {
                 self.kind = GroupKind::default();
             }
             GroupKind::Consumer(consumer) => consumer.apply(part),
-            // What is left of one that is gone. Compaction may put any part of a group before the others.
-            GroupKind::Classic(_) if part.is_gone() => {}
+            // A tombstone of a deleted group. After compaction, a group's records may come in any order.
+            GroupKind::Classic(_) if part.is_tombstone() => {}
             GroupKind::Classic(_) => {
                 let mut consumer = ConsumerGroup::default();
                 consumer.apply(part);
@@ -94,10 +92,10 @@ impl Group {
         }
     }
 
-    pub(super) fn check(&self) {
+    pub(super) fn check_invariants(&self) {
         match &self.kind {
-            GroupKind::Classic(classic) => classic.check(),
-            GroupKind::Consumer(consumer) => consumer.check(),
+            GroupKind::Classic(classic) => classic.check_invariants(),
+            GroupKind::Consumer(consumer) => consumer.check_invariants(),
         }
     }
 }

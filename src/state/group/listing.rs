@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 
-use super::assignor::Assignor;
-use super::classic::{CONSUMER, ClassicGroup, ClassicState, Member};
+use super::assignor::ServerAssignor;
+use super::classic::{CONSUMER, ClassicGroup, ClassicMember, ClassicState};
 use super::consumer::{ConsumerGroup, ConsumerMember};
 use super::kind::GroupKind;
-use super::shard::Shard;
+use super::shard::GroupShard;
 
-/// One line of ListGroups.
+/// One entry of a ListGroups response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedGroup {
     pub group: String,
@@ -18,7 +18,7 @@ pub struct ListedGroup {
     pub kind: &'static str,
 }
 
-/// A classic group as DescribeGroups tells it.
+/// A classic group, for DescribeGroups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribedGroup {
     pub state: &'static str,
@@ -32,17 +32,17 @@ pub struct DescribedGroup {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribedMember {
     pub id: String,
-    pub instance: Option<String>,
+    pub instance_id: Option<String>,
     pub client_id: String,
     pub client_host: String,
     pub metadata: Bytes,
     pub assignment: Bytes,
 }
 
-impl Shard {
+impl GroupShard {
     /// Every group, by name.
     pub fn list(&self) -> Vec<ListedGroup> {
-        let line = |(name, group): (&String, &super::Group)| {
+        let line = |(name, group): (&String, &super::GroupEntry)| {
             let (protocol_type, state, kind) = match &group.kind {
                 GroupKind::Classic(classic) => {
                     let protocol_type = classic.protocol_type().unwrap_or_default();
@@ -68,25 +68,25 @@ impl Shard {
         }
     }
 
-    /// Milliseconds after which a member of a group of the new protocol is out if it is not heard.
+    /// The session timeout of a member of a consumer-protocol group.
     pub fn session_timeout_ms(&self, group: &str, member: &ConsumerMember) -> i32 {
         self.config.session_timeout_ms(group, member)
     }
 
     /// The assignor of a group of the new protocol.
-    pub fn assignor_of(&self, consumer: &ConsumerGroup) -> Assignor {
+    pub fn assignor_of(&self, consumer: &ConsumerGroup) -> ServerAssignor {
         consumer.assignor(&self.config.assignors)
     }
 }
 
 impl ClassicGroup {
     fn describe(&self) -> DescribedGroup {
-        // What members say means something only within a generation; what they were to read they may still read.
+        // Member metadata is only meaningful in a stable generation, but the old assignment may still be in use.
         let stable = self.state() == ClassicState::Stable;
         let protocol = self.protocol().filter(|_| stable).unwrap_or_default();
-        let member = |(id, member): (&String, &Member)| DescribedMember {
+        let member = |(id, member): (&String, &ClassicMember)| DescribedMember {
             id: id.clone(),
-            instance: member.instance.clone(),
+            instance_id: member.instance_id.clone(),
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
             metadata: member.metadata(protocol).cloned().unwrap_or_default(),

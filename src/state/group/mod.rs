@@ -1,18 +1,18 @@
-//! Consumer groups: their members, their committed offsets, and the records that their coordinator writes. *Pure.*
+//! The group coordinator's state machine, without I/O: members, committed offsets, and the records that it writes.
 //!
-//! A group's coordinator is the leader of one partition of `__consumer_offsets`; a [`Shard`] is all groups of one such
-//! partition. Requests and the time go in; each verb returns a [`Turn`]: records to append to that partition, and replies
-//! to send once everything written so far is committed. Another broker that reads the same records ([`Shard::apply`])
-//! becomes the coordinator where this one left off: offsets, members and assignments are kept, rebalances under way are
-//! not.
+//! A group's coordinator is the leader of one partition of `__consumer_offsets`; a [`GroupShard`] holds all groups of
+//! one such partition. Its methods take a request and the time and return a [`GroupOutput`]: records to append to that
+//! partition, and replies to send once everything written so far is committed. Another broker that replays the same
+//! records ([`GroupShard::apply`]) continues where this one left off: offsets, members and assignments are kept,
+//! rebalances in progress are not.
 //!
 //! Offsets that a transaction commits are `pending` until its marker is written (KIP-98).
 //!
-//! Reading order: `record` (what is written), `shard`, `kind`, `offsets`, `pending`, `commit_rules`, `classic*` (JoinGroup,
-//! SyncGroup, Heartbeat, LeaveGroup), `consumer*` and `assignor` (ConsumerGroupHeartbeat: the new protocol, KIP-848; in
-//! `consumer_classic` and `consumer_migration` both protocols in one group), `listing` (ListGroups, DescribeGroups).
+//! Reading order: `record` (what is written), `shard`, `kind`, `offsets`, `pending`, `commit_rules`, `classic*`
+//! (JoinGroup, SyncGroup, Heartbeat, LeaveGroup), `consumer*` and `assignor` (ConsumerGroupHeartbeat: the consumer
+//! protocol, KIP-848; `consumer_classic` and `consumer_migration` handle both protocols in one group), `listing`
+//! (ListGroups, DescribeGroups).
 
-mod alarms;
 mod assignor;
 mod classic;
 mod classic_join;
@@ -28,38 +28,44 @@ mod consumer_leave;
 mod consumer_migration;
 mod consumer_reconcile;
 mod consumer_record;
+mod error;
 mod kind;
 mod listing;
 mod offsets;
+mod output;
 mod partitions;
 mod pattern_syntax;
 mod pending;
 mod record;
-mod refusal;
 mod shard;
 mod stall;
+mod timers;
 mod topic_pattern;
-mod turn;
 
-pub use assignor::Assignor;
-pub use classic::{ClassicGroup, ClassicState, Member, assigned, subscription as subscribed};
-pub use classic_join::{Joined, JoinedMember};
-pub use classic_leave::Leaver;
-pub use classic_sync::Synced;
-pub use commit_rules::CommitAs;
-pub use consumer::{ConsumerGroup, ConsumerMember, ConsumerState};
-pub use consumer_heartbeat::ConsumerHeard;
-pub use consumer_record::{About, ClassicSide, ConsumerPart, Current, MemberState, Since};
-pub use kind::{Group, GroupKind};
+pub use assignor::ServerAssignor;
+pub use classic::{
+    ClassicGroup, ClassicMember, ClassicState, assigned_partitions, subscription as subscribed,
+};
+pub use classic_join::{JoinGroupResult, JoinedMember};
+pub use classic_leave::LeavingMember;
+pub use classic_sync::SyncGroupResult;
+pub use commit_rules::CommitIdentity;
+pub use consumer::{ConsumerGroup, ConsumerGroupState, ConsumerMember};
+pub use consumer_heartbeat::ConsumerHeartbeatResult;
+pub use consumer_record::{
+    AssignmentEpochs, ClassicMemberInfo, ConsumerMemberInfo, ConsumerPart, CurrentAssignment,
+    ReconciliationState,
+};
+pub use error::GroupError;
+pub use kind::{GroupEntry, GroupKind};
 pub use listing::{DescribedGroup, DescribedMember, ListedGroup};
-pub use offsets::{CommitOne, Committed, Offsets};
-pub use partitions::Partitions;
+pub use offsets::{CommittedOffset, OffsetTable, PartitionCommit};
+pub use output::{GroupCaller, GroupNotice, GroupOutput, GroupReply, ProducerIdAndEpoch};
+pub use partitions::PartitionSet;
 pub use pending::PendingOffsets;
-pub use record::{MemberRecord, Record, RecordError};
-pub use refusal::Refusal;
-pub use shard::{GroupConfig, MigrationPolicy, OwnTimes, Shard};
+pub use record::{GroupRecord, GroupRecordError, MemberRecord};
+pub use shard::{GroupConfig, GroupShard, GroupTimeoutOverrides, MigrationPolicy};
 pub use topic_pattern::TopicPattern;
-pub use turn::{Caller, News, Producer, Reply, Turn};
 
 #[cfg(test)]
 mod tests;
@@ -69,16 +75,16 @@ use klar_base::ids::Time;
 /// Kafka's name for the topic coordinators write.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-/// Bytes a text in a coordinator's record may have: its length is an int16.
+/// The longest string in a coordinator's record, whose length is an int16.
 pub const MAX_TEXT_BYTES: usize = i16::MAX as usize;
 
-/// Bytes the members of one group may say of themselves in all, and be told by their leader: a classic group is one
-/// record, and what is written must be readable.
+/// The limit on a group's total member metadata, and on its assignments. A classic group is stored as one record, which
+/// must stay readable.
 const MAX_GROUP_BYTES: usize = 8 * 1024 * 1024;
 
 /// The partition of `__consumer_offsets` a group belongs to: Java's string hash over `partitions`, as every
 /// client and tool expects.
-pub fn partition_of(group: &str, partitions: i32) -> i32 {
+pub fn partition_for_group(group: &str, partitions: i32) -> i32 {
     let hash = group.encode_utf16().fold(0_i32, |hash, unit| {
         hash.wrapping_mul(31).wrapping_add(unit.into())
     });
@@ -86,15 +92,15 @@ pub fn partition_of(group: &str, partitions: i32) -> i32 {
     hash.checked_abs().unwrap_or(0) % partitions.max(1)
 }
 
-/// A member in a sentence for people: by the name its client gave itself, where it did.
-fn called<'a>(client_id: &'a str, member_id: &'a str) -> &'a str {
+/// A member's name in messages: its client id, or its member id if that is empty.
+fn display_name<'a>(client_id: &'a str, member_id: &'a str) -> &'a str {
     match client_id {
         "" => member_id,
         name => name,
     }
 }
 
-/// Milliseconds from `now` on, for what is counted from a request.
-fn after(now: Time, ms: i32) -> Time {
+/// The deadline `ms` after `now`; a negative timeout counts as 0.
+fn deadline_after(now: Time, ms: i32) -> Time {
     now.plus_ms(i64::from(ms.max(0)))
 }

@@ -5,24 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::{LeaderEpoch, Offset, Time, TopicId};
 
 use super::classic::{CONSUMER, ClassicState};
-use super::commit_rules::CommitAs;
-use super::kind::{Group, GroupKind};
-use super::record::Record;
-use super::shard::Shard;
-use super::turn::{Caller, Producer, Reply, Turn};
-use super::{MAX_TEXT_BYTES, Refusal};
+use super::commit_rules::CommitIdentity;
+use super::kind::{GroupEntry, GroupKind};
+use super::output::{GroupCaller, GroupOutput, GroupReply, ProducerIdAndEpoch};
+use super::record::GroupRecord;
+use super::shard::GroupShard;
+use super::{GroupError, MAX_TEXT_BYTES};
 
 /// The next offset a group wants to read of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Committed {
+pub struct CommittedOffset {
     pub offset: Offset,
-    /// Of the last record read; −1 if the member did not say.
+    /// The leader epoch of the last consumed record; −1 if it was not given.
     pub leader_epoch: LeaderEpoch,
     /// Whatever the member wanted to keep with it.
     pub metadata: String,
     /// When it was committed, milliseconds since the Unix epoch.
     pub at_ms: i64,
-    /// When it is to be forgotten, if whoever committed it said so; else `offsets.retention.minutes` decides.
+    /// When it expires, if the commit set that; otherwise `offsets.retention.minutes` applies.
     pub expires_ms: Option<i64>,
     /// All zeros if the member named the topic only.
     pub topic_id: TopicId,
@@ -30,27 +30,27 @@ pub struct Committed {
 
 /// Offsets by topic and partition.
 #[derive(Debug, Default)]
-pub struct Offsets(BTreeMap<String, BTreeMap<i32, Kept>>);
+pub struct OffsetTable(BTreeMap<String, BTreeMap<i32, OrderedOffset>>);
 
 /// An offset, and its place in the order in which offsets were written.
 #[derive(Debug)]
-struct Kept {
+struct OrderedOffset {
     order: u64,
-    committed: Committed,
+    committed: CommittedOffset,
 }
 
-impl Offsets {
+impl OffsetTable {
     /// What is committed for one partition.
-    pub fn get(&self, topic: &str, partition: i32) -> Option<&Committed> {
-        let kept = self.0.get(topic)?.get(&partition);
-        kept.map(|kept| &kept.committed)
+    pub fn get(&self, topic: &str, partition: i32) -> Option<&CommittedOffset> {
+        let entry = self.0.get(topic)?.get(&partition);
+        entry.map(|entry| &entry.committed)
     }
 
     /// All of them, by topic and partition.
-    pub fn iter(&self) -> impl Iterator<Item = (&str, i32, &Committed)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&str, i32, &CommittedOffset)> {
         self.0.iter().flat_map(|(topic, partitions)| {
             let partitions = partitions.iter();
-            partitions.map(move |(index, kept)| (topic.as_str(), *index, &kept.committed))
+            partitions.map(move |(index, entry)| (topic.as_str(), *index, &entry.committed))
         })
     }
 
@@ -63,9 +63,15 @@ impl Offsets {
         self.0.values().map(BTreeMap::len).sum()
     }
 
-    pub(super) fn put(&mut self, topic: &str, partition: i32, order: u64, committed: Committed) {
+    pub(super) fn put(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        order: u64,
+        committed: CommittedOffset,
+    ) {
         let partitions = self.0.entry(topic.to_owned()).or_default();
-        partitions.insert(partition, Kept { order, committed });
+        partitions.insert(partition, OrderedOffset { order, committed });
     }
 
     pub(super) fn remove(&mut self, topic: &str, partition: i32) {
@@ -77,15 +83,15 @@ impl Offsets {
         }
     }
 
-    /// Takes offsets over, but for those that were written before what is there: compaction keeps the last record
-    /// of each partition, and a new coordinator has to come to the same.
-    pub(super) fn take_newer(&mut self, others: Offsets) {
+    /// Merges offsets, except those written before the existing ones: compaction keeps the last record of each
+    /// partition, and a new coordinator must reach the same state.
+    pub(super) fn merge_newer(&mut self, others: OffsetTable) {
         for (topic, partitions) in others.0 {
             let known = self.0.entry(topic).or_default();
-            for (partition, kept) in partitions {
-                let there = known.get(&partition);
-                if there.is_none_or(|there| there.order < kept.order) {
-                    known.insert(partition, kept);
+            for (partition, entry) in partitions {
+                let existing = known.get(&partition);
+                if existing.is_none_or(|existing| existing.order < entry.order) {
+                    known.insert(partition, entry);
                 }
             }
         }
@@ -94,7 +100,7 @@ impl Offsets {
 
 /// One offset to be committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CommitOne {
+pub struct PartitionCommit {
     pub topic: String,
     pub topic_id: TopicId,
     pub partition: i32,
@@ -105,67 +111,67 @@ pub struct CommitOne {
     pub retention_ms: Option<i64>,
 }
 
-impl CommitOne {
+impl PartitionCommit {
     /// Whether its metadata is longer than this many characters, as Java counts them, or than a record can hold.
-    pub(super) fn is_too_long(&self, most: usize) -> bool {
+    pub(super) fn is_too_long(&self, max_metadata: usize) -> bool {
         let metadata = &self.metadata;
-        metadata.len() > MAX_TEXT_BYTES || metadata.encode_utf16().count() > most
+        metadata.len() > MAX_TEXT_BYTES || metadata.encode_utf16().count() > max_metadata
     }
 }
 
-impl Shard {
+impl GroupShard {
     /// Commits offsets: all or, where the group refuses its member, none.
     pub fn commit(
         &mut self,
-        caller: &Caller,
+        caller: &GroupCaller,
         group: &str,
-        by: CommitAs,
-        offsets: Vec<CommitOne>,
-    ) -> Turn {
-        self.commit_for(None, caller, group, by, offsets)
+        identity: CommitIdentity,
+        offsets: Vec<PartitionCommit>,
+    ) -> GroupOutput {
+        self.commit_for(None, caller, group, identity, offsets)
     }
 
     /// Commits offsets once a transaction commits; until then they are pending (KIP-98, KIP-447).
     pub fn commit_in_transaction(
         &mut self,
-        producer: Producer,
-        caller: &Caller,
+        producer: ProducerIdAndEpoch,
+        caller: &GroupCaller,
         group: &str,
-        by: CommitAs,
-        offsets: Vec<CommitOne>,
-    ) -> Turn {
-        self.commit_for(Some(producer), caller, group, by, offsets)
+        identity: CommitIdentity,
+        offsets: Vec<PartitionCommit>,
+    ) -> GroupOutput {
+        self.commit_for(Some(producer), caller, group, identity, offsets)
     }
 
     fn commit_for(
         &mut self,
-        producer: Option<Producer>,
-        caller: &Caller,
+        producer: Option<ProducerIdAndEpoch>,
+        caller: &GroupCaller,
         group: &str,
-        by: CommitAs,
-        offsets: Vec<CommitOne>,
-    ) -> Turn {
-        let mut turn = Turn {
+        identity: CommitIdentity,
+        offsets: Vec<PartitionCommit>,
+    ) -> GroupOutput {
+        let mut output = GroupOutput {
             transaction: producer,
-            ..Turn::default()
+            ..GroupOutput::default()
         };
-        let most = self.config.offset_metadata_max_bytes;
+        let max_metadata = self.config.offset_metadata_max_bytes;
         let allowed = match producer {
-            Some(_) => self.may_commit_later(caller, group, by, &offsets),
-            None => self.may_commit(caller, group, by, &offsets),
+            Some(_) => self.validate_txn_commit(caller, group, identity, &offsets),
+            None => self.validate_commit(caller, group, identity, &offsets),
         };
         let mut results = Vec::with_capacity(offsets.len());
         for one in offsets {
-            if let Err(refusal) = allowed {
-                results.push(Err(refusal));
+            if let Err(error) = allowed {
+                results.push(Err(error));
                 continue;
             }
-            if one.is_too_long(most) {
-                results.push(Err(Refusal::OffsetMetadataTooLarge));
+            if one.is_too_long(max_metadata) {
+                results.push(Err(GroupError::OffsetMetadataTooLarge));
                 continue;
             }
             results.push(Ok(()));
-            let committed = Committed {
+            let committed = CommittedOffset {
                 offset: one.offset,
                 leader_epoch: one.leader_epoch,
                 metadata: one.metadata,
@@ -175,7 +181,7 @@ impl Shard {
                     .map(|ms| caller.now.as_ms().saturating_add(ms)),
                 topic_id: one.topic_id,
             };
-            let record = Record::Offset {
+            let record = GroupRecord::Offset {
                 group: group.to_owned(),
                 topic: one.topic,
                 partition: one.partition,
@@ -185,32 +191,37 @@ impl Shard {
                 Some((id, _)) => self.apply_pending(id, &record),
                 None => self.apply(&record),
             }
-            turn.records.push(record);
+            output.records.push(record);
         }
-        turn.reply(caller.connection, Reply::OffsetsCommitted(results));
-        turn
+        output.reply(caller.connection, GroupReply::OffsetsCommitted(results));
+        output
     }
 
-    /// Writes that offsets are forgotten: of one group, by topic and partition.
-    pub(super) fn forget(&mut self, turn: &mut Turn, group: &str, gone: Vec<(String, i32)>) {
-        for (topic, partition) in gone {
-            let record = Record::Offset {
+    /// Writes tombstones for offsets of one group.
+    pub(super) fn remove_offsets(
+        &mut self,
+        output: &mut GroupOutput,
+        group: &str,
+        removed: Vec<(String, i32)>,
+    ) {
+        for (topic, partition) in removed {
+            let record = GroupRecord::Offset {
                 group: group.to_owned(),
                 topic,
                 partition,
                 committed: None,
             };
             self.apply(&record);
-            turn.records.push(record);
+            output.records.push(record);
         }
     }
 
     /// What a group has committed for one partition.
-    pub fn committed(&self, group: &str, topic: &str, partition: i32) -> Option<&Committed> {
+    pub fn committed(&self, group: &str, topic: &str, partition: i32) -> Option<&CommittedOffset> {
         self.groups.get(group)?.offsets.get(topic, partition)
     }
 
-    /// The topics offsets are committed for or will be; one may come several times.
+    /// The topics with committed or pending offsets, possibly with duplicates.
     pub fn topics_committed(&self) -> impl Iterator<Item = &str> {
         let groups = self.groups.values();
         groups.flat_map(|group| {
@@ -220,73 +231,75 @@ impl Shard {
     }
 
     /// Everything a group has committed, by topic and partition.
-    pub fn all_committed(&self, group: &str) -> Vec<(String, i32, Committed)> {
+    pub fn all_committed(&self, group: &str) -> Vec<(String, i32, CommittedOffset)> {
         let offsets = self.groups.get(group).map(|group| group.offsets.iter());
-        let one = |(topic, partition, committed): (&str, i32, &Committed)| {
+        let one = |(topic, partition, committed): (&str, i32, &CommittedOffset)| {
             (topic.to_owned(), partition, committed.clone())
         };
         offsets.into_iter().flatten().map(one).collect()
     }
 
-    /// Forgets single offsets, where no member subscribes to their topic.
+    /// Handles OffsetDelete. Offsets of subscribed topics are not deleted.
     pub fn delete_offsets(
         &mut self,
-        caller: &Caller,
+        caller: &GroupCaller,
         group: &str,
         named: &[(String, i32)],
-    ) -> Turn {
-        let mut turn = Turn::default();
-        let deleted = self.try_delete_offsets(&mut turn, group, named);
-        turn.reply(caller.connection, Reply::OffsetsDeleted(deleted));
-        turn
+    ) -> GroupOutput {
+        let mut output = GroupOutput::default();
+        let deleted = self.try_delete_offsets(&mut output, group, named);
+        output.reply(caller.connection, GroupReply::OffsetsDeleted(deleted));
+        output
     }
 
     fn try_delete_offsets(
         &mut self,
-        turn: &mut Turn,
+        output: &mut GroupOutput,
         group: &str,
         named: &[(String, i32)],
-    ) -> Result<Vec<Result<(), Refusal>>, Refusal> {
-        let found = self.groups.get(group).ok_or(Refusal::GroupNotFound)?;
-        let subscribed = found.subscribed();
+    ) -> Result<Vec<Result<(), GroupError>>, GroupError> {
+        let found = self.groups.get(group).ok_or(GroupError::GroupNotFound)?;
+        let subscribed = found.subscribed_topics();
         if subscribed.is_none() && !found.has_consumers() {
-            return Err(Refusal::NonEmptyGroup);
+            return Err(GroupError::NonEmptyGroup);
         }
         let mut results = Vec::with_capacity(named.len());
         for (topic, partition) in named {
-            // Consumers that do not say what they read may read anything.
+            // If the subscriptions are unknown, any topic may be in use.
             if subscribed.as_ref().is_none_or(|read| read.contains(topic)) {
-                results.push(Err(Refusal::SubscribedToTopic));
+                results.push(Err(GroupError::SubscribedToTopic));
                 continue;
             }
             results.push(Ok(()));
-            let there = self.groups.get(group);
-            if there.is_some_and(|group| group.knows(topic, *partition)) {
-                self.forget(turn, group, vec![(topic.clone(), *partition)]);
+            let existing = self.groups.get(group);
+            if existing.is_some_and(|group| group.has_offset(topic, *partition)) {
+                self.remove_offsets(output, group, vec![(topic.clone(), *partition)]);
             }
         }
         Ok(results)
     }
 
-    /// Forgets what groups committed for topics that are gone.
-    pub fn forget_topics(&mut self, gone: &BTreeSet<String>) -> Turn {
-        self.forget_offsets(|group| {
-            let known = group.partitions_known();
-            known.filter(|(topic, _)| gone.contains(*topic)).collect()
+    /// Removes all groups' offsets of deleted topics.
+    pub fn on_topics_deleted(&mut self, removed: &BTreeSet<String>) -> GroupOutput {
+        self.remove_selected_offsets(|group| {
+            let known = group.partitions_with_offsets();
+            known
+                .filter(|(topic, _)| removed.contains(*topic))
+                .collect()
         })
     }
 
-    /// Forgets offsets that are older than they may be, and groups that have neither members nor offsets.
-    pub(super) fn expire_offsets(&mut self, now: Time) -> Turn {
+    /// Removes expired offsets, and groups that have neither members nor offsets.
+    pub(super) fn expire_offsets(&mut self, now: Time) -> GroupOutput {
         let retention_ms = self.config.offsets_retention_ms;
         let now_ms = now.as_ms();
-        let mut turn = self.forget_offsets(|group| {
+        let mut output = self.remove_selected_offsets(|group| {
             if group.offsets.is_empty() {
                 return Vec::new();
             }
             let expiry = group.expiry();
-            let expired = |topic: &str, committed: &Committed| match (
-                expiry.base(topic, committed),
+            let expired = |topic: &str, committed: &CommittedOffset| match (
+                expiry.retention_start(topic, committed),
                 committed.expires_ms,
             ) {
                 (None, _) => false,
@@ -296,78 +309,86 @@ impl Shard {
             let committed = group.offsets.iter();
             let expired = committed.filter(|(topic, partition, committed)| {
                 // What an open transaction is about to replace stays until it ends.
-                expired(topic, committed) && !group.pending.holds(topic, *partition)
+                expired(topic, committed) && !group.pending.contains(topic, *partition)
             });
             expired
                 .map(|(topic, partition, _)| (topic, partition))
                 .collect()
         });
-        self.bury_empty(&mut turn);
-        turn
+        self.delete_empty_groups(&mut output);
+        output
     }
 
-    /// Writes that groups are gone that have neither members nor offsets.
-    fn bury_empty(&mut self, turn: &mut Turn) {
-        let empty = |group: &Group| group.is_empty() && group.has_no_offsets();
+    /// Deletes groups that have neither members nor offsets.
+    fn delete_empty_groups(&mut self, output: &mut GroupOutput) {
+        let empty = |group: &GroupEntry| group.is_empty() && group.has_no_offsets();
         let groups = self.groups.iter().filter(|(_, group)| empty(group));
         let names: Vec<String> = groups.map(|(name, _)| name.clone()).collect();
         for name in names {
-            self.write_gone(turn, &name);
+            self.write_group_tombstone(output, &name);
         }
     }
 
-    /// Forgets the offsets that `of` names for each group.
-    fn forget_offsets(&mut self, of: impl Fn(&Group) -> Vec<(&str, i32)>) -> Turn {
+    /// Removes the offsets that `select` returns for each group.
+    fn remove_selected_offsets(
+        &mut self,
+        select: impl Fn(&GroupEntry) -> Vec<(&str, i32)>,
+    ) -> GroupOutput {
         let owned = |(topic, partition): (&str, i32)| (topic.to_owned(), partition);
-        let mut going: Vec<(String, Vec<(String, i32)>)> = Vec::new();
+        let mut removals: Vec<(String, Vec<(String, i32)>)> = Vec::new();
         for (name, group) in &self.groups {
-            let gone = of(group);
-            if !gone.is_empty() {
-                going.push((name.clone(), gone.into_iter().map(owned).collect()));
+            let removed = select(group);
+            if !removed.is_empty() {
+                removals.push((name.clone(), removed.into_iter().map(owned).collect()));
             }
         }
-        let mut turn = Turn::default();
-        for (group, gone) in going {
-            self.forget(&mut turn, &group, gone);
+        let mut output = GroupOutput::default();
+        for (group, removed) in removals {
+            self.remove_offsets(&mut output, &group, removed);
         }
-        turn
+        output
     }
 }
 
-/// When a group's offsets begin to grow old.
-enum Expiry {
-    /// Not now.
+/// From when the retention of a group's offsets is counted.
+enum OffsetExpiry {
+    /// They do not expire at present.
     Never,
-    /// When the last member went, also of those committed by hand after that.
+    /// From when the group became empty, also for offsets committed after that.
     Since(i64),
-    /// When they were committed, but for these topics: its members read them.
-    Unless(BTreeSet<String>),
+    /// From their commit, except for these subscribed topics.
+    UnlessSubscribed(BTreeSet<String>),
 }
 
-impl Expiry {
-    /// Since when an offset counts as left alone; `None` while its group reads the topic.
-    fn base(&self, topic: &str, committed: &Committed) -> Option<i64> {
+impl OffsetExpiry {
+    /// When an offset's retention began; `None` while it cannot expire.
+    fn retention_start(&self, topic: &str, committed: &CommittedOffset) -> Option<i64> {
         match self {
-            Expiry::Never => None,
-            Expiry::Since(since_ms) => Some(*since_ms),
-            Expiry::Unless(read) => (!read.contains(topic)).then_some(committed.at_ms),
+            OffsetExpiry::Never => None,
+            OffsetExpiry::Since(since_ms) => Some(*since_ms),
+            OffsetExpiry::UnlessSubscribed(read) => {
+                (!read.contains(topic)).then_some(committed.at_ms)
+            }
         }
     }
 }
 
-impl Group {
-    fn expiry(&self) -> Expiry {
-        let subscribed = || self.subscribed().map_or(Expiry::Never, Expiry::Unless);
+impl GroupEntry {
+    fn expiry(&self) -> OffsetExpiry {
+        let subscribed = || {
+            self.subscribed_topics()
+                .map_or(OffsetExpiry::Never, OffsetExpiry::UnlessSubscribed)
+        };
         let GroupKind::Classic(classic) = &self.kind else {
             return subscribed();
         };
         match (classic.state(), classic.protocol_type()) {
             // Old records do not say when it became empty.
             (ClassicState::Empty, Some(_)) if classic.since_ms() >= 0 => {
-                Expiry::Since(classic.since_ms())
+                OffsetExpiry::Since(classic.since_ms())
             }
             (ClassicState::Empty | ClassicState::Stable, _) => subscribed(),
-            _ => Expiry::Never,
+            _ => OffsetExpiry::Never,
         }
     }
 
@@ -379,13 +400,13 @@ impl Group {
         }
     }
 
-    /// The topics its members subscribe to, if they say so.
-    fn subscribed(&self) -> Option<BTreeSet<String>> {
+    /// The topics its members subscribe to; `None` if that is unknown.
+    fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
         match &self.kind {
             GroupKind::Classic(classic) if classic.members.is_empty() => Some(BTreeSet::new()),
-            GroupKind::Classic(classic) => classic.subscribed(),
+            GroupKind::Classic(classic) => classic.subscribed_topics(),
             GroupKind::Consumer(consumer) => {
-                let topics = consumer.subscribed().into_iter();
+                let topics = consumer.subscribed_topics().into_iter();
                 Some(topics.map(str::to_owned).collect())
             }
         }

@@ -6,9 +6,9 @@ use klar_base::ids::TopicId;
 
 /// Partitions by topic; no topic without partitions, so equal sets are equal.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Partitions(BTreeMap<TopicId, BTreeSet<i32>>);
+pub struct PartitionSet(BTreeMap<TopicId, BTreeSet<i32>>);
 
-impl Partitions {
+impl PartitionSet {
     /// Each partition, by topic and index.
     pub fn iter(&self) -> impl Iterator<Item = (TopicId, i32)> {
         self.0
@@ -22,7 +22,7 @@ impl Partitions {
     }
 
     /// Those of one topic.
-    pub fn of(&self, topic: TopicId) -> Option<&BTreeSet<i32>> {
+    pub fn for_topic(&self, topic: TopicId) -> Option<&BTreeSet<i32>> {
         self.0.get(&topic)
     }
 
@@ -36,7 +36,7 @@ impl Partitions {
     }
 
     pub fn contains(&self, topic: TopicId, index: i32) -> bool {
-        self.of(topic)
+        self.for_topic(topic)
             .is_some_and(|indexes| indexes.contains(&index))
     }
 
@@ -53,18 +53,16 @@ impl Partitions {
         }
     }
 
-    /// Those that are in the other set, too.
     #[must_use]
-    pub fn in_both(&self, other: &Partitions) -> Partitions {
+    pub fn intersection(&self, other: &PartitionSet) -> PartitionSet {
         let both = self
             .iter()
             .filter(|(topic, index)| other.contains(*topic, *index));
         both.collect()
     }
 
-    /// Those that are not in the other set.
     #[must_use]
-    pub fn without(&self, other: &Partitions) -> Partitions {
+    pub fn difference(&self, other: &PartitionSet) -> PartitionSet {
         let rest = self
             .iter()
             .filter(|(topic, index)| !other.contains(*topic, *index));
@@ -72,21 +70,20 @@ impl Partitions {
     }
 
     /// Whether a partition is in both sets.
-    pub fn overlaps(&self, other: &Partitions) -> bool {
+    pub fn overlaps(&self, other: &PartitionSet) -> bool {
         self.iter()
             .any(|(topic, index)| other.contains(topic, index))
     }
 
-    /// Whether the other set has all of them.
-    pub fn is_within(&self, other: &Partitions) -> bool {
+    pub fn is_subset(&self, other: &PartitionSet) -> bool {
         self.iter()
             .all(|(topic, index)| other.contains(topic, index))
     }
 }
 
-impl FromIterator<(TopicId, i32)> for Partitions {
-    fn from_iter<I: IntoIterator<Item = (TopicId, i32)>>(partitions: I) -> Partitions {
-        let mut all = Partitions::default();
+impl FromIterator<(TopicId, i32)> for PartitionSet {
+    fn from_iter<I: IntoIterator<Item = (TopicId, i32)>>(partitions: I) -> PartitionSet {
+        let mut all = PartitionSet::default();
         for (topic, index) in partitions {
             all.insert(topic, index);
         }

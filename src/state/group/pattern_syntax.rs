@@ -9,7 +9,7 @@ use std::iter::Peekable;
 use std::str::Chars;
 
 /// The largest number of repetitions.
-const MOST_REPEATS: u32 = 1000;
+const MAX_REPEATS: u32 = 1000;
 /// Names of `[:…:]`.
 const POSIX: &[&str] = &[
     "alnum", "alpha", "ascii", "blank", "cntrl", "digit", "graph", "lower", "print", "punct",
@@ -21,59 +21,59 @@ const CATEGORIES: &[&str] = &[
     "Nd", "Nl", "No", "P", "Pc", "Pd", "Pe", "Pf", "Pi", "Po", "Ps", "S", "Sc", "Sk", "Sm", "So",
     "Z", "Zl", "Zp", "Zs",
 ];
-/// Of characters no text here has.
+/// A class that matches no character.
 const NOTHING: &str = r"[^\x{0}-\x{10FFFF}]";
 
 /// The expression in the other syntax; `None` if RE2/J refuses it.
-pub(super) fn translated(expression: &str) -> Option<String> {
-    let mut syntax = Syntax {
+pub(super) fn translate(expression: &str) -> Option<String> {
+    let mut translator = PatternTranslator {
         rest: expression.chars().peekable(),
         written: String::new(),
         flags: String::new(),
-        before: Before::Nothing,
-        open: 0,
+        previous: PreviousToken::Nothing,
+        open_groups: 0,
         names: BTreeSet::new(),
     };
-    while let Some(c) = syntax.rest.next() {
-        syntax.take(c)?;
+    while let Some(c) = translator.rest.next() {
+        translator.take(c)?;
     }
-    (syntax.open == 0).then_some(syntax.written)
+    (translator.open_groups == 0).then_some(translator.written)
 }
 
 /// What a repetition would repeat.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Before {
+enum PreviousToken {
     Nothing,
     Something,
     /// A repetition, which cannot be repeated without brackets.
     Repeated,
 }
 
-struct Syntax<'a> {
+struct PatternTranslator<'a> {
     rest: Peekable<Chars<'a>>,
     written: String,
-    /// Flags that count from the next thing on: a repetition may still come for the one before.
+    /// Flags that apply from the next atom on. They are held back because a repetition of the previous atom may follow.
     flags: String,
-    before: Before,
+    previous: PreviousToken,
     /// Groups that are not closed yet.
-    open: usize,
+    open_groups: usize,
     names: BTreeSet<String>,
 }
 
-impl Syntax<'_> {
+impl PatternTranslator<'_> {
     fn take(&mut self, c: char) -> Option<()> {
         match c {
             '(' => self.open(),
             ')' => {
-                self.open = self.open.checked_sub(1)?;
+                self.open_groups = self.open_groups.checked_sub(1)?;
                 self.flags.clear();
                 self.written.push(')');
-                self.before = Before::Something;
+                self.previous = PreviousToken::Something;
                 Some(())
             }
             '|' => {
                 self.write("|");
-                self.before = Before::Nothing;
+                self.previous = PreviousToken::Nothing;
                 Some(())
             }
             '[' => self.class(),
@@ -84,13 +84,13 @@ impl Syntax<'_> {
             }
             '*' | '+' | '?' => self.repeat(c.encode_utf8(&mut [0; 4])),
             '{' => match self.counts() {
-                Some((least, most)) => {
-                    let is_range = most.is_none_or(|most| least <= most && most <= MOST_REPEATS);
-                    if least > MOST_REPEATS || !is_range {
+                Some((min, max)) => {
+                    let is_range = max.is_none_or(|max| min <= max && max <= MAX_REPEATS);
+                    if min > MAX_REPEATS || !is_range {
                         return None;
                     }
-                    let most = most.map_or(String::new(), |most| most.to_string());
-                    self.repeat(&format!("{{{least},{most}}}"))
+                    let max = max.map_or(String::new(), |max| max.to_string());
+                    self.repeat(&format!("{{{min},{max}}}"))
                 }
                 None => {
                     self.literal('{');
@@ -108,7 +108,7 @@ impl Syntax<'_> {
     fn write(&mut self, what: &str) {
         self.written.push_str(&std::mem::take(&mut self.flags));
         self.written.push_str(what);
-        self.before = Before::Something;
+        self.previous = PreviousToken::Something;
     }
 
     fn literal(&mut self, c: char) {
@@ -116,32 +116,32 @@ impl Syntax<'_> {
     }
 
     fn repeat(&mut self, operator: &str) -> Option<()> {
-        if self.before != Before::Something {
+        if self.previous != PreviousToken::Something {
             return None;
         }
         self.written.push_str(operator);
         // A lazy one.
         self.rest.next_if_eq(&'?');
-        self.before = Before::Repeated;
+        self.previous = PreviousToken::Repeated;
         Some(())
     }
 
     /// The counts behind a `{`; without them it is a character like any other.
     fn counts(&mut self) -> Option<(u32, Option<u32>)> {
         let mut ahead = self.rest.clone();
-        let least = number(&mut ahead)?;
-        let most = match ahead.next()? {
-            '}' => Some(least),
+        let min = number(&mut ahead)?;
+        let max = match ahead.next()? {
+            '}' => Some(min),
             ',' if ahead.next_if_eq(&'}').is_some() => None,
             ',' => {
-                let most = number(&mut ahead)?;
+                let max = number(&mut ahead)?;
                 ahead.next_if_eq(&'}')?;
-                Some(most)
+                Some(max)
             }
             _ => return None,
         };
         self.rest = ahead;
-        Some((least, most))
+        Some((min, max))
     }
 
     /// A group, or flags from here on.
@@ -168,8 +168,8 @@ impl Syntax<'_> {
 
     fn open_group(&mut self, with: &str) -> Option<()> {
         self.write(with);
-        self.open += 1;
-        self.before = Before::Nothing;
+        self.open_groups += 1;
+        self.previous = PreviousToken::Nothing;
         Some(())
     }
 
@@ -208,10 +208,10 @@ impl Syntax<'_> {
         Some(())
     }
 
-    /// Something stands behind a repetition that is nothing to be repeated by itself.
+    /// A flag group or quote separates a repetition from the next one, which is then allowed.
     fn step_over(&mut self) {
-        if self.before == Before::Repeated {
-            self.before = Before::Something;
+        if self.previous == PreviousToken::Repeated {
+            self.previous = PreviousToken::Something;
         }
     }
 
@@ -278,7 +278,7 @@ impl Syntax<'_> {
     fn escaped(&mut self) -> Option<char> {
         let octal = |c: &char| ('0'..='7').contains(c);
         let code = match self.rest.next()? {
-            // A single digit would refer back.
+            // A single digit would be a backreference.
             '1'..='7' if !self.rest.peek().is_some_and(octal) => return None,
             first @ '0'..='7' => {
                 let mut code = first.to_digit(8)?;
@@ -308,7 +308,7 @@ impl Syntax<'_> {
             c if c.is_ascii_alphanumeric() => return None,
             c => return Some(c),
         };
-        // Half of a character, which no text here has.
+        // A surrogate, which no topic name contains.
         Some(char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER))
     }
 
@@ -419,13 +419,13 @@ fn unicode_class(name: &str, negative: bool) -> Option<String> {
         return Some(all.to_owned());
     }
     if name == "Cs" {
-        // Halves of characters.
+        // Surrogates.
         return unicode_class("Any", !negative);
     }
     if CATEGORIES.contains(&name) {
         return Some(format!("\\{letter}{{gc={name}}}"));
     }
-    // The other syntax does not mind how a name is written.
+    // The `regex` crates match script names loosely, so check the exact spelling here.
     let mut capital = true;
     let exact = name.chars().all(|c| {
         let fits = if capital {

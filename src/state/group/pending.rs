@@ -6,20 +6,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::ProducerId;
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 
-use super::kind::Group;
-use super::offsets::{Committed, Offsets};
-use super::record::Record;
-use super::shard::Shard;
+use super::kind::GroupEntry;
+use super::offsets::{CommittedOffset, OffsetTable};
+use super::record::GroupRecord;
+use super::shard::GroupShard;
 
 /// What open transactions will commit for one group, by producer.
 #[derive(Debug, Default)]
-pub struct PendingOffsets(BTreeMap<ProducerId, Offsets>);
+pub struct PendingOffsets(BTreeMap<ProducerId, OffsetTable>);
 
 impl PendingOffsets {
     /// All of them, by producer, topic and partition.
-    pub fn iter(&self) -> impl Iterator<Item = (ProducerId, &str, i32, &Committed)> {
+    pub fn iter(&self) -> impl Iterator<Item = (ProducerId, &str, i32, &CommittedOffset)> {
         self.0.iter().flat_map(|(producer, offsets)| {
             let offsets = offsets.iter();
             offsets.map(|(topic, partition, committed)| (*producer, topic, partition, committed))
@@ -31,13 +31,13 @@ impl PendingOffsets {
     }
 
     /// Whether the offset of this partition may change without another commit.
-    pub fn holds(&self, topic: &str, partition: i32) -> bool {
+    pub fn contains(&self, topic: &str, partition: i32) -> bool {
         let mut transactions = self.0.values();
         transactions.any(|offsets| offsets.get(topic, partition).is_some())
     }
 
     /// Drops what any transaction has of a partition.
-    pub(super) fn forget(&mut self, topic: &str, partition: i32) {
+    pub(super) fn remove(&mut self, topic: &str, partition: i32) {
         self.0.retain(|_, offsets| {
             offsets.remove(topic, partition);
             !offsets.is_empty()
@@ -45,10 +45,10 @@ impl PendingOffsets {
     }
 }
 
-impl Shard {
-    /// Takes over what was written in a transaction that has not ended.
-    pub fn apply_pending(&mut self, producer: ProducerId, record: &Record) {
-        let Record::Offset {
+impl GroupShard {
+    /// Applies a record of a transaction that has not ended.
+    pub fn apply_pending(&mut self, producer: ProducerId, record: &GroupRecord) {
+        let GroupRecord::Offset {
             group,
             topic,
             partition,
@@ -58,13 +58,13 @@ impl Shard {
             // A coordinator writes nothing else in transactions.
             return self.apply(record);
         };
-        if planted(Plant::CommitsPendingOffsets) {
+        if is_planted(PlantedBug::CommitsPendingOffsets) {
             return self.apply(record);
         }
-        self.changed += 1;
-        let order = self.changed;
+        self.revision += 1;
+        let order = self.revision;
         let of_group = self.groups.entry(group.clone()).or_default();
-        of_group.changed = order;
+        of_group.revision = order;
         let pending = of_group.pending.0.entry(producer).or_default();
         pending.put(topic, *partition, order, committed.clone());
         let groups = self.transactions.entry(producer).or_default();
@@ -79,12 +79,12 @@ impl Shard {
                 // It was deleted meanwhile.
                 continue;
             };
-            self.changed += 1;
-            group.changed = self.changed;
+            self.revision += 1;
+            group.revision = self.revision;
             if let Some(offsets) = group.pending.0.remove(&producer)
                 && committed
             {
-                group.offsets.take_newer(offsets);
+                group.offsets.merge_newer(offsets);
             }
         }
     }
@@ -92,10 +92,10 @@ impl Shard {
     /// Whether a transaction may change an offset of this group.
     pub fn is_unstable(&self, group: &str, topic: &str, partition: i32) -> bool {
         let group = self.groups.get(group);
-        group.is_some_and(|group| group.pending.holds(topic, partition))
+        group.is_some_and(|group| group.pending.contains(topic, partition))
     }
 
-    /// Every transaction that groups wait for is found when it ends.
+    /// Checks that every group with pending offsets is indexed under its producers.
     pub(super) fn check_transactions(&self) {
         for (name, group) in &self.groups {
             for producer in group.pending.0.keys() {
@@ -106,7 +106,7 @@ impl Shard {
     }
 }
 
-impl Group {
+impl GroupEntry {
     /// What open transactions will commit for it.
     pub fn pending(&self) -> &PendingOffsets {
         &self.pending
@@ -118,12 +118,12 @@ impl Group {
     }
 
     /// Whether an offset is committed for a partition or will be.
-    pub(super) fn knows(&self, topic: &str, partition: i32) -> bool {
-        self.offsets.get(topic, partition).is_some() || self.pending.holds(topic, partition)
+    pub(super) fn has_offset(&self, topic: &str, partition: i32) -> bool {
+        self.offsets.get(topic, partition).is_some() || self.pending.contains(topic, partition)
     }
 
     /// The partitions for which an offset is committed or will be, each once.
-    pub(super) fn partitions_known(&self) -> impl Iterator<Item = (&str, i32)> {
+    pub(super) fn partitions_with_offsets(&self) -> impl Iterator<Item = (&str, i32)> {
         let pending = self
             .pending
             .iter()

@@ -10,22 +10,22 @@ use klar_wire::messages::group_metadata_key::GroupMetadataKey;
 use klar_wire::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
 use klar_wire::messages::offset_commit_key::OffsetCommitKey;
 use klar_wire::messages::offset_commit_value::OffsetCommitValue;
-use klar_wire::{DecodeError, EncodeError, Reader, split_version, versioned};
+use klar_wire::{DecodeError, EncodeError, WireReader, encode_versioned, split_version};
 
 use super::consumer_record::{self, ConsumerPart};
-use super::offsets::Committed;
+use super::offsets::CommittedOffset;
 
-/// One thing written.
+/// A record in `__consumer_offsets`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Record {
-    /// A group's offset for one partition; without one it is forgotten.
+pub enum GroupRecord {
+    /// A group's offset for one partition; `None` is a tombstone.
     Offset {
         group: String,
         topic: String,
         partition: i32,
-        committed: Option<Committed>,
+        committed: Option<CommittedOffset>,
     },
-    /// A classic group as its last rebalance left it; without that it is gone.
+    /// A classic group after its last rebalance; `None` is a tombstone.
     Classic {
         group: String,
         state: Option<ClassicRecord>,
@@ -50,7 +50,7 @@ pub struct ClassicRecord {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberRecord {
     pub id: String,
-    pub instance: Option<String>,
+    pub instance_id: Option<String>,
     pub client_id: String,
     pub client_host: String,
     pub rebalance_timeout_ms: i32,
@@ -62,9 +62,9 @@ pub struct MemberRecord {
 
 /// Why bytes are not a coordinator's record.
 #[derive(Debug, thiserror::Error)]
-pub enum RecordError {
-    #[error("the record is cut")]
-    Cut,
+pub enum GroupRecordError {
+    #[error("the record is truncated")]
+    Truncated,
     #[error("a value of kind {kind} has version {version}, which is not known to this klar")]
     Version { kind: i16, version: i16 },
     #[error(transparent)]
@@ -79,27 +79,27 @@ const CLASSIC_KIND: i16 = 2;
 const OFFSET_VERSION: i16 = 3;
 /// With the topic's id.
 const OFFSET_VERSION_ID: i16 = 4;
-/// The only one that says when the offset is to be forgotten.
+/// The only version with an expiry timestamp.
 const OFFSET_VERSION_EXPIRES: i16 = 1;
 const CLASSIC_VERSION: i16 = 3;
 /// The newest versions that can be read.
 const NEWEST_OFFSET: i16 = 4;
 const NEWEST_CLASSIC: i16 = 4;
 
-/// An offset that does not say when it is to be forgotten.
+/// The value for no expiry timestamp.
 const NO_EXPIRY: i64 = -1;
 
-/// Bytes of a record: its key, and its value unless it says that something is gone.
+/// An encoded record: its key, and its value unless it is a tombstone.
 pub type KeyValue = (Bytes, Option<Bytes>);
 
-impl Record {
+impl GroupRecord {
     /// The record as key and value.
     ///
     /// # Errors
     /// A text longer than the wire can carry.
     pub fn encode(&self) -> Result<KeyValue, EncodeError> {
         match self {
-            Record::Offset {
+            GroupRecord::Offset {
                 group,
                 topic,
                 partition,
@@ -110,49 +110,48 @@ impl Record {
                     topic: topic.clone(),
                     partition: *partition,
                 };
-                let key = versioned(OFFSET_KIND, |w| key.encode(w, OFFSET_KIND))?;
-                let value = committed.as_ref().map(offset_value).transpose()?;
+                let key = encode_versioned(OFFSET_KIND, |w| key.encode(w, OFFSET_KIND))?;
+                let value = committed.as_ref().map(encode_offset).transpose()?;
                 Ok((key, value))
             }
-            Record::Classic { group, state } => {
+            GroupRecord::Classic { group, state } => {
                 let key = GroupMetadataKey {
                     group: group.clone(),
                 };
-                let key = versioned(CLASSIC_KIND, |w| key.encode(w, CLASSIC_KIND))?;
+                let key = encode_versioned(CLASSIC_KIND, |w| key.encode(w, CLASSIC_KIND))?;
                 let value = state.as_ref().map(|state| {
                     let value = state.to_message();
-                    versioned(CLASSIC_VERSION, |w| value.encode(w, CLASSIC_VERSION))
+                    encode_versioned(CLASSIC_VERSION, |w| value.encode(w, CLASSIC_VERSION))
                 });
                 Ok((key, value.transpose()?))
             }
-            Record::Consumer { group, part } => part.encode(group),
+            GroupRecord::Consumer { group, part } => part.encode(group),
         }
     }
 
-    /// Whether it says that something is gone.
-    pub(super) fn is_gone(&self) -> bool {
+    pub(super) fn is_tombstone(&self) -> bool {
         match self {
-            Record::Offset { committed, .. } => committed.is_none(),
-            Record::Classic { state, .. } => state.is_none(),
-            Record::Consumer { part, .. } => part.is_gone(),
+            GroupRecord::Offset { committed, .. } => committed.is_none(),
+            GroupRecord::Classic { state, .. } => state.is_none(),
+            GroupRecord::Consumer { part, .. } => part.is_tombstone(),
         }
     }
 
-    /// Whether it says that there is no such group, but for its offsets.
-    pub(super) fn ends_group(&self) -> bool {
+    /// Whether it is the tombstone of the group itself.
+    pub(super) fn is_group_tombstone(&self) -> bool {
         let of_group = match self {
-            Record::Offset { .. } => false,
-            Record::Classic { .. } => true,
-            Record::Consumer { part, .. } => matches!(part, ConsumerPart::Group(_)),
+            GroupRecord::Offset { .. } => false,
+            GroupRecord::Classic { .. } => true,
+            GroupRecord::Consumer { part, .. } => matches!(part, ConsumerPart::Group(_)),
         };
-        of_group && self.is_gone()
+        of_group && self.is_tombstone()
     }
 
     /// The group it is about.
     pub fn group(&self) -> &str {
-        let (Record::Offset { group, .. }
-        | Record::Classic { group, .. }
-        | Record::Consumer { group, .. }) = self;
+        let (GroupRecord::Offset { group, .. }
+        | GroupRecord::Classic { group, .. }
+        | GroupRecord::Consumer { group, .. }) = self;
         group
     }
 
@@ -160,12 +159,15 @@ impl Record {
     ///
     /// # Errors
     /// Bytes that are not what their kind says.
-    pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, RecordError> {
-        let (kind, mut key) = split_version(key).ok_or(RecordError::Cut)?;
+    pub fn decode(
+        key: &[u8],
+        value: Option<&[u8]>,
+    ) -> Result<Option<GroupRecord>, GroupRecordError> {
+        let (kind, mut key) = split_version(key).ok_or(GroupRecordError::Truncated)?;
         if OFFSET_KINDS.contains(&kind) {
             let key = OffsetCommitKey::decode(&mut key, kind)?;
-            let committed = value.map(|value| committed_in(value, kind)).transpose()?;
-            return Ok(Some(Record::Offset {
+            let committed = value.map(|value| decode_offset(value, kind)).transpose()?;
+            return Ok(Some(GroupRecord::Offset {
                 group: key.group,
                 topic: key.topic,
                 partition: key.partition,
@@ -174,28 +176,28 @@ impl Record {
         }
         if kind == CLASSIC_KIND {
             let key = GroupMetadataKey::decode(&mut key, kind)?;
-            let state = value.map(classic_in).transpose()?;
+            let state = value.map(decode_classic).transpose()?;
             let group = key.group;
-            return Ok(Some(Record::Classic { group, state }));
+            return Ok(Some(GroupRecord::Classic { group, state }));
         }
         consumer_record::decode(kind, &mut key, value)
     }
 }
 
-pub(super) fn opened_value(
+pub(super) fn split_value_version(
     value: &[u8],
     kind: i16,
     newest: i16,
-) -> Result<(i16, Reader), RecordError> {
-    let (version, reader) = split_version(value).ok_or(RecordError::Cut)?;
+) -> Result<(i16, WireReader), GroupRecordError> {
+    let (version, reader) = split_version(value).ok_or(GroupRecordError::Truncated)?;
     if (0..=newest).contains(&version) {
         Ok((version, reader))
     } else {
-        Err(RecordError::Version { kind, version })
+        Err(GroupRecordError::Version { kind, version })
     }
 }
 
-fn offset_value(committed: &Committed) -> Result<Bytes, EncodeError> {
+fn encode_offset(committed: &CommittedOffset) -> Result<Bytes, EncodeError> {
     let value = OffsetCommitValue {
         offset: committed.offset.0,
         leader_epoch: committed.leader_epoch.0,
@@ -209,13 +211,13 @@ fn offset_value(committed: &Committed) -> Result<Bytes, EncodeError> {
         true => OFFSET_VERSION,
         false => OFFSET_VERSION_ID,
     };
-    versioned(version, |writer| value.encode(writer, version))
+    encode_versioned(version, |writer| value.encode(writer, version))
 }
 
-fn committed_in(value: &[u8], kind: i16) -> Result<Committed, RecordError> {
-    let (version, mut reader) = opened_value(value, kind, NEWEST_OFFSET)?;
+fn decode_offset(value: &[u8], kind: i16) -> Result<CommittedOffset, GroupRecordError> {
+    let (version, mut reader) = split_value_version(value, kind, NEWEST_OFFSET)?;
     let value = OffsetCommitValue::decode(&mut reader, version)?;
-    Ok(Committed {
+    Ok(CommittedOffset {
         offset: Offset(value.offset),
         leader_epoch: LeaderEpoch(value.leader_epoch),
         metadata: value.metadata,
@@ -225,8 +227,8 @@ fn committed_in(value: &[u8], kind: i16) -> Result<Committed, RecordError> {
     })
 }
 
-fn classic_in(value: &[u8]) -> Result<ClassicRecord, RecordError> {
-    let (version, mut reader) = opened_value(value, CLASSIC_KIND, NEWEST_CLASSIC)?;
+fn decode_classic(value: &[u8]) -> Result<ClassicRecord, GroupRecordError> {
+    let (version, mut reader) = split_value_version(value, CLASSIC_KIND, NEWEST_CLASSIC)?;
     let value = GroupMetadataValue::decode(&mut reader, version)?;
     Ok(ClassicRecord {
         protocol_type: value.protocol_type,
@@ -234,14 +236,14 @@ fn classic_in(value: &[u8]) -> Result<ClassicRecord, RecordError> {
         protocol: value.protocol,
         leader: value.leader,
         since_ms: value.current_state_timestamp,
-        members: value.members.into_iter().map(member_in).collect(),
+        members: value.members.into_iter().map(to_member_record).collect(),
     })
 }
 
-fn member_in(member: MemberMetadata) -> MemberRecord {
+fn to_member_record(member: MemberMetadata) -> MemberRecord {
     MemberRecord {
         id: member.member_id,
-        instance: member.group_instance_id,
+        instance_id: member.group_instance_id,
         client_id: member.client_id,
         client_host: member.client_host,
         rebalance_timeout_ms: member.rebalance_timeout,
@@ -255,7 +257,7 @@ impl ClassicRecord {
     fn to_message(&self) -> GroupMetadataValue {
         let member = |member: &MemberRecord| MemberMetadata {
             member_id: member.id.clone(),
-            group_instance_id: member.instance.clone(),
+            group_instance_id: member.instance_id.clone(),
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
             rebalance_timeout: member.rebalance_timeout_ms,
@@ -283,12 +285,12 @@ mod tests {
     }
 
     #[test]
-    fn offsets_lie_as_kafka_writes_them() {
-        let record = Record::Offset {
+    fn offsets_are_encoded_as_kafka_does() {
+        let record = GroupRecord::Offset {
             group: "g".to_owned(),
             topic: "t".to_owned(),
             partition: 3,
-            committed: Some(Committed {
+            committed: Some(CommittedOffset {
                 offset: Offset(7),
                 leader_epoch: LeaderEpoch(2),
                 metadata: "m".to_owned(),
@@ -302,24 +304,27 @@ mod tests {
         let wanted = "0003 0000000000000007 00000002 00016d 0000000000000005";
         let value = value.expect("it has one");
         assert_eq!(hex(&value), wanted.replace(' ', ""));
-        let read = Record::decode(&key, Some(&value)).expect("it is ours");
+        let read = GroupRecord::decode(&key, Some(&value)).expect("it is ours");
         assert_eq!(read, Some(record));
     }
 
     #[test]
-    fn kinds_nobody_knows_are_passed_over_and_cut_ones_are_not() {
-        let unknown = Record::decode(&[0, 99, 1, 2], Some(&[0, 0]));
+    fn unknown_kinds_are_skipped_and_truncated_records_are_errors() {
+        let unknown = GroupRecord::decode(&[0, 99, 1, 2], Some(&[0, 0]));
         assert!(matches!(unknown, Ok(None)));
-        assert!(matches!(Record::decode(&[0], None), Err(RecordError::Cut)));
-        let cut = Record::decode(&[0, 2, 0, 9, b'g'], None);
-        assert!(matches!(cut, Err(RecordError::Decode(_))));
+        assert!(matches!(
+            GroupRecord::decode(&[0], None),
+            Err(GroupRecordError::Truncated)
+        ));
+        let cut = GroupRecord::decode(&[0, 2, 0, 9, b'g'], None);
+        assert!(matches!(cut, Err(GroupRecordError::Decode(_))));
     }
 
     #[test]
-    fn a_group_lies_as_it_was_and_a_missing_value_says_it_is_gone() {
+    fn a_group_round_trips_and_a_missing_value_is_a_tombstone() {
         let member = MemberRecord {
             id: "c-1".to_owned(),
-            instance: Some("i".to_owned()),
+            instance_id: Some("i".to_owned()),
             client_id: "c".to_owned(),
             client_host: "/127.0.0.1".to_owned(),
             rebalance_timeout_ms: 9,
@@ -337,9 +342,9 @@ mod tests {
         };
         for state in [Some(state), None] {
             let group = "g".to_owned();
-            let record = Record::Classic { group, state };
+            let record = GroupRecord::Classic { group, state };
             let (key, value) = record.encode().expect("it is short");
-            let read = Record::decode(&key, value.as_deref()).expect("it is ours");
+            let read = GroupRecord::decode(&key, value.as_deref()).expect("it is ours");
             assert_eq!(read, Some(record));
         }
     }

@@ -1,4 +1,4 @@
-//! All groups of one partition of `__consumer_offsets`, and the verbs on them.
+//! All groups of one partition of `__consumer_offsets`, and the operations on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,19 +8,18 @@ use klar_wire::messages::heartbeat::HeartbeatRequest;
 use klar_wire::messages::join_group::JoinGroupRequest;
 use klar_wire::messages::sync_group::SyncGroupRequest;
 
-use super::Refusal;
-use super::alarms::{Alarm, Alarms};
-use super::assignor::Assignor;
-use super::classic::{ClassicGroup, ClassicState, Scope};
-use super::classic_join::Offer;
-use super::classic_leave::Leaver;
+use super::GroupError;
+use super::assignor::ServerAssignor;
+use super::classic::{ClassicContext, ClassicGroup, ClassicState};
+use super::classic_join::JoinAttempt;
+use super::classic_leave::LeavingMember;
 use super::consumer::ConsumerMember;
-use super::kind::{Group, GroupKind};
-use super::record::Record;
-use super::turn::{Caller, Reply, Turn};
-use crate::metadata::Image;
+use super::kind::{GroupEntry, GroupKind};
+use super::output::{GroupCaller, GroupOutput, GroupReply};
+use super::record::GroupRecord;
+use super::timers::{GroupTimer, GroupTimers};
+use crate::metadata::MetadataImage;
 
-/// Groups one shard keeps; nobody founds more.
 pub(super) const MAX_GROUPS: usize = 20_000;
 
 /// The settings a coordinator works by.
@@ -39,15 +38,15 @@ pub struct GroupConfig {
     /// Members of one group of the new protocol.
     pub consumer_max_size: usize,
     /// Those its members may choose from; the first if none chooses.
-    pub assignors: Vec<Assignor>,
+    pub assignors: Vec<ServerAssignor>,
     pub migration: MigrationPolicy,
-    /// What groups have for themselves, by group.
-    pub own: BTreeMap<String, OwnTimes>,
+    /// Per-group overrides.
+    pub overrides: BTreeMap<String, GroupTimeoutOverrides>,
 }
 
-/// Times of one group of the new protocol; `None` is that of all groups.
+/// One consumer-protocol group's timeouts; `None` is the broker's value.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct OwnTimes {
+pub struct GroupTimeoutOverrides {
     pub session_timeout_ms: Option<i32>,
     pub heartbeat_interval_ms: Option<i32>,
 }
@@ -65,7 +64,7 @@ pub enum MigrationPolicy {
 
 impl MigrationPolicy {
     /// By the value of `group.consumer.migration.policy`.
-    pub fn named(name: &str) -> Option<MigrationPolicy> {
+    pub fn from_name(name: &str) -> Option<MigrationPolicy> {
         Some(match name {
             "disabled" => MigrationPolicy::Disabled,
             "upgrade" => MigrationPolicy::Upgrade,
@@ -75,14 +74,14 @@ impl MigrationPolicy {
         })
     }
 
-    pub(super) fn upgrades(self) -> bool {
+    pub(super) fn allows_upgrade(self) -> bool {
         matches!(
             self,
             MigrationPolicy::Upgrade | MigrationPolicy::Bidirectional
         )
     }
 
-    pub(super) fn downgrades(self) -> bool {
+    pub(super) fn allows_downgrade(self) -> bool {
         matches!(
             self,
             MigrationPolicy::Downgrade | MigrationPolicy::Bidirectional
@@ -91,13 +90,15 @@ impl MigrationPolicy {
 }
 
 impl GroupConfig {
-    /// Milliseconds after which a member of a group of the new protocol is out if it is not heard. One that speaks
-    /// the classic protocol has said so itself.
+    /// The session timeout of a member of a consumer-protocol group. A classic member sets its own.
     pub(super) fn session_timeout_ms(&self, group: &str, member: &ConsumerMember) -> i32 {
-        match &member.about.classic {
+        match &member.info.classic {
             Some(classic) => classic.session_timeout_ms,
             None => {
-                let own = self.own.get(group).and_then(|own| own.session_timeout_ms);
+                let own = self
+                    .overrides
+                    .get(group)
+                    .and_then(|own| own.session_timeout_ms);
                 own.unwrap_or(self.consumer_session_timeout_ms)
             }
         }
@@ -106,7 +107,7 @@ impl GroupConfig {
     /// Milliseconds between two heartbeats of a member of the new protocol.
     pub(super) fn heartbeat_interval_ms(&self, group: &str) -> i32 {
         let own = self
-            .own
+            .overrides
             .get(group)
             .and_then(|own| own.heartbeat_interval_ms);
         own.unwrap_or(self.consumer_heartbeat_interval_ms)
@@ -115,80 +116,79 @@ impl GroupConfig {
 
 /// All groups of one partition of `__consumer_offsets`.
 #[derive(Debug)]
-pub struct Shard {
+pub struct GroupShard {
     /// All shards of a broker share it.
     pub(super) config: Arc<GroupConfig>,
-    pub(super) groups: BTreeMap<String, Group>,
-    pub(super) alarms: Alarms,
-    /// When offsets are next looked through for old ones; `None` until it coordinates.
-    expiry: Option<Time>,
+    pub(super) groups: BTreeMap<String, GroupEntry>,
+    pub(super) timers: GroupTimers,
+    /// When to check for expired offsets next; `None` until it coordinates.
+    next_expiry_check: Option<Time>,
     /// Grows with every change of a group.
-    pub(super) changed: u64,
+    pub(super) revision: u64,
     /// The groups whose offsets open transactions will commit, by producer.
     pub(super) transactions: BTreeMap<ProducerId, BTreeSet<String>>,
     /// Grows with every change of topics. Groups that have not looked at them yet have seen 0.
     pub(super) topics_version: u64,
 }
 
-impl Shard {
-    /// Nobody is known yet: the partition's records are to be applied, in order, then [`Shard::begin`] called.
-    pub fn new(config: Arc<GroupConfig>) -> Shard {
-        Shard {
+impl GroupShard {
+    /// An empty shard. Apply the partition's records in order, then call [`GroupShard::activate`].
+    pub fn new(config: Arc<GroupConfig>) -> GroupShard {
+        GroupShard {
             config,
             groups: BTreeMap::new(),
-            alarms: Alarms::default(),
-            expiry: None,
-            changed: 0,
+            timers: GroupTimers::default(),
+            next_expiry_check: None,
+            revision: 0,
             transactions: BTreeMap::new(),
             topics_version: 1,
         }
     }
 
-    /// Puts settings in force.
     pub fn set_config(&mut self, config: Arc<GroupConfig>) {
         self.config = config;
     }
 
-    /// Takes over what was written.
-    pub fn apply(&mut self, record: &Record) {
-        self.changed += 1;
+    /// Applies a record.
+    pub fn apply(&mut self, record: &GroupRecord) {
+        self.revision += 1;
         let name = record.group();
-        if record.is_gone() && !self.groups.contains_key(name) {
+        if record.is_tombstone() && !self.groups.contains_key(name) {
             return;
         }
         let group = self.groups.entry(name.to_owned()).or_default();
-        group.changed = self.changed;
+        group.revision = self.revision;
         match record {
-            Record::Offset {
+            GroupRecord::Offset {
                 topic,
                 partition,
                 committed: Some(committed),
                 ..
             } => {
-                let order = self.changed;
+                let order = self.revision;
                 group
                     .offsets
                     .put(topic, *partition, order, committed.clone());
             }
-            Record::Offset {
+            GroupRecord::Offset {
                 topic, partition, ..
             } => {
                 group.offsets.remove(topic, *partition);
-                group.pending.forget(topic, *partition);
+                group.pending.remove(topic, *partition);
             }
-            Record::Classic { state, .. } => group.apply_classic(state.as_ref()),
-            Record::Consumer { part, .. } => group.apply_consumer(part),
+            GroupRecord::Classic { state, .. } => group.apply_classic(state.as_ref()),
+            GroupRecord::Consumer { part, .. } => group.apply_consumer(part),
         }
-        // One whose last offset is deleted is there until it is deleted itself, or found empty.
-        if record.ends_group() && group.is_bare() {
+        // A group without offsets stays until it is deleted or expires.
+        if record.is_group_tombstone() && group.is_removable() {
             self.groups.remove(name);
         }
     }
 
-    /// Begins to coordinate: everything written is applied.
-    pub fn begin(&mut self, now: Time) {
-        self.changed += 1;
-        let mut turn = Turn::default();
+    /// Starts coordinating, after all records were applied.
+    pub fn activate(&mut self, now: Time) {
+        self.revision += 1;
+        let mut output = GroupOutput::default();
         let mut consumers = Vec::new();
         for (name, group) in &mut self.groups {
             let classic = match &mut group.kind {
@@ -198,247 +198,258 @@ impl Shard {
                     continue;
                 }
             };
-            let mut scope = Scope {
+            let mut context = ClassicContext {
                 now,
                 name,
                 config: &self.config,
-                alarms: &mut self.alarms,
-                turn: &mut turn,
+                timers: &mut self.timers,
+                output: &mut output,
             };
-            classic.resume(&mut scope);
+            classic.resume(&mut context);
         }
         for name in consumers {
             self.resume_consumer(now, &name);
         }
-        self.expiry = Some(now.plus_ms(self.config.offsets_retention_check_ms));
+        self.next_expiry_check = Some(now.plus_ms(self.config.offsets_retention_check_ms));
     }
 
     /// Its groups, by name.
-    pub fn groups(&self) -> &BTreeMap<String, Group> {
+    pub fn groups(&self) -> &BTreeMap<String, GroupEntry> {
         &self.groups
     }
 
-    /// When to call [`Shard::on_tick`] next.
+    /// When to call [`GroupShard::on_tick`] next.
     pub fn next_wakeup(&self) -> Option<Time> {
-        [self.alarms.next(), self.expiry]
+        [self.timers.next(), self.next_expiry_check]
             .into_iter()
             .flatten()
             .min()
     }
 
-    /// Does what is due, with the topics there are.
-    pub fn on_tick(&mut self, now: Time, topics: &Image) -> Turn {
-        let mut turn = Turn::default();
-        while let Some((name, alarm)) = self.alarms.take_due(now) {
-            turn.end_decision();
-            if self.consumer(&name).is_some() {
-                self.on_consumer_alarm(&mut turn, now, topics, &name, alarm);
+    /// Handles due timers and offset expiry.
+    pub fn on_tick(&mut self, now: Time, topics: &MetadataImage) -> GroupOutput {
+        let mut output = GroupOutput::default();
+        while let Some((name, timer)) = self.timers.take_due(now) {
+            output.end_decision();
+            if self.consumer_group(&name).is_some() {
+                self.on_consumer_timer(&mut output, now, topics, &name, timer);
                 continue;
             }
-            self.on_classic(now, &name, &mut turn, |classic, scope| match alarm {
-                Alarm::Session(id) => classic.on_session_alarm(scope, &id),
-                Alarm::Pending(id) => classic.on_pending_alarm(scope, &id),
-                Alarm::Rebalance => classic.on_rebalance_alarm(scope),
-                // Of the group of the new protocol it was.
-                Alarm::Step(_) => {}
+            self.with_classic_group(now, &name, &mut output, |classic, context| match timer {
+                GroupTimer::Session(id) => classic.on_session_timer(context, &id),
+                GroupTimer::Pending(id) => classic.on_pending_timer(context, &id),
+                GroupTimer::Rebalance => classic.on_rebalance_timer(context),
+                // Left over from when it was a consumer-protocol group.
+                GroupTimer::MemberRebalance(_) => {}
             });
         }
-        if self.expiry.is_some_and(|at| at <= now) {
-            self.expiry = Some(now.plus_ms(self.config.offsets_retention_check_ms.max(1)));
+        if self.next_expiry_check.is_some_and(|at| at <= now) {
+            self.next_expiry_check =
+                Some(now.plus_ms(self.config.offsets_retention_check_ms.max(1)));
             let expired = self.expire_offsets(now);
-            turn.end_decision();
-            turn.records.extend(expired.records);
+            output.end_decision();
+            output.records.extend(expired.records);
         }
-        turn
+        output
     }
 
-    /// Carries something out on a classic group; `None` if there is none of that name.
-    pub(super) fn on_classic<T>(
+    /// Runs an operation on a classic group; `None` if there is none of that name.
+    pub(super) fn with_classic_group<T>(
         &mut self,
         now: Time,
         name: &str,
-        turn: &mut Turn,
-        verb: impl FnOnce(&mut ClassicGroup, &mut Scope) -> T,
+        output: &mut GroupOutput,
+        operation: impl FnOnce(&mut ClassicGroup, &mut ClassicContext) -> T,
     ) -> Option<T> {
         let group = self.groups.get_mut(name)?;
         let GroupKind::Classic(classic) = &mut group.kind else {
             return None;
         };
-        self.changed += 1;
-        group.changed = self.changed;
-        let mut scope = Scope {
+        self.revision += 1;
+        group.revision = self.revision;
+        let mut context = ClassicContext {
             now,
             name,
             config: &self.config,
-            alarms: &mut self.alarms,
-            turn,
+            timers: &mut self.timers,
+            output,
         };
-        Some(verb(classic, &mut scope))
+        Some(operation(classic, &mut context))
     }
 
-    /// JoinGroup in this version.
-    pub fn join(&mut self, caller: &Caller, request: &JoinGroupRequest, version: i16) -> Turn {
-        let mut turn = Turn::default();
-        let joined = self.try_join(&mut turn, caller, request, version);
-        if let Err((refusal, id)) = joined {
-            turn.reply(caller.connection, Reply::NotJoined(refusal, id));
+    /// Handles JoinGroup.
+    pub fn join(
+        &mut self,
+        caller: &GroupCaller,
+        request: &JoinGroupRequest,
+        version: i16,
+    ) -> GroupOutput {
+        let mut output = GroupOutput::default();
+        let joined = self.try_join(&mut output, caller, request, version);
+        if let Err((error, id)) = joined {
+            output.reply(caller.connection, GroupReply::JoinFailed(error, id));
         }
-        turn
+        output
     }
 
     fn try_join(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
+        output: &mut GroupOutput,
+        caller: &GroupCaller,
         request: &JoinGroupRequest,
         version: i16,
-    ) -> Result<(), (Refusal, String)> {
+    ) -> Result<(), (GroupError, String)> {
         let (name, id) = (&request.group_id, &request.member_id);
-        let refuse = |refusal| Err((refusal, id.clone()));
+        let refuse = |error| Err((error, id.clone()));
         if name.is_empty() {
-            return refuse(Refusal::InvalidGroupId);
+            return refuse(GroupError::InvalidGroupId);
         }
         let sessions = self.config.min_session_timeout_ms..=self.config.max_session_timeout_ms;
         if !sessions.contains(&request.session_timeout_ms) {
-            return refuse(Refusal::InvalidSessionTimeout);
+            return refuse(GroupError::InvalidSessionTimeout);
         }
-        let offer = Offer::new(caller, request, version);
-        if let Some(consumer) = self.consumer(name) {
+        let attempt = JoinAttempt::new(caller, request, version);
+        if let Some(consumer) = self.consumer_group(name) {
             if !consumer.members().is_empty() {
-                return self.join_consumer(turn, caller, &offer);
+                return self.join_consumer(output, caller, &attempt);
             }
             if !id.is_empty() {
-                return refuse(Refusal::UnknownMember);
+                return refuse(GroupError::UnknownMember);
             }
-            self.empty_to_classic(turn, caller.now, name);
+            self.empty_to_classic(output, caller.now, name);
         }
         if !self.groups.contains_key(name) {
             if !id.is_empty() {
-                return refuse(Refusal::UnknownMember);
+                return refuse(GroupError::UnknownMember);
             }
             if self.groups.len() >= MAX_GROUPS {
-                return refuse(Refusal::NotAvailable);
+                return refuse(GroupError::NotAvailable);
             }
-            self.groups.insert(name.clone(), Group::default());
+            self.groups.insert(name.clone(), GroupEntry::default());
         }
-        let joined = self.on_classic(caller.now, name, turn, |classic, scope| {
-            classic.join(scope, &offer)
+        let joined = self.with_classic_group(caller.now, name, output, |classic, context| {
+            classic.join(context, &attempt)
         });
         joined.expect("the group was put there")
     }
 
-    /// SyncGroup.
-    pub fn sync(&mut self, caller: &Caller, request: &SyncGroupRequest) -> Turn {
-        let mut turn = Turn::default();
-        if self.consumer(&request.group_id).is_some() {
+    pub fn sync(&mut self, caller: &GroupCaller, request: &SyncGroupRequest) -> GroupOutput {
+        let mut output = GroupOutput::default();
+        if self.consumer_group(&request.group_id).is_some() {
             let synced = self.sync_consumer(caller, request);
-            turn.reply(caller.connection, Reply::Synced(synced));
-            return turn;
+            output.reply(caller.connection, GroupReply::Synced(synced));
+            return output;
         }
-        let synced = self.on_classic(caller.now, &request.group_id, &mut turn, |group, scope| {
-            group.sync(scope, caller, request)
-        });
-        if let Err(refusal) = synced.unwrap_or(Err(Refusal::UnknownMember)) {
-            turn.reply(caller.connection, Reply::Synced(Err(refusal)));
+        let synced = self.with_classic_group(
+            caller.now,
+            &request.group_id,
+            &mut output,
+            |group, context| group.sync(context, caller, request),
+        );
+        if let Err(error) = synced.unwrap_or(Err(GroupError::UnknownMember)) {
+            output.reply(caller.connection, GroupReply::Synced(Err(error)));
         }
-        turn
+        output
     }
 
-    /// Heartbeat.
-    pub fn heartbeat(&mut self, caller: &Caller, request: &HeartbeatRequest) -> Turn {
-        let mut turn = Turn::default();
+    pub fn heartbeat(&mut self, caller: &GroupCaller, request: &HeartbeatRequest) -> GroupOutput {
+        let mut output = GroupOutput::default();
         let group = self.groups.get_mut(&request.group_id);
-        let heard = match group.map(|group| &mut group.kind) {
+        let result = match group.map(|group| &mut group.kind) {
             Some(GroupKind::Classic(classic)) => classic.heartbeat(caller.now, request),
             Some(GroupKind::Consumer(_)) => self.heartbeat_consumer(caller, request),
-            None => Err(Refusal::UnknownMember),
+            None => Err(GroupError::UnknownMember),
         };
-        turn.reply(caller.connection, Reply::Heartbeat(heard));
-        turn
+        output.reply(caller.connection, GroupReply::Heartbeat(result));
+        output
     }
 
-    /// LeaveGroup.
-    pub fn leave(&mut self, caller: &Caller, name: &str, leavers: &[Leaver]) -> Turn {
-        let mut turn = Turn::default();
-        if self.consumer(name).is_some() {
-            let left = self.leave_consumer(&mut turn, caller, name, leavers);
-            turn.reply(caller.connection, Reply::Left(left));
-            return turn;
+    pub fn leave(
+        &mut self,
+        caller: &GroupCaller,
+        name: &str,
+        leaving_members: &[LeavingMember],
+    ) -> GroupOutput {
+        let mut output = GroupOutput::default();
+        if self.consumer_group(name).is_some() {
+            let left = self.leave_consumer(&mut output, caller, name, leaving_members);
+            output.reply(caller.connection, GroupReply::Left(left));
+            return output;
         }
-        let left = self.on_classic(caller.now, name, &mut turn, |group, scope| {
-            group.leave(scope, leavers)
+        let left = self.with_classic_group(caller.now, name, &mut output, |group, context| {
+            group.leave(context, leaving_members)
         });
         let nobody = || {
-            leavers
+            leaving_members
                 .iter()
-                .map(|_| Err(Refusal::UnknownMember))
+                .map(|_| Err(GroupError::UnknownMember))
                 .collect()
         };
         let left = left.unwrap_or_else(nobody);
-        turn.reply(caller.connection, Reply::Left(left));
-        turn
+        output.reply(caller.connection, GroupReply::Left(left));
+        output
     }
 
     /// DeleteGroups, for one of them.
-    pub fn delete(&mut self, caller: &Caller, name: &str) -> Turn {
-        let mut turn = Turn::default();
-        let deleted = self.try_delete(&mut turn, name);
-        turn.reply(caller.connection, Reply::Deleted(deleted));
-        turn
+    pub fn delete(&mut self, caller: &GroupCaller, name: &str) -> GroupOutput {
+        let mut output = GroupOutput::default();
+        let deleted = self.try_delete(&mut output, name);
+        output.reply(caller.connection, GroupReply::Deleted(deleted));
+        output
     }
 
-    fn try_delete(&mut self, turn: &mut Turn, name: &str) -> Result<(), Refusal> {
-        let group = self.groups.get(name).ok_or(Refusal::GroupNotFound)?;
+    fn try_delete(&mut self, output: &mut GroupOutput, name: &str) -> Result<(), GroupError> {
+        let group = self.groups.get(name).ok_or(GroupError::GroupNotFound)?;
         // As in Kafka, a member that was only given its id counts only while a rebalance waits for it.
         let is_empty = match &group.kind {
             GroupKind::Classic(classic) => classic.state() == ClassicState::Empty,
             GroupKind::Consumer(consumer) => consumer.members().is_empty(),
         };
         if !is_empty {
-            return Err(Refusal::NonEmptyGroup);
+            return Err(GroupError::NonEmptyGroup);
         }
-        let known = group.partitions_known();
+        let known = group.partitions_with_offsets();
         let gone = known.map(|(topic, partition)| (topic.to_owned(), partition));
         let gone = gone.collect();
-        self.forget(turn, name, gone);
-        self.write_gone(turn, name);
+        self.remove_offsets(output, name, gone);
+        self.write_group_tombstone(output, name);
         Ok(())
     }
 
-    /// Writes that there is no such group any more; what it committed stays.
-    pub(super) fn write_gone(&mut self, turn: &mut Turn, name: &str) {
-        if self.consumer(name).is_some() {
-            return self.end_consumer_group(turn, name);
+    /// Writes a group's tombstones; its offsets stay.
+    pub(super) fn write_group_tombstone(&mut self, output: &mut GroupOutput, name: &str) {
+        if self.consumer_group(name).is_some() {
+            return self.delete_consumer_group(output, name);
         }
         let group = self.groups.get(name).map(|group| &group.kind);
         if let Some(GroupKind::Classic(classic)) = group {
             for id in classic.pending.keys() {
-                self.alarms.forget(name, &Alarm::Pending(id.clone()));
+                self.timers.cancel(name, &GroupTimer::Pending(id.clone()));
             }
         }
-        let record = Record::Classic {
+        let record = GroupRecord::Classic {
             group: name.to_owned(),
             state: None,
         };
         self.apply(&record);
-        turn.records.push(record);
+        output.records.push(record);
     }
 
-    /// Ends coordinating: everybody who waits is told to look for the coordinator.
-    pub fn end(&mut self) -> Turn {
-        let mut turn = Turn::default();
+    /// Stops coordinating and fails all pending requests with NOT_COORDINATOR.
+    pub fn deactivate(&mut self) -> GroupOutput {
+        let mut output = GroupOutput::default();
         for group in self.groups.values_mut() {
             if let GroupKind::Classic(classic) = &mut group.kind {
-                classic.refuse_waiting(Refusal::NotCoordinator, &mut turn);
+                classic.fail_pending_requests(GroupError::NotCoordinator, &mut output);
             }
         }
-        turn
+        output
     }
 
-    /// What must hold at any moment.
-    pub fn check(&self) {
+    /// Panics if the shard is inconsistent.
+    pub fn check_invariants(&self) {
         for group in self.groups.values() {
-            group.check();
+            group.check_invariants();
         }
         self.check_transactions();
     }

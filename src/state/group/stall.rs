@@ -1,28 +1,29 @@
 //! Keeps a stall of the coordinator from counting against the members of its groups.
 
-use super::Shard;
-use super::alarms::Alarm;
+use super::GroupShard;
 use super::kind::GroupKind;
+use super::timers::GroupTimer;
 
-impl Shard {
+impl GroupShard {
     /// Gives every member so much more time for its next heartbeat and for its part in a rebalance.
     pub fn postpone_deadlines(&mut self, by_us: u64) {
-        // The alarms of members set themselves again when they find a later deadline.
+        // Member timers reschedule themselves when they find a later deadline.
         for (name, group) in &mut self.groups {
             match &mut group.kind {
                 GroupKind::Classic(classic) => {
                     for member in classic.members.values_mut() {
-                        member.session_until = member.session_until.plus_us(by_us);
+                        member.session_deadline = member.session_deadline.plus_us(by_us);
                     }
-                    if let Some(until) = &mut classic.rebalance_until {
+                    if let Some(until) = &mut classic.rebalance_deadline {
                         *until = until.plus_us(by_us);
-                        self.alarms.set(*until, name, Alarm::Rebalance);
+                        self.timers.set(*until, name, GroupTimer::Rebalance);
                     }
                 }
                 GroupKind::Consumer(consumer) => {
-                    for clock in consumer.clocks.values_mut() {
-                        clock.session_until = clock.session_until.plus_us(by_us);
-                        clock.step_by = clock.step_by.map(|by| by.plus_us(by_us));
+                    for deadlines in consumer.deadlines.values_mut() {
+                        deadlines.session_deadline = deadlines.session_deadline.plus_us(by_us);
+                        deadlines.rebalance_deadline =
+                            deadlines.rebalance_deadline.map(|by| by.plus_us(by_us));
                     }
                 }
             }

@@ -6,8 +6,8 @@
 use regex_automata::meta::{Config, Regex};
 use regex_automata::util::syntax;
 
-use super::Refusal;
-use super::pattern_syntax::translated;
+use super::GroupError;
+use super::pattern_syntax::translate;
 
 /// Bytes an expression may have.
 const MAX_BYTES: usize = 4096;
@@ -25,13 +25,13 @@ impl TopicPattern {
     ///
     /// # Errors
     /// One that is not valid, or too large.
-    pub fn new(expression: &str) -> Result<TopicPattern, Refusal> {
+    pub fn new(expression: &str) -> Result<TopicPattern, GroupError> {
         if expression.len() > MAX_BYTES {
-            return Err(Refusal::InvalidRegularExpression);
+            return Err(GroupError::InvalidRegularExpression);
         }
-        let whole = translated(expression).map(|expression| format!(r"\A(?:{expression})\z"));
-        let whole = whole.ok_or(Refusal::InvalidRegularExpression)?;
-        Ok(TopicPattern(compiled(&whole)?))
+        let whole = translate(expression).map(|expression| format!(r"\A(?:{expression})\z"));
+        let whole = whole.ok_or(GroupError::InvalidRegularExpression)?;
+        Ok(TopicPattern(compile(&whole)?))
     }
 
     /// Whether it matches a topic's whole name.
@@ -40,7 +40,7 @@ impl TopicPattern {
     }
 }
 
-fn compiled(expression: &str) -> Result<Regex, Refusal> {
+fn compile(expression: &str) -> Result<Regex, GroupError> {
     let config = Config::new()
         .nfa_size_limit(Some(MAX_COMPILED_BYTES))
         .hybrid_cache_capacity(MAX_COMPILED_BYTES);
@@ -48,7 +48,7 @@ fn compiled(expression: &str) -> Result<Regex, Refusal> {
         .configure(config)
         .syntax(syntax::Config::new().nest_limit(MAX_NESTING))
         .build(expression);
-    regex.map_err(|_| Refusal::InvalidRegularExpression)
+    regex.map_err(|_| GroupError::InvalidRegularExpression)
 }
 
 #[cfg(test)]
@@ -96,14 +96,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_expression_or_too_large_is_refused() {
+    fn invalid_and_oversized_expressions_are_rejected() {
         let long = "a".repeat(MAX_BYTES + 1);
         let deep = "(".repeat(200) + &")".repeat(200);
         for expression in ["(", "a)|(b", r"(\w{1000}){1000}", "(?<=a)b", &long, &deep] {
             let refused = TopicPattern::new(expression).err();
             assert_eq!(
                 refused,
-                Some(Refusal::InvalidRegularExpression),
+                Some(GroupError::InvalidRegularExpression),
                 "{expression}"
             );
         }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, IncarnationId};
 
-/// Earlier incarnations remembered for each broker: more than can have a registration under way.
+/// How many earlier incarnations are remembered per broker: more than can have a registration in flight.
 const MAX_RETIRED: usize = 16;
 
 /// One registered broker as the controller knows it.
@@ -14,9 +14,9 @@ pub struct BrokerImage {
     pub incarnation: IncarnationId,
     pub epoch: BrokerEpoch,
     /// Where it is reached, one per listener.
-    pub endpoints: Vec<Endpoint>,
+    pub endpoints: Vec<RegisteredEndpoint>,
     pub rack: Option<String>,
-    /// Registered but not to be used: it does not lead, is in no ISR (E5) and clients are not told of it.
+    /// A fenced broker is registered, but it does not lead, is in no ISR (E5) and is not advertised to clients.
     pub fenced: bool,
     /// It is handing its leaderships over to stop.
     pub in_controlled_shutdown: bool,
@@ -24,7 +24,7 @@ pub struct BrokerImage {
 
 /// One address of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Endpoint {
+pub struct RegisteredEndpoint {
     /// The listener's name.
     pub name: String,
     pub host: String,
@@ -32,7 +32,7 @@ pub struct Endpoint {
 }
 
 impl BrokerImage {
-    /// Whether it may lead and be in an ISR: neither fenced nor on its way out.
+    /// Whether it may lead and be in an ISR: neither fenced nor in controlled shutdown.
     pub fn is_live(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
@@ -44,11 +44,11 @@ impl BrokerImage {
     }
 }
 
-/// Incarnations of one broker id that are over (E6).
+/// The earlier incarnations of one broker id (E6).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Retired(VecDeque<IncarnationId>);
+pub(super) struct RetiredIncarnations(VecDeque<IncarnationId>);
 
-impl Retired {
+impl RetiredIncarnations {
     pub fn push(&mut self, incarnation: IncarnationId) {
         self.0.push_back(incarnation);
         if self.0.len() > MAX_RETIRED {

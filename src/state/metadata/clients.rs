@@ -1,28 +1,28 @@
-//! What the cluster keeps about clients: their quotas and the users with SCRAM credentials.
+//! Client quotas and SCRAM users.
 //!
-//! Both are kept and described only. klar enforces no quota and asks for no password, so it stores no secret of a
-//! credential.
+//! Both are only stored and described. klar enforces no quota and asks for no password, so it stores no credential
+//! secrets.
 
 use std::collections::BTreeMap;
 
-use super::record::Record;
+use super::record::MetadataRecord;
 
-/// Whom a quota is for: a name by `user`, `client-id` or `ip`; `None` is whoever has no quota by name.
+/// The entity of a quota: a name for `user`, `client-id` or `ip`, where `None` is the default entity.
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
 /// A quota's value. Bits, so that records can be compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QuotaValue(u64);
 
-/// Everything kept about clients.
+/// All client quotas and SCRAM users.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Clients {
+pub struct ClientMetadata {
     quotas: BTreeMap<QuotaEntity, BTreeMap<String, QuotaValue>>,
     /// Iterations by user and mechanism.
     scram: BTreeMap<(String, i8), i32>,
 }
 
-impl Clients {
+impl ClientMetadata {
     pub(super) fn put_quota(&mut self, entity: &QuotaEntity, key: &str, value: Option<QuotaValue>) {
         let quotas = self.quotas.entry(entity.clone()).or_default();
         match value {
@@ -54,20 +54,24 @@ impl Clients {
     }
 
     /// The records that build this again.
-    pub(super) fn records(&self) -> impl Iterator<Item = Record> {
+    pub(super) fn records(&self) -> impl Iterator<Item = MetadataRecord> {
         let quotas = self.quotas.iter().flat_map(|(entity, quotas)| {
-            quotas.iter().map(move |(key, value)| Record::ClientQuota {
-                entity: entity.clone(),
-                key: key.clone(),
-                value: Some(*value),
-            })
+            quotas
+                .iter()
+                .map(move |(key, value)| MetadataRecord::ClientQuota {
+                    entity: entity.clone(),
+                    key: key.clone(),
+                    value: Some(*value),
+                })
         });
         let scram = self.scram();
-        let scram = scram.map(|(user, mechanism, iterations)| Record::ScramCredential {
-            user: user.to_owned(),
-            mechanism,
-            iterations: Some(iterations),
-        });
+        let scram = scram.map(
+            |(user, mechanism, iterations)| MetadataRecord::ScramCredential {
+                user: user.to_owned(),
+                mechanism,
+                iterations: Some(iterations),
+            },
+        );
         quotas.chain(scram)
     }
 }

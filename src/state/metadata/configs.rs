@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use super::ignored_configs::IGNORED_ROWS;
+use super::ignored_configs::IGNORED_CONFIGS;
 
 /// A configuration's type, with the numbers DescribeConfigs uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,12 +23,12 @@ pub enum ConfigType {
 
 /// Which values of the type are allowed.
 #[derive(Debug, Clone, Copy)]
-pub enum Allowed {
+pub enum ConfigConstraint {
     Any,
     AtLeast(i64),
     Between(i64, i64),
-    /// A share between 0 and 1.
-    Share,
+    /// A ratio between 0 and 1.
+    Ratio,
     OneOf(&'static [&'static str]),
     /// Each element of the list is one of these.
     Subset(&'static [&'static str]),
@@ -37,49 +37,50 @@ pub enum Allowed {
     /// `partition:broker` each, or a single `*`.
     Replicas,
     /// Where a share group begins to read.
-    Reset,
+    OffsetReset,
 }
 
 /// One topic configuration.
 #[derive(Debug)]
-pub struct TopicRow {
+pub struct TopicConfigDef {
     pub name: &'static str,
     pub kind: ConfigType,
-    pub allowed: Allowed,
-    /// Broker configurations it falls back to, strongest first, each with the factor to this row's unit.
+    pub allowed: ConfigConstraint,
+    /// The broker configurations it falls back to, in order of precedence, each with the factor that converts it to
+    /// this one's unit.
     pub falls_back_to: &'static [(&'static str, i64)],
-    /// For those that fall back to none.
+    /// The default, if there is no broker configuration to fall back to.
     pub default: Option<&'static str>,
     pub doc: &'static str,
 }
 
-/// Who may change a broker configuration while the broker runs.
+/// How a broker configuration can be changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Change {
+pub enum ConfigUpdateMode {
     /// Only by starting again with `--set`.
-    AtStart,
+    ReadOnly,
     /// By AlterConfigs, for one broker or for all.
-    Live,
+    ClusterWide,
     /// By AlterConfigs, for one broker only.
-    OneBroker,
+    PerBroker,
 }
 
 /// One broker configuration.
 #[derive(Debug)]
-pub struct BrokerRow {
+pub struct BrokerConfigDef {
     pub name: &'static str,
     pub kind: ConfigType,
-    pub allowed: Allowed,
-    /// `None` when unset by default: then a weaker name decides.
+    pub allowed: ConfigConstraint,
+    /// `None` if it is unset by default; then a synonym of lower precedence applies.
     pub default: Option<&'static str>,
-    pub change: Change,
+    pub update_mode: ConfigUpdateMode,
     pub doc: &'static str,
 }
 
 /// Why a value is refused, in Kafka's words.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("Invalid value {value} for configuration {name}: {why}")]
-pub struct BadValue {
+pub struct InvalidConfigValue {
     pub name: String,
     pub value: String,
     pub why: String,
@@ -95,11 +96,11 @@ const INT_MAX: i64 = i32::MAX as i64;
 const fn topic(
     name: &'static str,
     kind: ConfigType,
-    allowed: Allowed,
+    allowed: ConfigConstraint,
     falls_back_to: &'static [(&'static str, i64)],
     doc: &'static str,
-) -> TopicRow {
-    TopicRow {
+) -> TopicConfigDef {
+    TopicConfigDef {
         name,
         kind,
         allowed,
@@ -109,58 +110,58 @@ const fn topic(
     }
 }
 
-/// One that no broker configuration stands behind.
+/// A topic configuration without a broker-level default.
 const fn topic_only(
     name: &'static str,
     kind: ConfigType,
-    allowed: Allowed,
+    allowed: ConfigConstraint,
     default: Option<&'static str>,
     doc: &'static str,
-) -> TopicRow {
+) -> TopicConfigDef {
     let row = topic(name, kind, allowed, &[], doc);
-    TopicRow { default, ..row }
+    TopicConfigDef { default, ..row }
 }
 
-pub(super) const fn live(
+pub(super) const fn dynamic(
     name: &'static str,
     kind: ConfigType,
-    allowed: Allowed,
+    allowed: ConfigConstraint,
     default: Option<&'static str>,
     doc: &'static str,
-) -> BrokerRow {
-    BrokerRow {
+) -> BrokerConfigDef {
+    BrokerConfigDef {
         name,
         kind,
         allowed,
         default,
-        change: Change::Live,
+        update_mode: ConfigUpdateMode::ClusterWide,
         doc,
     }
 }
 
-pub(super) const fn fixed(
+pub(super) const fn read_only(
     name: &'static str,
     kind: ConfigType,
-    allowed: Allowed,
+    allowed: ConfigConstraint,
     default: Option<&'static str>,
     doc: &'static str,
-) -> BrokerRow {
-    BrokerRow {
+) -> BrokerConfigDef {
+    BrokerConfigDef {
         name,
         kind,
         allowed,
         default,
-        change: Change::AtStart,
+        update_mode: ConfigUpdateMode::ReadOnly,
         doc,
     }
 }
 
-use Allowed::{Any, AtLeast, Between, Level, OneOf, Replicas, Share, Subset};
+use ConfigConstraint::{Any, AtLeast, Between, Level, OneOf, Ratio, Replicas, Subset};
 use ConfigType::{Boolean, Class, Double, Int, List, Long, Password, Short, String as Text};
 
 /// Every topic configuration, by name.
 #[rustfmt::skip]
-pub const TOPIC_ROWS: &[TopicRow] = &[
+pub const TOPIC_CONFIGS: &[TopicConfigDef] = &[
     topic("cleanup.policy", List, Subset(TOPIC_POLICIES), &[("log.cleanup.policy", 1)],
         "What happens to old records: `delete` removes whole segments by age and size; `compact` keeps the newest record of each key and so refuses records without a key."),
     topic("compression.gzip.level", Int, Level(1, 9), &[("compression.gzip.level", 1)],
@@ -205,7 +206,7 @@ pub const TOPIC_ROWS: &[TopicRow] = &[
         "How many milliseconds a record's timestamp may lie behind the broker's clock. Used with CreateTime only."),
     topic("message.timestamp.type", Text, OneOf(TIMESTAMP_TYPES), &[("log.message.timestamp.type", 1)],
         "Whether a record carries the time its producer gave it or the time it was appended."),
-    topic("min.cleanable.dirty.ratio", Double, Share, &[("log.cleaner.min.cleanable.ratio", 1)],
+    topic("min.cleanable.dirty.ratio", Double, Ratio, &[("log.cleaner.min.cleanable.ratio", 1)],
         "Share of a log's bytes that must be dirty, written since it was last compacted, before it is compacted again."),
     topic("min.compaction.lag.ms", Long, AtLeast(0), &[("log.cleaner.min.compaction.lag.ms", 1)],
         "Milliseconds a record stays before it may be compacted."),
@@ -241,137 +242,140 @@ pub const TOPIC_ROWS: &[TopicRow] = &[
 
 /// Every broker configuration, by name.
 #[rustfmt::skip]
-pub const BROKER_ROWS: &[BrokerRow] = &[
-    fixed("advertised.listeners", List, Any, None, "Where clients of each listener are told to connect: the port is that of broker 1, and each further broker has the next one. Unset, a client is told the address by which it came in."),
-    fixed("auto.create.topics.enable", Boolean, Any, Some("true"),
+pub const BROKER_CONFIGS: &[BrokerConfigDef] = &[
+    read_only("advertised.listeners", List, Any, None, "Where clients of each listener are told to connect: the port is that of broker 1, and each further broker has the next one. Unset, a client is told the address by which it came in."),
+    read_only("auto.create.topics.enable", Boolean, Any, Some("true"),
         "Whether a client asking for the metadata of an unknown topic makes it."),
-    fixed("auto.leader.rebalance.enable", Boolean, Any, Some("true"),
+    read_only("auto.leader.rebalance.enable", Boolean, Any, Some("true"),
         "Whether the controller gives leadership back to preferred leaders by itself, every leader.imbalance.check.interval.seconds."),
-    // Kafka's default is 2000; brokers in one process can say more often that they live, and failover is the sooner for it.
-    fixed("broker.heartbeat.interval.ms", Int, AtLeast(1), Some("200"), "Milliseconds between two heartbeats of a broker to the controller."),
-    fixed("broker.rack", Text, Any, None, "The rack a broker stands in: a partition's replicas go to different racks where they can."),
-    // Kafka's default is 9000: a network's pauses. Within one process 700 ms of silence is a broker that is gone.
-    fixed("broker.session.timeout.ms", Int, AtLeast(1), Some("700"), "Milliseconds without a heartbeat after which the controller fences a broker and elects other leaders; a third of it once its connection is lost."),
-    live("compression.gzip.level", Int, Level(1, 9), Some("-1"), "Default of the topic configuration of the same name."),
-    live("compression.lz4.level", Int, Between(1, 17), Some("9"), "Default of the topic configuration of the same name."),
-    live("compression.type", Text, OneOf(COMPRESSION_TYPES), Some("producer"), "Default of the topic configuration of the same name."),
-    live("compression.zstd.level", Int, Between(-131_072, 22), Some("3"), "Default of the topic configuration of the same name."),
-    fixed("connections.max.idle.ms", Long, Any, Some("600000"),
+    // Kafka's default is 2000. Brokers in one process can heartbeat more often, which makes failover faster.
+    read_only("broker.heartbeat.interval.ms", Int, AtLeast(1), Some("200"), "Milliseconds between two heartbeats of a broker to the controller."),
+    read_only("broker.rack", Text, Any, None, "The rack a broker stands in: a partition's replicas go to different racks where they can."),
+    // Kafka's default is 9000, to allow for network pauses. Within one process, 700 ms of silence means that the broker
+    // is down.
+    read_only("broker.session.timeout.ms", Int, AtLeast(1), Some("700"), "Milliseconds without a heartbeat after which the controller fences a broker and elects other leaders; a third of it once its connection is lost."),
+    dynamic("compression.gzip.level", Int, Level(1, 9), Some("-1"), "Default of the topic configuration of the same name."),
+    dynamic("compression.lz4.level", Int, Between(1, 17), Some("9"), "Default of the topic configuration of the same name."),
+    dynamic("compression.type", Text, OneOf(COMPRESSION_TYPES), Some("producer"), "Default of the topic configuration of the same name."),
+    dynamic("compression.zstd.level", Int, Between(-131_072, 22), Some("3"), "Default of the topic configuration of the same name."),
+    read_only("connections.max.idle.ms", Long, Any, Some("600000"),
         "Milliseconds after which a connection that asks nothing is closed; negative is never."),
-    fixed("controller.listener.names", List, Any, None, "Listeners of controllers. klar opens no port for them: controllers use the listener between brokers."),
+    read_only("controller.listener.names", List, Any, None, "Listeners of controllers. klar opens no port for them: controllers use the listener between brokers."),
     // Kafka's default is 1000; on one machine an election takes a millisecond, not a round trip across racks.
-    fixed("controller.quorum.election.backoff.max.ms", Int, AtLeast(0), Some("100"), "Longest random pause in milliseconds before a candidate that lost tries again."),
-    fixed("controller.quorum.election.timeout.ms", Int, AtLeast(1), Some("1000"), "Milliseconds a candidate waits for votes before it begins another election."),
-    fixed("controller.quorum.fetch.timeout.ms", Int, AtLeast(1), Some("2000"), "Milliseconds a voter goes without a successful fetch from the controller before it stands for election."),
+    read_only("controller.quorum.election.backoff.max.ms", Int, AtLeast(0), Some("100"), "Longest random pause in milliseconds before a candidate that lost tries again."),
+    read_only("controller.quorum.election.timeout.ms", Int, AtLeast(1), Some("1000"), "Milliseconds a candidate waits for votes before it begins another election."),
+    read_only("controller.quorum.fetch.timeout.ms", Int, AtLeast(1), Some("2000"), "Milliseconds a voter goes without a successful fetch from the controller before it stands for election."),
     // Kafka's default is 2000; half of that leaves a voter time for a second fetch.
-    fixed("controller.quorum.request.timeout.ms", Int, AtLeast(1), Some("1000"), "Milliseconds a request between voters may take before its connection is given up."),
-    fixed("default.replication.factor", Int, Between(1, 32_767), Some("1"), "Replicas of a topic that does not say."),
-    fixed("delete.topic.enable", Boolean, Any, Some("true"), "Whether topics can be deleted."),
-    fixed("fetch.max.bytes", Int, AtLeast(1024), Some("57671680"), "Most bytes one Fetch answer carries."),
-    live("group.consumer.assignors", List, Subset(ASSIGNORS), Some("uniform,range"), "Assignors members of a group of the new protocol may choose from; the first is used if none chooses."),
-    live("group.consumer.heartbeat.interval.ms", Int, AtLeast(1), Some("5000"), "Milliseconds between two heartbeats of a member of the new protocol, held between its minimum and maximum."),
-    live("group.consumer.max.heartbeat.interval.ms", Int, AtLeast(1), Some("15000"), "Longest group.consumer.heartbeat.interval.ms."),
-    live("group.consumer.max.session.timeout.ms", Int, AtLeast(1), Some("60000"), "Longest group.consumer.session.timeout.ms."),
-    live("group.consumer.max.size", Int, AtLeast(1), Some("2147483647"), "Members a group of the new protocol may have."),
-    live("group.consumer.migration.policy", Text, OneOf(MIGRATION_POLICIES), Some("bidirectional"), "Whether a group with members in it may go over from the classic protocol to the new one (upgrade), back (downgrade), both or neither (disabled)."),
-    live("group.consumer.min.heartbeat.interval.ms", Int, AtLeast(1), Some("5000"), "Shortest group.consumer.heartbeat.interval.ms."),
-    live("group.consumer.min.session.timeout.ms", Int, AtLeast(1), Some("45000"), "Shortest group.consumer.session.timeout.ms."),
-    live("group.consumer.session.timeout.ms", Int, AtLeast(1), Some("45000"), "Milliseconds after which a member of the new protocol that is not heard is out, held between its minimum and maximum."),
-    // Kafka's default is 3000, for many members that start together; who learns waits for nothing.
-    live("group.initial.rebalance.delay.ms", Int, AtLeast(0), Some("0"),
+    read_only("controller.quorum.request.timeout.ms", Int, AtLeast(1), Some("1000"), "Milliseconds a request between voters may take before its connection is given up."),
+    read_only("default.replication.factor", Int, Between(1, 32_767), Some("1"), "Replicas of a topic that does not say."),
+    read_only("delete.topic.enable", Boolean, Any, Some("true"), "Whether topics can be deleted."),
+    read_only("fetch.max.bytes", Int, AtLeast(1024), Some("57671680"), "Most bytes one Fetch answer carries."),
+    dynamic("group.consumer.assignors", List, Subset(ASSIGNORS), Some("uniform,range"), "Assignors members of a group of the new protocol may choose from; the first is used if none chooses."),
+    dynamic("group.consumer.heartbeat.interval.ms", Int, AtLeast(1), Some("5000"), "Milliseconds between two heartbeats of a member of the new protocol, held between its minimum and maximum."),
+    dynamic("group.consumer.max.heartbeat.interval.ms", Int, AtLeast(1), Some("15000"), "Longest group.consumer.heartbeat.interval.ms."),
+    dynamic("group.consumer.max.session.timeout.ms", Int, AtLeast(1), Some("60000"), "Longest group.consumer.session.timeout.ms."),
+    dynamic("group.consumer.max.size", Int, AtLeast(1), Some("2147483647"), "Members a group of the new protocol may have."),
+    dynamic("group.consumer.migration.policy", Text, OneOf(MIGRATION_POLICIES), Some("bidirectional"), "Whether a group with members in it may go over from the classic protocol to the new one (upgrade), back (downgrade), both or neither (disabled)."),
+    dynamic("group.consumer.min.heartbeat.interval.ms", Int, AtLeast(1), Some("5000"), "Shortest group.consumer.heartbeat.interval.ms."),
+    dynamic("group.consumer.min.session.timeout.ms", Int, AtLeast(1), Some("45000"), "Shortest group.consumer.session.timeout.ms."),
+    dynamic("group.consumer.session.timeout.ms", Int, AtLeast(1), Some("45000"), "Milliseconds after which a member of the new protocol that is not heard is out, held between its minimum and maximum."),
+    // Kafka's default is 3000, for many members that start together. A learner should not have to wait.
+    dynamic("group.initial.rebalance.delay.ms", Int, AtLeast(0), Some("0"),
         "Milliseconds the first rebalance of an empty classic group waits for more members. Kafka's default is 3000."),
-    live("group.max.session.timeout.ms", Int, AtLeast(0), Some("1800000"), "Longest session timeout in milliseconds a member of a classic group may ask for."),
-    live("group.max.size", Int, AtLeast(1), Some("2147483647"), "Members a classic group may have."),
-    live("group.min.session.timeout.ms", Int, AtLeast(0), Some("6000"), "Shortest session timeout in milliseconds a member of a classic group may ask for."),
-    fixed("inter.broker.listener.name", Text, Any, None, "The listener that brokers use among themselves; unset, the one named PLAINTEXT."),
-    fixed("leader.imbalance.check.interval.seconds", Long, AtLeast(1), Some("300"), "Seconds between two looks for partitions not led by their preferred leader."),
-    fixed("leader.imbalance.per.broker.percentage", Int, Between(0, 100), Some("10"), "Share in percent of the partitions a broker is preferred for that others may lead before leadership is given back."),
-    fixed("listener.security.protocol.map", Text, Any, Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"), "The security protocol of each listener. klar speaks PLAINTEXT only."),
-    fixed("listeners", List, Any, Some("PLAINTEXT://:9092"), "Where brokers listen, as NAME://HOST:PORT: the port is that of broker 1, and each further broker has the next one. Unset, --listen and --port decide."),
-    live("log.cleaner.backoff.ms", Long, AtLeast(0), Some("15000"), "Milliseconds between two looks for a log to compact, while there is none."),
-    live("log.cleaner.dedupe.buffer.size", Long, Any, Some("134217728"), "Bytes of memory for the keys of the log that is being compacted, 24 for each. What does not fit waits for the next run."),
-    live("log.cleaner.delete.retention.ms", Long, AtLeast(0), Some("86400000"), "Default of delete.retention.ms."),
-    fixed("log.cleaner.enable", Boolean, Any, Some("true"), "Whether logs are compacted. Without it __consumer_offsets grows without end."),
-    live("log.cleaner.io.buffer.load.factor", Double, Any, Some("0.9"), "How full the memory for keys may get: fuller takes more keys and more time."),
-    live("log.cleaner.io.max.bytes.per.second", Double, Any, Some("1.7976931348623157E308"), "Bytes the cleaner reads and writes in a second, at most."),
-    live("log.cleaner.max.compaction.lag.ms", Long, AtLeast(1), Some("9223372036854775807"), "Default of max.compaction.lag.ms."),
-    live("log.cleaner.min.cleanable.ratio", Double, Share, Some("0.5"), "Default of min.cleanable.dirty.ratio."),
-    live("log.cleaner.min.compaction.lag.ms", Long, AtLeast(0), Some("0"), "Default of min.compaction.lag.ms."),
-    live("log.cleaner.threads", Int, AtLeast(0), Some("1"), "With 0 nothing is compacted. All brokers of a klar share one machine, so one log is compacted at a time, whatever is set."),
-    live("log.cleanup.policy", List, Subset(TOPIC_POLICIES), Some("delete"), "Default of cleanup.policy."),
-    live("log.flush.interval.messages", Long, AtLeast(1), Some("9223372036854775807"), "Default of flush.messages."),
-    live("log.flush.interval.ms", Long, AtLeast(0), None, "Default of flush.ms; unset, log.flush.scheduler.interval.ms decides."),
-    fixed("log.flush.offset.checkpoint.interval.ms", Int, AtLeast(1), Some("60000"), "Milliseconds between two checkpoints of what is synced: after a crash the rest is checked again."),
-    fixed("log.flush.scheduler.interval.ms", Long, AtLeast(0), Some("9223372036854775807"), "Default of flush.ms where log.flush.interval.ms is unset."),
-    live("log.index.interval.bytes", Int, AtLeast(0), Some("4096"), "Default of index.interval.bytes."),
-    live("log.index.size.max.bytes", Int, AtLeast(4), Some("10485760"), "Default of segment.index.bytes."),
-    live("log.message.timestamp.after.max.ms", Long, AtLeast(0), Some("3600000"), "Default of message.timestamp.after.max.ms."),
-    live("log.message.timestamp.before.max.ms", Long, AtLeast(0), Some("9223372036854775807"), "Default of message.timestamp.before.max.ms."),
-    live("log.message.timestamp.type", Text, OneOf(TIMESTAMP_TYPES), Some("CreateTime"), "Default of message.timestamp.type."),
-    live("log.preallocate", Boolean, Any, Some("false"), "Default of preallocate."),
-    live("log.retention.bytes", Long, Any, Some("-1"), "Default of retention.bytes."),
-    fixed("log.retention.check.interval.ms", Long, AtLeast(1), Some("300000"), "Milliseconds between two looks for segments that retention deletes."),
-    fixed("log.retention.hours", Int, Any, Some("168"), "Default of retention.ms in hours, where the minutes are unset."),
-    fixed("log.retention.minutes", Int, Any, None, "Default of retention.ms in minutes, where log.retention.ms is unset."),
-    live("log.retention.ms", Long, Any, None, "Default of retention.ms; unset, log.retention.minutes decides, then log.retention.hours."),
-    fixed("log.roll.hours", Int, AtLeast(1), Some("168"), "Default of segment.ms in hours, where log.roll.ms is unset."),
-    fixed("log.roll.jitter.hours", Int, AtLeast(0), Some("0"), "Default of segment.jitter.ms in hours, where log.roll.jitter.ms is unset."),
-    live("log.roll.jitter.ms", Long, AtLeast(0), None, "Default of segment.jitter.ms; unset, log.roll.jitter.hours decides."),
-    live("log.roll.ms", Long, AtLeast(1), None, "Default of segment.ms; unset, log.roll.hours decides."),
-    live("log.segment.bytes", Int, AtLeast(1_048_576), Some("1073741824"), "Default of segment.bytes."),
-    live("log.segment.delete.delay.ms", Long, AtLeast(0), Some("60000"), "Default of file.delete.delay.ms."),
+    dynamic("group.max.session.timeout.ms", Int, AtLeast(0), Some("1800000"), "Longest session timeout in milliseconds a member of a classic group may ask for."),
+    dynamic("group.max.size", Int, AtLeast(1), Some("2147483647"), "Members a classic group may have."),
+    dynamic("group.min.session.timeout.ms", Int, AtLeast(0), Some("6000"), "Shortest session timeout in milliseconds a member of a classic group may ask for."),
+    read_only("inter.broker.listener.name", Text, Any, None, "The listener that brokers use among themselves; unset, the one named PLAINTEXT."),
+    read_only("leader.imbalance.check.interval.seconds", Long, AtLeast(1), Some("300"), "Seconds between two looks for partitions not led by their preferred leader."),
+    read_only("leader.imbalance.per.broker.percentage", Int, Between(0, 100), Some("10"), "Share in percent of the partitions a broker is preferred for that others may lead before leadership is given back."),
+    read_only("listener.security.protocol.map", Text, Any, Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"), "The security protocol of each listener. klar speaks PLAINTEXT only."),
+    read_only("listeners", List, Any, Some("PLAINTEXT://:9092"), "Where brokers listen, as NAME://HOST:PORT: the port is that of broker 1, and each further broker has the next one. Unset, --listen and --port decide."),
+    dynamic("log.cleaner.backoff.ms", Long, AtLeast(0), Some("15000"), "Milliseconds between two looks for a log to compact, while there is none."),
+    dynamic("log.cleaner.dedupe.buffer.size", Long, Any, Some("134217728"), "Bytes of memory for the keys of the log that is being compacted, 24 for each. What does not fit waits for the next run."),
+    dynamic("log.cleaner.delete.retention.ms", Long, AtLeast(0), Some("86400000"), "Default of delete.retention.ms."),
+    read_only("log.cleaner.enable", Boolean, Any, Some("true"), "Whether logs are compacted. Without it __consumer_offsets grows without end."),
+    dynamic("log.cleaner.io.buffer.load.factor", Double, Any, Some("0.9"), "How full the memory for keys may get: fuller takes more keys and more time."),
+    dynamic("log.cleaner.io.max.bytes.per.second", Double, Any, Some("1.7976931348623157E308"), "Bytes the cleaner reads and writes in a second, at most."),
+    dynamic("log.cleaner.max.compaction.lag.ms", Long, AtLeast(1), Some("9223372036854775807"), "Default of max.compaction.lag.ms."),
+    dynamic("log.cleaner.min.cleanable.ratio", Double, Ratio, Some("0.5"), "Default of min.cleanable.dirty.ratio."),
+    dynamic("log.cleaner.min.compaction.lag.ms", Long, AtLeast(0), Some("0"), "Default of min.compaction.lag.ms."),
+    dynamic("log.cleaner.threads", Int, AtLeast(0), Some("1"), "With 0 nothing is compacted. All brokers of a klar share one machine, so one log is compacted at a time, whatever is set."),
+    dynamic("log.cleanup.policy", List, Subset(TOPIC_POLICIES), Some("delete"), "Default of cleanup.policy."),
+    dynamic("log.flush.interval.messages", Long, AtLeast(1), Some("9223372036854775807"), "Default of flush.messages."),
+    dynamic("log.flush.interval.ms", Long, AtLeast(0), None, "Default of flush.ms; unset, log.flush.scheduler.interval.ms decides."),
+    read_only("log.flush.offset.checkpoint.interval.ms", Int, AtLeast(1), Some("60000"), "Milliseconds between two checkpoints of what is synced: after a crash the rest is checked again."),
+    read_only("log.flush.scheduler.interval.ms", Long, AtLeast(0), Some("9223372036854775807"), "Default of flush.ms where log.flush.interval.ms is unset."),
+    dynamic("log.index.interval.bytes", Int, AtLeast(0), Some("4096"), "Default of index.interval.bytes."),
+    dynamic("log.index.size.max.bytes", Int, AtLeast(4), Some("10485760"), "Default of segment.index.bytes."),
+    dynamic("log.message.timestamp.after.max.ms", Long, AtLeast(0), Some("3600000"), "Default of message.timestamp.after.max.ms."),
+    dynamic("log.message.timestamp.before.max.ms", Long, AtLeast(0), Some("9223372036854775807"), "Default of message.timestamp.before.max.ms."),
+    dynamic("log.message.timestamp.type", Text, OneOf(TIMESTAMP_TYPES), Some("CreateTime"), "Default of message.timestamp.type."),
+    dynamic("log.preallocate", Boolean, Any, Some("false"), "Default of preallocate."),
+    dynamic("log.retention.bytes", Long, Any, Some("-1"), "Default of retention.bytes."),
+    read_only("log.retention.check.interval.ms", Long, AtLeast(1), Some("300000"), "Milliseconds between two looks for segments that retention deletes."),
+    read_only("log.retention.hours", Int, Any, Some("168"), "Default of retention.ms in hours, where the minutes are unset."),
+    read_only("log.retention.minutes", Int, Any, None, "Default of retention.ms in minutes, where log.retention.ms is unset."),
+    dynamic("log.retention.ms", Long, Any, None, "Default of retention.ms; unset, log.retention.minutes decides, then log.retention.hours."),
+    read_only("log.roll.hours", Int, AtLeast(1), Some("168"), "Default of segment.ms in hours, where log.roll.ms is unset."),
+    read_only("log.roll.jitter.hours", Int, AtLeast(0), Some("0"), "Default of segment.jitter.ms in hours, where log.roll.jitter.ms is unset."),
+    dynamic("log.roll.jitter.ms", Long, AtLeast(0), None, "Default of segment.jitter.ms; unset, log.roll.jitter.hours decides."),
+    dynamic("log.roll.ms", Long, AtLeast(1), None, "Default of segment.ms; unset, log.roll.hours decides."),
+    dynamic("log.segment.bytes", Int, AtLeast(1_048_576), Some("1073741824"), "Default of segment.bytes."),
+    dynamic("log.segment.delete.delay.ms", Long, AtLeast(0), Some("60000"), "Default of file.delete.delay.ms."),
     // Kafka's default is 2147483647; every connection costs memory, so klar has a limit that holds.
-    live("max.connections", Int, AtLeast(0), Some("16384"), "Connections beyond this are closed at once; 100000 is the most klar keeps."),
-    fixed("max.incremental.fetch.session.cache.slots", Int, AtLeast(0), Some("1000"), "Fetch sessions kept; beyond this clients fetch without one."),
-    fixed("max.request.partition.size.limit", Int, AtLeast(1), Some("2000"), "Partitions one DescribeTopicPartitions answer lists."),
-    live("message.max.bytes", Int, AtLeast(0), Some("1048588"), "Default of max.message.bytes."),
-    fixed("metadata.log.max.record.bytes.between.snapshots", Long, AtLeast(1), Some("20971520"),
+    dynamic("max.connections", Int, AtLeast(0), Some("16384"), "Connections beyond this are closed at once; 100000 is the most klar keeps."),
+    read_only("max.incremental.fetch.session.cache.slots", Int, AtLeast(0), Some("1000"), "Fetch sessions kept; beyond this clients fetch without one."),
+    read_only("max.request.partition.size.limit", Int, AtLeast(1), Some("2000"), "Partitions one DescribeTopicPartitions answer lists."),
+    dynamic("message.max.bytes", Int, AtLeast(0), Some("1048588"), "Default of max.message.bytes."),
+    read_only("metadata.log.max.record.bytes.between.snapshots", Long, AtLeast(1), Some("20971520"),
         "Bytes of committed metadata after which a broker makes the next snapshot of it. The two newest are kept, and the metadata log in front of the older one is deleted."),
-    fixed("metadata.log.max.snapshot.interval.ms", Long, AtLeast(0), Some("3600000"),
+    read_only("metadata.log.max.snapshot.interval.ms", Long, AtLeast(0), Some("3600000"),
         "Milliseconds after which committed metadata that is in no snapshot is put into the next one, however little it is; 0: never because of time."),
-    live("min.insync.replicas", Int, AtLeast(1), Some("1"), "Default of the topic configuration of the same name."),
-    fixed("num.partitions", Int, AtLeast(1), Some("1"), "Partitions of a topic that does not say."),
-    live("offset.metadata.max.bytes", Int, AtLeast(0), Some("4096"), "Bytes of text a member may keep beside a committed offset."),
-    live("offsets.commit.timeout.ms", Int, AtLeast(1), Some("5000"), "Milliseconds an answer of a group's coordinator waits for what it wrote to be replicated."),
-    live("offsets.retention.check.interval.ms", Long, AtLeast(1), Some("600000"), "Milliseconds between two looks for committed offsets that have expired."),
-    live("offsets.retention.minutes", Int, AtLeast(1), Some("10080"), "Minutes a committed offset is kept after its group is empty, or after its members stopped to subscribe to its topic."),
-    fixed("offsets.topic.num.partitions", Int, Between(1, 1_000), Some("50"), "Partitions of __consumer_offsets, when it is made: each is the work of one coordinator."),
-    fixed("offsets.topic.replication.factor", Short, Between(1, 32_767), Some("3"), "Replicas of __consumer_offsets, when it is made; fewer where the cluster has fewer brokers."),
-    fixed("offsets.topic.segment.bytes", Int, AtLeast(1_048_576), Some("104857600"), "Bytes of a segment of __consumer_offsets, when it is made."),
-    live("producer.id.expiration.ms", Int, AtLeast(1), Some("86400000"), "Milliseconds after which an idempotent producer that sends nothing is forgotten."),
-    fixed("replica.fetch.max.bytes", Int, AtLeast(0), Some("1048576"), "Bytes of one partition a follower asks for at once; a larger first batch is sent whole."),
-    fixed("replica.fetch.min.bytes", Int, AtLeast(1), Some("1"), "Bytes a leader gathers before it answers a follower, within replica.fetch.wait.max.ms."),
-    fixed("replica.fetch.response.max.bytes", Int, AtLeast(0), Some("10485760"), "Bytes one answer to a follower carries."),
-    // Kafka has no upper bound; here a leader that has not answered for 1.5 s is taken for lost.
-    fixed("replica.fetch.wait.max.ms", Int, Between(0, 1_000), Some("500"), "Milliseconds a leader lets a follower's fetch wait for new records."),
-    fixed("replica.lag.time.max.ms", Long, AtLeast(1), Some("30000"), "Milliseconds a follower may go without having caught up before the leader takes it out of the ISR."),
-    fixed("security.inter.broker.protocol", Text, OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), Some("PLAINTEXT"), "Names the listener between brokers where inter.broker.listener.name does not."),
-    fixed("socket.request.max.bytes", Int, Between(1024, INT_MAX), Some("104857600"), "Largest request in bytes; a larger one closes its connection."),
-    fixed("transaction.max.timeout.ms", Int, AtLeast(1), Some("900000"), "Longest transaction.timeout.ms a producer may choose."),
-    live("transaction.partition.verification.enable", Boolean, Any, Some("true"), "Whether a partition's leader asks the coordinator before a transaction first writes there. With transaction version 2 it always does."),
-    fixed("transaction.remove.expired.transaction.cleanup.interval.ms", Int, AtLeast(1), Some("3600000"), "Milliseconds between two looks for transactional ids that have expired."),
-    fixed("transaction.state.log.min.isr", Int, AtLeast(1), Some("2"), "Replicas of __transaction_state that must have a record, when it is made; fewer where the cluster has fewer brokers."),
-    fixed("transaction.state.log.num.partitions", Int, Between(1, 1_000), Some("50"), "Partitions of __transaction_state, when it is made: each is the work of one coordinator."),
-    fixed("transaction.state.log.replication.factor", Short, Between(1, 32_767), Some("3"), "Replicas of __transaction_state, when it is made; fewer where the cluster has fewer brokers."),
-    fixed("transaction.state.log.segment.bytes", Int, AtLeast(1_048_576), Some("104857600"), "Bytes of a segment of __transaction_state, when it is made."),
-    fixed("transaction.two.phase.commit.enable", Boolean, Any, Some("false"), "Whether producers may leave their transactions open without a timeout, because somebody else decides how they end."),
-    fixed("transactional.id.expiration.ms", Int, AtLeast(1), Some("604800000"), "Milliseconds a transactional id is kept that nobody uses. One with an open transaction is kept."),
-    live("unclean.leader.election.enable", Boolean, Any, Some("false"), "Default of the topic configuration of the same name."),
+    dynamic("min.insync.replicas", Int, AtLeast(1), Some("1"), "Default of the topic configuration of the same name."),
+    read_only("num.partitions", Int, AtLeast(1), Some("1"), "Partitions of a topic that does not say."),
+    dynamic("offset.metadata.max.bytes", Int, AtLeast(0), Some("4096"), "Bytes of text a member may keep beside a committed offset."),
+    dynamic("offsets.commit.timeout.ms", Int, AtLeast(1), Some("5000"), "Milliseconds an answer of a group's coordinator waits for what it wrote to be replicated."),
+    dynamic("offsets.retention.check.interval.ms", Long, AtLeast(1), Some("600000"), "Milliseconds between two looks for committed offsets that have expired."),
+    dynamic("offsets.retention.minutes", Int, AtLeast(1), Some("10080"), "Minutes a committed offset is kept after its group is empty, or after its members stopped to subscribe to its topic."),
+    read_only("offsets.topic.num.partitions", Int, Between(1, 1_000), Some("50"), "Partitions of __consumer_offsets, when it is made: each is the work of one coordinator."),
+    read_only("offsets.topic.replication.factor", Short, Between(1, 32_767), Some("3"), "Replicas of __consumer_offsets, when it is made; fewer where the cluster has fewer brokers."),
+    read_only("offsets.topic.segment.bytes", Int, AtLeast(1_048_576), Some("104857600"), "Bytes of a segment of __consumer_offsets, when it is made."),
+    dynamic("producer.id.expiration.ms", Int, AtLeast(1), Some("86400000"), "Milliseconds after which an idempotent producer that sends nothing is forgotten."),
+    read_only("replica.fetch.max.bytes", Int, AtLeast(0), Some("1048576"), "Bytes of one partition a follower asks for at once; a larger first batch is sent whole."),
+    read_only("replica.fetch.min.bytes", Int, AtLeast(1), Some("1"), "Bytes a leader gathers before it answers a follower, within replica.fetch.wait.max.ms."),
+    read_only("replica.fetch.response.max.bytes", Int, AtLeast(0), Some("10485760"), "Bytes one answer to a follower carries."),
+    // Kafka has no upper bound; here a leader that has not responded for 1.5 s is considered lost.
+    read_only("replica.fetch.wait.max.ms", Int, Between(0, 1_000), Some("500"), "Milliseconds a leader lets a follower's fetch wait for new records."),
+    read_only("replica.lag.time.max.ms", Long, AtLeast(1), Some("30000"), "Milliseconds a follower may go without having caught up before the leader takes it out of the ISR."),
+    read_only("security.inter.broker.protocol", Text, OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), Some("PLAINTEXT"), "Names the listener between brokers where inter.broker.listener.name does not."),
+    read_only("socket.request.max.bytes", Int, Between(1024, INT_MAX), Some("104857600"), "Largest request in bytes; a larger one closes its connection."),
+    read_only("transaction.max.timeout.ms", Int, AtLeast(1), Some("900000"), "Longest transaction.timeout.ms a producer may choose."),
+    dynamic("transaction.partition.verification.enable", Boolean, Any, Some("true"), "Whether a partition's leader asks the coordinator before a transaction first writes there. With transaction version 2 it always does."),
+    read_only("transaction.remove.expired.transaction.cleanup.interval.ms", Int, AtLeast(1), Some("3600000"), "Milliseconds between two looks for transactional ids that have expired."),
+    read_only("transaction.state.log.min.isr", Int, AtLeast(1), Some("2"), "Replicas of __transaction_state that must have a record, when it is made; fewer where the cluster has fewer brokers."),
+    read_only("transaction.state.log.num.partitions", Int, Between(1, 1_000), Some("50"), "Partitions of __transaction_state, when it is made: each is the work of one coordinator."),
+    read_only("transaction.state.log.replication.factor", Short, Between(1, 32_767), Some("3"), "Replicas of __transaction_state, when it is made; fewer where the cluster has fewer brokers."),
+    read_only("transaction.state.log.segment.bytes", Int, AtLeast(1_048_576), Some("104857600"), "Bytes of a segment of __transaction_state, when it is made."),
+    read_only("transaction.two.phase.commit.enable", Boolean, Any, Some("false"), "Whether producers may leave their transactions open without a timeout, because somebody else decides how they end."),
+    read_only("transactional.id.expiration.ms", Int, AtLeast(1), Some("604800000"), "Milliseconds a transactional id is kept that nobody uses. One with an open transaction is kept."),
+    dynamic("unclean.leader.election.enable", Boolean, Any, Some("false"), "Default of the topic configuration of the same name."),
 ];
 
 /// The topic configuration with this name.
-pub fn topic_row(name: &str) -> Option<&'static TopicRow> {
-    let at = TOPIC_ROWS.binary_search_by(|row| row.name.cmp(name)).ok()?;
-    Some(&TOPIC_ROWS[at])
+pub fn topic_config_def(name: &str) -> Option<&'static TopicConfigDef> {
+    let at = TOPIC_CONFIGS
+        .binary_search_by(|row| row.name.cmp(name))
+        .ok()?;
+    Some(&TOPIC_CONFIGS[at])
 }
 
-/// The broker configuration with this name, be it without effect here.
-pub fn broker_row(name: &str) -> Option<&'static BrokerRow> {
-    let find = |rows: &'static [BrokerRow]| {
+/// The broker configuration with this name, including those that klar ignores.
+pub fn broker_config_def(name: &str) -> Option<&'static BrokerConfigDef> {
+    let find = |rows: &'static [BrokerConfigDef]| {
         let at = rows.binary_search_by(|row| row.name.cmp(name)).ok()?;
         Some(&rows[at])
     };
-    find(BROKER_ROWS).or_else(|| find(IGNORED_ROWS))
+    find(BROKER_CONFIGS).or_else(|| find(IGNORED_CONFIGS))
 }
 
 /// Checks a value's type and limits.
@@ -381,10 +385,10 @@ pub fn broker_row(name: &str) -> Option<&'static BrokerRow> {
 pub fn check_value(
     name: &str,
     kind: ConfigType,
-    allowed: Allowed,
+    allowed: ConfigConstraint,
     value: &str,
-) -> Result<(), BadValue> {
-    let refuse = |why: String| BadValue {
+) -> Result<(), InvalidConfigValue> {
+    let refuse = |why: String| InvalidConfigValue {
         name: name.to_owned(),
         value: value.to_owned(),
         why,
@@ -398,24 +402,26 @@ pub fn check_value(
         }
         Boolean | Class | Password => Ok(()),
         Short | Int | Long => {
-            let number = whole_number(kind, text)
+            let number = parse_integer(kind, text)
                 .ok_or_else(|| refuse(format!("Not a number of type {kind}")))?;
-            allowed.number(number).map_err(refuse)
+            allowed.check_number(number).map_err(refuse)
         }
         Double => match text.parse::<f64>() {
-            Ok(_) if !matches!(allowed, Share) => Ok(()),
+            Ok(_) if !matches!(allowed, Ratio) => Ok(()),
             Ok(share) if (0.0..=1.0).contains(&share) => Ok(()),
             Ok(share) if share > 1.0 => Err(refuse("Value must be no more than 1".to_owned())),
             Ok(_) => Err(refuse("Value must be at least 0".to_owned())),
             Err(_) => Err(refuse("Not a number of type DOUBLE".to_owned())),
         },
-        Text => allowed.text(text).map_err(refuse),
+        Text => allowed.check_text(text).map_err(refuse),
         List if matches!(allowed, Replicas) => check_replicas(name, text),
-        List => list_elements(text).try_for_each(|element| allowed.text(element).map_err(refuse)),
+        List => {
+            list_elements(text).try_for_each(|element| allowed.check_text(element).map_err(refuse))
+        }
     }
 }
 
-fn whole_number(kind: ConfigType, text: &str) -> Option<i64> {
+fn parse_integer(kind: ConfigType, text: &str) -> Option<i64> {
     match kind {
         Short => text.parse::<i16>().ok().map(i64::from),
         Int => text.parse::<i32>().ok().map(i64::from),
@@ -433,7 +439,7 @@ fn is_reset(text: &str) -> bool {
 }
 
 /// Checks a list of throttled replicas.
-fn check_replicas(name: &str, text: &str) -> Result<(), BadValue> {
+fn check_replicas(name: &str, text: &str) -> Result<(), InvalidConfigValue> {
     let is_number = |number: &str| !number.is_empty() && number.bytes().all(|b| b.is_ascii_digit());
     let is_replica = |element: &str| {
         let pair = element.split_once(':');
@@ -443,7 +449,7 @@ fn check_replicas(name: &str, text: &str) -> Result<(), BadValue> {
         return Ok(());
     }
     let elements: Vec<&str> = list_elements(text).collect();
-    Err(BadValue {
+    Err(InvalidConfigValue {
         name: name.to_owned(),
         value: format!("[{}]", elements.join(", ")),
         why: format!(
@@ -460,7 +466,7 @@ pub fn list_elements(value: &str) -> impl Iterator<Item = &str> {
 
 impl ConfigType {
     /// An allowed value as Kafka writes it after reading it: ` 7 ` becomes `7`, `TRUE` becomes `true`.
-    pub fn rewritten(self, value: &str) -> String {
+    pub fn normalize(self, value: &str) -> String {
         let text = value.trim();
         let rewritten = match self {
             Short | Int | Long => text.parse::<i64>().map(|number| number.to_string()).ok(),
@@ -473,8 +479,8 @@ impl ConfigType {
     }
 }
 
-impl Allowed {
-    fn number(self, number: i64) -> Result<(), String> {
+impl ConfigConstraint {
+    fn check_number(self, number: i64) -> Result<(), String> {
         match self {
             AtLeast(low) | Between(low, _) if number < low => {
                 Err(format!("Value must be at least {low}"))
@@ -487,12 +493,12 @@ impl Allowed {
         }
     }
 
-    fn text(self, text: &str) -> Result<(), String> {
+    fn check_text(self, text: &str) -> Result<(), String> {
         match self {
             OneOf(choices) | Subset(choices) if !choices.contains(&text) => {
                 Err(format!("String must be one of: {}", choices.join(", ")))
             }
-            Allowed::Reset if !is_reset(text) => Err(format!(
+            ConfigConstraint::OffsetReset if !is_reset(text) => Err(format!(
                 "Invalid value `{text}` for configuration share.auto.offset.reset. The value must be either 'earliest', 'latest' or of the format \
                  'by_duration:<PnDTnHnMn.nS>'."
             )),
@@ -523,10 +529,10 @@ mod tests {
 
     #[test]
     fn tables_are_sorted_and_their_defaults_are_allowed() {
-        assert!(TOPIC_ROWS.is_sorted_by(|a, b| a.name < b.name));
-        assert!(BROKER_ROWS.is_sorted_by(|a, b| a.name < b.name));
-        assert!(IGNORED_ROWS.is_sorted_by(|a, b| a.name < b.name));
-        for row in BROKER_ROWS.iter().chain(IGNORED_ROWS) {
+        assert!(TOPIC_CONFIGS.is_sorted_by(|a, b| a.name < b.name));
+        assert!(BROKER_CONFIGS.is_sorted_by(|a, b| a.name < b.name));
+        assert!(IGNORED_CONFIGS.is_sorted_by(|a, b| a.name < b.name));
+        for row in BROKER_CONFIGS.iter().chain(IGNORED_CONFIGS) {
             if let Some(default) = row.default {
                 check_value(row.name, row.kind, row.allowed, default).expect(row.name);
             }
@@ -535,18 +541,18 @@ mod tests {
 
     #[test]
     fn every_topic_configuration_falls_back_to_a_broker_configuration_with_a_default() {
-        for row in TOPIC_ROWS {
+        for row in TOPIC_CONFIGS {
             let Some(last) = row.falls_back_to.last() else {
                 assert!(row.default.is_some() || row.name.starts_with("internal."));
                 continue;
             };
             assert!(
-                broker_row(last.0).expect(last.0).default.is_some(),
+                broker_config_def(last.0).expect(last.0).default.is_some(),
                 "{}",
                 row.name
             );
             for (name, _) in row.falls_back_to {
-                assert!(broker_row(name).is_some(), "{name}");
+                assert!(broker_config_def(name).is_some(), "{name}");
             }
         }
     }
@@ -554,7 +560,7 @@ mod tests {
     #[test]
     fn values_are_refused_in_kafkas_words() {
         let refused = |name: &str, value: &str| {
-            let row = topic_row(name).expect(name);
+            let row = topic_config_def(name).expect(name);
             check_value(name, row.kind, row.allowed, value)
                 .expect_err(value)
                 .to_string()
@@ -578,7 +584,7 @@ mod tests {
 
     #[test]
     fn lists_may_have_spaces_and_be_empty() {
-        let row = topic_row("cleanup.policy").expect("it is there");
+        let row = topic_config_def("cleanup.policy").expect("it is there");
         for value in ["compact, delete", "", "delete"] {
             check_value(row.name, row.kind, row.allowed, value).expect(value);
         }

@@ -4,22 +4,22 @@
 //! belong to share groups and streams groups, which klar does not have; they are checked, kept and described as Kafka does.
 //! Client metrics subscriptions have no effect in Kafka either, unless a plugin receives the metrics.
 
-use super::configs::Allowed::{self, Any, AtLeast, OneOf};
+use super::configs::ConfigConstraint::{self, Any, AtLeast, OneOf};
 use super::configs::ConfigType::{self, Boolean, Int, List, Long, String as Text};
-use super::configs::{BrokerRow, broker_row};
+use super::configs::{BrokerConfigDef, broker_config_def};
 
 /// One configuration of groups.
 #[derive(Debug)]
-pub struct GroupRow {
+pub struct GroupConfigDef {
     pub name: &'static str,
     pub kind: ConfigType,
-    pub allowed: Allowed,
-    pub stands_for: Behind,
+    pub allowed: ConfigConstraint,
+    pub fallback: GroupConfigFallback,
 }
 
-/// Where a group without a value takes it from.
+/// Where the value comes from for a group that does not set it.
 #[derive(Debug, Clone, Copy)]
-pub enum Behind {
+pub enum GroupConfigFallback {
     Default(&'static str),
     /// The broker configuration `group.` + name.
     Broker,
@@ -28,29 +28,29 @@ pub enum Behind {
     Bounded,
     /// The same, with an upper bound only.
     Capped,
-    /// The first of a broker configuration's list, and one of it.
+    /// The first element of a broker configuration's list; a group's value must be in that list.
     FirstOf(&'static str),
 }
 
-use Behind::{Bounded, Broker, Capped, Default, FirstOf};
+use GroupConfigFallback::{Bounded, Broker, Capped, Default, FirstOf};
 
 const fn row(
     name: &'static str,
     kind: ConfigType,
-    allowed: Allowed,
-    stands_for: Behind,
-) -> GroupRow {
-    GroupRow {
+    allowed: ConfigConstraint,
+    fallback: GroupConfigFallback,
+) -> GroupConfigDef {
+    GroupConfigDef {
         name,
         kind,
         allowed,
-        stands_for,
+        fallback,
     }
 }
 
 /// Every configuration of groups, by name.
 #[rustfmt::skip]
-pub const GROUP_ROWS: &[GroupRow] = &[
+pub const GROUP_CONFIGS: &[GroupConfigDef] = &[
     row("consumer.assignment.interval.ms", Int, AtLeast(0), Bounded),
     row("consumer.assignor.offload.enable", Boolean, Any, Broker),
     row("consumer.heartbeat.interval.ms", Int, AtLeast(1), Bounded),
@@ -59,7 +59,7 @@ pub const GROUP_ROWS: &[GroupRow] = &[
     row("errors.deadletterqueue.topic.name", Text, Any, Default("")),
     row("share.assignment.interval.ms", Int, AtLeast(0), Bounded),
     row("share.assignor.offload.enable", Boolean, Any, Broker),
-    row("share.auto.offset.reset", Text, Allowed::Reset, Default("latest")),
+    row("share.auto.offset.reset", Text, ConfigConstraint::OffsetReset, Default("latest")),
     row("share.delivery.count.limit", Int, AtLeast(2), Bounded),
     row("share.heartbeat.interval.ms", Int, AtLeast(1), Bounded),
     row("share.isolation.level", Text, OneOf(&["read_committed", "read_uncommitted"]), Default("read_uncommitted")),
@@ -81,42 +81,49 @@ pub const GROUP_ROWS: &[GroupRow] = &[
 ];
 
 /// Name, type and default of each configuration of a client metrics subscription.
-pub const METRICS_ROWS: &[(&str, ConfigType, &str)] = &[
+pub const CLIENT_METRICS_CONFIGS: &[(&str, ConfigType, &str)] = &[
     ("interval.ms", Int, "300000"),
     ("match", List, ""),
     ("metrics", List, ""),
 ];
 
 /// The configuration of groups with this name.
-pub fn group_row(name: &str) -> Option<&'static GroupRow> {
-    let at = GROUP_ROWS.binary_search_by(|row| row.name.cmp(name)).ok()?;
-    Some(&GROUP_ROWS[at])
+pub fn group_config_def(name: &str) -> Option<&'static GroupConfigDef> {
+    let at = GROUP_CONFIGS
+        .binary_search_by(|row| row.name.cmp(name))
+        .ok()?;
+    Some(&GROUP_CONFIGS[at])
 }
 
-impl GroupRow {
+impl GroupConfigDef {
     /// The broker configuration that decides for groups without a value.
-    pub fn synonym(&self) -> Option<&'static BrokerRow> {
-        match self.stands_for {
+    pub fn synonym(&self) -> Option<&'static BrokerConfigDef> {
+        match self.fallback {
             Default(_) => None,
-            FirstOf(name) => broker_row(name),
-            _ => broker_row(&format!("group.{}", self.name)),
+            FirstOf(name) => broker_config_def(name),
+            _ => broker_config_def(&format!("group.{}", self.name)),
         }
     }
 
     /// What it does here.
     pub fn doc(&self) -> &'static str {
-        let behind = self.synonym().map(|row| row.doc);
-        behind.unwrap_or("klar has no share groups.")
+        let broker_doc = self.synonym().map(|row| row.doc);
+        broker_doc.unwrap_or("klar has no share groups.")
     }
 
     /// The broker configurations that bound a group's value from below and from above.
-    pub fn bounds(&self) -> (Option<&'static BrokerRow>, Option<&'static BrokerRow>) {
+    pub fn bounds(
+        &self,
+    ) -> (
+        Option<&'static BrokerConfigDef>,
+        Option<&'static BrokerConfigDef>,
+    ) {
         let bound = |which: &str| {
             let (protocol, rest) = self.name.split_once('.')?;
             let rest = rest.trim_start_matches("num.");
-            broker_row(&format!("group.{protocol}.{which}.{rest}"))
+            broker_config_def(&format!("group.{protocol}.{which}.{rest}"))
         };
-        match self.stands_for {
+        match self.fallback {
             Bounded => (bound("min"), bound("max")),
             Capped => (None, bound("max")),
             _ => (None, None),
@@ -129,20 +136,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_stands_behind_a_group_is_a_broker_configuration() {
-        assert!(GROUP_ROWS.is_sorted_by(|a, b| a.name < b.name));
-        for row in GROUP_ROWS {
+    fn every_fallback_is_a_broker_configuration() {
+        assert!(GROUP_CONFIGS.is_sorted_by(|a, b| a.name < b.name));
+        for row in GROUP_CONFIGS {
             let (low, high) = row.bounds();
             let name = row.name;
             assert_eq!(
                 row.synonym().is_none(),
-                matches!(row.stands_for, Default(_)),
+                matches!(row.fallback, Default(_)),
                 "{name}"
             );
-            assert_eq!(low.is_some(), matches!(row.stands_for, Bounded), "{name}");
+            assert_eq!(low.is_some(), matches!(row.fallback, Bounded), "{name}");
             assert_eq!(
                 high.is_some(),
-                matches!(row.stands_for, Bounded | Capped),
+                matches!(row.fallback, Bounded | Capped),
                 "{name}"
             );
         }

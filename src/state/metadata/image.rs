@@ -1,41 +1,41 @@
-//! What the cluster consists of: brokers, topics, partitions, overridden configurations, producer id blocks.
+//! The metadata image: brokers, topics, partitions, configuration overrides and producer id blocks.
 //!
-//! The image is rebuilt by applying the metadata log's records in order. `apply` never fails: a record that
-//! makes no sense for the image (a partition of an unknown topic) is a record of a newer klar or a damaged
-//! log and is counted, not guessed at.
+//! The image is rebuilt by applying the metadata log's records in order. `apply` never fails: a record that is invalid
+//! for the image (such as a partition of an unknown topic) comes from a newer klar or a damaged log, and is counted and
+//! ignored.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::{BrokerEpoch, BrokerId, IncarnationId, PartitionIndex, ProducerId, TopicId};
 
-use super::broker_image::{BrokerImage, Retired};
-use super::clients::Clients;
+use super::broker_image::{BrokerImage, RetiredIncarnations};
+use super::clients::ClientMetadata;
 use super::partition_image::{PartitionChange, PartitionImage};
-use super::record::{Record, Resource};
+use super::record::{ConfigResourceId, MetadataRecord};
 
 /// Deleted topics that are remembered: more than a crash can leave half deleted.
 const MAX_REMOVED: usize = 10_000;
 
-/// Everything the metadata log says, up to the last record applied.
+/// The cluster's metadata up to the last applied record.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Image {
+pub struct MetadataImage {
     topics: BTreeMap<TopicId, TopicImage>,
     names: BTreeMap<String, TopicId>,
-    /// Topics with a `.` in their name by [`plain_name`]; other names are their own plain name.
+    /// Topics with a `.` in their name by [`metric_name`]; other names are their own plain name.
     dotted: BTreeMap<String, TopicId>,
     /// Names of deleted topics whose directories may still lie around after a crash.
     removed: VecDeque<String>,
     brokers: BTreeMap<BrokerId, BrokerImage>,
     /// Earlier incarnations of each broker id, of unregistered ones too.
-    retired: BTreeMap<BrokerId, Retired>,
+    retired: BTreeMap<BrokerId, RetiredIncarnations>,
     broker_configs: BTreeMap<Option<BrokerId>, BTreeMap<String, String>>,
-    /// Of groups and client metrics subscriptions, which need not exist.
-    other_configs: BTreeMap<Resource, BTreeMap<String, String>>,
-    clients: Clients,
+    /// Configurations of groups and client metrics subscriptions, which need not exist.
+    other_configs: BTreeMap<ConfigResourceId, BTreeMap<String, String>>,
+    clients: ClientMetadata,
     features: BTreeMap<String, i16>,
     next_producer_id: ProducerId,
     partitions: usize,
-    ignored: u64,
+    ignored_records: u64,
 }
 
 /// One topic as the controller knows it.
@@ -49,45 +49,45 @@ pub struct TopicImage {
     pub configs: BTreeMap<String, String>,
 }
 
-impl Image {
-    /// Takes one committed record in. The only way the image changes.
-    pub fn apply(&mut self, record: &Record) {
+impl MetadataImage {
+    /// Applies one committed record. This is the only way the image changes.
+    pub fn apply(&mut self, record: &MetadataRecord) {
         match record {
-            Record::Topic { name, id } => self.add_topic(name, *id),
-            Record::Partition {
+            MetadataRecord::Topic { name, id } => self.add_topic(name, *id),
+            MetadataRecord::Partition {
                 topic,
                 index,
                 partition,
             } => self.put_partition(*topic, *index, partition),
-            Record::PartitionChange {
+            MetadataRecord::PartitionChange {
                 topic,
                 index,
                 change,
             } => self.change_partition(*topic, *index, change),
-            Record::RemoveTopic { id } => self.remove_topic(*id),
-            Record::RegisterBroker(broker) => self.register_broker(broker),
-            Record::UnregisterBroker { id, epoch } => self.unregister_broker(*id, *epoch),
-            Record::BrokerChange {
+            MetadataRecord::RemoveTopic { id } => self.remove_topic(*id),
+            MetadataRecord::RegisterBroker(broker) => self.register_broker(broker),
+            MetadataRecord::UnregisterBroker { id, epoch } => self.unregister_broker(*id, *epoch),
+            MetadataRecord::BrokerChange {
                 id,
                 epoch,
                 fenced,
                 in_controlled_shutdown,
             } => self.change_broker(*id, *epoch, *fenced, *in_controlled_shutdown),
-            Record::Config {
+            MetadataRecord::Config {
                 resource,
                 name,
                 value,
             } => self.put_config(resource, name, value.as_deref()),
-            Record::ProducerIds { next, .. } => {
+            MetadataRecord::ProducerIds { next, .. } => {
                 self.next_producer_id = self.next_producer_id.max(*next);
             }
-            Record::FeatureLevel { name, level } => {
+            MetadataRecord::FeatureLevel { name, level } => {
                 self.features.insert(name.clone(), *level);
             }
-            Record::ClientQuota { entity, key, value } => {
+            MetadataRecord::ClientQuota { entity, key, value } => {
                 self.clients.put_quota(entity, key, *value);
             }
-            Record::ScramCredential {
+            MetadataRecord::ScramCredential {
                 user,
                 mechanism,
                 iterations,
@@ -97,12 +97,12 @@ impl Image {
 
     fn add_topic(&mut self, name: &str, id: TopicId) {
         if self.names.contains_key(name) || self.topics.contains_key(&id) {
-            self.ignored += 1;
+            self.ignored_records += 1;
             return;
         }
         self.names.insert(name.to_owned(), id);
         if name.contains('.') {
-            self.dotted.entry(plain_name(name)).or_insert(id);
+            self.dotted.entry(metric_name(name)).or_insert(id);
         }
         let topic = TopicImage {
             name: name.to_owned(),
@@ -115,20 +115,20 @@ impl Image {
 
     fn put_partition(&mut self, id: TopicId, index: PartitionIndex, partition: &PartitionImage) {
         let Some(topic) = self.topics.get_mut(&id) else {
-            self.ignored += 1;
+            self.ignored_records += 1;
             return;
         };
         let at = usize::try_from(index.0).unwrap_or(usize::MAX);
         let in_sync = &mut partition.isr.iter();
         if !in_sync.all(|broker| partition.replicas.contains(broker)) {
-            self.ignored += 1;
+            self.ignored_records += 1;
         } else if at < topic.partitions.len() {
             topic.partitions[at] = partition.clone();
         } else if at == topic.partitions.len() {
             topic.partitions.push(partition.clone());
             self.partitions += 1;
         } else {
-            self.ignored += 1;
+            self.ignored_records += 1;
         }
     }
 
@@ -136,8 +136,8 @@ impl Image {
         let at = usize::try_from(index.0).unwrap_or(usize::MAX);
         let topic = self.topics.get_mut(&id);
         match topic.and_then(|topic| topic.partitions.get_mut(at)) {
-            Some(partition) => *partition = partition.changed_by(change),
-            None => self.ignored += 1,
+            Some(partition) => *partition = partition.with_change(change),
+            None => self.ignored_records += 1,
         }
     }
 
@@ -156,9 +156,9 @@ impl Image {
             }
             Some(other) => {
                 self.brokers.insert(id, other);
-                self.ignored += 1;
+                self.ignored_records += 1;
             }
-            None => self.ignored += 1,
+            None => self.ignored_records += 1,
         }
     }
 
@@ -174,18 +174,18 @@ impl Image {
                 broker.fenced = fenced.unwrap_or(broker.fenced);
                 broker.in_controlled_shutdown |= in_controlled_shutdown;
             }
-            _ => self.ignored += 1,
+            _ => self.ignored_records += 1,
         }
     }
 
     fn remove_topic(&mut self, id: TopicId) {
         let Some(topic) = self.topics.remove(&id) else {
-            self.ignored += 1;
+            self.ignored_records += 1;
             return;
         };
         self.partitions -= topic.partitions.len();
         self.names.remove(&topic.name);
-        let plain = plain_name(&topic.name);
+        let plain = metric_name(&topic.name);
         if self.dotted.get(&plain) == Some(&id) {
             self.dotted.remove(&plain);
         }
@@ -195,17 +195,17 @@ impl Image {
         }
     }
 
-    fn put_config(&mut self, resource: &Resource, name: &str, value: Option<&str>) {
+    fn put_config(&mut self, resource: &ConfigResourceId, name: &str, value: Option<&str>) {
         let configs = match resource {
-            Resource::Topic(topic) => {
+            ConfigResourceId::Topic(topic) => {
                 let Some(id) = self.names.get(topic) else {
-                    self.ignored += 1;
+                    self.ignored_records += 1;
                     return;
                 };
                 let topic = self.topics.get_mut(id);
                 &mut topic.expect("names and topics hold the same ids").configs
             }
-            Resource::Broker(broker) => self.broker_configs.entry(*broker).or_default(),
+            ConfigResourceId::Broker(broker) => self.broker_configs.entry(*broker).or_default(),
             other => self.other_configs.entry(other.clone()).or_default(),
         };
         match value {
@@ -224,13 +224,13 @@ impl Image {
     }
 
     /// The topic with this name.
-    pub fn topic_named(&self, name: &str) -> Option<&TopicImage> {
+    pub fn topic_by_name(&self, name: &str) -> Option<&TopicImage> {
         self.topics.get(self.names.get(name)?)
     }
 
     /// A topic whose name differs from this one in `.` and `_` at most.
-    pub fn topic_like(&self, name: &str) -> Option<&TopicImage> {
-        let plain = plain_name(name);
+    pub fn colliding_topic(&self, name: &str) -> Option<&TopicImage> {
+        let plain = metric_name(name);
         let id = self.names.get(&plain).or_else(|| self.dotted.get(&plain))?;
         self.topics.get(id)
     }
@@ -269,7 +269,7 @@ impl Image {
         self.brokers.get(&id)
     }
 
-    /// Whether a broker is registered, unfenced and not on its way out: then it may lead.
+    /// Whether a broker is registered, unfenced and not shutting down, so that it may lead.
     pub fn is_live(&self, id: BrokerId) -> bool {
         self.brokers.get(&id).is_some_and(BrokerImage::is_live)
     }
@@ -291,7 +291,7 @@ impl Image {
     }
 
     /// Names of the topics deleted last.
-    pub fn removed(&self) -> impl Iterator<Item = &str> {
+    pub fn removed_topics(&self) -> impl Iterator<Item = &str> {
         self.removed.iter().map(String::as_str)
     }
 
@@ -301,21 +301,23 @@ impl Image {
     }
 
     /// Quotas and SCRAM credentials.
-    pub fn clients(&self) -> &Clients {
+    pub fn clients(&self) -> &ClientMetadata {
         &self.clients
     }
 
     /// What is set for a resource, whichever it is.
-    pub fn configs_of(&self, resource: &Resource) -> Option<&BTreeMap<String, String>> {
+    pub fn configs_of(&self, resource: &ConfigResourceId) -> Option<&BTreeMap<String, String>> {
         match resource {
-            Resource::Topic(name) => self.topic_named(name).map(|topic| &topic.configs),
-            Resource::Broker(broker) => self.broker_configs(*broker),
+            ConfigResourceId::Topic(name) => self.topic_by_name(name).map(|topic| &topic.configs),
+            ConfigResourceId::Broker(broker) => self.broker_configs(*broker),
             other => self.other_configs.get(other),
         }
     }
 
     /// Groups and client metrics subscriptions with configurations, and those.
-    pub fn other_configs(&self) -> impl Iterator<Item = (&Resource, &BTreeMap<String, String>)> {
+    pub fn other_configs(
+        &self,
+    ) -> impl Iterator<Item = (&ConfigResourceId, &BTreeMap<String, String>)> {
         self.other_configs.iter()
     }
 
@@ -329,7 +331,7 @@ impl Image {
 
     /// Incarnations that are over, of each broker the oldest first.
     pub(super) fn retired_incarnations(&self) -> impl Iterator<Item = (BrokerId, IncarnationId)> {
-        let of_broker = |(id, retired): (&BrokerId, &Retired)| {
+        let of_broker = |(id, retired): (&BrokerId, &RetiredIncarnations)| {
             let id = *id;
             let incarnations: Vec<IncarnationId> = retired.iter().collect();
             incarnations.into_iter().map(move |one| (id, one))
@@ -349,19 +351,19 @@ impl Image {
         self.next_producer_id
     }
 
-    /// Records that made no sense when they were applied.
-    pub fn ignored(&self) -> u64 {
-        self.ignored
+    /// The number of invalid records that were ignored.
+    pub fn ignored_records(&self) -> u64 {
+        self.ignored_records
     }
 
-    /// Counts records that made no sense from now on.
+    /// Resets the count of ignored records.
     #[cfg(test)]
     pub(super) fn forget_ignored(&mut self) {
-        self.ignored = 0;
+        self.ignored_records = 0;
     }
 
-    /// What must hold between the maps, after each decision's last record.
-    pub fn check(&self) {
+    /// Panics if the image is inconsistent. It must hold after each decision's last record.
+    pub fn check_invariants(&self) {
         assert_eq!(self.names.len(), self.topics.len());
         let mut partitions = 0;
         for (name, id) in &self.names {
@@ -369,7 +371,7 @@ impl Image {
             assert_eq!(&topic.name, name);
             partitions += topic.partitions.len();
             for partition in &topic.partitions {
-                partition.check();
+                partition.check_invariants();
                 let fenced = |b: &BrokerId| self.brokers.get(b).is_some_and(|b| b.fenced);
                 assert!(
                     !partition.isr.iter().any(fenced),
@@ -379,13 +381,13 @@ impl Image {
         }
         assert_eq!(partitions, self.partitions);
         for (plain, id) in &self.dotted {
-            assert_eq!(*plain, plain_name(&self.topics[id].name));
+            assert_eq!(*plain, metric_name(&self.topics[id].name));
         }
     }
 }
 
 /// A name as metrics spell it: Kafka writes `.` as `_` there, so two topics may not share it.
-fn plain_name(name: &str) -> String {
+fn metric_name(name: &str) -> String {
     name.replace('.', "_")
 }
 
@@ -404,8 +406,8 @@ mod tests {
         PartitionImage::new(vec![BrokerId(1)], vec![BrokerId(1)])
     }
 
-    fn partition(topic: TopicId, index: i32) -> Record {
-        Record::Partition {
+    fn partition(topic: TopicId, index: i32) -> MetadataRecord {
+        MetadataRecord::Partition {
             topic,
             index: PartitionIndex(index),
             partition: one_replica(),
@@ -415,64 +417,64 @@ mod tests {
     #[test]
     fn a_topic_made_again_has_another_id_and_no_old_settings() {
         let (first, second) = (TopicId([1; 16]), TopicId([2; 16]));
-        let mut image = Image::default();
+        let mut image = MetadataImage::default();
         for record in [
-            Record::Topic {
+            MetadataRecord::Topic {
                 name: "orders".into(),
                 id: first,
             },
             partition(first, 0),
-            Record::Config {
-                resource: Resource::Topic("orders".into()),
+            MetadataRecord::Config {
+                resource: ConfigResourceId::Topic("orders".into()),
                 name: "retention.ms".into(),
                 value: Some("5".into()),
             },
-            Record::RemoveTopic { id: first },
-            Record::Topic {
+            MetadataRecord::RemoveTopic { id: first },
+            MetadataRecord::Topic {
                 name: "orders".into(),
                 id: second,
             },
             partition(second, 0),
         ] {
             image.apply(&record);
-            image.check();
+            image.check_invariants();
         }
-        let topic = image.topic_named("orders").expect("it was made again");
+        let topic = image.topic_by_name("orders").expect("it was made again");
         assert_eq!(topic.id, second);
         assert!(topic.configs.is_empty());
         assert!(image.topic(first).is_none());
         assert_eq!(image.partition_count(), 1);
-        assert_eq!(image.removed().count(), 1);
-        assert_eq!(image.ignored(), 0);
+        assert_eq!(image.removed_topics().count(), 1);
+        assert_eq!(image.ignored_records(), 0);
     }
 
     #[test]
     fn records_that_make_no_sense_are_counted_and_change_nothing() {
-        let mut image = Image::default();
+        let mut image = MetadataImage::default();
         image.apply(&partition(TopicId([1; 16]), 0));
-        image.apply(&Record::RemoveTopic {
+        image.apply(&MetadataRecord::RemoveTopic {
             id: TopicId([1; 16]),
         });
-        image.apply(&Record::Topic {
+        image.apply(&MetadataRecord::Topic {
             name: "a".into(),
             id: TopicId([2; 16]),
         });
         image.apply(&partition(TopicId([2; 16]), 3));
-        assert_eq!(image.ignored(), 3);
+        assert_eq!(image.ignored_records(), 3);
         assert_eq!(image.partition_count(), 0);
-        image.check();
+        image.check_invariants();
     }
 
     #[test]
     fn names_that_differ_in_dots_only_are_found_without_a_scan() {
-        let mut image = Image::default();
+        let mut image = MetadataImage::default();
         let id = |n: u8| TopicId([n; 16]);
         for (n, name) in ["a.b_c", "d_e", "plain"].iter().enumerate() {
-            image.apply(&Record::Topic {
+            image.apply(&MetadataRecord::Topic {
                 name: (*name).into(),
                 id: id(n as u8),
             });
-            image.check();
+            image.check_invariants();
         }
         for (name, like) in [
             ("a_b.c", Some("a.b_c")),
@@ -481,24 +483,24 @@ mod tests {
             ("d_e", Some("d_e")),
             ("p.ain", None),
         ] {
-            let found = image.topic_like(name).map(|topic| topic.name.as_str());
+            let found = image.colliding_topic(name).map(|topic| topic.name.as_str());
             assert_eq!(found, like, "{name}");
         }
-        image.apply(&Record::RemoveTopic { id: id(0) });
-        image.check();
-        assert!(image.topic_like("a_b.c").is_none());
+        image.apply(&MetadataRecord::RemoveTopic { id: id(0) });
+        image.check_invariants();
+        assert!(image.colliding_topic("a_b.c").is_none());
     }
 
     /// Found by fuzzing a metadata log whose checksums are right.
     #[test]
     fn a_partition_in_sync_where_it_has_no_replica_is_counted_and_changes_nothing() {
         let id = TopicId([2; 16]);
-        let mut image = Image::default();
-        image.apply(&Record::Topic {
+        let mut image = MetadataImage::default();
+        image.apply(&MetadataRecord::Topic {
             name: "a".into(),
             id,
         });
-        image.apply(&Record::Partition {
+        image.apply(&MetadataRecord::Partition {
             topic: id,
             index: PartitionIndex(0),
             partition: PartitionImage {
@@ -506,15 +508,15 @@ mod tests {
                 ..one_replica()
             },
         });
-        image.check();
-        assert_eq!((image.ignored(), image.partition_count()), (1, 0));
+        image.check_invariants();
+        assert_eq!((image.ignored_records(), image.partition_count()), (1, 0));
     }
 
     #[test]
     fn topics_from_a_name_begin_there() {
-        let mut image = Image::default();
+        let mut image = MetadataImage::default();
         for (i, name) in ["b", "a", "c"].iter().enumerate() {
-            image.apply(&Record::Topic {
+            image.apply(&MetadataRecord::Topic {
                 name: (*name).into(),
                 id: TopicId([i as u8; 16]),
             });
@@ -523,8 +525,8 @@ mod tests {
         assert_eq!(names, ["b", "c"]);
     }
 
-    fn registered(incarnation: u8, epoch: i64) -> Record {
-        Record::RegisterBroker(BrokerImage {
+    fn registered(incarnation: u8, epoch: i64) -> MetadataRecord {
+        MetadataRecord::RegisterBroker(BrokerImage {
             id: BrokerId(1),
             incarnation: IncarnationId([incarnation; 16]),
             epoch: BrokerEpoch(epoch),
@@ -536,9 +538,9 @@ mod tests {
     }
 
     #[test]
-    fn e6_a_broker_registers_changes_and_leaves_and_its_old_lives_are_remembered() {
-        let mut image = Image::default();
-        let change = |epoch, fenced, in_controlled_shutdown| Record::BrokerChange {
+    fn e6_a_broker_registers_changes_and_leaves_and_its_old_incarnations_are_remembered() {
+        let mut image = MetadataImage::default();
+        let change = |epoch, fenced, in_controlled_shutdown| MetadataRecord::BrokerChange {
             id: BrokerId(1),
             epoch: BrokerEpoch(epoch),
             fenced,
@@ -549,18 +551,22 @@ mod tests {
         image.apply(&change(5, Some(false), false));
         assert!(image.is_live(BrokerId(1)));
         image.apply(&change(4, Some(true), false));
-        assert_eq!(image.ignored(), 1, "that was about an earlier registration");
+        assert_eq!(
+            image.ignored_records(),
+            1,
+            "that was about an earlier registration"
+        );
         image.apply(&change(5, None, true));
         assert!(!image.is_live(BrokerId(1)));
         image.apply(&registered(2, 9));
         assert!(image.is_retired(BrokerId(1), IncarnationId([1; 16])));
         assert!(!image.is_retired(BrokerId(1), IncarnationId([2; 16])));
-        let gone = |epoch| Record::UnregisterBroker {
+        let gone = |epoch| MetadataRecord::UnregisterBroker {
             id: BrokerId(1),
             epoch: BrokerEpoch(epoch),
         };
         image.apply(&gone(5));
-        assert_eq!((image.ignored(), image.brokers().count()), (2, 1));
+        assert_eq!((image.ignored_records(), image.brokers().count()), (2, 1));
         image.apply(&gone(9));
         assert_eq!(image.brokers().count(), 0);
         assert!(image.is_retired(BrokerId(1), IncarnationId([2; 16])));
@@ -573,16 +579,16 @@ mod tests {
             isr: Some(vec![BrokerId(1), BrokerId(2)]),
             ..PartitionChange::default()
         };
-        let grown = before.changed_by(&isr);
+        let grown = before.with_change(&isr);
         assert_eq!((grown.leader_epoch.0, grown.partition_epoch), (0, 1));
         let nobody = PartitionChange {
             leader: Some(None),
             isr: Some(Vec::new()),
             ..PartitionChange::default()
         };
-        let left = grown.changed_by(&nobody);
+        let left = grown.with_change(&nobody);
         assert_eq!((left.leader_epoch.0, left.partition_epoch), (1, 2));
         assert_eq!(left.leader, None);
-        left.check();
+        left.check_invariants();
     }
 }

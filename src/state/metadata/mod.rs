@@ -1,8 +1,8 @@
-//! What the controller knows and decides.
+//! Cluster metadata, and the controller's decisions about it.
 //!
-//! One way to change it: a `decide` function reads the [`Image`] and returns [`Record`]s; the records are
-//! written to the metadata log; [`Image::apply`] is the only thing that writes the image. Replaying the
-//! log therefore rebuilds it. Nothing here knows files, clients or wire error codes.
+//! There is one way to change it: a `decide` function reads the [`MetadataImage`] and returns [`MetadataRecord`]s; the
+//! records are written to the metadata log; [`MetadataImage::apply`] is the only thing that writes the image. Replaying
+//! the log therefore rebuilds it. Nothing here deals with files, clients or protocol error codes.
 
 mod broker_image;
 mod clients;
@@ -18,13 +18,13 @@ mod record_bytes;
 mod record_messages;
 mod settings;
 
-pub use broker_image::{BrokerImage, Endpoint};
-pub use clients::{Clients, QuotaEntity, QuotaValue};
-pub use image::{Image, TopicImage};
+pub use broker_image::{BrokerImage, RegisteredEndpoint};
+pub use clients::{ClientMetadata, QuotaEntity, QuotaValue};
+pub use image::{MetadataImage, TopicImage};
 pub use partition_image::{LeaderRecovery, PartitionChange, PartitionImage};
-pub use record::{Record, Resource};
-pub use record_bytes::RecordError;
+pub use record::{ConfigResourceId, MetadataRecord};
+pub use record_bytes::MetadataRecordError;
 pub use settings::{
-    BrokerSettings, ConfigSource, EffectiveConfig, Step, TopicSettings, is_broker_config,
-    without_effect,
+    BrokerSettings, ConfigSource, ConfigSynonym, EffectiveConfig, TopicSettings,
+    ignored_with_reasons, is_broker_config,
 };

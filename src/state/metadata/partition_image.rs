@@ -24,8 +24,8 @@ pub struct PartitionImage {
     pub partition_epoch: i32,
 }
 
-/// Whether the leader was elected uncleanly and has not yet said that it is done with that; the numbers are
-/// the protocol's.
+/// Whether the leader was elected uncleanly and has not yet reported that it has recovered. The numbers are the
+/// protocol's.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum LeaderRecovery {
     #[default]
@@ -60,7 +60,7 @@ impl PartitionImage {
     }
 
     /// This partition after a change: one partition epoch later, and one leader epoch if it names a leader.
-    pub fn changed_by(&self, change: &PartitionChange) -> PartitionImage {
+    pub fn with_change(&self, change: &PartitionChange) -> PartitionImage {
         let list =
             |new: &Option<Vec<BrokerId>>, old: &Vec<BrokerId>| new.as_ref().unwrap_or(old).clone();
         PartitionImage {
@@ -80,25 +80,29 @@ impl PartitionImage {
         }
     }
 
-    /// The replica that leads when all are well.
     pub fn preferred_leader(&self) -> Option<BrokerId> {
         self.replicas.first().copied()
     }
 
-    /// Whether replicas are on their way to other brokers.
-    pub fn is_moving(&self) -> bool {
+    pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// What must hold between the lists.
-    pub fn check(&self) {
+    /// Panics if the replica lists are inconsistent.
+    pub fn check_invariants(&self) {
         let held = |list: &[BrokerId]| list.iter().all(|broker| self.replicas.contains(broker));
-        assert!(held(&self.isr), "the ISR is of replicas: {self:?}");
-        assert!(held(&self.elr), "the ELR is of replicas: {self:?}");
+        assert!(
+            held(&self.isr),
+            "the ISR must be a subset of the replicas: {self:?}"
+        );
+        assert!(
+            held(&self.elr),
+            "the ELR must be a subset of the replicas: {self:?}"
+        );
         assert!(held(&self.adding) && held(&self.removing), "{self:?}");
         assert!(
             self.elr.iter().all(|broker| !self.isr.contains(broker)),
-            "in sync and merely eligible at once: {self:?}"
+            "a broker is in both the ISR and the ELR: {self:?}"
         );
         assert!(
             self.leader.is_none_or(|leader| self.isr.contains(&leader)),

@@ -1,4 +1,4 @@
-//! A decided change. Nothing else changes an image.
+//! Metadata records: the only way in which an image changes.
 //!
 //! `record_bytes` defines their format in the metadata log.
 
@@ -10,7 +10,7 @@ use super::partition_image::{PartitionChange, PartitionImage};
 
 /// One change to the cluster's metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Record {
+pub enum MetadataRecord {
     Topic {
         name: String,
         id: TopicId,
@@ -28,7 +28,7 @@ pub enum Record {
     RemoveTopic {
         id: TopicId,
     },
-    /// A broker registered, or told of itself anew.
+    /// A broker registered, or amended its registration.
     RegisterBroker(BrokerImage),
     UnregisterBroker {
         id: BrokerId,
@@ -44,13 +44,13 @@ pub enum Record {
     },
     /// `None` goes back to the default.
     Config {
-        resource: Resource,
+        resource: ConfigResourceId,
         name: String,
         value: Option<String>,
     },
     ProducerIds {
         broker: BrokerId,
-        /// Of the broker that gets the block.
+        /// The epoch of the broker that gets the block.
         epoch: BrokerEpoch,
         next: ProducerId,
     },
@@ -74,7 +74,7 @@ pub enum Record {
 
 /// What a configuration belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Resource {
+pub enum ConfigResourceId {
     Topic(String),
     /// `None` is every broker.
     Broker(Option<BrokerId>),

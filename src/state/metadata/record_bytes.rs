@@ -19,19 +19,20 @@ use klar_wire::messages::remove_user_scram_credential_record::RemoveUserScramCre
 use klar_wire::messages::topic_record::TopicRecord;
 use klar_wire::messages::unregister_broker_record::UnregisterBrokerRecord;
 use klar_wire::messages::user_scram_credential_record::UserScramCredentialRecord;
-use klar_wire::{DecodeError, EncodeError, Reader, Writer};
+use klar_wire::{DecodeError, EncodeError, WireReader, WireWriter};
 
-use super::record::{Record, Resource};
+use super::record::{ConfigResourceId, MetadataRecord};
 use super::record_messages::{
-    broker_change_record, broker_of, change_of, change_record, fencing_of, partition_of,
-    partition_record, quota_of, quota_record, register_record,
+    broker_change_record, broker_from_record, change_from_record, change_record,
+    fencing_from_record, partition_from_record, partition_record, quota_from_record, quota_record,
+    register_record,
 };
 
 /// Why bytes are not a metadata record.
 #[derive(Debug, thiserror::Error)]
-pub enum RecordError {
-    #[error("the record is cut")]
-    Cut,
+pub enum MetadataRecordError {
+    #[error("the record is truncated")]
+    Truncated,
     #[error("frame version {0} is not known, only 1 is")]
     Frame(u32),
     #[error("record type {0} version {1} is not known to this klar")]
@@ -75,14 +76,14 @@ fn version_of(number: u32) -> i16 {
     }
 }
 
-impl Record {
+impl MetadataRecord {
     /// The record as the value of a log record.
     ///
     /// # Errors
     /// A text longer than the wire can carry.
-    pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
-        let mut writer = Writer::new();
-        let number = self.number();
+    pub fn encode(&self) -> Result<Vec<u8>, MetadataRecordError> {
+        let mut writer = WireWriter::new();
+        let number = self.type_id();
         let version = version_of(number);
         self.encode_body(&mut writer, version)?;
         let version = u8::try_from(version).expect("versions are small");
@@ -92,65 +93,67 @@ impl Record {
         Ok(bytes)
     }
 
-    fn number(&self) -> u32 {
+    fn type_id(&self) -> u32 {
         match self {
-            Record::Topic { .. } => TOPIC,
-            Record::Partition { .. } => PARTITION,
-            Record::PartitionChange { .. } => PARTITION_CHANGE,
-            Record::RemoveTopic { .. } => REMOVE_TOPIC,
-            Record::RegisterBroker(_) => REGISTER_BROKER,
-            Record::UnregisterBroker { .. } => UNREGISTER_BROKER,
-            Record::BrokerChange { .. } => BROKER_CHANGE,
-            Record::Config { .. } => CONFIG,
-            Record::ProducerIds { .. } => PRODUCER_IDS,
-            Record::FeatureLevel { .. } => FEATURE_LEVEL,
-            Record::ClientQuota { .. } => CLIENT_QUOTA,
-            Record::ScramCredential { iterations, .. } => match iterations {
+            MetadataRecord::Topic { .. } => TOPIC,
+            MetadataRecord::Partition { .. } => PARTITION,
+            MetadataRecord::PartitionChange { .. } => PARTITION_CHANGE,
+            MetadataRecord::RemoveTopic { .. } => REMOVE_TOPIC,
+            MetadataRecord::RegisterBroker(_) => REGISTER_BROKER,
+            MetadataRecord::UnregisterBroker { .. } => UNREGISTER_BROKER,
+            MetadataRecord::BrokerChange { .. } => BROKER_CHANGE,
+            MetadataRecord::Config { .. } => CONFIG,
+            MetadataRecord::ProducerIds { .. } => PRODUCER_IDS,
+            MetadataRecord::FeatureLevel { .. } => FEATURE_LEVEL,
+            MetadataRecord::ClientQuota { .. } => CLIENT_QUOTA,
+            MetadataRecord::ScramCredential { iterations, .. } => match iterations {
                 Some(_) => SCRAM_CREDENTIAL,
                 None => REMOVE_SCRAM_CREDENTIAL,
             },
         }
     }
 
-    fn encode_body(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError> {
+    fn encode_body(&self, writer: &mut WireWriter, version: i16) -> Result<(), EncodeError> {
         match self {
-            Record::Topic { name, id } => TopicRecord {
+            MetadataRecord::Topic { name, id } => TopicRecord {
                 name: name.clone(),
                 topic_id: *id,
             }
             .encode(writer, version),
-            Record::Partition {
+            MetadataRecord::Partition {
                 topic,
                 index,
                 partition,
             } => partition_record(*topic, *index, partition).encode(writer, version),
-            Record::PartitionChange {
+            MetadataRecord::PartitionChange {
                 topic,
                 index,
                 change,
             } => change_record(*topic, *index, change).encode(writer, version),
-            Record::RemoveTopic { id } => {
+            MetadataRecord::RemoveTopic { id } => {
                 RemoveTopicRecord { topic_id: *id }.encode(writer, version)
             }
-            Record::RegisterBroker(broker) => register_record(broker).encode(writer, version),
-            Record::UnregisterBroker { id, epoch } => UnregisterBrokerRecord {
+            MetadataRecord::RegisterBroker(broker) => {
+                register_record(broker).encode(writer, version)
+            }
+            MetadataRecord::UnregisterBroker { id, epoch } => UnregisterBrokerRecord {
                 broker_id: id.0,
                 broker_epoch: epoch.0,
             }
             .encode(writer, version),
-            Record::BrokerChange {
+            MetadataRecord::BrokerChange {
                 id,
                 epoch,
                 fenced,
                 in_controlled_shutdown,
             } => broker_change_record(*id, *epoch, *fenced, *in_controlled_shutdown)
                 .encode(writer, version),
-            Record::Config {
+            MetadataRecord::Config {
                 resource,
                 name,
                 value,
             } => config_record(resource, name, value.as_deref()).encode(writer, version),
-            Record::ProducerIds {
+            MetadataRecord::ProducerIds {
                 broker,
                 epoch,
                 next,
@@ -160,15 +163,15 @@ impl Record {
                 next_producer_id: next.0,
             }
             .encode(writer, version),
-            Record::FeatureLevel { name, level } => FeatureLevelRecord {
+            MetadataRecord::FeatureLevel { name, level } => FeatureLevelRecord {
                 name: name.clone(),
                 feature_level: *level,
             }
             .encode(writer, version),
-            Record::ClientQuota { entity, key, value } => {
+            MetadataRecord::ClientQuota { entity, key, value } => {
                 quota_record(entity, key, *value).encode(writer, version)
             }
-            Record::ScramCredential {
+            MetadataRecord::ScramCredential {
                 user,
                 mechanism,
                 iterations,
@@ -176,23 +179,23 @@ impl Record {
         }
     }
 
-    /// Reads what [`Record::encode`] wrote, in this version or an earlier one.
+    /// Reads what [`MetadataRecord::encode`] wrote, in this version or an earlier one.
     ///
     /// # Errors
     /// Anything else.
-    pub fn decode(bytes: &[u8]) -> Result<Record, RecordError> {
+    pub fn decode(bytes: &[u8]) -> Result<MetadataRecord, MetadataRecordError> {
         let mut rest = bytes;
         let frame = varint(&mut rest)?;
         if frame != FRAME {
-            return Err(RecordError::Frame(frame));
+            return Err(MetadataRecordError::Frame(frame));
         }
         let number = varint(&mut rest)?;
         let written = varint(&mut rest)?;
         let version = i16::try_from(written)
             .ok()
             .filter(|version| *version <= version_of(number))
-            .ok_or(RecordError::Unknown(number, written))?;
-        let mut reader = Reader::new(Bytes::copy_from_slice(rest));
+            .ok_or(MetadataRecordError::Unknown(number, written))?;
+        let mut reader = WireReader::new(Bytes::copy_from_slice(rest));
         match number {
             PARTITION | PARTITION_CHANGE => decode_partition(number, &mut reader, version),
             REGISTER_BROKER | UNREGISTER_BROKER | BROKER_CHANGE => {
@@ -207,7 +210,7 @@ impl Record {
 }
 
 fn encode_scram(
-    writer: &mut Writer,
+    writer: &mut WireWriter,
     version: i16,
     user: &str,
     mechanism: i8,
@@ -226,12 +229,16 @@ fn encode_scram(
     }
 }
 
-fn decode_client(number: u32, reader: &mut Reader, version: i16) -> Result<Record, RecordError> {
+fn decode_client(
+    number: u32,
+    reader: &mut WireReader,
+    version: i16,
+) -> Result<MetadataRecord, MetadataRecordError> {
     Ok(match number {
-        CLIENT_QUOTA => quota_of(ClientQuotaRecord::decode(reader, version)?),
+        CLIENT_QUOTA => quota_from_record(ClientQuotaRecord::decode(reader, version)?),
         SCRAM_CREDENTIAL => {
             let message = UserScramCredentialRecord::decode(reader, version)?;
-            Record::ScramCredential {
+            MetadataRecord::ScramCredential {
                 user: message.name,
                 mechanism: message.mechanism,
                 iterations: Some(message.iterations),
@@ -239,7 +246,7 @@ fn decode_client(number: u32, reader: &mut Reader, version: i16) -> Result<Recor
         }
         _ => {
             let message = RemoveUserScramCredentialRecord::decode(reader, version)?;
-            Record::ScramCredential {
+            MetadataRecord::ScramCredential {
                 user: message.name,
                 mechanism: message.mechanism,
                 iterations: None,
@@ -248,70 +255,85 @@ fn decode_client(number: u32, reader: &mut Reader, version: i16) -> Result<Recor
     })
 }
 
-fn decode_partition(number: u32, reader: &mut Reader, version: i16) -> Result<Record, RecordError> {
+fn decode_partition(
+    number: u32,
+    reader: &mut WireReader,
+    version: i16,
+) -> Result<MetadataRecord, MetadataRecordError> {
     if number == PARTITION {
         let message = PartitionRecord::decode(reader, version)?;
-        return Ok(Record::Partition {
+        return Ok(MetadataRecord::Partition {
             topic: message.topic_id,
             index: PartitionIndex(message.partition_id),
-            partition: partition_of(message)?,
+            partition: partition_from_record(message)?,
         });
     }
     let message = PartitionChangeRecord::decode(reader, version)?;
-    Ok(Record::PartitionChange {
+    Ok(MetadataRecord::PartitionChange {
         topic: message.topic_id,
         index: PartitionIndex(message.partition_id),
-        change: change_of(message)?,
+        change: change_from_record(message)?,
     })
 }
 
-fn decode_broker(number: u32, reader: &mut Reader, version: i16) -> Result<Record, RecordError> {
+fn decode_broker(
+    number: u32,
+    reader: &mut WireReader,
+    version: i16,
+) -> Result<MetadataRecord, MetadataRecordError> {
     Ok(match number {
-        REGISTER_BROKER => {
-            Record::RegisterBroker(broker_of(RegisterBrokerRecord::decode(reader, version)?))
-        }
+        REGISTER_BROKER => MetadataRecord::RegisterBroker(broker_from_record(
+            RegisterBrokerRecord::decode(reader, version)?,
+        )),
         UNREGISTER_BROKER => {
             let message = UnregisterBrokerRecord::decode(reader, version)?;
-            Record::UnregisterBroker {
+            MetadataRecord::UnregisterBroker {
                 id: BrokerId(message.broker_id),
                 epoch: BrokerEpoch(message.broker_epoch),
             }
         }
         _ => {
             let message = BrokerRegistrationChangeRecord::decode(reader, version)?;
-            Record::BrokerChange {
+            MetadataRecord::BrokerChange {
                 id: BrokerId(message.broker_id),
                 epoch: BrokerEpoch(message.broker_epoch),
-                fenced: fencing_of(&message),
+                fenced: fencing_from_record(&message),
                 in_controlled_shutdown: message.in_controlled_shutdown == 1,
             }
         }
     })
 }
 
-fn decode_other(number: u32, reader: &mut Reader, version: i16) -> Result<Record, RecordError> {
+fn decode_other(
+    number: u32,
+    reader: &mut WireReader,
+    version: i16,
+) -> Result<MetadataRecord, MetadataRecordError> {
     Ok(match number {
         TOPIC => {
             let message = TopicRecord::decode(reader, version)?;
-            Record::Topic {
+            MetadataRecord::Topic {
                 name: message.name,
                 id: message.topic_id,
             }
         }
-        REMOVE_TOPIC => Record::RemoveTopic {
+        REMOVE_TOPIC => MetadataRecord::RemoveTopic {
             id: RemoveTopicRecord::decode(reader, version)?.topic_id,
         },
         CONFIG => {
             let message = ConfigRecord::decode(reader, version)?;
-            Record::Config {
-                resource: Resource::from_wire(message.resource_type, message.resource_name)?,
+            MetadataRecord::Config {
+                resource: ConfigResourceId::from_wire(
+                    message.resource_type,
+                    message.resource_name,
+                )?,
                 name: message.name,
                 value: message.value,
             }
         }
         PRODUCER_IDS => {
             let message = ProducerIdsRecord::decode(reader, version)?;
-            Record::ProducerIds {
+            MetadataRecord::ProducerIds {
                 broker: BrokerId(message.broker_id),
                 epoch: BrokerEpoch(message.broker_epoch),
                 next: ProducerId(message.next_producer_id),
@@ -319,19 +341,19 @@ fn decode_other(number: u32, reader: &mut Reader, version: i16) -> Result<Record
         }
         FEATURE_LEVEL => {
             let message = FeatureLevelRecord::decode(reader, version)?;
-            Record::FeatureLevel {
+            MetadataRecord::FeatureLevel {
                 name: message.name,
                 level: message.feature_level,
             }
         }
         unknown => {
             let version = u32::try_from(version).unwrap_or(0);
-            return Err(RecordError::Unknown(unknown, version));
+            return Err(MetadataRecordError::Unknown(unknown, version));
         }
     })
 }
 
-fn config_record(resource: &Resource, name: &str, value: Option<&str>) -> ConfigRecord {
+fn config_record(resource: &ConfigResourceId, name: &str, value: Option<&str>) -> ConfigRecord {
     let (resource_type, resource_name) = resource.to_wire();
     ConfigRecord {
         resource_type,
@@ -341,40 +363,40 @@ fn config_record(resource: &Resource, name: &str, value: Option<&str>) -> Config
     }
 }
 
-impl Resource {
+impl ConfigResourceId {
     fn to_wire(&self) -> (i8, String) {
         match self {
-            Resource::Topic(name) => (RESOURCE_TOPIC, name.clone()),
-            Resource::Broker(Some(broker)) => (RESOURCE_BROKER, broker.to_string()),
-            Resource::Broker(None) => (RESOURCE_BROKER, String::new()),
-            Resource::Group(name) => (RESOURCE_GROUP, name.clone()),
-            Resource::ClientMetrics(name) => (RESOURCE_CLIENT_METRICS, name.clone()),
+            ConfigResourceId::Topic(name) => (RESOURCE_TOPIC, name.clone()),
+            ConfigResourceId::Broker(Some(broker)) => (RESOURCE_BROKER, broker.to_string()),
+            ConfigResourceId::Broker(None) => (RESOURCE_BROKER, String::new()),
+            ConfigResourceId::Group(name) => (RESOURCE_GROUP, name.clone()),
+            ConfigResourceId::ClientMetrics(name) => (RESOURCE_CLIENT_METRICS, name.clone()),
         }
     }
 
-    fn from_wire(kind: i8, name: String) -> Result<Resource, RecordError> {
+    fn from_wire(kind: i8, name: String) -> Result<ConfigResourceId, MetadataRecordError> {
         match (kind, name.parse()) {
-            (RESOURCE_TOPIC, _) => Ok(Resource::Topic(name)),
-            (RESOURCE_GROUP, _) => Ok(Resource::Group(name)),
-            (RESOURCE_CLIENT_METRICS, _) => Ok(Resource::ClientMetrics(name)),
-            (RESOURCE_BROKER, Ok(broker)) => Ok(Resource::Broker(Some(BrokerId(broker)))),
-            (RESOURCE_BROKER, Err(_)) if name.is_empty() => Ok(Resource::Broker(None)),
-            _ => Err(RecordError::Resource(kind, name)),
+            (RESOURCE_TOPIC, _) => Ok(ConfigResourceId::Topic(name)),
+            (RESOURCE_GROUP, _) => Ok(ConfigResourceId::Group(name)),
+            (RESOURCE_CLIENT_METRICS, _) => Ok(ConfigResourceId::ClientMetrics(name)),
+            (RESOURCE_BROKER, Ok(broker)) => Ok(ConfigResourceId::Broker(Some(BrokerId(broker)))),
+            (RESOURCE_BROKER, Err(_)) if name.is_empty() => Ok(ConfigResourceId::Broker(None)),
+            _ => Err(MetadataRecordError::Resource(kind, name)),
         }
     }
 }
 
-fn varint(bytes: &mut &[u8]) -> Result<u32, RecordError> {
+fn varint(bytes: &mut &[u8]) -> Result<u32, MetadataRecordError> {
     let mut value = 0;
     for shift in [0, 7, 14, 21] {
-        let (first, rest) = bytes.split_first().ok_or(RecordError::Cut)?;
+        let (first, rest) = bytes.split_first().ok_or(MetadataRecordError::Truncated)?;
         *bytes = rest;
         value |= u32::from(first & 0x7f) << shift;
         if first & 0x80 == 0 {
             return Ok(value);
         }
     }
-    Err(RecordError::Cut)
+    Err(MetadataRecordError::Truncated)
 }
 
 #[cfg(test)]
@@ -382,7 +404,9 @@ mod tests {
     use klar_base::ids::{IncarnationId, LeaderEpoch, TopicId};
 
     use super::*;
-    use crate::metadata::{BrokerImage, Endpoint, LeaderRecovery, PartitionChange, PartitionImage};
+    use crate::metadata::{
+        BrokerImage, LeaderRecovery, PartitionChange, PartitionImage, RegisteredEndpoint,
+    };
 
     fn brokers(ids: &[i32]) -> Vec<BrokerId> {
         ids.iter().copied().map(BrokerId).collect()
@@ -399,11 +423,11 @@ mod tests {
             partition_epoch: 4,
             ..PartitionRecord::default()
         };
-        let mut writer = Writer::new();
+        let mut writer = WireWriter::new();
         message.encode(&mut writer, 0).expect("it fits");
         let mut bytes = vec![1, 3, 0];
         bytes.extend_from_slice(&writer.finish_value());
-        let Ok(Record::Partition { partition, .. }) = Record::decode(&bytes) else {
+        let Ok(MetadataRecord::Partition { partition, .. }) = MetadataRecord::decode(&bytes) else {
             panic!("a partition record");
         };
         assert_eq!(partition.leader, Some(BrokerId(1)));
@@ -411,10 +435,10 @@ mod tests {
         assert!(partition.elr.is_empty());
     }
 
-    fn of_partitions() -> Vec<Record> {
+    fn of_partitions() -> Vec<MetadataRecord> {
         let id = TopicId([9; 16]);
         vec![
-            Record::Partition {
+            MetadataRecord::Partition {
                 topic: id,
                 index: PartitionIndex(3),
                 partition: PartitionImage {
@@ -430,7 +454,7 @@ mod tests {
                     partition_epoch: 5,
                 },
             },
-            Record::PartitionChange {
+            MetadataRecord::PartitionChange {
                 topic: id,
                 index: PartitionIndex(3),
                 change: PartitionChange {
@@ -444,7 +468,7 @@ mod tests {
                     recovery: Some(LeaderRecovery::Recovered),
                 },
             },
-            Record::PartitionChange {
+            MetadataRecord::PartitionChange {
                 topic: id,
                 index: PartitionIndex(0),
                 change: PartitionChange::default(),
@@ -452,13 +476,13 @@ mod tests {
         ]
     }
 
-    fn of_brokers() -> Vec<Record> {
+    fn of_brokers() -> Vec<MetadataRecord> {
         vec![
-            Record::RegisterBroker(BrokerImage {
+            MetadataRecord::RegisterBroker(BrokerImage {
                 id: BrokerId(2),
                 incarnation: IncarnationId([7; 16]),
                 epoch: BrokerEpoch(77),
-                endpoints: vec![Endpoint {
+                endpoints: vec![RegisteredEndpoint {
                     name: "PLAINTEXT".into(),
                     host: "127.0.0.1".into(),
                     port: 40_092,
@@ -467,68 +491,68 @@ mod tests {
                 fenced: false,
                 in_controlled_shutdown: true,
             }),
-            Record::BrokerChange {
+            MetadataRecord::BrokerChange {
                 id: BrokerId(2),
                 epoch: BrokerEpoch(77),
                 fenced: Some(false),
                 in_controlled_shutdown: true,
             },
-            Record::BrokerChange {
+            MetadataRecord::BrokerChange {
                 id: BrokerId(2),
                 epoch: BrokerEpoch(77),
                 fenced: None,
                 in_controlled_shutdown: false,
             },
-            Record::UnregisterBroker {
+            MetadataRecord::UnregisterBroker {
                 id: BrokerId(2),
                 epoch: BrokerEpoch(77),
             },
         ]
     }
 
-    fn one_of_each() -> Vec<Record> {
+    fn one_of_each() -> Vec<MetadataRecord> {
         let id = TopicId([9; 16]);
         vec![
-            Record::Topic {
+            MetadataRecord::Topic {
                 name: "orders".into(),
                 id,
             },
-            Record::Config {
-                resource: Resource::Topic("orders".into()),
+            MetadataRecord::Config {
+                resource: ConfigResourceId::Topic("orders".into()),
                 name: "retention.ms".into(),
                 value: Some("-1".into()),
             },
-            Record::Config {
-                resource: Resource::Broker(None),
+            MetadataRecord::Config {
+                resource: ConfigResourceId::Broker(None),
                 name: "log.retention.ms".into(),
                 value: None,
             },
-            Record::Config {
-                resource: Resource::Broker(Some(BrokerId(1))),
+            MetadataRecord::Config {
+                resource: ConfigResourceId::Broker(Some(BrokerId(1))),
                 name: "log.retention.ms".into(),
                 value: None,
             },
-            Record::Config {
-                resource: Resource::Group("billing".into()),
+            MetadataRecord::Config {
+                resource: ConfigResourceId::Group("billing".into()),
                 name: "consumer.session.timeout.ms".into(),
                 value: Some("50000".into()),
             },
-            Record::Config {
-                resource: Resource::ClientMetrics("all".into()),
+            MetadataRecord::Config {
+                resource: ConfigResourceId::ClientMetrics("all".into()),
                 name: "interval.ms".into(),
                 value: Some("1000".into()),
             },
-            Record::RemoveTopic { id },
-            Record::ProducerIds {
+            MetadataRecord::RemoveTopic { id },
+            MetadataRecord::ProducerIds {
                 broker: BrokerId(1),
                 epoch: BrokerEpoch(9),
                 next: ProducerId(2000),
             },
-            Record::FeatureLevel {
+            MetadataRecord::FeatureLevel {
                 name: "group.version".into(),
                 level: 1,
             },
-            Record::ClientQuota {
+            MetadataRecord::ClientQuota {
                 entity: [
                     ("user".into(), Some("a".into())),
                     ("client-id".into(), None),
@@ -537,12 +561,12 @@ mod tests {
                 key: "request_percentage".into(),
                 value: Some(1.5.into()),
             },
-            Record::ScramCredential {
+            MetadataRecord::ScramCredential {
                 user: "a".into(),
                 mechanism: 1,
                 iterations: Some(4_096),
             },
-            Record::ScramCredential {
+            MetadataRecord::ScramCredential {
                 user: "a".into(),
                 mechanism: 1,
                 iterations: None,
@@ -555,10 +579,10 @@ mod tests {
         let records = one_of_each().into_iter();
         for record in records.chain(of_partitions()).chain(of_brokers()) {
             let bytes = record.encode().expect("it fits");
-            assert_eq!(Record::decode(&bytes).expect("it is whole"), record);
+            assert_eq!(MetadataRecord::decode(&bytes).expect("it is whole"), record);
             for cut in 0..bytes.len() {
                 assert!(
-                    Record::decode(&bytes[..cut]).is_err(),
+                    MetadataRecord::decode(&bytes[..cut]).is_err(),
                     "{record:?} at {cut}"
                 );
             }
@@ -568,17 +592,20 @@ mod tests {
     #[test]
     fn unknown_frames_types_and_versions_are_refused() {
         assert!(matches!(
-            Record::decode(&[2, 2, 0]),
-            Err(RecordError::Frame(2))
+            MetadataRecord::decode(&[2, 2, 0]),
+            Err(MetadataRecordError::Frame(2))
         ));
         assert!(matches!(
-            Record::decode(&[1, 99, 0]),
-            Err(RecordError::Unknown(99, 0))
+            MetadataRecord::decode(&[1, 99, 0]),
+            Err(MetadataRecordError::Unknown(99, 0))
         ));
         assert!(matches!(
-            Record::decode(&[1, 2, 7]),
-            Err(RecordError::Unknown(2, 7))
+            MetadataRecord::decode(&[1, 2, 7]),
+            Err(MetadataRecordError::Unknown(2, 7))
         ));
-        assert!(matches!(Record::decode(&[0xff; 9]), Err(RecordError::Cut)));
+        assert!(matches!(
+            MetadataRecord::decode(&[0xff; 9]),
+            Err(MetadataRecordError::Truncated)
+        ));
     }
 }

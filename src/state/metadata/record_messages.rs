@@ -1,4 +1,4 @@
-//! Partitions and brokers as the messages Kafka's metadata records carry, and back.
+//! Converts partitions, brokers and quotas to and from the messages in Kafka's metadata records.
 //!
 //! Log directories are left out: each broker has one.
 
@@ -9,11 +9,11 @@ use klar_wire::messages::partition_change_record::PartitionChangeRecord;
 use klar_wire::messages::partition_record::PartitionRecord;
 use klar_wire::messages::register_broker_record::{BrokerEndpoint, RegisterBrokerRecord};
 
-use super::broker_image::{BrokerImage, Endpoint};
+use super::broker_image::{BrokerImage, RegisteredEndpoint};
 use super::clients::{QuotaEntity, QuotaValue};
 use super::partition_image::{LeaderRecovery, PartitionChange, PartitionImage};
-use super::record::Record;
-use super::record_bytes::RecordError;
+use super::record::MetadataRecord;
+use super::record_bytes::MetadataRecordError;
 
 /// How the protocol writes "nobody leads".
 const NO_LEADER: i32 = -1;
@@ -44,10 +44,10 @@ pub(super) fn quota_record(
     }
 }
 
-pub(super) fn quota_of(message: ClientQuotaRecord) -> Record {
+pub(super) fn quota_from_record(message: ClientQuotaRecord) -> MetadataRecord {
     let entity = message.entity.into_iter();
     let entity = entity.map(|part| (part.entity_type, part.entity_name));
-    Record::ClientQuota {
+    MetadataRecord::ClientQuota {
         entity: entity.collect(),
         key: message.key,
         value: (!message.remove).then(|| message.value.into()),
@@ -66,11 +66,11 @@ fn leader(number: i32) -> Option<BrokerId> {
     (number != NO_LEADER).then_some(BrokerId(number))
 }
 
-fn recovery(number: i8) -> Result<LeaderRecovery, RecordError> {
+fn recovery(number: i8) -> Result<LeaderRecovery, MetadataRecordError> {
     match number {
         0 => Ok(LeaderRecovery::Recovered),
         1 => Ok(LeaderRecovery::Recovering),
-        other => Err(RecordError::Recovery(other)),
+        other => Err(MetadataRecordError::Recovery(other)),
     }
 }
 
@@ -97,7 +97,9 @@ pub(super) fn partition_record(
     }
 }
 
-pub(super) fn partition_of(message: PartitionRecord) -> Result<PartitionImage, RecordError> {
+pub(super) fn partition_from_record(
+    message: PartitionRecord,
+) -> Result<PartitionImage, MetadataRecordError> {
     Ok(PartitionImage {
         replicas: brokers(message.replicas),
         isr: brokers(message.isr),
@@ -136,7 +138,9 @@ pub(super) fn change_record(
     }
 }
 
-pub(super) fn change_of(message: PartitionChangeRecord) -> Result<PartitionChange, RecordError> {
+pub(super) fn change_from_record(
+    message: PartitionChangeRecord,
+) -> Result<PartitionChange, MetadataRecordError> {
     Ok(PartitionChange {
         isr: message.isr.map(brokers),
         leader: (message.leader != SAME_LEADER).then(|| leader(message.leader)),
@@ -153,7 +157,7 @@ pub(super) fn change_of(message: PartitionChangeRecord) -> Result<PartitionChang
 }
 
 pub(super) fn register_record(broker: &BrokerImage) -> RegisterBrokerRecord {
-    let endpoint = |endpoint: &Endpoint| BrokerEndpoint {
+    let endpoint = |endpoint: &RegisteredEndpoint| BrokerEndpoint {
         name: endpoint.name.clone(),
         host: endpoint.host.clone(),
         port: endpoint.port,
@@ -171,8 +175,8 @@ pub(super) fn register_record(broker: &BrokerImage) -> RegisterBrokerRecord {
     }
 }
 
-pub(super) fn broker_of(message: RegisterBrokerRecord) -> BrokerImage {
-    let endpoint = |endpoint: BrokerEndpoint| Endpoint {
+pub(super) fn broker_from_record(message: RegisterBrokerRecord) -> BrokerImage {
+    let endpoint = |endpoint: BrokerEndpoint| RegisteredEndpoint {
         name: endpoint.name,
         host: endpoint.host,
         port: endpoint.port,
@@ -207,7 +211,7 @@ pub(super) fn broker_change_record(
 }
 
 /// Whether the broker becomes fenced or unfenced.
-pub(super) fn fencing_of(message: &BrokerRegistrationChangeRecord) -> Option<bool> {
+pub(super) fn fencing_from_record(message: &BrokerRegistrationChangeRecord) -> Option<bool> {
     match message.fenced {
         FENCED => Some(true),
         UNFENCED => Some(false),

@@ -1,22 +1,22 @@
-//! Which value a configuration has, and where it comes from.
+//! Resolves a configuration's value and its source.
 //!
-//! From strongest to weakest: the topic's own, this broker's dynamic, the cluster's dynamic, what klar was started with
-//! (`--set`), Kafka's default. Within one level a name comes before its weaker synonyms (`log.retention.ms` before
+//! In order of precedence: the topic's own, this broker's dynamic, the cluster's dynamic, the static one from `--set`,
+//! Kafka's default. Within one level a name comes before its synonyms (`log.retention.ms` before
 //! `log.retention.hours`). A group's value overrides the broker's.
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::BrokerId;
-use klar_wire::records::{Codec, Packing};
+use klar_wire::records::{CompressionCodec, TargetCompression};
 
 use super::configs::{
-    BROKER_ROWS, BadValue, BrokerRow, TOPIC_ROWS, TopicRow, broker_row, check_value, list_elements,
-    topic_row,
+    BROKER_CONFIGS, BrokerConfigDef, InvalidConfigValue, TOPIC_CONFIGS, TopicConfigDef,
+    broker_config_def, check_value, list_elements, topic_config_def,
 };
-use super::group_configs::{Behind, GroupRow, group_row};
+use super::group_configs::{GroupConfigDef, GroupConfigFallback, group_config_def};
 use super::ignored_configs::{is_internal, why_ignored};
-use super::image::{Image, TopicImage};
-use super::record::Resource;
+use super::image::{MetadataImage, TopicImage};
+use super::record::ConfigResourceId;
 
 /// Where a value comes from, with the numbers DescribeConfigs uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,34 +30,34 @@ pub enum ConfigSource {
     Group = 8,
 }
 
-/// One place a value could come from: DescribeConfigs calls it a synonym.
+/// One source of a value, as DescribeConfigs lists it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Step {
+pub struct ConfigSynonym {
     pub name: &'static str,
     pub value: String,
     pub source: ConfigSource,
 }
 
-/// A configuration's value with every place it could have come from, strongest first.
+/// A configuration's value with its synonyms, in order of precedence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EffectiveConfig {
-    /// `None` for a broker configuration that is unset (a weaker name decides instead).
+    /// `None` for a broker configuration that is unset, so that a synonym applies.
     pub value: Option<String>,
     pub source: ConfigSource,
-    /// Those Kafka lists: from the first place that has the strongest name on, each in its own unit.
-    pub steps: Vec<Step>,
+    /// The synonyms that Kafka lists: from the first one with the primary name on, each in its own unit.
+    pub synonyms: Vec<ConfigSynonym>,
 }
 
-/// One place with a value, as it is written there.
-struct Found<'a> {
+/// A value as it is set at one level.
+struct ConfigCandidate<'a> {
     name: &'static str,
-    /// To the unit of what is asked for.
+    /// Converts the value to the unit of the requested configuration.
     factor: i64,
     value: &'a str,
     source: ConfigSource,
 }
 
-/// What a broker was started with, checked.
+/// A broker's validated static configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerSettings {
     broker: BrokerId,
@@ -79,8 +79,8 @@ pub struct TopicSettings {
     pub timestamp_before_max_ms: i64,
     pub log_append_time: bool,
     pub min_insync_replicas: u32,
-    /// `None` keeps batches as their producers packed them.
-    pub packing: Option<Packing>,
+    /// `None` keeps the producer's compression.
+    pub compression: Option<TargetCompression>,
     /// `None` is no limit.
     pub retention_bytes: Option<u64>,
     /// `None` is no limit.
@@ -99,13 +99,13 @@ impl BrokerSettings {
     pub fn new<'a>(
         broker: BrokerId,
         set: impl IntoIterator<Item = (&'a str, &'a str)>,
-    ) -> Result<BrokerSettings, BadValue> {
+    ) -> Result<BrokerSettings, InvalidConfigValue> {
         let mut statics = BTreeMap::new();
         for (name, value) in set {
-            let value = match broker_row(name) {
+            let value = match broker_config_def(name) {
                 Some(row) => {
                     check_value(name, row.kind, row.allowed, value)?;
-                    row.kind.rewritten(value)
+                    row.kind.normalize(value)
                 }
                 None => value.to_owned(),
             };
@@ -114,8 +114,8 @@ impl BrokerSettings {
         Ok(BrokerSettings { broker, statics })
     }
 
-    /// Writes down what klar's own options decided, by Kafka's names, whatever `--set` said.
-    pub fn set_decided(&mut self, decided: impl IntoIterator<Item = (&'static str, String)>) {
+    /// Records the values that klar's own options determine, under Kafka's names, overriding `--set`.
+    pub fn override_static(&mut self, decided: impl IntoIterator<Item = (&'static str, String)>) {
         let decided = decided.into_iter();
         self.statics
             .extend(decided.map(|(name, value)| (name.to_owned(), value)));
@@ -124,36 +124,41 @@ impl BrokerSettings {
     /// Names given at the start that Kafka does not define.
     pub fn custom_names(&self) -> impl Iterator<Item = &str> {
         let names = self.statics.keys().map(String::as_str);
-        names.filter(|name| broker_row(name).is_none())
+        names.filter(|name| broker_config_def(name).is_none())
     }
 
     /// The value of a broker configuration and where it comes from.
-    pub fn broker_config(&self, image: &Image, row: &'static BrokerRow) -> EffectiveConfig {
+    pub fn broker_config(
+        &self,
+        image: &MetadataImage,
+        row: &'static BrokerConfigDef,
+    ) -> EffectiveConfig {
         let own = [(row.name, 1)];
-        // Kafka lists those that would decide without it, too.
-        let weaker = |topic: &&TopicRow| topic.falls_back_to.iter().any(|(n, _)| *n == row.name);
-        let names = TOPIC_ROWS.iter().find(weaker);
+        // Kafka also lists the synonyms that would apply if it were unset.
+        let weaker =
+            |topic: &&TopicConfigDef| topic.falls_back_to.iter().any(|(n, _)| *n == row.name);
+        let names = TOPIC_CONFIGS.iter().find(weaker);
         let names = names.map_or(&own[..], |topic| topic.falls_back_to);
-        let found = self.found(image, names).collect();
+        let found = self.candidates(image, names).collect();
         let mut config = EffectiveConfig::new(None, row.name, found);
-        config.value = config.steps.first().map(|step| step.value.clone());
+        config.value = config.synonyms.first().map(|step| step.value.clone());
         config
     }
 
     /// The value of a topic configuration for a topic that overrides `overrides`.
     pub fn topic_config(
         &self,
-        image: &Image,
+        image: &MetadataImage,
         overrides: &BTreeMap<String, String>,
-        row: &'static TopicRow,
+        row: &'static TopicConfigDef,
     ) -> EffectiveConfig {
-        let own = overrides.get(row.name).map(|value| Step {
+        let own = overrides.get(row.name).map(|value| ConfigSynonym {
             name: row.name,
-            value: row.kind.rewritten(value),
+            value: row.kind.normalize(value),
             source: ConfigSource::Topic,
         });
         let strongest = row.falls_back_to.first().map_or("", |(name, _)| name);
-        let found = self.found(image, row.falls_back_to).collect();
+        let found = self.candidates(image, row.falls_back_to).collect();
         let mut config = EffectiveConfig::new(own, strongest, found);
         config.value = config.value.or(row.default.map(str::to_owned));
         config
@@ -162,18 +167,20 @@ impl BrokerSettings {
     /// The value of a group's configuration.
     pub fn group_config(
         &self,
-        image: &Image,
+        image: &MetadataImage,
         group: &str,
-        row: &'static GroupRow,
+        row: &'static GroupConfigDef,
     ) -> EffectiveConfig {
-        let own = image.configs_of(&Resource::Group(group.to_owned()));
-        let own = own.and_then(|own| own.get(row.name)).map(|value| Step {
-            name: row.name,
-            value: row.kind.rewritten(value),
-            source: ConfigSource::Group,
-        });
-        let default = match row.stands_for {
-            Behind::Default(value) => Some(Found {
+        let own = image.configs_of(&ConfigResourceId::Group(group.to_owned()));
+        let own = own
+            .and_then(|own| own.get(row.name))
+            .map(|value| ConfigSynonym {
+                name: row.name,
+                value: row.kind.normalize(value),
+                source: ConfigSource::Group,
+            });
+        let default = match row.fallback {
+            GroupConfigFallback::Default(value) => Some(ConfigCandidate {
                 name: row.name,
                 factor: 1,
                 value,
@@ -181,33 +188,32 @@ impl BrokerSettings {
             }),
             _ => None,
         };
-        let Some(behind) = row.synonym() else {
+        let Some(broker_def) = row.synonym() else {
             return EffectiveConfig::new(own, row.name, default.into_iter().collect());
         };
-        let names = [(behind.name, 1)];
-        let found = self.found(image, &names).collect();
-        EffectiveConfig::new(own, behind.name, found)
+        let names = [(broker_def.name, 1)];
+        let found = self.candidates(image, &names).collect();
+        EffectiveConfig::new(own, broker_def.name, found)
     }
 
-    /// A number that a group's configuration comes to, held between its bounds of the broker. `None` if the group
-    /// does not set it.
-    pub fn group_number(&self, image: &Image, group: &str, name: &str) -> Option<i64> {
-        let row = group_row(name).expect("callers name rows of the table");
+    /// A group's numeric configuration, clamped to the broker's bounds. `None` if the group does not set it.
+    pub fn group_number(&self, image: &MetadataImage, group: &str, name: &str) -> Option<i64> {
+        let row = group_config_def(name).expect("callers name rows of the table");
         let config = self.group_config(image, group, row);
         let number = config.value?.parse::<i64>().ok()?;
-        let bound = |row: Option<&'static BrokerRow>| Some(self.number(image, row?.name));
+        let bound = |row: Option<&'static BrokerConfigDef>| Some(self.number(image, row?.name));
         let (low, high) = row.bounds();
         let number = number.min(bound(high).unwrap_or(i64::MAX));
         let number = number.max(bound(low).unwrap_or(i64::MIN));
         (config.source == ConfigSource::Group).then_some(number)
     }
 
-    /// Every place that has one of these names, strongest first.
-    fn found<'a>(
+    /// Every value set for one of these names, in order of precedence.
+    fn candidates<'a>(
         &'a self,
-        image: &'a Image,
+        image: &'a MetadataImage,
         names: &'a [(&'static str, i64)],
-    ) -> impl Iterator<Item = Found<'a>> {
+    ) -> impl Iterator<Item = ConfigCandidate<'a>> {
         let levels = [
             (
                 ConfigSource::DynamicBroker,
@@ -218,7 +224,7 @@ impl BrokerSettings {
         ];
         let set = levels.into_iter().flat_map(move |(source, values)| {
             names.iter().filter_map(move |(name, factor)| {
-                Some(Found {
+                Some(ConfigCandidate {
                     name,
                     factor: *factor,
                     value: values?.get(*name)?,
@@ -227,10 +233,10 @@ impl BrokerSettings {
             })
         });
         let defaults = names.iter().filter_map(|(name, factor)| {
-            Some(Found {
+            Some(ConfigCandidate {
                 name,
                 factor: *factor,
-                value: broker_row(name)?.default?,
+                value: broker_config_def(name)?.default?,
                 source: ConfigSource::Default,
             })
         });
@@ -238,52 +244,52 @@ impl BrokerSettings {
     }
 
     /// The value of a broker configuration as it is written.
-    fn value(&self, image: &Image, name: &str) -> Option<String> {
-        let row = broker_row(name).expect("callers name rows of the table");
+    fn value(&self, image: &MetadataImage, name: &str) -> Option<String> {
+        let row = broker_config_def(name).expect("callers name rows of the table");
         let names = [(row.name, 1)];
-        let value = self.found(image, &names).next()?.value.to_owned();
+        let value = self.candidates(image, &names).next()?.value.to_owned();
         Some(value)
     }
 
     /// A number that a broker configuration has.
-    pub fn number(&self, image: &Image, name: &str) -> i64 {
+    pub fn number(&self, image: &MetadataImage, name: &str) -> i64 {
         let value = self.value(image, name).unwrap_or_default();
         value.parse().unwrap_or(0)
     }
 
     /// Whether a broker configuration is true.
-    pub fn flag(&self, image: &Image, name: &str) -> bool {
+    pub fn flag(&self, image: &MetadataImage, name: &str) -> bool {
         let value = self.value(image, name).unwrap_or_default();
         value.eq_ignore_ascii_case("true")
     }
 
     /// What a broker configuration is set to; `None` when it is unset.
-    pub fn text(&self, image: &Image, name: &str) -> Option<String> {
+    pub fn text(&self, image: &MetadataImage, name: &str) -> Option<String> {
         self.value(image, name)
     }
 
     /// What a topic configuration is for one topic.
-    fn topic_value(&self, image: &Image, topic: &TopicImage, name: &str) -> String {
-        let row = topic_row(name).expect("callers name rows of the table");
+    fn topic_value(&self, image: &MetadataImage, topic: &TopicImage, name: &str) -> String {
+        let row = topic_config_def(name).expect("callers name rows of the table");
         let config = self.topic_config(image, &topic.configs, row);
         config.value.unwrap_or_default()
     }
 
     /// min.insync.replicas of a topic: what [`BrokerSettings::topic`] says too, without reading all others.
-    pub fn min_insync_replicas(&self, image: &Image, topic: &TopicImage) -> usize {
+    pub fn min_insync_replicas(&self, image: &MetadataImage, topic: &TopicImage) -> usize {
         let value = self.topic_value(image, topic, "min.insync.replicas");
         value.parse().unwrap_or(1)
     }
 
     /// Whether a topic's partitions may be led by a replica that lacks committed records.
-    pub fn allows_unclean_election(&self, image: &Image, topic: &TopicImage) -> bool {
+    pub fn allows_unclean_election(&self, image: &MetadataImage, topic: &TopicImage) -> bool {
         let value = self.topic_value(image, topic, "unclean.leader.election.enable");
         value.eq_ignore_ascii_case("true")
     }
 
     /// Every broker configuration: name, value, whether it is the default.
-    pub fn all(&self, image: &Image) -> Vec<(String, String, bool)> {
-        BROKER_ROWS
+    pub fn all(&self, image: &MetadataImage) -> Vec<(String, String, bool)> {
+        BROKER_CONFIGS
             .iter()
             .map(|row| {
                 let config = self.broker_config(image, row);
@@ -299,9 +305,13 @@ impl BrokerSettings {
 
     /// What a topic with these overrides works with. Values were checked when they were set; one that an
     /// older klar allowed and this one cannot read counts as unset.
-    pub fn topic(&self, image: &Image, overrides: &BTreeMap<String, String>) -> TopicSettings {
+    pub fn topic(
+        &self,
+        image: &MetadataImage,
+        overrides: &BTreeMap<String, String>,
+    ) -> TopicSettings {
         let text = |name: &str| {
-            let row = topic_row(name).expect("the names below are rows of the table");
+            let row = topic_config_def(name).expect("the names below are rows of the table");
             self.topic_config(image, overrides, row)
                 .value
                 .unwrap_or_default()
@@ -322,7 +332,7 @@ impl BrokerSettings {
             timestamp_before_max_ms: number("message.timestamp.before.max.ms"),
             log_append_time: text("message.timestamp.type") == "LogAppendTime",
             min_insync_replicas: size("min.insync.replicas"),
-            packing: packing(&text("compression.type"), text),
+            compression: target_compression(&text("compression.type"), text),
             retention_bytes: u64::try_from(number("retention.bytes")).ok(),
             retention_ms: Some(number("retention.ms")).filter(|ms| *ms >= 0),
             segment_bytes: match number("internal.segment.bytes") {
@@ -334,16 +344,16 @@ impl BrokerSettings {
         }
     }
 
-    /// The topic configurations that are `wanted`, for a topic with these overrides. What Kafka keeps to itself is
-    /// there only if the topic overrides it.
+    /// The topic configurations that are `wanted`, for a topic with these overrides. Internal ones are included only if
+    /// the topic overrides them.
     pub fn topic_configs(
         &self,
-        image: &Image,
+        image: &MetadataImage,
         overrides: &BTreeMap<String, String>,
         wanted: impl Fn(&str) -> bool,
-    ) -> Vec<(&'static TopicRow, EffectiveConfig)> {
+    ) -> Vec<(&'static TopicConfigDef, EffectiveConfig)> {
         let shown = |name: &str| !is_internal(name) || overrides.contains_key(name);
-        let rows = TOPIC_ROWS.iter();
+        let rows = TOPIC_CONFIGS.iter();
         rows.filter(|row| wanted(row.name) && shown(row.name))
             .map(|row| (row, self.topic_config(image, overrides, row)))
             .collect()
@@ -351,35 +361,39 @@ impl BrokerSettings {
 }
 
 impl EffectiveConfig {
-    /// `own` decides if it is there, or else the first of `found`. What is listed begins with `strongest`.
-    fn new(own: Option<Step>, strongest: &str, found: Vec<Found>) -> EffectiveConfig {
+    /// The value is `own` if set, or else the first of `found`. The synonyms begin with the name `strongest`.
+    fn new(
+        own: Option<ConfigSynonym>,
+        strongest: &str,
+        found: Vec<ConfigCandidate>,
+    ) -> EffectiveConfig {
         let first = found.first().map(|found| scaled(found.value, found.factor));
         let value = own.as_ref().map(|own| own.value.clone()).or(first);
         let listed = found.iter().skip_while(|found| found.name != strongest);
-        let listed = listed.map(|found| Step {
+        let listed = listed.map(|found| ConfigSynonym {
             name: found.name,
             value: found.value.to_owned(),
             source: found.source,
         });
-        let steps: Vec<Step> = own.into_iter().chain(listed).collect();
+        let synonyms: Vec<ConfigSynonym> = own.into_iter().chain(listed).collect();
         EffectiveConfig {
             value,
-            source: steps.first().map_or(ConfigSource::Default, |s| s.source),
-            steps,
+            source: synonyms.first().map_or(ConfigSource::Default, |s| s.source),
+            synonyms,
         }
     }
 }
 
 /// Whether Apache Kafka has a broker configuration of this name.
 pub fn is_broker_config(name: &str) -> bool {
-    broker_row(name).is_some()
+    broker_config_def(name).is_some()
 }
 
-/// Every name among these that klar takes without obeying it, with the reason.
-pub fn without_effect<'a>(
+/// The names among these that klar accepts but ignores, each with the reason.
+pub fn ignored_with_reasons<'a>(
     names: impl IntoIterator<Item = &'a str>,
 ) -> Vec<(&'a str, &'static str)> {
-    let why = |name| match broker_row(name) {
+    let why = |name| match broker_config_def(name) {
         Some(_) => why_ignored(name),
         None => Some("neither Apache Kafka nor klar has a broker configuration of that name."),
     };
@@ -391,18 +405,18 @@ pub fn without_effect<'a>(
 }
 
 /// How batches are stored, by `compression.type` and the level of that codec.
-fn packing(codec: &str, text: impl Fn(&str) -> String) -> Option<Packing> {
+fn target_compression(codec: &str, text: impl Fn(&str) -> String) -> Option<TargetCompression> {
     let codec = match codec {
-        "uncompressed" => Codec::None,
+        "uncompressed" => CompressionCodec::None,
         // What is left is `producer`.
-        name => Codec::parse(name)?,
+        name => CompressionCodec::parse(name)?,
     };
     let level = match codec {
-        Codec::Gzip => text("compression.gzip.level").parse().ok(),
-        Codec::Zstd => text("compression.zstd.level").parse().ok(),
-        Codec::None | Codec::Snappy | Codec::Lz4 => None,
+        CompressionCodec::Gzip => text("compression.gzip.level").parse().ok(),
+        CompressionCodec::Zstd => text("compression.zstd.level").parse().ok(),
+        CompressionCodec::None | CompressionCodec::Snappy | CompressionCodec::Lz4 => None,
     };
-    Some(Packing { codec, level })
+    Some(TargetCompression { codec, level })
 }
 
 /// A value in another unit: `-1` stays what it is (no limit), and what would overflow becomes the largest.
@@ -417,7 +431,7 @@ fn scaled(value: &str, factor: i64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::{Record, Resource};
+    use crate::metadata::{ConfigResourceId, MetadataRecord};
 
     fn settings(set: &[(&str, &str)]) -> BrokerSettings {
         BrokerSettings::new(BrokerId(1), set.iter().copied()).expect("allowed")
@@ -425,27 +439,31 @@ mod tests {
 
     fn retention(
         settings: &BrokerSettings,
-        image: &Image,
+        image: &MetadataImage,
         own: &[(&str, &str)],
     ) -> EffectiveConfig {
         let own = own
             .iter()
             .map(|(n, v)| ((*n).to_owned(), (*v).to_owned()))
             .collect();
-        let row = topic_row("retention.ms").expect("it is there");
+        let row = topic_config_def("retention.ms").expect("it is there");
         settings.topic_config(image, &own, row)
     }
 
     #[test]
     fn retention_is_seven_days_and_a_stronger_name_wins() {
-        let image = Image::default();
+        let image = MetadataImage::default();
         let config = retention(&settings(&[]), &image, &[]);
         assert_eq!(config.value.as_deref(), Some("604800000"));
         assert_eq!(config.source, ConfigSource::Default);
         let set = settings(&[("log.retention.hours", "1"), ("log.retention.minutes", "2")]);
         let config = retention(&set, &image, &[]);
         assert_eq!(config.value.as_deref(), Some("120000"));
-        assert_eq!(config.steps, [], "Kafka lists none before log.retention.ms");
+        assert_eq!(
+            config.synonyms,
+            [],
+            "Kafka lists none before log.retention.ms"
+        );
         let config = retention(&set, &image, &[("retention.ms", "7")]);
         assert_eq!(config.value.as_deref(), Some("7"));
         assert_eq!(config.source, ConfigSource::Topic);
@@ -453,11 +471,11 @@ mod tests {
 
     #[test]
     fn dynamic_settings_of_a_broker_beat_the_clusters_and_the_started_ones() {
-        let mut image = Image::default();
+        let mut image = MetadataImage::default();
         let set = settings(&[("log.retention.ms", "1")]);
         for (broker, value) in [(None, "2"), (Some(BrokerId(1)), "3")] {
-            image.apply(&Record::Config {
-                resource: Resource::Broker(broker),
+            image.apply(&MetadataRecord::Config {
+                resource: ConfigResourceId::Broker(broker),
                 name: "log.retention.ms".into(),
                 value: Some(value.into()),
             });
@@ -470,7 +488,8 @@ mod tests {
     fn no_limit_in_hours_is_no_limit_in_milliseconds() {
         let set = settings(&[("log.retention.hours", "-1")]);
         assert_eq!(
-            set.topic(&Image::default(), &BTreeMap::new()).retention_ms,
+            set.topic(&MetadataImage::default(), &BTreeMap::new())
+                .retention_ms,
             None
         );
     }
@@ -481,7 +500,7 @@ mod tests {
         assert_eq!(bad.expect_err("too few").name, "num.partitions");
         let kept = settings(&[("no.such", "1"), ("num.partitions", "2")]);
         assert!(kept.custom_names().eq(["no.such"]));
-        let told = without_effect(["no.such", "num.partitions"]);
+        let told = ignored_with_reasons(["no.such", "num.partitions"]);
         assert_eq!(told.len(), 1);
         assert_eq!(told[0].0, "no.such");
     }
@@ -497,7 +516,7 @@ mod tests {
         ];
         let own = own.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let own = BTreeMap::from(own);
-        let (image, settings) = (Image::default(), settings(&[]));
+        let (image, settings) = (MetadataImage::default(), settings(&[]));
         let read = settings.topic_configs(&image, &own, |name| own.contains_key(name));
         let read = read.into_iter().filter_map(|(_, config)| config.value);
         let read: Vec<String> = read.collect();

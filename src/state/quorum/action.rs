@@ -1,4 +1,4 @@
-//! The actions that a quorum member asks its owner to carry out.
+//! The actions that a quorum member asks its owner to execute.
 
 use std::collections::BTreeSet;
 
@@ -11,40 +11,43 @@ use klar_wire::messages::vote::VoteRequest;
 
 use super::ElectionState;
 
-/// One thing for the owner to carry out. They are carried out in the order they are drained.
+/// An action for the owner. Actions must be executed in the order they are drained.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Action {
-    /// Write this and sync it before anything that comes after it in the list is carried out, and before the
-    /// response of the verb that gave it leaves. If that fails the broker must stop: it would vote twice.
+pub enum QuorumAction {
+    /// Write and sync this state before executing any later action, and before sending the response of the call that
+    /// queued it. If that fails the broker must stop, or it could vote twice.
     Persist(ElectionState),
-    /// Send a request to another broker. There is never more than one in flight per broker and lane; the owner
-    /// gives the quorum only the answer with the correlation id of the last one sent there, because a pre-vote's
-    /// answer taken for a vote's would break K1.
+    /// Send a request to another broker. At most one is in flight per broker and channel. The owner must pass on only
+    /// the response with the latest correlation id, because mistaking a pre-vote's response for a vote's would break
+    /// K1.
     Send {
         to: BrokerId,
         request: QuorumRequest,
     },
-    /// Drop the connection of this lane: its request took too long or its answer is of no use any more. No
-    /// answer to it may be given to the quorum, and `on_peer_lost` does not follow.
-    Hangup { to: BrokerId, lane: QuorumLane },
-    /// Who leads changed, or the epoch did. Fetches held back for followers are to be judged again.
+    /// Close this channel's connection, because its request timed out or is obsolete. Do not pass on its response, and
+    /// do not call `on_peer_lost`.
+    Disconnect {
+        to: BrokerId,
+        channel: QuorumChannel,
+    },
+    /// The leader or the epoch changed. Delayed follower fetches must be evaluated again.
     LeaderChanged { leader: Option<BrokerId> },
-    /// This broker leads `epoch`. Before the next verb the owner appends the epoch's first batch (a
-    /// LeaderChange control record naming who granted its vote); nothing older commits without it.
+    /// This broker leads `epoch`. Before the next call, the owner appends the epoch's first batch (a LeaderChange
+    /// control record that lists the granting voters); nothing older commits without it.
     BecameLeader {
         epoch: LeaderEpoch,
-        granting: BTreeSet<BrokerId>,
+        granting_voters: BTreeSet<BrokerId>,
     },
-    /// Everything below is committed: apply it, answer who waited for it. Grows only.
+    /// Everything below is committed: apply it and complete the requests that wait for it. It only grows.
     HighWatermark(Offset),
 }
 
-/// A request to a peer, whole but for its encoding.
+/// A request to a peer, ready to be encoded.
 #[derive(Debug, Clone, PartialEq)]
 pub enum QuorumRequest {
     Vote(VoteRequest),
-    Begin(BeginQuorumEpochRequest),
-    End(EndQuorumEpochRequest),
+    BeginEpoch(BeginQuorumEpochRequest),
+    EndEpoch(EndQuorumEpochRequest),
     Fetch(FetchRequest),
     Snapshot(FetchSnapshotRequest),
 }
@@ -55,24 +58,26 @@ impl QuorumRequest {
         match self {
             // The first with pre-votes.
             QuorumRequest::Vote(_) => 2,
-            QuorumRequest::Begin(_) | QuorumRequest::End(_) | QuorumRequest::Snapshot(_) => 1,
+            QuorumRequest::BeginEpoch(_)
+            | QuorumRequest::EndEpoch(_)
+            | QuorumRequest::Snapshot(_) => 1,
             // By topic id, and with the follower's high watermark.
             QuorumRequest::Fetch(_) => 18,
         }
     }
 
     /// The connection it travels on.
-    pub fn lane(&self) -> QuorumLane {
+    pub fn channel(&self) -> QuorumChannel {
         match self {
-            QuorumRequest::Fetch(_) | QuorumRequest::Snapshot(_) => QuorumLane::Fetch,
-            _ => QuorumLane::Election,
+            QuorumRequest::Fetch(_) | QuorumRequest::Snapshot(_) => QuorumChannel::Fetch,
+            _ => QuorumChannel::Election,
         }
     }
 }
 
-/// Requests of one lane wait for each other, those of two do not: a fetch may be held by the leader for long.
+/// One of the two connections to a peer. They are separate because the leader may delay a fetch for a long time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum QuorumLane {
+pub enum QuorumChannel {
     /// Vote, BeginQuorumEpoch, EndQuorumEpoch.
     Election,
     /// Fetch and FetchSnapshot of the metadata log.

@@ -1,27 +1,26 @@
-//! The quorum's state, for DescribeQuorum and for pictures.
+//! The quorum's state, for DescribeQuorum and for cluster snapshots.
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
 
-use super::{LogView, Quorum, Role, RoleName};
+use super::{LogView, QuorumNode, QuorumRole, QuorumRoleName};
 
 /// One broker's view of the quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumView {
-    pub role: RoleName,
+    pub role: QuorumRoleName,
     pub leader: Option<BrokerId>,
     pub epoch: LeaderEpoch,
-    /// Who has this broker's vote in the epoch.
-    pub voted: Option<BrokerId>,
+    pub voted_for: Option<BrokerId>,
     pub high_watermark: Option<Offset>,
-    /// By number. Only a leader knows how far the others are.
-    pub voters: Vec<ReplicaView>,
-    /// By number. Only a leader knows of them.
-    pub observers: Vec<ReplicaView>,
+    /// Sorted by id. Only a leader knows the others' progress.
+    pub voters: Vec<QuorumReplicaView>,
+    /// Sorted by id. Only a leader knows of them.
+    pub observers: Vec<QuorumReplicaView>,
 }
 
 /// How far a replica of the metadata log is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReplicaView {
+pub struct QuorumReplicaView {
     pub id: BrokerId,
     /// Everything below is durable there and agrees with the leader's log.
     pub log_end: Option<Offset>,
@@ -30,14 +29,13 @@ pub struct ReplicaView {
     pub last_caught_up: Option<Time>,
 }
 
-impl Quorum {
-    /// What there is to show.
+impl QuorumNode {
     pub fn describe(&self, now: Time, log: &dyn LogView) -> QuorumView {
         let view = |id: BrokerId| self.replica(now, log, id);
         let voters = self.config.voters.iter().map(|id| view(*id)).collect();
         let observers = match &self.role {
-            Role::Leader(leading) => {
-                let known = leading.progress.keys();
+            QuorumRole::Leader(leader_state) => {
+                let known = leader_state.progress.keys();
                 let observers = known.filter(|id| !self.config.voters.contains(id));
                 observers.map(|id| view(*id)).collect()
             }
@@ -47,32 +45,32 @@ impl Quorum {
             role: self.role.name(),
             leader: self.leader(),
             epoch: self.epoch,
-            voted: self.voted,
+            voted_for: self.voted_for,
             high_watermark: self.high_watermark,
             voters,
             observers,
         }
     }
 
-    /// Whether a member has everything below `end` and knows it to be committed, as far as a leader was told.
-    pub fn knows(&self, member: BrokerId, end: Offset) -> bool {
-        if member == self.config.me {
+    /// Whether a member has everything below `end` and knows that it is committed. Only a leader knows this of others.
+    pub fn has_committed(&self, member: BrokerId, end: Offset) -> bool {
+        if member == self.config.local_id {
             return self.high_watermark.is_some_and(|known| known >= end);
         }
-        let Role::Leader(leading) = &self.role else {
+        let QuorumRole::Leader(leader_state) = &self.role else {
             return false;
         };
-        let progress = leading.progress.get(&member);
+        let progress = leader_state.progress.get(&member);
         progress.is_some_and(|progress| {
             progress.end.is_some_and(|has| has >= end)
                 && progress.high_watermark.is_some_and(|known| known >= end)
         })
     }
 
-    fn replica(&self, now: Time, log: &dyn LogView, id: BrokerId) -> ReplicaView {
+    fn replica(&self, now: Time, log: &dyn LogView, id: BrokerId) -> QuorumReplicaView {
         let leads = self.is_leader();
-        if id == self.config.me {
-            return ReplicaView {
+        if id == self.config.local_id {
+            return QuorumReplicaView {
                 id,
                 log_end: Some(log.end()),
                 last_fetch: leads.then_some(now),
@@ -80,10 +78,10 @@ impl Quorum {
             };
         }
         let progress = match &self.role {
-            Role::Leader(leading) => leading.progress.get(&id),
+            QuorumRole::Leader(leader_state) => leader_state.progress.get(&id),
             _ => None,
         };
-        ReplicaView {
+        QuorumReplicaView {
             id,
             log_end: progress.and_then(|progress| progress.end),
             last_fetch: progress.map(|progress| progress.last_fetch),

@@ -23,10 +23,10 @@ const VERSION: u32 = 1;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ElectionState {
     pub epoch: LeaderEpoch,
-    /// Who led when this was written; a hint where to fetch first, nothing more.
+    /// The leader when this was written; only a hint where to fetch first.
     pub leader: Option<BrokerId>,
-    /// Who has this voter's vote in the epoch. It never changes within one.
-    pub voted: Option<BrokerId>,
+    /// The vote in this epoch. It never changes within an epoch.
+    pub voted_for: Option<BrokerId>,
 }
 
 /// Why bytes are not an election state.
@@ -41,11 +41,11 @@ pub enum ElectionStateError {
 }
 
 impl ElectionState {
-    /// Nothing known, nothing promised: a first start.
-    pub const FIRST: ElectionState = ElectionState {
+    /// The state at a first start.
+    pub const INITIAL: ElectionState = ElectionState {
         epoch: LeaderEpoch(0),
         leader: None,
-        voted: None,
+        voted_for: None,
     };
 
     /// The file's bytes.
@@ -55,7 +55,7 @@ impl ElectionState {
             "{TITLE}{VERSION}\nepoch {}\nleader {}\nvoted {}\n",
             self.epoch,
             name(self.leader),
-            name(self.voted)
+            name(self.voted_for)
         );
         let crc = crc32fast::hash(text.as_bytes());
         text.push_str(&format!("crc32 {crc:08x}\n"));
@@ -82,7 +82,7 @@ impl ElectionState {
         };
         let epoch: i32 = number(Some(field("epoch ")?))?;
         let leader = broker(field("leader ")?)?;
-        let voted = broker(field("voted ")?)?;
+        let voted_for = broker(field("voted ")?)?;
         if epoch < 0 || lines.next().is_some() {
             return Err(ElectionStateError::Malformed);
         }
@@ -90,7 +90,7 @@ impl ElectionState {
         Ok(ElectionState {
             epoch,
             leader,
-            voted,
+            voted_for,
         })
     }
 }
@@ -116,7 +116,7 @@ mod tests {
         let state = ElectionState {
             epoch: LeaderEpoch(7),
             leader: Some(BrokerId(2)),
-            voted: None,
+            voted_for: None,
         };
         let file = state.encode();
         assert_eq!(ElectionState::decode(&file), Ok(state));

@@ -1,8 +1,8 @@
-//! The metadata log's Fetch as the quorum sees it: what a follower asks, what a leader answers.
+//! Fetch requests and responses of the metadata log, as the quorum sees them.
 //!
-//! On the wire it is the ordinary Fetch, version 17 or newer, of the metadata topic's id with a replica's state; the owner
-//! handles the records, and the quorum learns only whether there are any. A replica whose log ends before the leader's log
-//! start gets a snapshot id instead (`snapshots`).
+//! On the wire it is the ordinary Fetch, version 17 or newer, of the metadata topic's id with a replica's state. The
+//! owner handles the records, and the quorum learns only whether there are any. A replica whose log ends before the
+//! leader's log start gets a snapshot id instead (`snapshots`).
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset};
 use klar_wire::messages::fetch::{
@@ -12,47 +12,47 @@ use klar_wire::messages::fetch::{
 use klar_wire::{ErrorCode, RecordRanges};
 
 use super::SnapshotId;
-use super::requests::{METADATA_TOPIC_ID, broker, broker_field, missing};
+use super::requests::{METADATA_TOPIC_ID, broker, broker_field, top_level_error};
 
 /// Bytes of metadata a follower takes at once.
 pub const MAX_FETCH_BYTES: i32 = 8 * 1024 * 1024;
 
 /// A replica's Fetch of the metadata log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FetchAsked {
+pub struct QuorumFetchRequest {
     pub replica: BrokerId,
-    /// The epoch the replica believes in.
+    /// The replica's current epoch.
     pub leader_epoch: LeaderEpoch,
     /// The end of its log, all of it durable.
     pub fetch_offset: Offset,
     /// The epoch of its last record; [`LeaderEpoch::NONE`] of an empty log.
     pub last_fetched_epoch: LeaderEpoch,
-    /// What it knows to be committed: `None` when it does not say.
+    /// Its high watermark; `None` if it does not report one.
     pub high_watermark: Option<Offset>,
 }
 
-/// What is to be answered.
+/// The leader's decision on a Fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FetchVerdict {
+pub enum QuorumFetchDecision {
     /// Records at `from` and up to `below`, as many as fit.
     Read {
         from: Offset,
         below: Offset,
         high_watermark: Option<Offset>,
-        /// There are records, or the high watermark is news to the replica. Without news the answer may be
-        /// held back until there are some or the replica's wait is over; then ask [`super::Quorum::judge_fetch`].
-        news: bool,
+        /// There are records, or a higher high watermark than the replica's. Otherwise the response may be delayed
+        /// until there are or the replica's wait is over; then call [`super::QuorumNode::evaluate_fetch`] again.
+        has_updates: bool,
         leader: BrokerId,
         leader_epoch: LeaderEpoch,
     },
-    /// The replica's log parts from the leader's: `epoch` ends at `end` here.
+    /// The replica's log diverges from the leader's, where `epoch` ends at `end`.
     Diverging {
         epoch: LeaderEpoch,
         end: Offset,
         leader: BrokerId,
         leader_epoch: LeaderEpoch,
     },
-    /// The log before the replica's end is gone: it is to fetch this snapshot.
+    /// The replica needs records that were deleted, so it must fetch this snapshot.
     Snapshot {
         id: SnapshotId,
         leader: BrokerId,
@@ -66,47 +66,45 @@ pub enum FetchVerdict {
     },
 }
 
-/// What a leader answered.
+/// A leader's response to a Fetch, without the records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FetchTold {
+pub struct QuorumFetchResponse {
     pub error: ErrorCode,
     pub leader: Option<BrokerId>,
     pub epoch: LeaderEpoch,
     pub diverging: Option<(LeaderEpoch, Offset)>,
     pub snapshot: Option<SnapshotId>,
     pub high_watermark: Option<Offset>,
-    pub got_records: bool,
+    pub has_records: bool,
 }
 
-/// What a follower does with an answer.
+/// What the owner of a follower must do with a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FollowerStep {
-    /// Append the answer's records, then call [`super::Quorum::on_log_changed`], whether it worked or not. The
-    /// owner checks that they begin at its log end.
+    /// Append the response's records, then call [`super::QuorumNode::on_log_changed`], even on failure. The owner
+    /// checks that they begin at its log end.
     Append,
-    /// Cut the log here, then call [`super::Quorum::on_log_changed`].
+    /// Truncate the log here, then call [`super::QuorumNode::on_log_changed`].
     Truncate(Offset),
-    /// The leader would have committed records cut: somebody lost what was durable. Nothing is done; the owner
-    /// says so and stops this broker.
-    Contradicted {
-        cut_at: Offset,
+    /// The leader asks to truncate committed records, so durable data was lost somewhere. The owner reports this and
+    /// stops the broker.
+    TruncatesCommitted {
+        truncate_at: Offset,
         high_watermark: Offset,
     },
-    /// Keep the answer's bytes, which stand at `position` in this snapshot. When that makes it `whole`, check it,
-    /// put it in the place of the log and of everything applied, and then call
-    /// [`super::Quorum::on_log_changed`], whether it worked or not.
-    Keep {
+    /// Store the response's bytes at `position` of this snapshot. If it is then `complete`, validate it, replace the
+    /// log and the applied state with it, and call [`super::QuorumNode::on_log_changed`], even on failure.
+    StoreSnapshotChunk {
         id: SnapshotId,
         position: u64,
-        whole: bool,
+        complete: bool,
     },
-    /// Nothing to do.
     Nothing,
 }
 
-impl FetchAsked {
+impl QuorumFetchRequest {
     /// Reads a Fetch of the metadata log; `None` if it is another kind of Fetch.
-    pub fn from_request(request: &FetchRequest) -> Option<FetchAsked> {
+    pub fn from_request(request: &FetchRequest) -> Option<QuorumFetchRequest> {
         let [topic] = request.topics.as_slice() else {
             return None;
         };
@@ -117,19 +115,19 @@ impl FetchAsked {
         if topic.topic_id != METADATA_TOPIC_ID || partition.partition != 0 {
             return None;
         }
-        // The default, the largest number, says that the replica does not tell.
-        let told = partition.high_watermark < i64::MAX;
-        Some(FetchAsked {
+        // The default, `i64::MAX`, means that the replica does not report its high watermark.
+        let reported = partition.high_watermark < i64::MAX;
+        Some(QuorumFetchRequest {
             replica,
             leader_epoch: LeaderEpoch(partition.current_leader_epoch),
             fetch_offset: Offset(partition.fetch_offset),
             last_fetched_epoch: LeaderEpoch(partition.last_fetched_epoch),
-            high_watermark: told.then_some(Offset(partition.high_watermark)),
+            high_watermark: reported.then_some(Offset(partition.high_watermark)),
         })
     }
 
-    /// The request, held back by the leader for at most `max_wait_ms` while there is nothing new.
-    pub(super) fn request(&self, cluster_id: &str, max_wait_ms: i64) -> FetchRequest {
+    /// Builds the request. The leader delays it for at most `max_wait_ms` while there is nothing new.
+    pub(super) fn to_request(&self, cluster_id: &str, max_wait_ms: i64) -> FetchRequest {
         FetchRequest {
             cluster_id: Some(cluster_id.to_owned()),
             replica_state: ReplicaState {
@@ -147,7 +145,7 @@ impl FetchAsked {
                     fetch_offset: self.fetch_offset.0,
                     last_fetched_epoch: self.last_fetched_epoch.0,
                     partition_max_bytes: MAX_FETCH_BYTES,
-                    // −1 is a follower that knows of no committed record: the first is news to it.
+                    // −1 means that the follower knows of no committed record, so any high watermark is new to it.
                     high_watermark: self.high_watermark.map_or(-1, |offset| offset.0),
                     ..FetchPartition::default()
                 }],
@@ -158,9 +156,9 @@ impl FetchAsked {
     }
 }
 
-impl FetchVerdict {
-    /// The response, with the records that were read. `log_start` is the answering log's.
-    pub fn response(&self, log_start: Offset, records: RecordRanges) -> FetchResponse {
+impl QuorumFetchDecision {
+    /// Builds the response with the records that were read. `log_start` is that of the local log.
+    pub fn to_response(&self, log_start: Offset, records: RecordRanges) -> FetchResponse {
         let mut partition = PartitionData {
             high_watermark: Offset::NONE.0,
             log_start_offset: log_start.0,
@@ -168,7 +166,7 @@ impl FetchVerdict {
             ..PartitionData::default()
         };
         let current = match *self {
-            FetchVerdict::Read {
+            QuorumFetchDecision::Read {
                 high_watermark,
                 leader,
                 leader_epoch,
@@ -177,7 +175,7 @@ impl FetchVerdict {
                 partition.high_watermark = high_watermark.unwrap_or(Offset::NONE).0;
                 (Some(leader), leader_epoch)
             }
-            FetchVerdict::Diverging {
+            QuorumFetchDecision::Diverging {
                 epoch,
                 end,
                 leader,
@@ -189,7 +187,7 @@ impl FetchVerdict {
                 };
                 (Some(leader), leader_epoch)
             }
-            FetchVerdict::Snapshot {
+            QuorumFetchDecision::Snapshot {
                 id,
                 leader,
                 leader_epoch,
@@ -200,7 +198,7 @@ impl FetchVerdict {
                 };
                 (Some(leader), leader_epoch)
             }
-            FetchVerdict::Refused {
+            QuorumFetchDecision::Refused {
                 error,
                 leader,
                 epoch,
@@ -224,14 +222,14 @@ impl FetchVerdict {
     }
 }
 
-impl FetchTold {
+impl QuorumFetchResponse {
     /// Reads a response to a Fetch of the metadata log.
-    pub fn from_response(response: &FetchResponse) -> FetchTold {
+    pub fn from_response(response: &FetchResponse) -> QuorumFetchResponse {
         let topic = response.responses.first();
         let partition = topic.and_then(|topic| topic.partitions.first());
         let Some(partition) = partition.filter(|_| response.error_code == 0) else {
-            let error = missing(response.error_code);
-            return FetchTold::refused(error);
+            let error = top_level_error(response.error_code);
+            return QuorumFetchResponse::from_error(error);
         };
         let diverging = &partition.diverging_epoch;
         let diverges = diverging.end_offset >= 0;
@@ -240,8 +238,8 @@ impl FetchTold {
             end: Offset(id.end_offset),
             epoch: LeaderEpoch(id.epoch),
         };
-        FetchTold {
-            error: ErrorCode::answered(partition.error_code),
+        QuorumFetchResponse {
+            error: ErrorCode::from_code_or_unknown(partition.error_code),
             leader: broker(partition.current_leader.leader_id),
             epoch: LeaderEpoch(partition.current_leader.leader_epoch),
             diverging: diverges
@@ -249,20 +247,20 @@ impl FetchTold {
             snapshot: (id.end >= Offset::ZERO && id.epoch.0 >= 0).then_some(id),
             high_watermark: (partition.high_watermark >= 0)
                 .then_some(Offset(partition.high_watermark)),
-            got_records: partition.records.as_ref().is_some_and(|r| !r.is_empty()),
+            has_records: partition.records.as_ref().is_some_and(|r| !r.is_empty()),
         }
     }
 
-    /// An answer that says nothing but an error: also for a response that could not be decoded.
-    pub fn refused(error: ErrorCode) -> FetchTold {
-        FetchTold {
+    /// A response with only an error; also used for one that could not be decoded.
+    pub fn from_error(error: ErrorCode) -> QuorumFetchResponse {
+        QuorumFetchResponse {
             error,
             leader: None,
             epoch: LeaderEpoch::NONE,
             diverging: None,
             snapshot: None,
             high_watermark: None,
-            got_records: false,
+            has_records: false,
         }
     }
 }

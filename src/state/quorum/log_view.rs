@@ -4,7 +4,7 @@ use klar_base::ids::{LeaderEpoch, Offset};
 
 use super::SnapshotId;
 
-/// Facts of the local copy of the metadata log at this moment.
+/// The current state of the local metadata log.
 pub trait LogView {
     /// First offset there is.
     fn start(&self) -> Offset;
@@ -18,13 +18,13 @@ pub trait LogView {
     fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)>;
     /// Everything below survives a power cut (with durability `memory`: the end).
     fn durable_end(&self) -> Offset;
-    /// The newest snapshot there is, durable and of what is committed. Its end is not below the start.
+    /// The newest durable snapshot of committed records. Its end is not below the log start.
     fn snapshot(&self) -> Option<SnapshotId>;
     /// Epoch of the last record before the start; [`LeaderEpoch::NONE`] where the log begins at 0.
     fn epoch_before_start(&self) -> LeaderEpoch;
 }
 
-/// Where `epoch` ends as far as this log can tell: of an epoch newer than all in it, all there is.
+/// Where `epoch` ends in this log; for an epoch newer than all in it, the log end.
 pub(super) fn epoch_end(log: &dyn LogView, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
     log.end_of_epoch(epoch)
         .unwrap_or_else(|| (log.last_epoch(), log.end()))

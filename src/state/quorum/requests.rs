@@ -1,7 +1,7 @@
-//! Quorum requests and responses as the protocol's messages, and what the quorum reads from them.
+//! Builds and parses the protocol messages of elections.
 //!
-//! Each names exactly one partition, `__cluster_metadata-0`; anything else is INVALID_REQUEST. Directory ids
-//! are zero: a broker has one directory and voters are known by number alone.
+//! Each names exactly one partition, `__cluster_metadata-0`; anything else is INVALID_REQUEST. Directory ids are zero:
+//! a broker has one directory and voters are identified by id alone.
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
 use klar_wire::messages::begin_quorum_epoch::{self, BeginQuorumEpochRequest};
@@ -19,7 +19,7 @@ const NO_BROKER: i32 = -1;
 
 /// A request for a vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Ballot {
+pub(super) struct VoteSolicitation {
     pub candidate: BrokerId,
     pub epoch: LeaderEpoch,
     pub last_epoch: LeaderEpoch,
@@ -27,29 +27,29 @@ pub(super) struct Ballot {
     pub pre_vote: bool,
 }
 
-/// A leader's word about its epoch: that it begins or ends.
+/// The contents of a BeginQuorumEpoch or EndQuorumEpoch request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct LeaderWord {
+pub(super) struct EpochAnnouncement {
     pub leader: BrokerId,
     pub epoch: LeaderEpoch,
-    /// Who should follow it, the best first. Only where an epoch ends.
+    /// The preferred successors, best first. Only in EndQuorumEpoch.
     pub successors: Vec<BrokerId>,
 }
 
-/// What every answer says of the one who gives it.
+/// The fields that every election response carries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Told {
+pub(super) struct ElectionResponse {
     pub error: ErrorCode,
     pub leader: Option<BrokerId>,
     pub epoch: LeaderEpoch,
     pub granted: bool,
 }
 
-impl Told {
-    /// An answer that names nothing: the request as a whole was refused.
-    fn refused(code: i16) -> Told {
-        Told {
-            error: ErrorCode::answered(code),
+impl ElectionResponse {
+    /// A response with only a top-level error.
+    fn from_error(code: i16) -> ElectionResponse {
+        ElectionResponse {
+            error: ErrorCode::from_code_or_unknown(code),
             leader: None,
             epoch: LeaderEpoch::NONE,
             granted: false,
@@ -57,31 +57,35 @@ impl Told {
     }
 }
 
-/// Why an answer tells nothing of the metadata log: what it says as a whole, or that it leaves the log out.
-pub(super) fn missing(code: i16) -> ErrorCode {
-    match ErrorCode::answered(code) {
+/// The error of a response without data on the metadata log: its top-level error, or else UNKNOWN_TOPIC_OR_PARTITION.
+pub(super) fn top_level_error(code: i16) -> ErrorCode {
+    match ErrorCode::from_code_or_unknown(code) {
         ErrorCode::None => ErrorCode::UnknownTopicOrPartition,
         other => other,
     }
 }
 
-/// A broker field that may hold nobody.
+/// Parses a broker id field, where a negative value is none.
 pub(super) fn broker(id: i32) -> Option<BrokerId> {
     (id >= 0).then_some(BrokerId(id))
 }
 
-/// Nobody, as a protocol field.
+/// Encodes an optional broker id.
 pub(super) fn broker_field(broker: Option<BrokerId>) -> i32 {
     broker.map_or(NO_BROKER, |broker| broker.0)
 }
 
-/// Whether an epoch may be one: of the largest possible there could be no next.
-fn plausible(epoch: i32) -> bool {
+/// Whether an epoch is valid. The maximum is not, because it has no successor.
+fn is_valid_epoch(epoch: i32) -> bool {
     (0..i32::MAX).contains(&epoch)
 }
 
 /// Builds a Vote request.
-pub(super) fn vote(cluster_id: &str, to: BrokerId, ballot: Ballot) -> VoteRequest {
+pub(super) fn vote_request(
+    cluster_id: &str,
+    to: BrokerId,
+    ballot: VoteSolicitation,
+) -> VoteRequest {
     VoteRequest {
         cluster_id: Some(cluster_id.to_owned()),
         voter_id: to.0,
@@ -102,7 +106,7 @@ pub(super) fn vote(cluster_id: &str, to: BrokerId, ballot: Ballot) -> VoteReques
 }
 
 /// Reads a Vote request.
-pub(super) fn ballot(request: &VoteRequest) -> Result<Ballot, ErrorCode> {
+pub(super) fn parse_vote_request(request: &VoteRequest) -> Result<VoteSolicitation, ErrorCode> {
     let [topic] = request.topics.as_slice() else {
         return Err(ErrorCode::InvalidRequest);
     };
@@ -110,14 +114,14 @@ pub(super) fn ballot(request: &VoteRequest) -> Result<Ballot, ErrorCode> {
         return Err(ErrorCode::InvalidRequest);
     };
     let possible = is_metadata(&topic.topic_name, partition.partition_index)
-        && plausible(partition.replica_epoch)
+        && is_valid_epoch(partition.replica_epoch)
         && partition.last_offset >= 0
         && partition.last_offset_epoch >= LeaderEpoch::NONE.0
         && partition.last_offset_epoch <= partition.replica_epoch;
     if !possible {
         return Err(ErrorCode::InvalidRequest);
     }
-    Ok(Ballot {
+    Ok(VoteSolicitation {
         candidate: BrokerId(partition.replica_id),
         epoch: LeaderEpoch(partition.replica_epoch),
         last_epoch: LeaderEpoch(partition.last_offset_epoch),
@@ -130,8 +134,7 @@ fn is_metadata(topic: &str, partition: i32) -> bool {
     topic == METADATA_TOPIC && partition == 0
 }
 
-/// Builds the answer to a Vote.
-pub(super) fn vote_answer(told: &Told) -> VoteResponse {
+pub(super) fn vote_response(told: &ElectionResponse) -> VoteResponse {
     VoteResponse {
         error_code: 0,
         topics: vec![vote::TopicResult {
@@ -148,22 +151,21 @@ pub(super) fn vote_answer(told: &Told) -> VoteResponse {
     }
 }
 
-/// Reads the answer to a Vote.
-pub(super) fn vote_told(response: &VoteResponse) -> Told {
+pub(super) fn parse_vote_response(response: &VoteResponse) -> ElectionResponse {
     let partition = response.topics.first().and_then(|t| t.partitions.first());
     match partition {
-        Some(partition) if response.error_code == 0 => Told {
-            error: ErrorCode::answered(partition.error_code),
+        Some(partition) if response.error_code == 0 => ElectionResponse {
+            error: ErrorCode::from_code_or_unknown(partition.error_code),
             leader: broker(partition.leader_id),
             epoch: LeaderEpoch(partition.leader_epoch),
             granted: partition.vote_granted && partition.error_code == 0,
         },
-        _ => Told::refused(response.error_code),
+        _ => ElectionResponse::from_error(response.error_code),
     }
 }
 
 /// Builds a BeginQuorumEpoch request.
-pub(super) fn begin(
+pub(super) fn begin_epoch_request(
     cluster_id: &str,
     to: BrokerId,
     leader: BrokerId,
@@ -186,7 +188,7 @@ pub(super) fn begin(
 }
 
 /// Builds an EndQuorumEpoch request.
-pub(super) fn end(
+pub(super) fn end_epoch_request(
     cluster_id: &str,
     leader: BrokerId,
     epoch: LeaderEpoch,
@@ -213,7 +215,9 @@ pub(super) fn end(
 }
 
 /// Reads a BeginQuorumEpoch request.
-pub(super) fn begin_word(request: &BeginQuorumEpochRequest) -> Result<LeaderWord, ErrorCode> {
+pub(super) fn parse_begin_epoch_request(
+    request: &BeginQuorumEpochRequest,
+) -> Result<EpochAnnouncement, ErrorCode> {
     let [topic] = request.topics.as_slice() else {
         return Err(ErrorCode::InvalidRequest);
     };
@@ -221,10 +225,10 @@ pub(super) fn begin_word(request: &BeginQuorumEpochRequest) -> Result<LeaderWord
         return Err(ErrorCode::InvalidRequest);
     };
     let known = is_metadata(&topic.topic_name, partition.partition_index);
-    if !known || !plausible(partition.leader_epoch) {
+    if !known || !is_valid_epoch(partition.leader_epoch) {
         return Err(ErrorCode::InvalidRequest);
     }
-    Ok(LeaderWord {
+    Ok(EpochAnnouncement {
         leader: BrokerId(partition.leader_id),
         epoch: LeaderEpoch(partition.leader_epoch),
         successors: Vec::new(),
@@ -232,7 +236,9 @@ pub(super) fn begin_word(request: &BeginQuorumEpochRequest) -> Result<LeaderWord
 }
 
 /// Reads an EndQuorumEpoch request. Version 0 names successors by number alone.
-pub(super) fn end_word(request: &EndQuorumEpochRequest) -> Result<LeaderWord, ErrorCode> {
+pub(super) fn parse_end_epoch_request(
+    request: &EndQuorumEpochRequest,
+) -> Result<EpochAnnouncement, ErrorCode> {
     let [topic] = request.topics.as_slice() else {
         return Err(ErrorCode::InvalidRequest);
     };
@@ -240,7 +246,7 @@ pub(super) fn end_word(request: &EndQuorumEpochRequest) -> Result<LeaderWord, Er
         return Err(ErrorCode::InvalidRequest);
     };
     let known = is_metadata(&topic.topic_name, partition.partition_index);
-    if !known || !plausible(partition.leader_epoch) {
+    if !known || !is_valid_epoch(partition.leader_epoch) {
         return Err(ErrorCode::InvalidRequest);
     }
     let candidates = partition.preferred_candidates.iter();
@@ -249,18 +255,18 @@ pub(super) fn end_word(request: &EndQuorumEpochRequest) -> Result<LeaderWord, Er
     } else {
         candidates.map(|candidate| candidate.candidate_id).collect()
     };
-    Ok(LeaderWord {
+    Ok(EpochAnnouncement {
         leader: BrokerId(partition.leader_id),
         epoch: LeaderEpoch(partition.leader_epoch),
         successors: successors.into_iter().map(BrokerId).collect(),
     })
 }
 
-/// The answers to BeginQuorumEpoch and EndQuorumEpoch have the same fields but different types.
-macro_rules! word_answer {
+/// The responses to BeginQuorumEpoch and EndQuorumEpoch have the same fields but different types.
+macro_rules! epoch_response {
     ($module:ident, $response:ident, $build:ident, $read:ident) => {
-        /// Builds the answer.
-        pub(super) fn $build(told: &Told) -> messages::$module::$response {
+        /// Builds the response.
+        pub(super) fn $build(told: &ElectionResponse) -> messages::$module::$response {
             use messages::$module::{PartitionResult, TopicResult, $response};
             $response {
                 error_code: 0,
@@ -277,30 +283,30 @@ macro_rules! word_answer {
             }
         }
 
-        /// Reads the answer.
-        pub(super) fn $read(response: &messages::$module::$response) -> Told {
+        /// Parses the response.
+        pub(super) fn $read(response: &messages::$module::$response) -> ElectionResponse {
             let partition = response.topics.first().and_then(|t| t.partitions.first());
             match partition {
-                Some(partition) if response.error_code == 0 => Told {
-                    error: ErrorCode::answered(partition.error_code),
+                Some(partition) if response.error_code == 0 => ElectionResponse {
+                    error: ErrorCode::from_code_or_unknown(partition.error_code),
                     leader: broker(partition.leader_id),
                     epoch: LeaderEpoch(partition.leader_epoch),
                     granted: false,
                 },
-                _ => Told::refused(response.error_code),
+                _ => ElectionResponse::from_error(response.error_code),
             }
         }
     };
 }
-word_answer!(
+epoch_response!(
     begin_quorum_epoch,
     BeginQuorumEpochResponse,
-    begin_answer,
-    begin_told
+    begin_epoch_response,
+    parse_begin_epoch_response
 );
-word_answer!(
+epoch_response!(
     end_quorum_epoch,
     EndQuorumEpochResponse,
-    end_answer,
-    end_told
+    end_epoch_response,
+    parse_end_epoch_response
 );

@@ -4,89 +4,87 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, Offset, Time};
 
-use super::snapshots::Download;
+use super::snapshots::SnapshotFetchProgress;
 
-/// Names of the roles, for pictures.
+/// A role without its state, for display.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RoleName {
+pub enum QuorumRoleName {
     /// Knows no leader of its epoch.
     Unattached,
-    /// Asks whether it would win an election (KIP-996), without disturbing anybody.
+    /// Runs a pre-vote (KIP-996), which changes no other member's state.
     Prospective,
     /// Asks for votes in a new epoch.
     Candidate,
     Follower,
     Leader,
-    /// Gave leadership up and tells the others.
+    /// Has resigned the leadership and is notifying the other voters.
     Resigned,
 }
 
 #[derive(Debug, Clone)]
-pub(super) enum Role {
-    Unattached(Unattached),
-    Prospective(Round),
-    Candidate(Round),
-    Follower(Following),
-    Leader(Leading),
-    Resigned(Leaving),
+pub(super) enum QuorumRole {
+    Unattached(UnattachedState),
+    Prospective(ElectionRound),
+    Candidate(ElectionRound),
+    Follower(FollowerRoleState),
+    Leader(LeaderRoleState),
+    Resigned(ResignedState),
 }
 
-/// Waiting for a leader to show itself.
+/// The state of a member that knows no leader.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Unattached {
-    /// When to stand; never for observers.
-    pub until: Option<Time>,
+pub(super) struct UnattachedState {
+    /// When to start an election; never for observers.
+    pub deadline: Option<Time>,
 }
 
-/// One round of asking everybody.
+/// One round of pre-votes or votes.
 #[derive(Debug, Clone)]
-pub(super) struct Round {
-    /// Unlike every other round of this member, so that late answers are not counted in the wrong one.
+pub(super) struct ElectionRound {
+    /// Unique within this member, so that late responses are not counted in the wrong round.
     pub number: u64,
     pub granted: BTreeSet<BrokerId>,
     pub refused: BTreeSet<BrokerId>,
-    /// When the round has failed for want of answers.
-    pub until: Time,
-    /// The leader of this epoch that fell silent. It is followed again when the others still hear it.
-    pub lost: Option<BrokerId>,
+    /// When the round times out.
+    pub deadline: Time,
+    /// The leader of this epoch that timed out. It is followed again if the others are still in contact with it.
+    pub lost_leader: Option<BrokerId>,
 }
 
-/// Following a leader.
 #[derive(Debug, Clone)]
-pub(super) struct Following {
+pub(super) struct FollowerRoleState {
     pub leader: BrokerId,
-    /// When the leader has been silent for too long.
-    pub until: Time,
+    /// When the fetch timeout expires.
+    pub deadline: Time,
     /// When it last answered a fetch.
-    pub contact: Option<Time>,
-    /// How often in a row its connection was lost without an answer.
-    pub losses: u32,
+    pub last_response: Option<Time>,
+    /// Consecutive lost connections without a response in between.
+    pub connection_losses: u32,
     /// The leader's high watermark, of which a part may be above the end of the local log.
     pub leader_high_watermark: Option<Offset>,
-    /// The log's end when the owner was given a step to do; the next fetch waits until it is done.
-    pub step: Option<Offset>,
-    /// The snapshot being fetched, because the leader's log begins behind this one.
-    pub download: Option<Download>,
+    /// The log end when the owner was given a step to execute. The next fetch waits until it is done.
+    pub pending_step: Option<Offset>,
+    /// The snapshot being fetched, because the leader's log starts after the end of this one.
+    pub download: Option<SnapshotFetchProgress>,
     /// The log is not synced: the next fetch waits until it changes.
     pub waits_for_log: bool,
 }
 
-/// Leading an epoch.
 #[derive(Debug, Clone)]
-pub(super) struct Leading {
+pub(super) struct LeaderRoleState {
     /// Where the epoch's first record stands.
     pub epoch_start: Offset,
     pub since: Time,
-    /// When each voter was last told that the epoch began.
-    pub begun: BTreeMap<BrokerId, Time>,
+    /// When BeginQuorumEpoch was last sent to each voter.
+    pub begin_sent_at: BTreeMap<BrokerId, Time>,
     /// Voters and observers that fetched in this epoch.
-    pub progress: BTreeMap<BrokerId, Progress>,
+    pub progress: BTreeMap<BrokerId, QuorumReplicaProgress>,
 }
 
 /// How far a replica is, by its fetches in this epoch.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Progress {
-    /// All below is durable there and the leader's own; `None` while its log diverges.
+pub(super) struct QuorumReplicaProgress {
+    /// Everything below is durable on the replica and matches the leader's log; `None` while its log diverges.
     pub end: Option<Offset>,
     /// What it knows to be committed, if it says.
     pub high_watermark: Option<Offset>,
@@ -94,43 +92,42 @@ pub(super) struct Progress {
     /// When it last had everything the leader had.
     pub caught_up: Option<Time>,
     /// The leader's log end at its last fetch.
-    pub end_then: Offset,
+    pub leader_end_at_last_fetch: Offset,
 }
 
-/// Telling the others that the epoch is over.
 #[derive(Debug, Clone)]
-pub(super) struct Leaving {
-    /// When to stand again.
-    pub until: Time,
-    /// Who has not heard yet.
-    pub untold: BTreeSet<BrokerId>,
+pub(super) struct ResignedState {
+    /// When to start a new election.
+    pub deadline: Time,
+    /// The voters that have not acknowledged EndQuorumEpoch yet.
+    pub unnotified: BTreeSet<BrokerId>,
     /// Who should lead next, the best first.
     pub successors: Vec<BrokerId>,
 }
 
-impl RoleName {
+impl QuorumRoleName {
     /// As Kafka writes it.
     pub fn as_str(self) -> &'static str {
         match self {
-            RoleName::Unattached => "unattached",
-            RoleName::Prospective => "prospective",
-            RoleName::Candidate => "candidate",
-            RoleName::Follower => "follower",
-            RoleName::Leader => "leader",
-            RoleName::Resigned => "resigned",
+            QuorumRoleName::Unattached => "unattached",
+            QuorumRoleName::Prospective => "prospective",
+            QuorumRoleName::Candidate => "candidate",
+            QuorumRoleName::Follower => "follower",
+            QuorumRoleName::Leader => "leader",
+            QuorumRoleName::Resigned => "resigned",
         }
     }
 }
 
-impl Role {
-    pub fn name(&self) -> RoleName {
+impl QuorumRole {
+    pub fn name(&self) -> QuorumRoleName {
         match self {
-            Role::Unattached(_) => RoleName::Unattached,
-            Role::Prospective(_) => RoleName::Prospective,
-            Role::Candidate(_) => RoleName::Candidate,
-            Role::Follower(_) => RoleName::Follower,
-            Role::Leader(_) => RoleName::Leader,
-            Role::Resigned(_) => RoleName::Resigned,
+            QuorumRole::Unattached(_) => QuorumRoleName::Unattached,
+            QuorumRole::Prospective(_) => QuorumRoleName::Prospective,
+            QuorumRole::Candidate(_) => QuorumRoleName::Candidate,
+            QuorumRole::Follower(_) => QuorumRoleName::Follower,
+            QuorumRole::Leader(_) => QuorumRoleName::Leader,
+            QuorumRole::Resigned(_) => QuorumRoleName::Resigned,
         }
     }
 }

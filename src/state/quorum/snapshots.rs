@@ -1,25 +1,25 @@
-//! Snapshots of the metadata log as the quorum sees them: who needs one, and how it is fetched (KIP-630).
+//! Metadata snapshots as the quorum sees them: who needs one, and how it is fetched (KIP-630).
 //!
-//! A snapshot holds everything below its end, all of it committed. If the leader's log starts after a replica's log end,
-//! the leader names its newest snapshot instead of sending records. The replica fetches it piece by piece, from the same
-//! leader in the same epoch, and continues with the log from the snapshot's end. The owner handles the snapshot's contents.
+//! A snapshot holds everything below its end, all of it committed. If the leader's log starts after a replica's log
+//! end, the leader names its newest snapshot instead of sending records. The replica fetches it in chunks, from the
+//! same leader in the same epoch, and continues with the log from the snapshot's end. The owner handles the snapshot's
+//! contents.
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_wire::messages::fetch_snapshot::{
     self, FetchSnapshotRequest, FetchSnapshotResponse, LeaderIdAndEpoch, PartitionSnapshot,
     PartitionSnapshotResult, TopicSnapshot, TopicSnapshotResult,
 };
 use klar_wire::{ErrorCode, RecordRanges};
 
-use super::following::REFUSED_BACKOFF_MS;
-use super::lanes::Question;
-use super::requests::{METADATA_TOPIC, broker, broker_field, missing};
-use super::role::Role;
-use super::{FetchAsked, FollowerStep, LogView, Quorum, QuorumLane};
+use super::channels::SentQuorumRequest;
+use super::follower::REFUSED_BACKOFF_MS;
+use super::requests::{METADATA_TOPIC, broker, broker_field, top_level_error};
+use super::role::QuorumRole;
+use super::{FollowerStep, LogView, QuorumChannel, QuorumFetchRequest, QuorumNode};
 
-/// Bytes of a snapshot that travel at once.
-pub const MAX_SNAPSHOT_PIECE_BYTES: i32 = 1024 * 1024;
+pub const MAX_SNAPSHOT_CHUNK_BYTES: i32 = 1024 * 1024;
 /// Bytes a snapshot may have to be fetched: far more than any cluster's metadata take.
 const MAX_SNAPSHOT_BYTES: u64 = 1024 * 1024 * 1024;
 
@@ -30,21 +30,21 @@ pub struct SnapshotId {
     pub epoch: LeaderEpoch,
 }
 
-/// A replica's request for a piece of a snapshot.
+/// A replica's request for a chunk of a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SnapshotAsked {
+pub struct SnapshotChunkRequest {
     pub replica: BrokerId,
-    /// The epoch the replica believes in.
+    /// The replica's current epoch.
     pub leader_epoch: LeaderEpoch,
     pub id: SnapshotId,
-    /// Bytes it has.
+    /// How many bytes it already has.
     pub position: u64,
 }
 
-/// What is to be answered.
+/// The leader's decision on a FetchSnapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SnapshotVerdict {
-    /// A piece of the snapshot, if the owner has it.
+pub enum SnapshotFetchDecision {
+    /// Send a chunk of the snapshot, if the owner has it.
     Read { leader_epoch: LeaderEpoch },
     /// Not served. Leader and epoch are what this broker knows.
     Refused {
@@ -54,17 +54,16 @@ pub enum SnapshotVerdict {
     },
 }
 
-/// A piece as a leader answers it.
 #[derive(Debug, Clone, PartialEq)]
-pub struct SnapshotPiece {
+pub struct SnapshotChunk {
     /// Bytes of the whole snapshot.
     pub size: u64,
     pub bytes: RecordRanges,
 }
 
-/// What a leader answered.
+/// A leader's response to a FetchSnapshot.
 #[derive(Debug, Clone, PartialEq)]
-pub struct SnapshotTold {
+pub struct SnapshotChunkResponse {
     pub error: ErrorCode,
     pub leader: Option<BrokerId>,
     pub epoch: LeaderEpoch,
@@ -75,32 +74,32 @@ pub struct SnapshotTold {
     pub bytes: RecordRanges,
 }
 
-/// A snapshot on its way.
+/// A snapshot that is being fetched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Download {
+pub(super) struct SnapshotFetchProgress {
     pub id: SnapshotId,
-    /// Bytes that have come.
+    /// Bytes received so far.
     pub position: u64,
-    /// All have: the owner puts it in place.
-    pub whole: bool,
+    /// All bytes have arrived, and the owner is installing it.
+    pub complete: bool,
 }
 
-impl Download {
-    pub fn new(id: SnapshotId) -> Download {
-        Download {
+impl SnapshotFetchProgress {
+    pub fn new(id: SnapshotId) -> SnapshotFetchProgress {
+        SnapshotFetchProgress {
             id,
             position: 0,
-            whole: false,
+            complete: false,
         }
     }
 }
 
-impl SnapshotAsked {
-    /// Reads a FetchSnapshot of the metadata log.
+impl SnapshotChunkRequest {
+    /// Parses a FetchSnapshot of the metadata log.
     ///
     /// # Errors
-    /// What to answer to anything else.
-    pub fn from_request(request: &FetchSnapshotRequest) -> Result<SnapshotAsked, ErrorCode> {
+    /// The error code for any other request.
+    pub fn from_request(request: &FetchSnapshotRequest) -> Result<SnapshotChunkRequest, ErrorCode> {
         let [topic] = request.topics.as_slice() else {
             return Err(ErrorCode::InvalidRequest);
         };
@@ -111,7 +110,7 @@ impl SnapshotAsked {
             return Err(ErrorCode::UnknownTopicOrPartition);
         }
         let position = u64::try_from(partition.position);
-        Ok(SnapshotAsked {
+        Ok(SnapshotChunkRequest {
             replica: broker(request.replica_id).ok_or(ErrorCode::InvalidRequest)?,
             leader_epoch: LeaderEpoch(partition.current_leader_epoch),
             id: SnapshotId::from(&partition.snapshot_id),
@@ -119,11 +118,11 @@ impl SnapshotAsked {
         })
     }
 
-    pub(super) fn request(&self, cluster_id: &str) -> FetchSnapshotRequest {
+    pub(super) fn to_request(&self, cluster_id: &str) -> FetchSnapshotRequest {
         FetchSnapshotRequest {
             cluster_id: Some(cluster_id.to_owned()),
             replica_id: self.replica.0,
-            max_bytes: MAX_SNAPSHOT_PIECE_BYTES,
+            max_bytes: MAX_SNAPSHOT_CHUNK_BYTES,
             topics: vec![TopicSnapshot {
                 name: METADATA_TOPIC.to_owned(),
                 partitions: vec![PartitionSnapshot {
@@ -137,16 +136,16 @@ impl SnapshotAsked {
         }
     }
 
-    /// The response with a piece, or with why there is none.
-    pub fn response(
+    /// Builds the response with a chunk or an error.
+    pub fn to_response(
         &self,
         me: BrokerId,
-        verdict: SnapshotVerdict,
-        piece: Result<SnapshotPiece, ErrorCode>,
+        decision: SnapshotFetchDecision,
+        chunk: Result<SnapshotChunk, ErrorCode>,
     ) -> FetchSnapshotResponse {
-        let (leader, epoch, piece) = match verdict {
-            SnapshotVerdict::Read { leader_epoch } => (Some(me), leader_epoch, piece),
-            SnapshotVerdict::Refused {
+        let (leader, epoch, chunk) = match decision {
+            SnapshotFetchDecision::Read { leader_epoch } => (Some(me), leader_epoch, chunk),
+            SnapshotFetchDecision::Refused {
                 error,
                 leader,
                 epoch,
@@ -161,10 +160,10 @@ impl SnapshotAsked {
             position: signed(self.position),
             ..PartitionSnapshotResult::default()
         };
-        match piece {
-            Ok(piece) => {
-                partition.size = signed(piece.size);
-                partition.unaligned_records = piece.bytes;
+        match chunk {
+            Ok(chunk) => {
+                partition.size = signed(chunk.size);
+                partition.unaligned_records = chunk.bytes;
             }
             Err(error) => partition.error_code = error.code(),
         }
@@ -178,14 +177,14 @@ impl SnapshotAsked {
     }
 }
 
-impl SnapshotTold {
+impl SnapshotChunkResponse {
     /// Reads a response to a FetchSnapshot of the metadata log.
-    pub fn from_response(response: &FetchSnapshotResponse) -> SnapshotTold {
+    pub fn from_response(response: &FetchSnapshotResponse) -> SnapshotChunkResponse {
         let topic = response.topics.first();
         let partition = topic.and_then(|topic| topic.partitions.first());
         let Some(partition) = partition.filter(|_| response.error_code == 0) else {
-            let error = missing(response.error_code);
-            return SnapshotTold {
+            let error = top_level_error(response.error_code);
+            return SnapshotChunkResponse {
                 error,
                 leader: None,
                 epoch: LeaderEpoch::NONE,
@@ -195,8 +194,8 @@ impl SnapshotTold {
                 bytes: RecordRanges::default(),
             };
         };
-        SnapshotTold {
-            error: ErrorCode::answered(partition.error_code),
+        SnapshotChunkResponse {
+            error: ErrorCode::from_code_or_unknown(partition.error_code),
             leader: broker(partition.current_leader.leader_id),
             epoch: LeaderEpoch(partition.current_leader.leader_epoch),
             id: SnapshotId::from(&partition.snapshot_id),
@@ -229,120 +228,134 @@ fn signed(bytes: u64) -> i64 {
     i64::try_from(bytes).unwrap_or(i64::MAX)
 }
 
-impl Quorum {
-    /// Judges a replica's FetchSnapshot; it counts as a sign of life like any fetch.
+impl QuorumNode {
+    /// Evaluates a replica's FetchSnapshot. It counts as contact, like any fetch.
     pub fn on_fetch_snapshot(
         &mut self,
         now: Time,
         log: &dyn LogView,
         cluster_id: Option<&str>,
-        asked: &SnapshotAsked,
-    ) -> SnapshotVerdict {
+        requested: &SnapshotChunkRequest,
+    ) -> SnapshotFetchDecision {
         let other_cluster = cluster_id.is_some_and(|id| id != self.config.cluster_id);
         let refused = if other_cluster {
             Some(ErrorCode::InconsistentClusterId)
         } else {
-            self.refuses_fetch(asked.replica, asked.leader_epoch)
+            self.fetch_error(requested.replica, requested.leader_epoch)
         };
-        let verdict = match refused {
+        let decision = match refused {
             None => {
-                self.note_progress(now, log.end(), asked.replica, None, None);
+                self.record_progress(now, log.end(), requested.replica, None, None);
                 let leader_epoch = self.epoch;
-                SnapshotVerdict::Read { leader_epoch }
+                SnapshotFetchDecision::Read { leader_epoch }
             }
-            Some(error) => SnapshotVerdict::Refused {
+            Some(error) => SnapshotFetchDecision::Refused {
                 error,
                 leader: self.leader(),
                 epoch: self.epoch,
             },
         };
-        self.turn(now, log);
-        verdict
+        self.poll(now, log);
+        decision
     }
 
-    /// The snapshot a replica is to begin with, because the log before it is gone.
-    pub(super) fn lacking(&self, log: &dyn LogView, asked: &FetchAsked) -> Option<SnapshotId> {
+    /// The snapshot that a replica needs, because the records it lacks were deleted.
+    pub(super) fn required_snapshot(
+        &self,
+        log: &dyn LogView,
+        requested: &QuorumFetchRequest,
+    ) -> Option<SnapshotId> {
         let (start, before) = (log.start(), log.epoch_before_start());
-        let parts_at_start = asked.fetch_offset == start && asked.last_fetched_epoch != before;
-        let parts = asked.last_fetched_epoch < before || parts_at_start;
-        let parts = parts && !planted(Plant::OverlooksMetadataDivergence);
-        let lacks = start > Offset::ZERO && (asked.fetch_offset < start || parts);
+        let diverges_at_start =
+            requested.fetch_offset == start && requested.last_fetched_epoch != before;
+        let diverges = requested.last_fetched_epoch < before || diverges_at_start;
+        let diverges = diverges && !is_planted(PlantedBug::OverlooksMetadataDivergence);
+        let lacks = start > Offset::ZERO && (requested.fetch_offset < start || diverges);
         lacks.then(|| log.snapshot()).flatten()
     }
 
-    /// Takes the answer to a FetchSnapshot in; the step is the owner's to do before anything else.
+    /// Handles a FetchSnapshot response. The owner must execute the returned step before anything else.
     pub fn on_snapshot_response(
         &mut self,
         now: Time,
         log: &dyn LogView,
         from: BrokerId,
-        told: &SnapshotTold,
+        response: &SnapshotChunkResponse,
     ) -> FollowerStep {
-        let step = match self.lanes.answered(from, QuorumLane::Fetch) {
-            Some(Question::Snapshot { epoch, download }) => {
+        let step = match self.channels.on_response(from, QuorumChannel::Fetch) {
+            Some(SentQuorumRequest::Snapshot { epoch, download }) => {
                 let follows = self.leader() == Some(from) && epoch == self.epoch;
-                if follows && told.error == ErrorCode::None {
-                    self.take_piece(now, log, download, told)
+                if follows && response.error == ErrorCode::None {
+                    self.handle_chunk(now, log, download, response)
                 } else {
                     self.forget_download();
-                    self.take_refusal(now, from, told.error, told.epoch, told.leader);
+                    self.handle_fetch_error(
+                        now,
+                        from,
+                        response.error,
+                        response.epoch,
+                        response.leader,
+                    );
                     FollowerStep::Nothing
                 }
             }
             _ => FollowerStep::Nothing,
         };
-        self.turn(now, log);
+        self.poll(now, log);
         step
     }
 
-    /// A piece of the snapshot that is being fetched. One that does not fit ends the download: the next fetch
-    /// says anew what is missing.
-    fn take_piece(
+    /// Handles a chunk of the snapshot being fetched. An unexpected one aborts the download, and the next Fetch starts
+    /// over.
+    fn handle_chunk(
         &mut self,
         now: Time,
         log: &dyn LogView,
-        asked: Download,
-        told: &SnapshotTold,
+        requested: SnapshotFetchProgress,
+        response: &SnapshotChunkResponse,
     ) -> FollowerStep {
-        let wait_ms = self.config.fetch_timeout_ms + self.random_ms();
-        let Role::Follower(following) = &mut self.role else {
+        let wait_ms = self.config.fetch_timeout_ms + self.random_backoff_ms();
+        let QuorumRole::Follower(follower) = &mut self.role else {
             return FollowerStep::Nothing;
         };
-        following.heard(now, wait_ms);
-        if following.download != Some(asked) {
+        follower.on_leader_response(now, wait_ms);
+        if follower.download != Some(requested) {
             return FollowerStep::Nothing;
         }
-        let reached = asked.position.saturating_add(told.bytes.len() as u64);
-        let fits = told.id == asked.id
-            && told.position == asked.position
-            && !told.bytes.is_empty()
-            && reached <= told.size
-            && told.size <= MAX_SNAPSHOT_BYTES;
+        let reached = requested
+            .position
+            .saturating_add(response.bytes.len() as u64);
+        let fits = response.id == requested.id
+            && response.position == requested.position
+            && !response.bytes.is_empty()
+            && reached <= response.size
+            && response.size <= MAX_SNAPSHOT_BYTES;
         if !fits {
-            following.download = None;
-            let (leader, lane) = (following.leader, QuorumLane::Fetch);
-            self.lanes.hold(now, leader, lane, REFUSED_BACKOFF_MS);
+            follower.download = None;
+            let (leader, channel) = (follower.leader, QuorumChannel::Fetch);
+            self.channels
+                .back_off(now, leader, channel, REFUSED_BACKOFF_MS);
             return FollowerStep::Nothing;
         }
-        let whole = reached == told.size;
-        following.download = Some(Download {
+        let complete = reached == response.size;
+        follower.download = Some(SnapshotFetchProgress {
             position: reached,
-            whole,
-            ..asked
+            complete,
+            ..requested
         });
-        if whole {
-            following.step = Some(log.end());
+        if complete {
+            follower.pending_step = Some(log.end());
         }
-        FollowerStep::Keep {
-            id: asked.id,
-            position: asked.position,
-            whole,
+        FollowerStep::StoreSnapshotChunk {
+            id: requested.id,
+            position: requested.position,
+            complete,
         }
     }
 
     fn forget_download(&mut self) {
-        if let Role::Follower(following) = &mut self.role {
-            following.download = None;
+        if let QuorumRole::Follower(follower) = &mut self.role {
+            follower.download = None;
         }
     }
 }

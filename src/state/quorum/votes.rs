@@ -1,39 +1,39 @@
-//! Elections: asking for votes, giving them, and counting them.
+//! Elections: requesting, granting and counting votes.
 //!
-//! A voter first asks everybody whether it would win (pre-vote, KIP-996), which changes nothing anywhere; with a majority
-//! it enters a new epoch, votes for itself and requests real votes. A vote is given once per epoch, and only to a candidate
-//! whose log is not behind. A voter that hears its leader refuses pre-votes, so a single voter that cannot hear the leader
-//! does not unseat it.
+//! A voter first runs a pre-vote (KIP-996), which changes no state anywhere; with a majority it enters a new epoch,
+//! votes for itself and requests real votes. A vote is granted once per epoch, and only to a candidate whose log is not
+//! behind. A voter that is in contact with its leader rejects pre-votes, so a single isolated voter does not unseat the
+//! leader.
 
 use std::collections::BTreeSet;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Time};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 use klar_wire::ErrorCode;
 use klar_wire::messages::begin_quorum_epoch::{BeginQuorumEpochRequest, BeginQuorumEpochResponse};
 use klar_wire::messages::end_quorum_epoch::{EndQuorumEpochRequest, EndQuorumEpochResponse};
 use klar_wire::messages::vote::{VoteRequest, VoteResponse};
 
-use super::requests::{self, Ballot, LeaderWord, Told};
+use super::requests::{self, ElectionResponse, EpochAnnouncement, VoteSolicitation};
 use super::{
-    Action, Leading, LogView, Quorum, QuorumLane, Role, Round, Unattached, lanes::Question,
+    ElectionRound, LeaderRoleState, LogView, QuorumAction, QuorumChannel, QuorumNode, QuorumRole,
+    UnattachedState, channels::SentQuorumRequest,
 };
 
-impl Quorum {
-    /// Answers a Vote.
+impl QuorumNode {
+    /// Handles a Vote request.
     pub fn on_vote(&mut self, now: Time, log: &dyn LogView, request: &VoteRequest) -> VoteResponse {
-        let meant = self.is_meant(request.cluster_id.as_deref(), request.voter_id);
-        let ballot = meant.and_then(|()| requests::ballot(request));
-        let granted = ballot.and_then(|ballot| self.consider(now, log, ballot));
-        let told = match granted {
-            Ok(granted) => self.answer(ErrorCode::None, granted),
-            Err(error) => self.answer(error, false),
+        let addressed = self.check_addressee(request.cluster_id.as_deref(), request.voter_id);
+        let ballot = addressed.and_then(|()| requests::parse_vote_request(request));
+        let granted = ballot.and_then(|ballot| self.decide_vote(now, log, ballot));
+        let reply = match granted {
+            Ok(granted) => self.election_response(ErrorCode::None, granted),
+            Err(error) => self.election_response(error, false),
         };
-        self.turn(now, log);
-        requests::vote_answer(&told)
+        self.poll(now, log);
+        requests::vote_response(&reply)
     }
 
-    /// Takes the answer to a Vote in.
     pub fn on_vote_response(
         &mut self,
         now: Time,
@@ -41,31 +41,31 @@ impl Quorum {
         from: BrokerId,
         response: &VoteResponse,
     ) {
-        let question = self.lanes.answered(from, QuorumLane::Election);
-        let told = requests::vote_told(response);
-        self.learn(now, told.epoch, told.leader);
-        if let Some(Question::Vote { round }) = question {
-            self.count(now, log, from, round, &told);
+        let in_flight = self.channels.on_response(from, QuorumChannel::Election);
+        let reply = requests::parse_vote_response(response);
+        self.update_epoch_and_leader(now, reply.epoch, reply.leader);
+        if let Some(SentQuorumRequest::Vote { round }) = in_flight {
+            self.count_vote(now, log, from, round, &reply);
         }
-        self.turn(now, log);
+        self.poll(now, log);
     }
 
-    /// Answers a BeginQuorumEpoch.
+    /// Handles a BeginQuorumEpoch request.
     pub fn on_begin_quorum_epoch(
         &mut self,
         now: Time,
         log: &dyn LogView,
         request: &BeginQuorumEpochRequest,
     ) -> BeginQuorumEpochResponse {
-        let meant = self.is_meant(request.cluster_id.as_deref(), request.voter_id);
-        let word = meant.and_then(|()| requests::begin_word(request));
-        let taken = word.and_then(|word| self.begin(now, &word));
-        let told = self.answer(taken.err().unwrap_or(ErrorCode::None), false);
-        self.turn(now, log);
-        requests::begin_answer(&told)
+        let addressed = self.check_addressee(request.cluster_id.as_deref(), request.voter_id);
+        let announcement = addressed.and_then(|()| requests::parse_begin_epoch_request(request));
+        let taken =
+            announcement.and_then(|announcement| self.handle_begin_epoch(now, &announcement));
+        let reply = self.election_response(taken.err().unwrap_or(ErrorCode::None), false);
+        self.poll(now, log);
+        requests::begin_epoch_response(&reply)
     }
 
-    /// Takes the answer to a BeginQuorumEpoch in.
     pub fn on_begin_response(
         &mut self,
         now: Time,
@@ -73,28 +73,27 @@ impl Quorum {
         from: BrokerId,
         response: &BeginQuorumEpochResponse,
     ) {
-        self.lanes.answered(from, QuorumLane::Election);
-        let told = requests::begin_told(response);
-        self.learn(now, told.epoch, told.leader);
-        self.turn(now, log);
+        self.channels.on_response(from, QuorumChannel::Election);
+        let reply = requests::parse_begin_epoch_response(response);
+        self.update_epoch_and_leader(now, reply.epoch, reply.leader);
+        self.poll(now, log);
     }
 
-    /// Answers an EndQuorumEpoch.
+    /// Handles an EndQuorumEpoch request.
     pub fn on_end_quorum_epoch(
         &mut self,
         now: Time,
         log: &dyn LogView,
         request: &EndQuorumEpochRequest,
     ) -> EndQuorumEpochResponse {
-        let meant = self.is_meant(request.cluster_id.as_deref(), -1);
-        let word = meant.and_then(|()| requests::end_word(request));
-        let taken = word.and_then(|word| self.end(now, &word));
-        let told = self.answer(taken.err().unwrap_or(ErrorCode::None), false);
-        self.turn(now, log);
-        requests::end_answer(&told)
+        let addressed = self.check_addressee(request.cluster_id.as_deref(), -1);
+        let announcement = addressed.and_then(|()| requests::parse_end_epoch_request(request));
+        let taken = announcement.and_then(|announcement| self.handle_end_epoch(now, &announcement));
+        let reply = self.election_response(taken.err().unwrap_or(ErrorCode::None), false);
+        self.poll(now, log);
+        requests::end_epoch_response(&reply)
     }
 
-    /// Takes the answer to an EndQuorumEpoch in.
     pub fn on_end_response(
         &mut self,
         now: Time,
@@ -102,24 +101,25 @@ impl Quorum {
         from: BrokerId,
         response: &EndQuorumEpochResponse,
     ) {
-        let question = self.lanes.answered(from, QuorumLane::Election);
-        let told = requests::end_told(response);
-        if let (Role::Resigned(leaving), Some(Question::End { epoch })) = (&mut self.role, question)
+        let in_flight = self.channels.on_response(from, QuorumChannel::Election);
+        let reply = requests::parse_end_epoch_response(response);
+        if let (QuorumRole::Resigned(resigned), Some(SentQuorumRequest::End { epoch })) =
+            (&mut self.role, in_flight)
             && epoch == self.epoch
         {
-            // Whatever it answers, it has heard.
-            leaving.untold.remove(&from);
+            // Any response shows that the request arrived.
+            resigned.unnotified.remove(&from);
         }
-        self.learn(now, told.epoch, told.leader);
-        self.turn(now, log);
+        self.update_epoch_and_leader(now, reply.epoch, reply.leader);
+        self.poll(now, log);
     }
 
     /// Whether to grant a vote or a pre-vote.
-    fn consider(
+    fn decide_vote(
         &mut self,
         now: Time,
         log: &dyn LogView,
-        ballot: Ballot,
+        ballot: VoteSolicitation,
     ) -> Result<bool, ErrorCode> {
         if !self.may_lead(ballot.candidate) || !self.is_voter() {
             return Err(ErrorCode::InconsistentVoterSet);
@@ -131,11 +131,11 @@ impl Quorum {
             self.enter_epoch(now, ballot.epoch, None);
         }
         let behind = (ballot.last_epoch, ballot.end) < (log.last_epoch(), log.end());
-        if behind && !planted(Plant::VotesForShorterLog) {
+        if behind && !is_planted(PlantedBug::VotesForShorterLog) {
             return Ok(false);
         }
         if ballot.pre_vote {
-            return Ok(self.would_vote());
+            return Ok(self.grants_pre_vote());
         }
         let may = self.may_vote_for(ballot.candidate);
         if may {
@@ -144,186 +144,220 @@ impl Quorum {
         Ok(may)
     }
 
-    /// Whether an election would find this voter willing: it does not hear a leader.
-    fn would_vote(&self) -> bool {
+    /// Whether to grant a pre-vote: only without contact to a leader.
+    fn grants_pre_vote(&self) -> bool {
         match &self.role {
-            Role::Leader(_) => false,
-            Role::Follower(following) => {
-                let hears = following.contact.is_some() && !following.is_suspect();
-                !hears || planted(Plant::IgnoresLeader)
+            QuorumRole::Leader(_) => false,
+            QuorumRole::Follower(follower) => {
+                let has_contact =
+                    follower.last_response.is_some() && !follower.is_leader_unreachable();
+                !has_contact || is_planted(PlantedBug::IgnoresLeader)
             }
             _ => true,
         }
     }
 
-    /// Whether this epoch's vote is still to be had, or already the candidate's.
+    /// Whether this epoch's vote is still free, or already the candidate's.
     fn may_vote_for(&self, candidate: BrokerId) -> bool {
-        if planted(Plant::VotesTwice) && !self.is_leader() {
+        if is_planted(PlantedBug::VotesTwice) && !self.is_leader() {
             return true;
         }
-        let free = self.voted.is_none() || self.voted == Some(candidate);
+        let free = self.voted_for.is_none() || self.voted_for == Some(candidate);
         match &self.role {
-            Role::Unattached(_) => free,
-            Role::Prospective(round) => free && round.lost.is_none(),
-            Role::Candidate(_) | Role::Follower(_) | Role::Leader(_) | Role::Resigned(_) => false,
+            QuorumRole::Unattached(_) => free,
+            QuorumRole::Prospective(round) => free && round.lost_leader.is_none(),
+            QuorumRole::Candidate(_)
+            | QuorumRole::Follower(_)
+            | QuorumRole::Leader(_)
+            | QuorumRole::Resigned(_) => false,
         }
     }
 
-    /// Counts an answer and draws the consequence.
-    fn count(&mut self, now: Time, log: &dyn LogView, from: BrokerId, number: u64, told: &Told) {
-        let (Role::Prospective(round) | Role::Candidate(round)) = &mut self.role else {
+    /// Counts a vote, and acts if that decides the round.
+    fn count_vote(
+        &mut self,
+        now: Time,
+        log: &dyn LogView,
+        from: BrokerId,
+        number: u64,
+        reply: &ElectionResponse,
+    ) {
+        let (QuorumRole::Prospective(round) | QuorumRole::Candidate(round)) = &mut self.role else {
             return;
         };
-        // An answer from an older epoch was overtaken by a vote in this one: it promises nothing.
-        if round.number != number || (told.granted && told.epoch != self.epoch) {
+        // A grant from an older epoch was superseded by a vote in this one.
+        if round.number != number || (reply.granted && reply.epoch != self.epoch) {
             return;
         }
-        if told.granted {
+        if reply.granted {
             round.granted.insert(from)
         } else {
             round.refused.insert(from)
         };
-        let lost = round.lost;
+        let lost = round.lost_leader;
         let (granted, refused) = (round.granted.len(), round.refused.len());
         let (majority, voters) = (self.config.majority(), self.config.voters.len());
-        let stands = matches!(self.role, Role::Candidate(_));
+        let is_candidate = matches!(self.role, QuorumRole::Candidate(_));
         if granted >= majority {
-            if stands {
-                self.lead(now, log)
+            if is_candidate {
+                self.become_leader(now, log)
             } else {
-                self.stand(now, log)
+                self.become_candidate(now, log)
             }
         } else if voters - refused < majority {
             match lost {
-                Some(leader) => self.follow(now, self.epoch, leader),
-                None => self.rest(now),
+                Some(leader) => self.become_follower(now, self.epoch, leader),
+                None => self.back_off(now),
             }
         }
     }
 
-    /// A lost round: another one after a random wait.
-    pub(super) fn rest(&mut self, now: Time) {
+    /// After a lost round, waits a random time before the next.
+    pub(super) fn back_off(&mut self, now: Time) {
         let role = self.unattached_within(now, self.config.election_backoff_max_ms);
-        self.enter(self.epoch, self.voted, role);
+        self.transition_to(self.epoch, self.voted_for, role);
     }
 
-    /// Asks everybody whether it would win.
-    pub(super) fn sound_out(&mut self, now: Time, log: &dyn LogView, lost: Option<BrokerId>) {
-        let round = self.round(now, lost);
-        self.enter(self.epoch, self.voted, Role::Prospective(round));
+    /// Starts a pre-vote.
+    pub(super) fn become_prospective(
+        &mut self,
+        now: Time,
+        log: &dyn LogView,
+        lost: Option<BrokerId>,
+    ) {
+        let round = self.new_round(now, lost);
+        self.transition_to(self.epoch, self.voted_for, QuorumRole::Prospective(round));
         if self.config.majority() == 1 {
-            self.stand(now, log);
+            self.become_candidate(now, log);
         }
     }
 
     /// Enters a new epoch, votes for itself and asks for votes.
-    fn stand(&mut self, now: Time, log: &dyn LogView) {
-        // A sole voter that lost its election state hears of its earlier epochs from nobody but its log.
+    fn become_candidate(&mut self, now: Time, log: &dyn LogView) {
+        // A sole voter that lost its election state can learn its earlier epochs only from its log.
         let known = self.epoch.max(log.last_epoch());
         let epoch = LeaderEpoch(known.0.saturating_add(1));
         if epoch.0 == i32::MAX {
-            // Epochs are used up: no honest cluster comes here, and none can go on.
-            return self.enter(
+            // The epochs are exhausted, which no correct cluster reaches.
+            return self.transition_to(
                 self.epoch,
-                self.voted,
-                Role::Unattached(Unattached::default()),
+                self.voted_for,
+                QuorumRole::Unattached(UnattachedState::default()),
             );
         }
-        let round = self.round(now, None);
-        self.enter(epoch, Some(self.config.me), Role::Candidate(round));
+        let round = self.new_round(now, None);
+        self.transition_to(
+            epoch,
+            Some(self.config.local_id),
+            QuorumRole::Candidate(round),
+        );
         if self.config.majority() == 1 {
-            self.lead(now, log);
+            self.become_leader(now, log);
         }
     }
 
-    fn round(&mut self, now: Time, lost: Option<BrokerId>) -> Round {
+    fn new_round(&mut self, now: Time, lost_leader: Option<BrokerId>) -> ElectionRound {
         self.rounds += 1;
-        let wait_ms = self.config.election_timeout_ms + self.random_ms();
-        Round {
+        let wait_ms = self.config.election_timeout_ms + self.random_backoff_ms();
+        ElectionRound {
             number: self.rounds,
-            granted: BTreeSet::from([self.config.me]),
+            granted: BTreeSet::from([self.config.local_id]),
             refused: BTreeSet::new(),
-            until: now.plus_ms(wait_ms),
-            lost,
+            deadline: now.plus_ms(wait_ms),
+            lost_leader,
         }
     }
 
-    /// Won.
-    fn lead(&mut self, now: Time, log: &dyn LogView) {
-        let Role::Candidate(round) = &mut self.role else {
+    fn become_leader(&mut self, now: Time, log: &dyn LogView) {
+        let QuorumRole::Candidate(round) = &mut self.role else {
             unreachable!("only a candidate is elected: {:?}", self.role.name());
         };
-        let granting = std::mem::take(&mut round.granted);
-        let leading = Leading::new(now, log.end());
-        self.enter(self.epoch, self.voted, Role::Leader(leading));
+        let granting_voters = std::mem::take(&mut round.granted);
+        let leader_state = LeaderRoleState::new(now, log.end());
+        self.transition_to(self.epoch, self.voted_for, QuorumRole::Leader(leader_state));
         let epoch = self.epoch;
-        self.actions.push(Action::BecameLeader { epoch, granting });
+        self.actions.push(QuorumAction::BecameLeader {
+            epoch,
+            granting_voters,
+        });
     }
 
-    /// A leader says that its epoch began.
-    fn begin(&mut self, now: Time, word: &LeaderWord) -> Result<(), ErrorCode> {
-        if !self.config.voters.contains(&word.leader) {
+    /// Handles a leader's announcement that its epoch began.
+    fn handle_begin_epoch(
+        &mut self,
+        now: Time,
+        announcement: &EpochAnnouncement,
+    ) -> Result<(), ErrorCode> {
+        if !self.config.voters.contains(&announcement.leader) {
             return Err(ErrorCode::InconsistentVoterSet);
         }
-        if word.epoch < self.epoch {
+        if announcement.epoch < self.epoch {
             return Err(ErrorCode::FencedLeaderEpoch);
         }
-        if word.leader == self.config.me {
+        if announcement.leader == self.config.local_id {
             return Err(ErrorCode::InvalidRequest);
         }
-        if word.epoch > self.epoch {
-            self.follow(now, word.epoch, word.leader);
+        if announcement.epoch > self.epoch {
+            self.become_follower(now, announcement.epoch, announcement.leader);
             return Ok(());
         }
         match &self.role {
-            Role::Follower(following) if following.leader == word.leader => {
+            QuorumRole::Follower(follower) if follower.leader == announcement.leader => {
                 // It can be reached again: no reason to wait with the next fetch.
-                self.lanes.retry_now(word.leader, QuorumLane::Fetch);
+                self.channels
+                    .retry_now(announcement.leader, QuorumChannel::Fetch);
                 Ok(())
             }
-            Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => {
-                self.follow(now, word.epoch, word.leader);
+            QuorumRole::Unattached(_) | QuorumRole::Prospective(_) | QuorumRole::Candidate(_) => {
+                self.become_follower(now, announcement.epoch, announcement.leader);
                 Ok(())
             }
-            // A second leader of one epoch: not in a quorum that keeps its votes.
-            Role::Follower(_) | Role::Leader(_) | Role::Resigned(_) => {
+            // A second leader in one epoch is impossible if votes are durable.
+            QuorumRole::Follower(_) | QuorumRole::Leader(_) | QuorumRole::Resigned(_) => {
                 Err(ErrorCode::InvalidRequest)
             }
         }
     }
 
-    /// A leader says that its epoch is over.
-    fn end(&mut self, now: Time, word: &LeaderWord) -> Result<(), ErrorCode> {
-        if !self.config.voters.contains(&word.leader) {
+    /// Handles a leader's announcement that it resigned.
+    fn handle_end_epoch(
+        &mut self,
+        now: Time,
+        announcement: &EpochAnnouncement,
+    ) -> Result<(), ErrorCode> {
+        if !self.config.voters.contains(&announcement.leader) {
             return Err(ErrorCode::InconsistentVoterSet);
         }
-        if word.epoch < self.epoch {
+        if announcement.epoch < self.epoch {
             return Err(ErrorCode::FencedLeaderEpoch);
         }
-        if word.leader == self.config.me {
+        if announcement.leader == self.config.local_id {
             return Err(ErrorCode::InvalidRequest);
         }
-        if word.epoch > self.epoch {
-            self.enter_epoch(now, word.epoch, None);
+        if announcement.epoch > self.epoch {
+            self.enter_epoch(now, announcement.epoch, None);
             return Ok(());
         }
         let concerned = match &self.role {
-            Role::Follower(following) => following.leader == word.leader,
-            Role::Unattached(_) | Role::Prospective(_) => true,
-            Role::Candidate(_) | Role::Leader(_) | Role::Resigned(_) => false,
+            QuorumRole::Follower(follower) => follower.leader == announcement.leader,
+            QuorumRole::Unattached(_) | QuorumRole::Prospective(_) => true,
+            QuorumRole::Candidate(_) | QuorumRole::Leader(_) | QuorumRole::Resigned(_) => false,
         };
         if !concerned {
             return Err(ErrorCode::InvalidRequest);
         }
-        let place = word.successors.iter().position(|id| *id == self.config.me);
-        let wait_ms = match place {
+        let rank = announcement
+            .successors
+            .iter()
+            .position(|id| *id == self.config.local_id);
+        let wait_ms = match rank {
             Some(0) => 0,
-            // The farther behind, the longer it lets the others try.
-            Some(_) => self.config.election_backoff_max_ms / 2 + self.random_ms(),
-            None => self.config.election_timeout_ms + self.random_ms(),
+            // Let the first preferred successor try first.
+            Some(_) => self.config.election_backoff_max_ms / 2 + self.random_backoff_ms(),
+            None => self.config.election_timeout_ms + self.random_backoff_ms(),
         };
         let role = self.unattached_for(now, wait_ms);
-        self.enter(self.epoch, self.voted, role);
+        self.transition_to(self.epoch, self.voted_for, role);
         Ok(())
     }
 }

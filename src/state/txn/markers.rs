@@ -1,109 +1,113 @@
-//! End markers on their way to the leaders of the partitions that transactions wrote to.
+//! The queue of end markers to send to the leaders of the partitions that transactions wrote to.
 //!
 //! Each partition gets the marker of its transaction's one outcome (T3), resent until its leader confirms the write. A
-//! partition whose topic is deleted needs none. Nothing is sent before the decision is committed: its owner adds a
+//! partition whose topic is deleted needs none. Nothing is sent before the decision is committed: the owner adds a
 //! transaction only then.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Time};
 
-use super::transaction::{Producer, Transaction, TransactionState};
+use super::transaction::{TransactionMetadata, TxnProducer, TxnState};
 
-/// Partitions one request is about at most.
+/// The most partitions in one request.
 const MAX_PER_REQUEST: usize = 2_000;
 /// Milliseconds after which a partition whose marker could not be written is tried again.
 const RETRY_MS: i64 = 50;
-/// The same if its replicas were too slow: all markers of a request are answered together, and others must not wait for these
-/// all the time.
+/// The backoff after a partition's replicas were too slow. It is longer, because all markers of a request complete
+/// together and the others must not keep waiting for these.
 const SLOW_RETRY_MS: i64 = 1_000;
 
 /// A partition, by its topic's name and its index.
-pub type Target = (String, i32);
+pub type MarkerTarget = (String, i32);
 
 /// A transactional id, with the partition of `__transaction_state` it belongs to.
-type Key = (i32, String);
+type TxnKey = (i32, String);
 
-/// Who leads a partition now.
+/// A partition's current leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Led {
-    By(BrokerId),
-    /// Nobody, for the time being.
-    ByNobody,
-    /// Its topic is deleted.
-    Gone,
+pub enum MarkerDestination {
+    Leader(BrokerId),
+    NoLeader,
+    TopicDeleted,
 }
 
-/// What ends one transaction in some of its partitions.
+/// A transaction's end marker, for some of its partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Marker {
+pub struct TxnMarker {
     /// The partition of `__transaction_state` that has the decision.
     pub partition: i32,
     pub transactional_id: String,
-    /// In which epoch its coordinator leads that partition: an earlier coordinator's markers are refused.
+    /// The coordinator's leader epoch of that partition. An earlier coordinator's markers are rejected.
     pub coordinator_epoch: LeaderEpoch,
-    pub producer: Producer,
+    pub producer: TxnProducer,
     pub commits: bool,
-    /// The transaction version its producer speaks.
+    /// Its producer's transaction version.
     pub version: i16,
-    pub targets: Vec<Target>,
+    pub targets: Vec<MarkerTarget>,
 }
 
-/// A transaction that ends.
+/// A decided transaction whose markers are being written.
 #[derive(Debug)]
-struct Ending {
+struct PendingTxnEnd {
     /// Without targets.
-    marker: Marker,
-    /// Partitions that are not known to have it.
-    left: BTreeSet<Target>,
+    marker: TxnMarker,
+    /// The partitions that have not confirmed the marker.
+    remaining: BTreeSet<MarkerTarget>,
 }
 
-/// All transactions this broker ends.
+/// The markers that this broker has to get written.
 #[derive(Debug, Default)]
-pub struct Markers {
-    endings: BTreeMap<Key, Ending>,
-    /// Whose markers are to be sent to a partition. What is in flight is not here.
-    unsent: BTreeMap<Target, BTreeSet<Key>>,
-    /// Partitions that could not take a marker, until they are tried again.
-    not_before: BTreeMap<Target, Time>,
-    /// Transactions that have ended everywhere.
-    ended: BTreeSet<Key>,
+pub struct MarkerQueue {
+    pending: BTreeMap<TxnKey, PendingTxnEnd>,
+    /// For each partition, the transactions whose markers are neither written nor in flight.
+    unsent: BTreeMap<MarkerTarget, BTreeSet<TxnKey>>,
+    /// The retry times of partitions whose last marker failed.
+    not_before: BTreeMap<MarkerTarget, Time>,
+    /// The transactions whose markers are all written.
+    ended: BTreeSet<TxnKey>,
 }
 
-impl Markers {
-    /// Ends a decided transaction.
-    pub fn add(&mut self, partition: i32, epoch: LeaderEpoch, id: &str, decided: &Transaction) {
+impl MarkerQueue {
+    /// Queues the markers of a decided transaction.
+    pub fn add(
+        &mut self,
+        partition: i32,
+        epoch: LeaderEpoch,
+        id: &str,
+        decided: &TransactionMetadata,
+    ) {
         let key = (partition, id.to_owned());
         let partitions = decided.partitions.iter();
         let left = partitions.flat_map(|(topic, indexes)| {
             let targets = indexes.iter();
             targets.map(|index| (topic.clone(), *index))
         });
-        let ending = Ending {
-            marker: Marker {
+        let ending = PendingTxnEnd {
+            marker: TxnMarker {
                 partition,
                 transactional_id: id.to_owned(),
                 coordinator_epoch: epoch,
                 producer: decided.producer,
-                commits: decided.state == TransactionState::PrepareCommit,
+                commits: decided.state == TxnState::PrepareCommit,
                 version: decided.version,
                 targets: Vec::new(),
             },
-            left: left.collect(),
+            remaining: left.collect(),
         };
-        if ending.left.is_empty() {
+        if ending.remaining.is_empty() {
             self.ended.insert(key.clone());
         }
-        for target in &ending.left {
+        for target in &ending.remaining {
             let waiting = self.unsent.entry(target.clone()).or_default();
             waiting.insert(key.clone());
         }
-        self.endings.insert(key, ending);
+        self.pending.insert(key, ending);
     }
 
-    /// Forgets the transactions of a partition of `__transaction_state`: another broker ends them.
+    /// Forgets the transactions of a `__transaction_state` partition that this broker no longer leads.
     pub fn forget(&mut self, partition: i32) {
-        self.endings.retain(|(of, _), _| *of != partition);
+        self.pending.retain(|(of, _), _| *of != partition);
         self.ended.retain(|(of, _)| *of != partition);
         self.unsent.retain(|_, waiting| {
             waiting.retain(|(of, _)| *of != partition);
@@ -115,26 +119,27 @@ impl Markers {
     pub fn take_due(
         &mut self,
         now: Time,
-        led: impl Fn(&Target) -> Led,
+        leader_of: impl Fn(&MarkerTarget) -> MarkerDestination,
         is_free: impl Fn(BrokerId) -> bool,
-    ) -> BTreeMap<BrokerId, Vec<Marker>> {
+    ) -> BTreeMap<BrokerId, Vec<TxnMarker>> {
         self.not_before.retain(|_, at| *at > now);
-        let mut due: BTreeMap<BrokerId, (usize, BTreeMap<Key, Vec<Target>>)> = BTreeMap::new();
-        let mut gone = Vec::new();
+        let mut due: BTreeMap<BrokerId, (usize, BTreeMap<TxnKey, Vec<MarkerTarget>>)> =
+            BTreeMap::new();
+        let mut deleted = Vec::new();
         let not_before = &mut self.not_before;
         self.unsent.retain(|target, waiting| {
             if not_before.contains_key(target) {
                 return true;
             }
-            match led(target) {
-                Led::Gone => {
+            match leader_of(target) {
+                MarkerDestination::TopicDeleted => {
                     let waiting = std::mem::take(waiting).into_iter();
-                    gone.extend(waiting.map(|key| (key, target.clone())));
+                    deleted.extend(waiting.map(|key| (key, target.clone())));
                 }
-                Led::ByNobody => {
+                MarkerDestination::NoLeader => {
                     not_before.insert(target.clone(), now.plus_ms(RETRY_MS));
                 }
-                Led::By(broker) if is_free(broker) => {
+                MarkerDestination::Leader(broker) if is_free(broker) => {
                     let (count, markers) = due.entry(broker).or_default();
                     while *count < MAX_PER_REQUEST
                         && let Some(key) = waiting.pop_first()
@@ -143,60 +148,60 @@ impl Markers {
                         *count += 1;
                     }
                 }
-                Led::By(_) => {}
+                MarkerDestination::Leader(_) => {}
             }
             !waiting.is_empty()
         });
-        for (key, target) in gone {
-            self.mark(&key, &target);
+        for (key, target) in deleted {
+            self.mark_written(&key, &target);
         }
         let markers = due.into_iter().map(|(broker, (_, markers))| {
             let markers = markers.into_iter().filter_map(|(key, targets)| {
-                let marker = self.endings.get(&key)?.marker.clone();
-                Some(Marker { targets, ..marker })
+                let marker = self.pending.get(&key)?.marker.clone();
+                Some(TxnMarker { targets, ..marker })
             });
             (broker, markers.collect())
         });
         markers.collect()
     }
 
-    /// A partition has the marker, or needs none.
-    pub fn on_written(&mut self, marker: &Marker, target: &Target) {
+    /// Call when a partition has the marker, or needs none.
+    pub fn on_written(&mut self, marker: &TxnMarker, target: &MarkerTarget) {
         if self.is_current(marker) {
-            self.mark(&marker.key(), target);
+            self.mark_written(&marker.key(), target);
         }
     }
 
-    fn mark(&mut self, key: &Key, target: &Target) {
-        // It may be about to be sent again, because the partition with the decision was read anew meanwhile.
+    fn mark_written(&mut self, key: &TxnKey, target: &MarkerTarget) {
+        // It may be queued again, because the `__transaction_state` partition was reloaded meanwhile.
         if let Some(waiting) = self.unsent.get_mut(target) {
             waiting.remove(key);
             if waiting.is_empty() {
                 self.unsent.remove(target);
             }
         }
-        if let Some(ending) = self.endings.get_mut(key) {
-            ending.left.remove(target);
-            if ending.left.is_empty() {
+        if let Some(ending) = self.pending.get_mut(key) {
+            ending.remaining.remove(target);
+            if ending.remaining.is_empty() {
                 self.ended.insert(key.clone());
             }
         }
     }
 
-    /// Nobody knows whether a partition has the marker, or it has not: it is sent again.
-    pub fn on_lost(&mut self, now: Time, marker: &Marker, target: &Target) {
+    /// Resends a marker whose write failed or has an unknown outcome.
+    pub fn on_failed(&mut self, now: Time, marker: &TxnMarker, target: &MarkerTarget) {
         self.send_again(now.plus_ms(RETRY_MS), marker, target);
     }
 
-    /// A partition's replicas did not have the marker in time: it is sent again after others.
-    pub fn on_slow(&mut self, now: Time, marker: &Marker, target: &Target) {
+    /// Resends a marker that was not replicated in time, after a longer backoff.
+    pub fn on_timed_out(&mut self, now: Time, marker: &TxnMarker, target: &MarkerTarget) {
         self.send_again(now.plus_ms(SLOW_RETRY_MS), marker, target);
     }
 
-    fn send_again(&mut self, at: Time, marker: &Marker, target: &Target) {
+    fn send_again(&mut self, at: Time, marker: &TxnMarker, target: &MarkerTarget) {
         let key = marker.key();
-        let ending = self.endings.get(&key);
-        let wanted = ending.is_some_and(|ending| ending.left.contains(target));
+        let ending = self.pending.get(&key);
+        let wanted = ending.is_some_and(|ending| ending.remaining.contains(target));
         if wanted && self.is_current(marker) {
             let waiting = self.unsent.entry(target.clone()).or_default();
             waiting.insert(key);
@@ -204,22 +209,23 @@ impl Markers {
         }
     }
 
-    /// Whether it is of a transaction that this broker still ends.
-    fn is_current(&self, marker: &Marker) -> bool {
-        let ending = self.endings.get(&marker.key());
+    /// Whether the marker belongs to a transaction that is still pending here.
+    fn is_current(&self, marker: &TxnMarker) -> bool {
+        let ending = self.pending.get(&marker.key());
         ending.is_some_and(|ending| {
             let own = &ending.marker;
             (own.coordinator_epoch, own.producer) == (marker.coordinator_epoch, marker.producer)
         })
     }
 
-    /// Takes the transactions out that have ended everywhere, of partitions of `__transaction_state` that `may_write`.
+    /// Removes and returns the transactions whose markers are all written, for the `__transaction_state` partitions
+    /// that `may_write` allows.
     pub fn take_ended(&mut self, may_write: impl Fn(i32) -> bool) -> BTreeMap<i32, Vec<String>> {
         let mut taken: BTreeMap<i32, Vec<String>> = BTreeMap::new();
         let ended = std::mem::take(&mut self.ended);
         for (partition, id) in ended {
             if taken.contains_key(&partition) || may_write(partition) {
-                self.endings.remove(&(partition, id.clone()));
+                self.pending.remove(&(partition, id.clone()));
                 taken.entry(partition).or_default().push(id);
             } else {
                 self.ended.insert((partition, id));
@@ -228,7 +234,7 @@ impl Markers {
         taken
     }
 
-    /// Whether a transaction has ended everywhere and is not taken out.
+    /// Whether [`MarkerQueue::take_ended`] has anything to return.
     pub fn has_ended(&self) -> bool {
         !self.ended.is_empty()
     }
@@ -238,24 +244,28 @@ impl Markers {
         self.not_before.values().min().copied()
     }
 
-    /// What must hold at any moment: what is to be sent belongs to a transaction that ends, and is not known to be written.
-    pub fn check(&self) {
+    /// Panics unless every queued marker belongs to a pending transaction and is unconfirmed.
+    pub fn check_invariants(&self) {
         for (target, waiting) in &self.unsent {
             assert!(!waiting.is_empty());
             for key in waiting {
-                let ending = self.endings.get(key);
-                assert!(ending.is_some_and(|ending| ending.left.contains(target)));
+                let ending = self.pending.get(key);
+                assert!(ending.is_some_and(|ending| ending.remaining.contains(target)));
             }
         }
-        for (key, ending) in &self.endings {
-            assert_eq!(ending.left.is_empty(), self.ended.contains(key), "{key:?}");
+        for (key, ending) in &self.pending {
+            assert_eq!(
+                ending.remaining.is_empty(),
+                self.ended.contains(key),
+                "{key:?}"
+            );
         }
-        assert!(self.ended.iter().all(|key| self.endings.contains_key(key)));
+        assert!(self.ended.iter().all(|key| self.pending.contains_key(key)));
     }
 }
 
-impl Marker {
-    fn key(&self) -> Key {
+impl TxnMarker {
+    fn key(&self) -> TxnKey {
         (self.partition, self.transactional_id.clone())
     }
 }

@@ -1,37 +1,37 @@
-//! Transactions as their coordinator knows them: producer ids and epochs, what a transaction writes to, how it ends, and
-//! what the coordinator writes down. *Pure.*
+//! The transaction coordinator's state machine, without I/O: producer ids and epochs, the partitions of each
+//! transaction, its outcome, and the records that store them.
 //!
-//! A transactional id is coordinated by the leader of one partition of `__transaction_state`; a [`Shard`] is all ids of one
-//! such partition. Requests and the time go in; each verb returns its result and a [`Turn`]: records to be appended to that
-//! partition, and ids whose decision to commit or abort they hold. Once those records are committed, the decision takes
-//! effect: [`Markers`] says which partitions' leaders have to write an end marker, until every partition has one. Then the
-//! transaction is complete ([`Shard::complete`]). Another broker that reads the same records ([`Shard::apply`]) becomes the
-//! coordinator and finishes what this one decided.
+//! A transactional id is coordinated by the leader of one partition of `__transaction_state`; a [`TxnShard`] holds all
+//! ids of one such partition. Its methods take a request and the time, return their result and fill a [`TxnOutput`]:
+//! records to append to that partition, and the ids whose commit or abort they decide. Once those records are
+//! committed, the decision takes effect: [`MarkerQueue`] says which partition leaders must write an end marker, until
+//! every partition has one. Then the transaction is complete ([`TxnShard::complete`]). Another broker that replays the
+//! same records ([`TxnShard::apply`]) becomes the coordinator and finishes what this one decided.
 //!
-//! With transaction version 2 (KIP-890) every end of a transaction gives its producer a new epoch, so that nothing late can
-//! touch the next one. Producers of earlier versions keep their epoch.
+//! With transaction version 2 (KIP-890) every end of a transaction gives its producer a new epoch, so that no late
+//! request can affect the next one. Producers of earlier versions keep their epoch.
 //!
-//! Reading order: `transaction` (one id and its changes), `record` (what is written), `shard`, `markers`.
+//! Reading order: `transaction` (one id and its transitions), `record` (what is written), `shard`, `markers`.
 
+mod error;
 mod markers;
+mod output;
 mod record;
-mod refusal;
 mod shard;
 mod transaction;
-mod turn;
 
-pub use markers::{Led, Marker, Markers, Target};
-pub use record::{Record, RecordError};
-pub use refusal::Refusal;
-pub use shard::{Init, Known, Shard, TransactionConfig};
-pub use transaction::{Partitions, Producer, Transaction, TransactionState};
-pub use turn::{Caller, News, Turn};
+pub use error::TxnError;
+pub use markers::{MarkerDestination, MarkerQueue, MarkerTarget, TxnMarker};
+pub use output::{TxnCaller, TxnNotice, TxnOutput};
+pub use record::{TxnRecord, TxnRecordError};
+pub use shard::{InitProducerParams, TransactionConfig, TxnEntry, TxnShard};
+pub use transaction::{TransactionMetadata, TxnPartitions, TxnProducer, TxnState};
 
 #[cfg(test)]
 mod tests;
 
 /// Kafka's name for the topic coordinators write.
-pub const STATE_TOPIC: &str = "__transaction_state";
+pub const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 
 /// First transaction version in which every end of a transaction bumps its producer's epoch.
-pub const BUMPS_EPOCHS: i16 = 2;
+pub const EPOCH_BUMP_VERSION: i16 = 2;

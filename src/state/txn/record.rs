@@ -4,27 +4,27 @@ use bytes::Bytes;
 use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_wire::messages::transaction_log_key::TransactionLogKey;
 use klar_wire::messages::transaction_log_value::{PartitionsSchema, TransactionLogValue};
-use klar_wire::{DecodeError, EncodeError, split_version, versioned};
+use klar_wire::{DecodeError, EncodeError, encode_versioned, split_version};
 
-use super::transaction::{Partitions, Producer, Transaction, TransactionState};
+use super::transaction::{TransactionMetadata, TxnPartitions, TxnProducer, TxnState};
 
 /// The only kind of key there is.
 const KIND: i16 = 0;
 /// The version values are written in; it has tagged fields.
 const VERSION: i16 = 1;
 
-/// A transactional id as it is from now on; `None`: nothing is known of it any more.
+/// The new state of a transactional id; `None` is a tombstone.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Record {
+pub struct TxnRecord {
     pub transactional_id: String,
-    pub transaction: Option<Transaction>,
+    pub transaction: Option<TransactionMetadata>,
 }
 
 /// Why bytes are not a coordinator's record.
 #[derive(Debug, thiserror::Error)]
-pub enum RecordError {
-    #[error("the record is cut")]
-    Cut,
+pub enum TxnRecordError {
+    #[error("the record is truncated")]
+    Truncated,
     #[error("the value has version {0}, which is not known to this klar")]
     Version(i16),
     #[error("a transaction is in state {0}, which is never written")]
@@ -33,7 +33,7 @@ pub enum RecordError {
     Decode(#[from] DecodeError),
 }
 
-impl Record {
+impl TxnRecord {
     /// The record as key and value.
     ///
     /// # Errors
@@ -42,10 +42,10 @@ impl Record {
         let key = TransactionLogKey {
             transactional_id: self.transactional_id.clone(),
         };
-        let key = versioned(KIND, |writer| key.encode(writer, KIND))?;
+        let key = encode_versioned(KIND, |writer| key.encode(writer, KIND))?;
         let value = self.transaction.as_ref().map(|transaction| {
-            let value = value_of(transaction);
-            versioned(VERSION, |writer| value.encode(writer, VERSION))
+            let value = to_log_value(transaction);
+            encode_versioned(VERSION, |writer| value.encode(writer, VERSION))
         });
         Ok((key, value.transpose()?))
     }
@@ -54,19 +54,19 @@ impl Record {
     ///
     /// # Errors
     /// Bytes that are not what their kind says.
-    pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, RecordError> {
-        let (kind, mut key) = split_version(key).ok_or(RecordError::Cut)?;
+    pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<TxnRecord>, TxnRecordError> {
+        let (kind, mut key) = split_version(key).ok_or(TxnRecordError::Truncated)?;
         if kind != KIND {
             return Ok(None);
         }
-        Ok(Some(Record {
+        Ok(Some(TxnRecord {
             transactional_id: TransactionLogKey::decode(&mut key, kind)?.transactional_id,
-            transaction: value.map(transaction_in).transpose()?,
+            transaction: value.map(decode_transaction).transpose()?,
         }))
     }
 }
 
-fn value_of(transaction: &Transaction) -> TransactionLogValue {
+fn to_log_value(transaction: &TransactionMetadata) -> TransactionLogValue {
     let partitions = transaction.partitions.iter();
     let partitions = partitions.map(|(topic, indexes)| PartitionsSchema {
         topic: topic.clone(),
@@ -82,7 +82,7 @@ fn value_of(transaction: &Transaction) -> TransactionLogValue {
         transaction_status: transaction.state as i8,
         // Kafka writes null where there can be none.
         transaction_partitions: match transaction.state {
-            TransactionState::Empty => None,
+            TxnState::Empty => None,
             _ => Some(partitions),
         },
         transaction_last_update_timestamp_ms: transaction.updated_ms,
@@ -91,24 +91,24 @@ fn value_of(transaction: &Transaction) -> TransactionLogValue {
     }
 }
 
-fn transaction_in(value: &[u8]) -> Result<Transaction, RecordError> {
-    let (version, mut reader) = split_version(value).ok_or(RecordError::Cut)?;
+fn decode_transaction(value: &[u8]) -> Result<TransactionMetadata, TxnRecordError> {
+    let (version, mut reader) = split_version(value).ok_or(TxnRecordError::Truncated)?;
     if !(0..=VERSION).contains(&version) {
-        return Err(RecordError::Version(version));
+        return Err(TxnRecordError::Version(version));
     }
     let value = TransactionLogValue::decode(&mut reader, version)?;
     let number = value.transaction_status;
-    let state = TransactionState::from_number(number).ok_or(RecordError::State(number))?;
-    let mut partitions = Partitions::new();
+    let state = TxnState::from_number(number).ok_or(TxnRecordError::State(number))?;
+    let mut partitions = TxnPartitions::new();
     for topic in value.transaction_partitions.unwrap_or_default() {
         if !topic.partition_ids.is_empty() {
             let own = partitions.entry(topic.topic).or_default();
             own.extend(topic.partition_ids);
         }
     }
-    Ok(Transaction {
+    Ok(TransactionMetadata {
         state,
-        producer: Producer {
+        producer: TxnProducer {
             id: ProducerId(value.producer_id),
             epoch: ProducerEpoch(value.producer_epoch),
         },
@@ -134,12 +134,12 @@ mod tests {
     }
 
     #[test]
-    fn an_id_lies_as_kafka_writes_it_and_a_missing_value_forgets_it() {
-        let fresh = Transaction::fresh(Time::from_ms(5), ProducerId(7), 60_000);
-        let partitions = Partitions::from([("t".to_owned(), [3].into())]);
-        let record = Record {
+    fn records_are_encoded_as_kafka_does_and_a_missing_value_is_a_tombstone() {
+        let fresh = TransactionMetadata::new(Time::from_ms(5), ProducerId(7), 60_000);
+        let partitions = TxnPartitions::from([("t".to_owned(), [3].into())]);
+        let record = TxnRecord {
             transactional_id: "x".to_owned(),
-            transaction: Some(fresh.grown(Time::from_ms(6), &partitions, 2)),
+            transaction: Some(fresh.prepare_add_partitions(Time::from_ms(6), &partitions, 2)),
         };
         let (key, value) = record.encode().expect("it is short");
         assert_eq!(hex(&key), "0000000178");
@@ -150,29 +150,32 @@ mod tests {
             "02 00 08 0000000000000007 02 02 0002",
         ];
         assert_eq!(hex(&value), wanted.concat().replace(' ', ""));
-        let read = Record::decode(&key, Some(&value)).expect("it is ours");
+        let read = TxnRecord::decode(&key, Some(&value)).expect("it is ours");
         assert_eq!(read, Some(record));
-        let gone = Record::decode(&key, None).expect("it is ours");
+        let gone = TxnRecord::decode(&key, None).expect("it is ours");
         assert_eq!(gone.map(|record| record.transaction), Some(None));
     }
 
     #[test]
     fn what_cannot_be_read_says_why() {
-        let unknown = Record::decode(&[0, 9, 1], None);
+        let unknown = TxnRecord::decode(&[0, 9, 1], None);
         assert!(matches!(unknown, Ok(None)));
-        assert!(matches!(Record::decode(&[0], None), Err(RecordError::Cut)));
+        assert!(matches!(
+            TxnRecord::decode(&[0], None),
+            Err(TxnRecordError::Truncated)
+        ));
         let key = [0, 0, 0, 1, b'x'];
-        let newer = Record::decode(&key, Some(&[0, 9]));
-        assert!(matches!(newer, Err(RecordError::Version(9))));
-        let fresh = Transaction::fresh(Time::from_ms(5), ProducerId(7), 60_000);
-        let record = Record {
+        let newer = TxnRecord::decode(&key, Some(&[0, 9]));
+        assert!(matches!(newer, Err(TxnRecordError::Version(9))));
+        let fresh = TransactionMetadata::new(Time::from_ms(5), ProducerId(7), 60_000);
+        let record = TxnRecord {
             transactional_id: "x".to_owned(),
             transaction: Some(fresh),
         };
         let (_, value) = record.encode().expect("it is short");
         let mut value = value.expect("it has one").to_vec();
         value[2 + 8 + 2 + 4] = 6;
-        let dead = Record::decode(&key, Some(&value));
-        assert!(matches!(dead, Err(RecordError::State(6))));
+        let dead = TxnRecord::decode(&key, Some(&value));
+        assert!(matches!(dead, Err(TxnRecordError::State(6))));
     }
 }

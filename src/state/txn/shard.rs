@@ -1,20 +1,19 @@
-//! All transactional ids of one partition of `__transaction_state`, and the verbs on them.
+//! All transactional ids of one partition of `__transaction_state`, and the operations on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_base::ids::{ProducerEpoch, ProducerId, Time};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 
+use super::output::{TxnCaller, TxnNotice, TxnOutput};
 use super::transaction::{
-    LAST_EPOCH, NO_TIMEOUT, Partitions, Producer, Transaction, TransactionState,
+    LAST_EPOCH, NO_TIMEOUT, TransactionMetadata, TxnPartitions, TxnProducer, TxnState,
 };
-use super::turn::{Caller, News, Turn};
-use super::{BUMPS_EPOCHS, Record, Refusal};
+use super::{EPOCH_BUMP_VERSION, TxnError, TxnRecord};
 
-/// Transactional ids one shard keeps; nobody adds more.
 const MAX_IDS: usize = 100_000;
-/// Partitions one transaction may write to: they are written down with every change of it.
+/// The most partitions in one transaction. Every change of it writes them all.
 const MAX_PARTITIONS: usize = 10_000;
 /// Bytes a transactional id may have: its length is an int16.
 const MAX_ID_BYTES: usize = i16::MAX as usize;
@@ -26,49 +25,49 @@ pub struct TransactionConfig {
     pub max_timeout_ms: i32,
     /// How long an id is kept that nobody uses.
     pub id_expiration_ms: i64,
-    /// Milliseconds between two looks for such ids.
+    /// The interval between checks for expired ids.
     pub expiry_check_ms: i64,
     /// Whether producers may leave their transactions open for as long as they like (KIP-939).
     pub two_phase_commit: bool,
 }
 
-/// What a producer says when it begins.
+/// The parameters of InitProducerId.
 #[derive(Debug, Clone, Copy)]
-pub struct Init {
+pub struct InitProducerParams {
     pub timeout_ms: i32,
-    /// Who it was, if it goes on after an error (KIP-360).
-    pub was: Option<Producer>,
-    /// Somebody else decides when its transactions end.
+    /// The producer's previous id and epoch, when it recovers from an error (KIP-360).
+    pub previous: Option<TxnProducer>,
+    /// An external coordinator decides when its transactions end.
     pub two_phase_commit: bool,
     /// A partition may have batches of the next epoch, so a new producer needs a new producer id.
     pub next_epoch_may_be_used: bool,
 }
 
-/// One transactional id as its coordinator has it.
+/// The coordinator's entry for one transactional id.
 #[derive(Debug, Clone)]
-pub struct Known {
-    pub transaction: Transaction,
+pub struct TxnEntry {
+    pub transaction: TransactionMetadata,
     /// The client that used it last, since this broker coordinates it.
     pub client_id: String,
-    /// A number that is another after every change of it.
-    pub changed: u64,
+    /// A number that changes with every change of the entry.
+    pub revision: u64,
     /// Its transaction was aborted because another producer began, which was reported then.
     taken_over: bool,
 }
 
 /// All transactional ids of one partition of `__transaction_state`.
 #[derive(Debug)]
-pub struct Shard {
+pub struct TxnShard {
     /// All shards of a broker share it.
     config: Arc<TransactionConfig>,
-    ids: BTreeMap<String, Known>,
+    ids: BTreeMap<String, TxnEntry>,
     /// When open transactions are aborted, milliseconds since the Unix epoch.
     deadlines: BTreeSet<(i64, String)>,
-    /// When ids are next looked through for old ones; `None` until it coordinates.
-    expiry: Option<Time>,
+    /// When to check for expired ids next; `None` until it coordinates.
+    next_expiry_check: Option<Time>,
     /// Everything due before this moment was done.
-    looked: Time,
-    changed: u64,
+    last_tick: Time,
+    revision: u64,
 }
 
 impl TransactionConfig {
@@ -76,41 +75,40 @@ impl TransactionConfig {
     ///
     /// # Errors
     /// What it asks for is not allowed.
-    pub fn timeout_ms(&self, init: &Init) -> Result<i32, Refusal> {
+    pub fn timeout_ms(&self, init: &InitProducerParams) -> Result<i32, TxnError> {
         let allowed = 1..=self.max_timeout_ms;
         match init.two_phase_commit {
             true if self.two_phase_commit => Ok(NO_TIMEOUT),
-            true => Err(Refusal::TwoPhaseDisabled),
+            true => Err(TxnError::TwoPhaseDisabled),
             false if allowed.contains(&init.timeout_ms) => Ok(init.timeout_ms),
-            false => Err(Refusal::InvalidTimeout),
+            false => Err(TxnError::InvalidTimeout),
         }
     }
 }
 
-impl Shard {
-    /// Nobody is known yet: the partition's records are to be applied, in order, then [`Shard::begin`] called.
-    pub fn new(config: Arc<TransactionConfig>) -> Shard {
-        Shard {
+impl TxnShard {
+    /// An empty shard. Apply the partition's records in order, then call [`TxnShard::activate`].
+    pub fn new(config: Arc<TransactionConfig>) -> TxnShard {
+        TxnShard {
             config,
             ids: BTreeMap::new(),
             deadlines: BTreeSet::new(),
-            expiry: None,
-            looked: Time::default(),
-            changed: 0,
+            next_expiry_check: None,
+            last_tick: Time::default(),
+            revision: 0,
         }
     }
 
-    /// Puts settings in force.
     pub fn set_config(&mut self, config: Arc<TransactionConfig>) {
         self.config = config;
     }
 
-    /// Takes over what was written.
-    pub fn apply(&mut self, record: &Record) {
-        self.changed += 1;
+    /// Applies a record.
+    pub fn apply(&mut self, record: &TxnRecord) {
+        self.revision += 1;
         let id = &record.transactional_id;
         let before = self.ids.get(id);
-        if let Some(at) = before.and_then(|known| known.transaction.deadline_ms()) {
+        if let Some(at) = before.and_then(|entry| entry.transaction.deadline_ms()) {
             self.deadlines.remove(&(at, id.clone()));
         }
         let Some(transaction) = &record.transaction else {
@@ -120,101 +118,113 @@ impl Shard {
         if let Some(at) = transaction.deadline_ms() {
             self.deadlines.insert((at, id.clone()));
         }
-        let known = self.ids.entry(id.clone()).or_insert_with(|| Known {
+        let entry = self.ids.entry(id.clone()).or_insert_with(|| TxnEntry {
             transaction: transaction.clone(),
             client_id: String::new(),
-            changed: 0,
+            revision: 0,
             taken_over: false,
         });
-        known.transaction.clone_from(transaction);
-        known.changed = self.changed;
-        known.taken_over &= transaction.state != TransactionState::Ongoing;
+        entry.transaction.clone_from(transaction);
+        entry.revision = self.revision;
+        entry.taken_over &= transaction.state != TxnState::Ongoing;
     }
 
-    /// Begins to coordinate: everything written is applied. What [`Shard::ending`] has is to be ended once that is
-    /// committed.
-    pub fn begin(&mut self, now: Time) {
-        self.expiry = Some(now.plus_ms(self.config.expiry_check_ms));
+    /// Starts coordinating, after all records were applied. The transactions in [`TxnShard::ending`] need their markers
+    /// once those records are committed.
+    pub fn activate(&mut self, now: Time) {
+        self.next_expiry_check = Some(now.plus_ms(self.config.expiry_check_ms));
     }
 
     /// Its transactional ids, by name.
-    pub fn ids(&self) -> &BTreeMap<String, Known> {
+    pub fn ids(&self) -> &BTreeMap<String, TxnEntry> {
         &self.ids
     }
 
     /// The ids whose transactions are decided and not complete.
     pub fn ending(&self) -> impl Iterator<Item = &str> {
         let ending = self.ids.iter();
-        let ending = ending.filter(|(_, known)| known.transaction.state.is_ending());
+        let ending = ending.filter(|(_, entry)| entry.transaction.state.is_ending());
         ending.map(|(id, _)| id.as_str())
     }
 
-    /// When to call [`Shard::on_tick`] next.
+    /// When to call [`TxnShard::on_tick`] next.
     pub fn next_wakeup(&self) -> Option<Time> {
         let deadline = self.deadlines.first().map(|(at, _)| Time::from_ms(*at));
-        [deadline, self.expiry].into_iter().flatten().min()
+        [deadline, self.next_expiry_check]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
-    /// InitProducerId. [`Refusal::StillEnding`] after it had another producer's transaction aborted: ask again.
-    pub fn init(
+    /// Handles InitProducerId. Returns [`TxnError::ConcurrentTransactions`] after aborting another producer's
+    /// transaction; the client retries.
+    pub fn init_producer_id(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
+        output: &mut TxnOutput,
+        caller: &TxnCaller,
         id: &str,
-        init: Init,
-    ) -> Result<Producer, Refusal> {
+        init: InitProducerParams,
+    ) -> Result<TxnProducer, TxnError> {
         check_id(id)?;
         let timeout_ms = self.config.timeout_ms(&init)?;
-        let Some(known) = self.ids.get(id) else {
+        let Some(entry) = self.ids.get(id) else {
             if self.ids.len() >= MAX_IDS {
-                return Err(Refusal::Full);
+                return Err(TxnError::Full);
             }
-            let producer_id = turn.take_spare(caller.spare)?;
-            let fresh = Transaction::fresh(caller.now, producer_id, timeout_ms);
-            return Ok(self.write_as(turn, caller, id, fresh));
+            let producer_id = output.take_spare(caller.spare_producer_id)?;
+            let fresh = TransactionMetadata::new(caller.now, producer_id, timeout_ms);
+            return Ok(self.write_initialized(output, caller, id, fresh));
         };
-        let before = &known.transaction;
+        let before = &entry.transaction;
         if before.state.is_ending() {
-            return Err(Refusal::StillEnding);
+            return Err(TxnError::ConcurrentTransactions);
         }
-        if init.was.is_some_and(|was| !before.knows(was)) {
-            return Err(Refusal::Fenced);
+        if init
+            .previous
+            .is_some_and(|previous| !before.is_valid_producer(previous))
+        {
+            return Err(TxnError::Fenced);
         }
         match before.state {
-            TransactionState::Ongoing => {
-                self.take_over(turn, caller, id)?;
-                Err(Refusal::StillEnding)
+            TxnState::Ongoing => {
+                self.take_over(output, caller, id)?;
+                Err(TxnError::ConcurrentTransactions)
             }
             _ => {
-                let is_unsafe = init.next_epoch_may_be_used && init.was.is_none();
-                let spare = if is_unsafe || before.needs_new_id(init.was) {
-                    Some(turn.take_spare(caller.spare)?)
+                let is_unsafe = init.next_epoch_may_be_used && init.previous.is_none();
+                let spare = if is_unsafe || before.needs_new_id(init.previous) {
+                    Some(output.take_spare(caller.spare_producer_id)?)
                 } else {
                     None
                 };
-                let begun = before.begun(caller.now, init.was, spare, timeout_ms)?;
-                let reported = known.taken_over || init.was.is_some();
+                let begun = before.prepare_init(caller.now, init.previous, spare, timeout_ms)?;
+                let reported = entry.taken_over || init.previous.is_some();
                 if !reported {
-                    turn.news.push(News::Fenced {
+                    output.events.push(TxnNotice::Fenced {
                         transactional_id: id.to_owned(),
                         producer_id: before.producer.id,
                         epoch: begun.producer.epoch,
                         partitions: 0,
                     });
                 }
-                Ok(self.write_as(turn, caller, id, begun))
+                Ok(self.write_initialized(output, caller, id, begun))
             }
         }
     }
 
-    /// Has the open transaction aborted because another producer begins.
-    fn take_over(&mut self, turn: &mut Turn, caller: &Caller, id: &str) -> Result<(), Refusal> {
-        let before = self.known(id)?.transaction.clone();
-        let after = self.decide(turn, caller, id, false, BUMPS_EPOCHS)?;
-        turn.news.push(News::Fenced {
+    /// Aborts the open transaction because a new producer takes over the id.
+    fn take_over(
+        &mut self,
+        output: &mut TxnOutput,
+        caller: &TxnCaller,
+        id: &str,
+    ) -> Result<(), TxnError> {
+        let before = self.entry(id)?.transaction.clone();
+        let after = self.decide(output, caller, id, false, EPOCH_BUMP_VERSION)?;
+        output.events.push(TxnNotice::Fenced {
             transactional_id: id.to_owned(),
             producer_id: before.producer.id,
-            // It gets the next epoch when it asks again.
+            // It gets the next epoch when it retries.
             epoch: if after.id == before.producer.id {
                 ProducerEpoch(after.epoch.0.saturating_add(1))
             } else {
@@ -222,102 +232,106 @@ impl Shard {
             },
             partitions: before.partition_count(),
         });
-        if let Some(known) = self.ids.get_mut(id) {
-            known.taken_over = true;
+        if let Some(entry) = self.ids.get_mut(id) {
+            entry.taken_over = true;
         }
         Ok(())
     }
 
     /// AddPartitionsToTxn and AddOffsetsToTxn, from a producer of this transaction version.
-    pub fn add(
+    pub fn add_partitions(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
-        (id, producer): (&str, Producer),
-        partitions: &Partitions,
+        output: &mut TxnOutput,
+        caller: &TxnCaller,
+        (id, producer): (&str, TxnProducer),
+        partitions: &TxnPartitions,
         version: i16,
-    ) -> Result<(), Refusal> {
-        let before = self.open_to(id, producer)?;
-        if before.state == TransactionState::Ongoing && before.has(partitions) {
+    ) -> Result<(), TxnError> {
+        let before = self.validate_producer(id, producer)?;
+        if before.state == TxnState::Ongoing && before.contains_all(partitions) {
             return Ok(());
         }
-        let grown = before.grown(caller.now, partitions, version);
+        let grown = before.prepare_add_partitions(caller.now, partitions, version);
         if grown.partition_count() > MAX_PARTITIONS {
-            return Err(Refusal::TooManyPartitions);
+            return Err(TxnError::TooManyPartitions);
         }
-        self.write(turn, id, grown);
+        self.write(output, id, grown);
         Ok(())
     }
 
-    /// The transaction of a producer that may add to it now.
-    pub fn open_to(&self, id: &str, producer: Producer) -> Result<&Transaction, Refusal> {
+    /// Validates a producer, and returns its transaction if partitions may be added now.
+    pub fn validate_producer(
+        &self,
+        id: &str,
+        producer: TxnProducer,
+    ) -> Result<&TransactionMetadata, TxnError> {
         check_id(id)?;
-        let known = self.ids.get(id).ok_or(Refusal::NotItsProducer)?;
-        let transaction = &known.transaction;
-        if transaction.state.is_ending() && transaction.goes_on_as() == producer {
-            return Err(Refusal::StillEnding);
+        let entry = self.ids.get(id).ok_or(TxnError::InvalidProducerIdMapping)?;
+        let transaction = &entry.transaction;
+        if transaction.state.is_ending() && transaction.next_producer() == producer {
+            return Err(TxnError::ConcurrentTransactions);
         }
         if transaction.producer.id != producer.id {
-            return Err(Refusal::NotItsProducer);
+            return Err(TxnError::InvalidProducerIdMapping);
         }
         if transaction.producer.epoch == producer.epoch {
             Ok(transaction)
         } else {
-            Err(Refusal::Fenced)
+            Err(TxnError::Fenced)
         }
     }
 
-    /// EndTxn, from a producer of this transaction version. Returns whom the producer is from now on.
-    pub fn end(
+    /// Handles EndTxn from a producer of this transaction version. Returns the producer's new id and epoch.
+    pub fn end_transaction(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
-        (id, producer): (&str, Producer),
+        output: &mut TxnOutput,
+        caller: &TxnCaller,
+        (id, producer): (&str, TxnProducer),
         commits: bool,
         version: i16,
-    ) -> Result<Producer, Refusal> {
+    ) -> Result<TxnProducer, TxnError> {
         check_id(id)?;
-        let known = self.ids.get(id).ok_or(Refusal::NotItsProducer)?;
-        let judged = if version >= BUMPS_EPOCHS {
-            judge_end(&known.transaction, producer, commits)
+        let entry = self.ids.get(id).ok_or(TxnError::InvalidProducerIdMapping)?;
+        let decision = if version >= EPOCH_BUMP_VERSION {
+            validate_end_v2(&entry.transaction, producer, commits)
         } else {
-            judge_old_end(&known.transaction, producer, commits)
+            validate_end_v1(&entry.transaction, producer, commits)
         };
-        match judged? {
-            Ended::Already(producer) => Ok(producer),
-            Ended::Now => self.decide(turn, caller, id, commits, version),
+        match decision? {
+            EndTxnDecision::Already(producer) => Ok(producer),
+            EndTxnDecision::Now => self.decide(output, caller, id, commits, version),
         }
     }
 
-    /// Writes down how a transaction ends. Returns whom its producer is from then on.
+    /// Writes the decision to commit or abort. Returns the producer's new id and epoch.
     fn decide(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
+        output: &mut TxnOutput,
+        caller: &TxnCaller,
         id: &str,
         commits: bool,
         version: i16,
-    ) -> Result<Producer, Refusal> {
-        let before = &self.known(id)?.transaction;
-        let next_id = if version >= BUMPS_EPOCHS && before.is_exhausted() {
-            turn.take_spare(caller.spare)?
+    ) -> Result<TxnProducer, TxnError> {
+        let before = &self.entry(id)?.transaction;
+        let next_id = if version >= EPOCH_BUMP_VERSION && before.is_exhausted() {
+            output.take_spare(caller.spare_producer_id)?
         } else {
             ProducerId::NONE
         };
-        let decided = before.decided(caller.now, commits, version, next_id);
-        let producer = decided.goes_on_as();
-        turn.decided.push(id.to_owned());
-        self.write(turn, id, decided);
+        let decided = before.prepare_commit_or_abort(caller.now, commits, version, next_id);
+        let producer = decided.next_producer();
+        output.decided.push(id.to_owned());
+        self.write(output, id, decided);
         Ok(producer)
     }
 
     /// Every partition of a decided transaction has its end marker.
-    pub fn complete(&mut self, turn: &mut Turn, now: Time, id: &str) {
-        let known = self.ids.get(id);
-        let decided = known.filter(|known| known.transaction.state.is_ending());
+    pub fn complete(&mut self, output: &mut TxnOutput, now: Time, id: &str) {
+        let entry = self.ids.get(id);
+        let decided = entry.filter(|entry| entry.transaction.state.is_ending());
         if let Some(decided) = decided {
-            let completed = decided.transaction.completed(now);
-            self.write(turn, id, completed);
+            let completed = decided.transaction.prepare_complete(now);
+            self.write(output, id, completed);
         }
     }
 
@@ -325,187 +339,207 @@ impl Shard {
     /// behind. Returns false if one of those has to complete its transaction first: call it again then.
     pub fn raise_epochs(
         &mut self,
-        turn: &mut Turn,
+        output: &mut TxnOutput,
         now: Time,
         highest: &BTreeMap<ProducerId, ProducerEpoch>,
     ) -> bool {
-        let behind = self.ids.iter().filter_map(|(id, known)| {
-            let seen = highest.get(&known.transaction.producer.id)?;
-            Some((id.clone(), known.transaction.raised_past(now, *seen)?))
+        let behind = self.ids.iter().filter_map(|(id, entry)| {
+            let seen = highest.get(&entry.transaction.producer.id)?;
+            Some((id.clone(), entry.transaction.raised_past(now, *seen)?))
         });
         let (ending, others): (Vec<_>, Vec<_>) =
             behind.partition(|(_, transaction)| transaction.state.is_ending());
         for (id, raised) in others {
-            self.write(turn, &id, raised);
+            self.write(output, &id, raised);
         }
         ending.is_empty()
     }
 
     /// Does what is due: aborts transactions that are open for too long, and forgets ids that nobody uses.
-    pub fn on_tick(&mut self, turn: &mut Turn, now: Time, spare: Option<ProducerId>) {
-        let caller = Caller {
+    pub fn on_tick(
+        &mut self,
+        output: &mut TxnOutput,
+        now: Time,
+        spare_producer_id: Option<ProducerId>,
+    ) {
+        let caller = TxnCaller {
             now,
             client_id: "",
-            spare,
+            spare_producer_id,
         };
         while let Some((at, id)) = self.deadlines.first().cloned() {
             if at > now.as_ms() {
                 break;
             }
-            let Ok(known) = self.known(&id) else {
+            let Ok(entry) = self.entry(&id) else {
                 break;
             };
-            let before = known.transaction.clone();
+            let before = entry.transaction.clone();
             if self
-                .decide(turn, &caller, &id, false, BUMPS_EPOCHS)
+                .decide(output, &caller, &id, false, EPOCH_BUMP_VERSION)
                 .is_err()
             {
-                // Without a producer id for it the transaction waits for the next look.
+                // Without a spare producer id, the abort waits for the next tick.
                 return;
             }
-            turn.news.push(News::TimedOut {
+            output.events.push(TxnNotice::TimedOut {
                 transactional_id: id,
                 producer_id: before.producer.id,
                 partitions: before.partition_count(),
                 timeout_ms: before.timeout_ms,
             });
         }
-        self.looked = now;
-        if self.expiry.is_some_and(|at| at <= now) {
-            self.expiry = Some(now.plus_ms(self.config.expiry_check_ms.max(1)));
-            self.expire(turn, now);
+        self.last_tick = now;
+        if self.next_expiry_check.is_some_and(|at| at <= now) {
+            self.next_expiry_check = Some(now.plus_ms(self.config.expiry_check_ms.max(1)));
+            self.expire(output, now);
         }
     }
 
-    /// Forgets the ids that nobody has used for long. One with something open is kept.
-    fn expire(&mut self, turn: &mut Turn, now: Time) {
+    /// Removes the ids that have expired. One with an open transaction is kept.
+    fn expire(&mut self, output: &mut TxnOutput, now: Time) {
         let before = now.as_ms().saturating_sub(self.config.id_expiration_ms);
-        let expires = |transaction: &Transaction| {
-            let open = transaction.state == TransactionState::Ongoing;
-            let idle = !open || planted(Plant::ExpiresOpen);
+        let expires = |transaction: &TransactionMetadata| {
+            let open = transaction.state == TxnState::Ongoing;
+            let idle = !open || is_planted(PlantedBug::ExpiresOpen);
             idle && !transaction.state.is_ending() && transaction.updated_ms <= before
         };
         let old = self.ids.iter();
-        let old = old.filter(|(_, known)| expires(&known.transaction));
+        let old = old.filter(|(_, entry)| expires(&entry.transaction));
         let old: Vec<String> = old.map(|(id, _)| id.clone()).collect();
         for transactional_id in old {
-            let record = Record {
+            let record = TxnRecord {
                 transactional_id,
                 transaction: None,
             };
             self.apply(&record);
-            turn.records.push(record);
+            output.records.push(record);
         }
     }
 
-    fn known(&self, id: &str) -> Result<&Known, Refusal> {
-        self.ids.get(id).ok_or(Refusal::UnknownId)
+    fn entry(&self, id: &str) -> Result<&TxnEntry, TxnError> {
+        self.ids.get(id).ok_or(TxnError::UnknownId)
     }
 
-    fn write(&mut self, turn: &mut Turn, id: &str, transaction: Transaction) {
-        let record = Record {
+    fn write(&mut self, output: &mut TxnOutput, id: &str, transaction: TransactionMetadata) {
+        let record = TxnRecord {
             transactional_id: id.to_owned(),
             transaction: Some(transaction),
         };
         self.apply(&record);
-        turn.records.push(record);
+        output.records.push(record);
     }
 
-    /// Writes down that a producer begins.
-    fn write_as(
+    /// Writes the state of a newly initialized producer.
+    fn write_initialized(
         &mut self,
-        turn: &mut Turn,
-        caller: &Caller,
+        output: &mut TxnOutput,
+        caller: &TxnCaller,
         id: &str,
-        transaction: Transaction,
-    ) -> Producer {
+        transaction: TransactionMetadata,
+    ) -> TxnProducer {
         let producer = transaction.producer;
-        self.write(turn, id, transaction);
-        if let Some(known) = self.ids.get_mut(id) {
-            caller.client_id.clone_into(&mut known.client_id);
-            known.taken_over = false;
+        self.write(output, id, transaction);
+        if let Some(entry) = self.ids.get_mut(id) {
+            caller.client_id.clone_into(&mut entry.client_id);
+            entry.taken_over = false;
         }
         producer
     }
 
-    /// What must hold at any moment. No transaction is open past its timeout (T5).
-    pub fn check(&self) {
-        let deadlines = self.ids.iter().filter_map(|(id, known)| {
-            known.transaction.check();
-            Some((known.transaction.deadline_ms()?, id.clone()))
+    /// Panics if the shard is inconsistent, or a transaction is open past its timeout (T5).
+    pub fn check_invariants(&self) {
+        let deadlines = self.ids.iter().filter_map(|(id, entry)| {
+            entry.transaction.check_invariants();
+            Some((entry.transaction.deadline_ms()?, id.clone()))
         });
         let deadlines: BTreeSet<(i64, String)> = deadlines.collect();
         assert_eq!(deadlines, self.deadlines);
         let first = self.deadlines.first();
         assert!(
-            first.is_none_or(|(at, _)| *at > self.looked.as_ms()),
+            first.is_none_or(|(at, _)| *at > self.last_tick.as_ms()),
             "T5: {first:?} is open past {:?}",
-            self.looked
+            self.last_tick
         );
     }
 }
 
-/// What a request to end a transaction comes to.
-enum Ended {
+/// The result of validating EndTxn.
+enum EndTxnDecision {
     /// It is decided now.
     Now,
-    /// It was decided before: the answer was lost.
-    Already(Producer),
+    /// It was decided before, and the response was lost.
+    Already(TxnProducer),
 }
 
-fn check_id(id: &str) -> Result<(), Refusal> {
+fn check_id(id: &str) -> Result<(), TxnError> {
     if id.is_empty() || id.len() > MAX_ID_BYTES {
-        Err(Refusal::InvalidId)
+        Err(TxnError::InvalidId)
     } else {
         Ok(())
     }
 }
 
-/// Of producers that keep their epoch from one transaction to the next.
-fn judge_old_end(known: &Transaction, by: Producer, commits: bool) -> Result<Ended, Refusal> {
-    use TransactionState::*;
-    if known.producer.id != by.id {
-        return Err(Refusal::NotItsProducer);
+/// Validates EndTxn from a producer that keeps its epoch between transactions.
+fn validate_end_v1(
+    entry: &TransactionMetadata,
+    producer_in_request: TxnProducer,
+    commits: bool,
+) -> Result<EndTxnDecision, TxnError> {
+    use TxnState::*;
+    if entry.producer.id != producer_in_request.id {
+        return Err(TxnError::InvalidProducerIdMapping);
     }
-    if known.producer.epoch != by.epoch {
-        return Err(Refusal::Fenced);
+    if entry.producer.epoch != producer_in_request.epoch {
+        return Err(TxnError::Fenced);
     }
-    match (known.state, commits) {
-        (Ongoing, _) => Ok(Ended::Now),
-        (CompleteCommit, true) | (CompleteAbort, false) => Ok(Ended::Already(by)),
-        (PrepareCommit, true) | (PrepareAbort, false) => Err(Refusal::StillEnding),
-        _ => Err(Refusal::InvalidState),
+    match (entry.state, commits) {
+        (Ongoing, _) => Ok(EndTxnDecision::Now),
+        (CompleteCommit, true) | (CompleteAbort, false) => {
+            Ok(EndTxnDecision::Already(producer_in_request))
+        }
+        (PrepareCommit, true) | (PrepareAbort, false) => Err(TxnError::ConcurrentTransactions),
+        _ => Err(TxnError::InvalidState),
     }
 }
 
-/// Of producers that get a new epoch with the end of each transaction (KIP-890): one that still has the epoch before did
-/// not hear the answer to the same request.
-fn judge_end(known: &Transaction, by: Producer, commits: bool) -> Result<Ended, Refusal> {
-    use TransactionState::*;
-    let current = known.producer;
-    if known.state.is_ending() && known.goes_on_as() == by {
-        // It heard the answer, and is ahead of the markers.
-        return Err(Refusal::StillEnding);
+/// Validates EndTxn from a producer that gets a new epoch with each transaction's end (KIP-890). A request with the
+/// previous epoch is a retry.
+fn validate_end_v2(
+    entry: &TransactionMetadata,
+    producer_in_request: TxnProducer,
+    commits: bool,
+) -> Result<EndTxnDecision, TxnError> {
+    use TxnState::*;
+    let current = entry.producer;
+    if entry.state.is_ending() && entry.next_producer() == producer_in_request {
+        // The producer has its response and is ahead of the markers.
+        return Err(TxnError::ConcurrentTransactions);
     }
-    let repeats_last = known.previous_id == by.id && by.epoch == LAST_EPOCH && current.epoch.0 == 0;
-    let repeats = by.epoch.0.checked_add(1) == Some(current.epoch.0) || repeats_last;
-    if current.id != by.id && !repeats_last {
-        return Err(Refusal::NotItsProducer);
+    let repeats_last = entry.previous_id == producer_in_request.id
+        && producer_in_request.epoch == LAST_EPOCH
+        && current.epoch.0 == 0;
+    let repeats =
+        producer_in_request.epoch.0.checked_add(1) == Some(current.epoch.0) || repeats_last;
+    if current.id != producer_in_request.id && !repeats_last {
+        return Err(TxnError::InvalidProducerIdMapping);
     }
-    let valid = match known.state {
-        Empty | Ongoing => by.epoch == current.epoch,
+    let valid = match entry.state {
+        Empty | Ongoing => producer_in_request.epoch == current.epoch,
         PrepareCommit | PrepareAbort => repeats,
-        CompleteCommit | CompleteAbort => repeats || by.epoch == current.epoch,
+        CompleteCommit | CompleteAbort => repeats || producer_in_request.epoch == current.epoch,
     };
     if !valid {
-        return Err(Refusal::Fenced);
+        return Err(TxnError::Fenced);
     }
-    match (known.state, commits) {
-        (Ongoing, _) => Ok(Ended::Now),
-        (PrepareCommit, true) | (PrepareAbort, false) => Err(Refusal::StillEnding),
-        (CompleteCommit, true) | (CompleteAbort, false) if repeats => Ok(Ended::Already(current)),
+    match (entry.state, commits) {
+        (Ongoing, _) => Ok(EndTxnDecision::Now),
+        (PrepareCommit, true) | (PrepareAbort, false) => Err(TxnError::ConcurrentTransactions),
+        (CompleteCommit, true) | (CompleteAbort, false) if repeats => {
+            Ok(EndTxnDecision::Already(current))
+        }
         // Nothing was written since: the producer gets a new epoch all the same.
-        (Empty | CompleteCommit | CompleteAbort, false) if !repeats => Ok(Ended::Now),
-        _ => Err(Refusal::InvalidState),
+        (Empty | CompleteCommit | CompleteAbort, false) if !repeats => Ok(EndTxnDecision::Now),
+        _ => Err(TxnError::InvalidState),
     }
 }

@@ -3,24 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{ProducerEpoch, ProducerId, Time};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 
-use super::{BUMPS_EPOCHS, Refusal};
+use super::{EPOCH_BUMP_VERSION, TxnError};
 
 /// No producer is given a later epoch: the one after it is for fencing.
 pub(super) const LAST_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
-/// Of a transaction that has not begun.
+/// The start time of a transaction that has not begun.
 pub(super) const NEVER: i64 = -1;
-/// The timeout of a transaction that somebody else decides about (KIP-939): it has none.
+/// The timeout of a two-phase transaction (KIP-939), which has none.
 pub(super) const NO_TIMEOUT: i32 = i32::MAX;
 
 /// Partitions by topic; no topic without partitions.
-pub type Partitions = BTreeMap<String, BTreeSet<i32>>;
+pub type TxnPartitions = BTreeMap<String, BTreeSet<i32>>;
 
 /// What a transactional id is doing, with the numbers Kafka writes. `Dead` and `PrepareEpochFence` are never written: here an
 /// id is forgotten, and a producer fenced, in one step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum TransactionState {
+pub enum TxnState {
     Empty = 0,
     Ongoing = 1,
     PrepareCommit = 2,
@@ -31,82 +31,79 @@ pub enum TransactionState {
 
 /// A producer in one epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Producer {
+pub struct TxnProducer {
     pub id: ProducerId,
     pub epoch: ProducerEpoch,
 }
 
 /// One transactional id, with its newest transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Transaction {
-    pub state: TransactionState,
-    /// Who may use it. While a transaction ends, the epoch is that of its markers.
-    pub producer: Producer,
-    /// The epoch its producer had before, so that a repeated request is known for one. It is not written down.
+pub struct TransactionMetadata {
+    pub state: TxnState,
+    /// The current producer. While a transaction ends, the epoch is that of its markers.
+    pub producer: TxnProducer,
+    /// The producer's previous epoch, to recognize a retried request. It is not stored.
     pub last_epoch: ProducerEpoch,
     /// The producer id before the last change.
     pub previous_id: ProducerId,
-    /// The id its producer goes on with after this transaction, if the epochs of the present one ran out.
+    /// The producer id after this transaction, if the epochs of the current one are exhausted.
     pub next_id: ProducerId,
     pub timeout_ms: i32,
     /// What the transaction under way writes to.
-    pub partitions: Partitions,
+    pub partitions: TxnPartitions,
     /// When it began, milliseconds since the Unix epoch; -1 if there was none.
     pub began_ms: i64,
     pub updated_ms: i64,
-    /// The transaction version its producer speaks.
+    /// Its producer's transaction version.
     pub version: i16,
 }
 
-impl TransactionState {
-    const ALL: [TransactionState; 6] = [
-        TransactionState::Empty,
-        TransactionState::Ongoing,
-        TransactionState::PrepareCommit,
-        TransactionState::PrepareAbort,
-        TransactionState::CompleteCommit,
-        TransactionState::CompleteAbort,
+impl TxnState {
+    const ALL: [TxnState; 6] = [
+        TxnState::Empty,
+        TxnState::Ongoing,
+        TxnState::PrepareCommit,
+        TxnState::PrepareAbort,
+        TxnState::CompleteCommit,
+        TxnState::CompleteAbort,
     ];
 
     /// By Kafka's number.
-    pub(super) fn from_number(number: i8) -> Option<TransactionState> {
-        let mut all = TransactionState::ALL.into_iter();
+    pub(super) fn from_number(number: i8) -> Option<TxnState> {
+        let mut all = TxnState::ALL.into_iter();
         all.find(|state| *state as i8 == number)
     }
 
     /// Kafka's name for it.
     pub fn name(self) -> &'static str {
         match self {
-            TransactionState::Empty => "Empty",
-            TransactionState::Ongoing => "Ongoing",
-            TransactionState::PrepareCommit => "PrepareCommit",
-            TransactionState::PrepareAbort => "PrepareAbort",
-            TransactionState::CompleteCommit => "CompleteCommit",
-            TransactionState::CompleteAbort => "CompleteAbort",
+            TxnState::Empty => "Empty",
+            TxnState::Ongoing => "Ongoing",
+            TxnState::PrepareCommit => "PrepareCommit",
+            TxnState::PrepareAbort => "PrepareAbort",
+            TxnState::CompleteCommit => "CompleteCommit",
+            TxnState::CompleteAbort => "CompleteAbort",
         }
     }
 
     /// Whether it is decided how the transaction ends, and not every partition knows yet.
     pub fn is_ending(self) -> bool {
-        matches!(
-            self,
-            TransactionState::PrepareCommit | TransactionState::PrepareAbort
-        )
+        matches!(self, TxnState::PrepareCommit | TxnState::PrepareAbort)
     }
 }
 
-impl Producer {
+impl TxnProducer {
     pub(super) fn is_exhausted(self) -> bool {
         self.epoch >= LAST_EPOCH
     }
 }
 
-impl Transaction {
+impl TransactionMetadata {
     /// A transactional id that nobody used before.
-    pub(super) fn fresh(now: Time, id: ProducerId, timeout_ms: i32) -> Transaction {
-        Transaction {
-            state: TransactionState::Empty,
-            producer: Producer {
+    pub(super) fn new(now: Time, id: ProducerId, timeout_ms: i32) -> TransactionMetadata {
+        TransactionMetadata {
+            state: TxnState::Empty,
+            producer: TxnProducer {
                 id,
                 epoch: ProducerEpoch(0),
             },
@@ -114,18 +111,18 @@ impl Transaction {
             previous_id: ProducerId::NONE,
             next_id: ProducerId::NONE,
             timeout_ms,
-            partitions: Partitions::new(),
+            partitions: TxnPartitions::new(),
             began_ms: NEVER,
             updated_ms: now.as_ms(),
             version: 0,
         }
     }
 
-    /// Whom its producer is from the end of the transaction on.
-    pub fn goes_on_as(&self) -> Producer {
+    /// The producer's id and epoch after the transaction ends.
+    pub fn next_producer(&self) -> TxnProducer {
         match self.next_id {
             ProducerId::NONE => self.producer,
-            id => Producer {
+            id => TxnProducer {
                 id,
                 epoch: ProducerEpoch(0),
             },
@@ -134,7 +131,7 @@ impl Transaction {
 
     /// When its coordinator aborts it, milliseconds since the Unix epoch.
     pub fn deadline_ms(&self) -> Option<i64> {
-        let timed = self.state == TransactionState::Ongoing && self.timeout_ms != NO_TIMEOUT;
+        let timed = self.state == TxnState::Ongoing && self.timeout_ms != NO_TIMEOUT;
         timed.then(|| self.began_ms.saturating_add(self.timeout_ms.into()))
     }
 
@@ -150,7 +147,7 @@ impl Transaction {
     }
 
     /// Whether it has all of these partitions.
-    pub(super) fn has(&self, partitions: &Partitions) -> bool {
+    pub(super) fn contains_all(&self, partitions: &TxnPartitions) -> bool {
         partitions.iter().all(|(topic, indexes)| {
             let own = self.partitions.get(topic);
             own.is_some_and(|own| own.is_superset(indexes))
@@ -162,47 +159,53 @@ impl Transaction {
         self.producer.is_exhausted()
     }
 
-    /// Whether a producer that says who it was may go on with the transactional id. One whose last answer was lost may
-    /// still say the id before.
-    pub(super) fn knows(&self, said: Producer) -> bool {
-        said.id == self.producer.id || (said.id == self.previous_id && said.is_exhausted())
+    /// Whether the producer id in an InitProducerId request belongs to this transactional id. A retry may still have
+    /// the previous id.
+    pub(super) fn is_valid_producer(&self, requested: TxnProducer) -> bool {
+        requested.id == self.producer.id
+            || (requested.id == self.previous_id && requested.is_exhausted())
     }
 
-    /// Whether a producer that says this epoch needs a new producer id.
-    pub(super) fn needs_new_id(&self, said: Option<Producer>) -> bool {
-        self.is_exhausted() && said.is_none_or(|said| said.epoch == self.producer.epoch)
+    /// Whether InitProducerId with this previous producer needs a new producer id.
+    pub(super) fn needs_new_id(&self, requested: Option<TxnProducer>) -> bool {
+        self.is_exhausted()
+            && requested.is_none_or(|requested| requested.epoch == self.producer.epoch)
     }
 
-    /// The id given to a producer that begins: to another one, or to the same after an error (KIP-360). `spare` is the new
-    /// producer id, if one is needed.
-    pub(super) fn begun(
+    /// The state after InitProducerId, for a new producer or one that recovers from an error (KIP-360). `spare` is the
+    /// new producer id, if one is needed.
+    pub(super) fn prepare_init(
         &self,
         now: Time,
-        said: Option<Producer>,
+        requested: Option<TxnProducer>,
         spare: Option<ProducerId>,
         timeout_ms: i32,
-    ) -> Result<Transaction, Refusal> {
+    ) -> Result<TransactionMetadata, TxnError> {
         let (id, epoch) = (self.producer.id, self.producer.epoch);
-        let (producer, last_epoch) = match (spare, said) {
-            (Some(id), said) => {
+        let (producer, last_epoch) = match (spare, requested) {
+            (Some(id), requested) => {
                 let epoch = ProducerEpoch(0);
-                let last = said.map_or(ProducerEpoch::NONE, |said| said.epoch);
-                (Producer { id, epoch }, last)
+                let last = requested.map_or(ProducerEpoch::NONE, |requested| requested.epoch);
+                (TxnProducer { id, epoch }, last)
             }
             (None, None) => (self.bumped(), ProducerEpoch::NONE),
-            (None, Some(said)) if said.id == id && said.epoch == epoch => (self.bumped(), epoch),
-            // The answer to the same request was lost.
-            (None, Some(said)) if said.epoch == self.last_epoch => (self.producer, self.last_epoch),
-            (None, Some(_)) => return Err(Refusal::Fenced),
+            (None, Some(requested)) if requested.id == id && requested.epoch == epoch => {
+                (self.bumped(), epoch)
+            }
+            // A retry, whose first response was lost.
+            (None, Some(requested)) if requested.epoch == self.last_epoch => {
+                (self.producer, self.last_epoch)
+            }
+            (None, Some(_)) => return Err(TxnError::Fenced),
         };
-        Ok(Transaction {
-            state: TransactionState::Empty,
+        Ok(TransactionMetadata {
+            state: TxnState::Empty,
             producer,
             last_epoch,
             previous_id: id,
             next_id: ProducerId::NONE,
             timeout_ms,
-            partitions: Partitions::new(),
+            partitions: TxnPartitions::new(),
             began_ms: NEVER,
             updated_ms: now.as_ms(),
             version: self.version,
@@ -211,8 +214,12 @@ impl Transaction {
 
     /// With the epoch after one that a partition has `seen`, which fences the producer that had it; `None` if this id is not
     /// behind, or gets a new producer id next anyway.
-    pub(super) fn raised_past(&self, now: Time, seen: ProducerEpoch) -> Option<Transaction> {
-        use TransactionState::{CompleteAbort, CompleteCommit, Empty};
+    pub(super) fn raised_past(
+        &self,
+        now: Time,
+        seen: ProducerEpoch,
+    ) -> Option<TransactionMetadata> {
+        use TxnState::{CompleteAbort, CompleteCommit, Empty};
         if seen <= self.producer.epoch || self.is_exhausted() {
             return None;
         }
@@ -227,48 +234,53 @@ impl Transaction {
         Some(raised)
     }
 
-    fn bumped(&self) -> Producer {
-        Producer {
+    fn bumped(&self) -> TxnProducer {
+        TxnProducer {
             id: self.producer.id,
             epoch: ProducerEpoch(self.producer.epoch.0.saturating_add(1)),
         }
     }
 
-    /// With more partitions; its first ones begin the transaction.
-    pub(super) fn grown(&self, now: Time, partitions: &Partitions, version: i16) -> Transaction {
+    /// The state with more partitions; the first ones begin the transaction.
+    pub(super) fn prepare_add_partitions(
+        &self,
+        now: Time,
+        partitions: &TxnPartitions,
+        version: i16,
+    ) -> TransactionMetadata {
         let mut grown = self.clone();
-        if self.state != TransactionState::Ongoing {
+        if self.state != TxnState::Ongoing {
             grown.began_ms = now.as_ms();
         }
         for (topic, indexes) in partitions {
             let own = grown.partitions.entry(topic.clone()).or_default();
             own.extend(indexes);
         }
-        grown.state = TransactionState::Ongoing;
+        grown.state = TxnState::Ongoing;
         grown.previous_id = self.producer.id;
         grown.updated_ms = now.as_ms();
         grown.version = version;
         grown
     }
 
-    /// Decided to commit or to abort. `next_id` is for a producer whose epochs run out.
-    pub(super) fn decided(
+    /// The PrepareCommit or PrepareAbort state. `next_id` is for a producer whose epochs are exhausted.
+    pub(super) fn prepare_commit_or_abort(
         &self,
         now: Time,
         commits: bool,
         version: i16,
         next_id: ProducerId,
-    ) -> Transaction {
+    ) -> TransactionMetadata {
         let mut decided = self.clone();
         decided.state = if commits {
-            TransactionState::PrepareCommit
+            TxnState::PrepareCommit
         } else {
-            TransactionState::PrepareAbort
+            TxnState::PrepareAbort
         };
-        if version >= BUMPS_EPOCHS && !planted(Plant::KeepsEpochs) {
+        if version >= EPOCH_BUMP_VERSION && !is_planted(PlantedBug::KeepsEpochs) {
             (decided.producer, decided.last_epoch) = (self.bumped(), self.producer.epoch);
         }
-        if self.state != TransactionState::Ongoing {
+        if self.state != TxnState::Ongoing {
             decided.began_ms = now.as_ms();
         }
         decided.previous_id = self.producer.id;
@@ -278,25 +290,25 @@ impl Transaction {
         decided
     }
 
-    /// Ended in every partition.
-    pub(super) fn completed(&self, now: Time) -> Transaction {
-        Transaction {
+    /// The state after all markers are written.
+    pub(super) fn prepare_complete(&self, now: Time) -> TransactionMetadata {
+        TransactionMetadata {
             state: match self.state {
-                TransactionState::PrepareCommit => TransactionState::CompleteCommit,
-                _ => TransactionState::CompleteAbort,
+                TxnState::PrepareCommit => TxnState::CompleteCommit,
+                _ => TxnState::CompleteAbort,
             },
-            producer: self.goes_on_as(),
+            producer: self.next_producer(),
             previous_id: self.producer.id,
             next_id: ProducerId::NONE,
-            partitions: Partitions::new(),
+            partitions: TxnPartitions::new(),
             updated_ms: now.as_ms(),
             ..self.clone()
         }
     }
 
-    /// What must hold at any moment.
-    pub(super) fn check(&self) {
-        use TransactionState::*;
+    /// Panics if the state is inconsistent.
+    pub(super) fn check_invariants(&self) {
+        use TxnState::*;
         assert!(self.producer.id >= ProducerId(0) && self.producer.epoch >= ProducerEpoch(0));
         assert!(self.partitions.values().all(|indexes| !indexes.is_empty()));
         match self.state {

@@ -4,28 +4,32 @@ use std::ops::Range;
 
 use klar_base::ids::Offset;
 
-use crate::offset_index::HeaderTimes;
+use crate::offset_index::HeaderTimestamps;
 
 /// A sealed segment that a run reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Source {
+pub(super) struct SourceSegment {
     pub base: Offset,
     pub end: Offset,
     pub bytes: u64,
-    /// Of the larger one of its two indexes.
+    /// The size of the larger of its two indexes.
     pub index_bytes: u64,
-    pub header_times: HeaderTimes,
+    pub header_times: HeaderTimestamps,
 }
 
-/// The segments from the first on, in groups that each become one segment.
-pub(super) fn groups(sources: &[Source], bytes: u64, index_bytes: u64) -> Vec<Range<usize>> {
+/// Splits the segments into consecutive groups, each of which becomes one segment.
+pub(super) fn group_segments(
+    sources: &[SourceSegment],
+    bytes: u64,
+    index_bytes: u64,
+) -> Vec<Range<usize>> {
     let mut groups: Vec<Range<usize>> = Vec::new();
     let mut size = (0, 0);
     for (n, source) in sources.iter().enumerate() {
         size = (size.0 + source.bytes, size.1 + source.index_bytes);
         let fits = size.0 <= bytes && size.1 <= index_bytes;
         match groups.last_mut() {
-            Some(group) if fits && spans(source.end, sources[group.start].base) => {
+            Some(group) if fits && offsets_fit(source.end, sources[group.start].base) => {
                 group.end = n + 1
             }
             _ => {
@@ -38,7 +42,7 @@ pub(super) fn groups(sources: &[Source], bytes: u64, index_bytes: u64) -> Vec<Ra
 }
 
 /// Whether one segment can hold offsets from `base` to before `end`.
-fn spans(end: Offset, base: Offset) -> bool {
+fn offsets_fit(end: Offset, base: Offset) -> bool {
     end - base <= i64::from(i32::MAX)
 }
 
@@ -50,21 +54,21 @@ mod tests {
     fn neighbours_join_while_they_fit_one_segment() {
         let check = |expected: &[Range<usize>], sources: &[(i64, u64, u64)]| {
             let mut base = Offset(0);
-            let sources: Vec<Source> = sources
+            let sources: Vec<SourceSegment> = sources
                 .iter()
                 .map(|(offsets, bytes, index_bytes)| {
-                    let source = Source {
+                    let source = SourceSegment {
                         base,
                         end: base + *offsets,
                         bytes: *bytes,
                         index_bytes: *index_bytes,
-                        header_times: HeaderTimes::Right,
+                        header_times: HeaderTimestamps::Correct,
                     };
                     base = source.end;
                     source
                 })
                 .collect();
-            assert_eq!(groups(&sources, 100, 10), expected);
+            assert_eq!(group_segments(&sources, 100, 10), expected);
         };
         check(&[], &[]);
         check(&[0..1, 1..3], &[(5, 90, 1), (5, 20, 1), (5, 80, 1)]);

@@ -9,22 +9,22 @@ use std::path::Path;
 
 use klar_base::ids::Offset;
 
-use crate::beside::read_file;
-use crate::disk::{Disk, Entry};
+use crate::aux_files::read_file;
+use crate::disk::{DirEntryInfo, Disk};
 use crate::error::StorageError;
-use crate::format::{self, Fields, FormatError};
-use crate::retention::{offset_of, remove_segment};
-use crate::segment::{LOG, file, known_version};
+use crate::format::{self, FieldReader, FormatError};
+use crate::retention::{offset_from_file_name, remove_segment};
+use crate::segment::{LOG_EXT, ignore_if_damaged, segment_path};
 
-/// File name ending of the description.
-pub const MERGED: &str = "merged";
+/// File name extension of a [`MergeMarker`].
+pub const MERGED_EXT: &str = "merged";
 
 /// Bytes read at once to compute a checksum.
 const READ_BYTES: usize = 1024 * 1024;
 
-/// A segment that holds the records of others.
+/// Describes a segment that was merged from several others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Merged {
+pub struct MergeMarker {
     pub base: Offset,
     pub end: Offset,
     pub bytes: u64,
@@ -32,7 +32,7 @@ pub struct Merged {
     pub checksum: u32,
 }
 
-impl Merged {
+impl MergeMarker {
     pub fn to_file(self) -> Vec<u8> {
         let mut body = Vec::new();
         body.extend_from_slice(&self.base.0.to_be_bytes());
@@ -42,9 +42,9 @@ impl Merged {
         format::seal(format::MAGIC_MERGED, &body)
     }
 
-    pub fn from_file(file: &[u8]) -> Result<Merged, FormatError> {
-        let mut fields = Fields::new(format::open(format::MAGIC_MERGED, file)?);
-        Ok(Merged {
+    pub fn from_file(file: &[u8]) -> Result<MergeMarker, FormatError> {
+        let mut fields = FieldReader::new(format::open(format::MAGIC_MERGED, file)?);
+        Ok(MergeMarker {
             base: Offset(fields.i64()?),
             end: Offset(fields.i64()?),
             bytes: fields.u64()?,
@@ -53,11 +53,11 @@ impl Merged {
     }
 
     /// Whether the segment that it describes is in its place.
-    fn is_there(&self, disk: &mut dyn Disk, dir: &Path, len: u64) -> io::Result<bool> {
+    fn is_in_place(&self, disk: &mut dyn Disk, dir: &Path, len: u64) -> io::Result<bool> {
         if len != self.bytes {
             return Ok(false);
         }
-        let path = file(dir, self.base, LOG);
+        let path = segment_path(dir, self.base, LOG_EXT);
         let mut checksum = crc32fast::Hasher::new();
         let mut at = 0;
         while at < len {
@@ -72,19 +72,21 @@ impl Merged {
     }
 }
 
-/// Removes superseded segments that a kill has left, from the directory and from `files`: base and bytes of each.
-pub fn settle(
+/// Removes the superseded segments that a crash left behind, from the directory and from `files` (base offset and size
+/// of each segment).
+pub fn recover_merges(
     disk: &mut dyn Disk,
     dir: &Path,
-    entries: &[Entry],
+    entries: &[DirEntryInfo],
     files: &mut Vec<(Offset, u64)>,
 ) -> Result<(), StorageError> {
     let mut found = Vec::new();
     for entry in entries {
-        if let Some(base) = offset_of(&entry.name, MERGED) {
-            let path = file(dir, base, MERGED);
+        if let Some(base) = offset_from_file_name(&entry.name, MERGED_EXT) {
+            let path = segment_path(dir, base, MERGED_EXT);
             let bytes = read_file(disk, &path)?;
-            let merged = known_version(bytes.map(|bytes| Merged::from_file(&bytes)), &path)?;
+            let merged =
+                ignore_if_damaged(bytes.map(|bytes| MergeMarker::from_file(&bytes)), &path)?;
             found.push((path, merged));
         }
     }
@@ -92,11 +94,11 @@ pub fn settle(
         if let Some(merged) = merged
             && let Some((_, len)) = files.iter().find(|(base, _)| *base == merged.base)
             && merged
-                .is_there(disk, dir, *len)
+                .is_in_place(disk, dir, *len)
                 .map_err(StorageError::io("read", &path))?
         {
-            let gone = |base: Offset| base > merged.base && base < merged.end;
-            for (base, _) in files.extract_if(.., |(base, _)| gone(*base)) {
+            let is_superseded = |base: Offset| base > merged.base && base < merged.end;
+            for (base, _) in files.extract_if(.., |(base, _)| is_superseded(*base)) {
                 remove_segment(disk, dir, base)?;
             }
         }

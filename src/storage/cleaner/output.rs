@@ -4,98 +4,98 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::{LeaderEpoch, Offset, Time};
-use klar_wire::records::{BatchHeader, filler};
+use klar_wire::records::{BatchHeader, filler_batch};
 
-use crate::aborted::{AbortedList, AbortedTransaction};
+use crate::aborted::{AbortedIndex, AbortedTransaction};
 use crate::disk::Disk;
 use crate::segment::Segment;
 
-/// A segment that grows in a directory of its own.
+/// A new segment that is being written in the scratch directory.
 #[derive(Debug)]
-pub(super) struct Output {
+pub(super) struct OutputSegment {
     dir: PathBuf,
     pub segment: Segment,
     now: Time,
     index_interval_bytes: u32,
     /// Batches that are not written yet.
     pending: Vec<u8>,
-    /// Of all batches.
+    /// The running checksum of all batches.
     checksum: crc32fast::Hasher,
-    /// Offsets at the end whose batches went.
-    gone: Option<Gone>,
+    /// Removed batches at the end that have no filler yet.
+    removed: Option<RemovedRange>,
 }
 
-/// Neighbouring batches that went.
+/// The offsets of consecutive removed batches.
 #[derive(Debug, Clone, Copy)]
-struct Gone {
+struct RemovedRange {
     first: Offset,
     end: Offset,
     epoch: LeaderEpoch,
 }
 
-impl Output {
-    pub fn new(dir: &Path, base: Offset, now: Time, index_interval_bytes: u32) -> Output {
-        Output {
+impl OutputSegment {
+    pub fn new(dir: &Path, base: Offset, now: Time, index_interval_bytes: u32) -> OutputSegment {
+        OutputSegment {
             dir: dir.to_owned(),
             segment: Segment::new(base),
             now,
             index_interval_bytes,
             pending: Vec::new(),
             checksum: crc32fast::Hasher::new(),
-            gone: None,
+            removed: None,
         }
     }
 
-    /// Takes a whole batch over. `believed`: its header is known to be right about its latest record.
-    pub fn keep(&mut self, batch: &[u8], believed: bool) {
-        self.fill();
-        self.put(batch, believed);
+    /// Copies a whole batch. `timestamp_trusted` means that the header's max timestamp is known to be correct.
+    pub fn keep(&mut self, batch: &[u8], timestamp_trusted: bool) {
+        self.flush_filler();
+        self.append(batch, timestamp_trusted);
     }
 
-    /// Covers the offsets of a batch that goes. What lies in one leader epoch becomes one filler, so that epochs begin
-    /// where they did (D5).
-    pub fn leave_out(&mut self, header: &BatchHeader) {
-        if let Some(gone) = &mut self.gone
-            && gone.epoch == header.leader_epoch
+    /// Covers the offsets of a removed batch with a filler. There is one filler per leader epoch, so that epochs keep
+    /// their start offsets (D5).
+    pub fn discard(&mut self, header: &BatchHeader) {
+        if let Some(removed) = &mut self.removed
+            && removed.epoch == header.leader_epoch
         {
-            gone.end = header.next_offset();
+            removed.end = header.next_offset();
             return;
         }
-        self.fill();
-        self.gone = Some(Gone {
+        self.flush_filler();
+        self.removed = Some(RemovedRange {
             first: header.base_offset,
             end: header.next_offset(),
             epoch: header.leader_epoch,
         });
     }
 
-    /// Lists the transaction that a marker ends which was kept, if it was aborted.
-    pub fn note_aborted(&mut self, aborted: Option<AbortedTransaction>) {
-        if let AbortedList::Memory(list) = &mut self.segment.aborted {
+    /// Adds the transaction of a retained abort marker to the segment's index.
+    pub fn record_aborted(&mut self, aborted: Option<AbortedTransaction>) {
+        if let AbortedIndex::Memory(list) = &mut self.segment.aborted {
             list.extend(aborted);
         }
     }
 
-    fn fill(&mut self) {
-        if let Some(Gone { first, end, epoch }) = self.gone.take() {
-            self.put(&filler(first, end, epoch), true);
+    fn flush_filler(&mut self) {
+        if let Some(RemovedRange { first, end, epoch }) = self.removed.take() {
+            self.append(&filler_batch(first, end, epoch), true);
         }
     }
 
-    fn put(&mut self, batch: &[u8], believed: bool) {
+    fn append(&mut self, batch: &[u8], timestamp_trusted: bool) {
         let header = BatchHeader::parse(batch).expect("it was checked or just written");
-        let latest = believed.then_some(header.max_timestamp_ms);
+        let latest = timestamp_trusted.then_some(header.max_timestamp_ms);
         self.checksum.update(batch);
         self.pending.extend_from_slice(batch);
         self.segment
-            .appended(self.now, &header, latest, self.index_interval_bytes);
+            .on_append(self.now, &header, latest, self.index_interval_bytes);
     }
 
-    /// Writes what it took; how many bytes.
+    /// Writes the pending batches and returns their size.
     pub fn write(&mut self, disk: &mut dyn Disk) -> io::Result<u64> {
         let bytes = self.pending.len() as u64;
         if bytes > 0 {
-            let at = self.segment.facts.bytes - bytes;
+            let at = self.segment.summary.bytes - bytes;
             disk.write_at(&self.segment.path(&self.dir), at, &self.pending)?;
             self.pending.clear();
         }
@@ -104,7 +104,7 @@ impl Output {
 
     /// Writes the rest. Returns the checksum of the whole file.
     pub fn finish(&mut self, disk: &mut dyn Disk) -> io::Result<u32> {
-        self.fill();
+        self.flush_filler();
         self.write(disk)?;
         Ok(self.checksum.clone().finalize())
     }

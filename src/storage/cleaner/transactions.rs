@@ -1,7 +1,7 @@
-//! Which transactions the batches of a log belong to, while the log is read from its start on.
+//! Tracks which transaction each batch belongs to while the cleaner reads a log from its start.
 //!
-//! A marker stays until no batch of its transaction is left, and then as long as a tombstone: a reader in the middle of
-//! the transaction needs it. The rules are those of Apache Kafka.
+//! A marker is kept until no batch of its transaction is left, and then as long as a tombstone: a consumer in the
+//! middle of the transaction needs it. The rules are those of Apache Kafka.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -9,42 +9,45 @@ use klar_base::ids::{Offset, ProducerEpoch, ProducerId};
 use klar_wire::records::{BatchHeader, BatchView, ControlType};
 
 use crate::aborted::AbortedTransaction;
-use crate::producers::Producers;
+use crate::producers::ProducerStateTable;
 
-/// Bytes a marker may unpack to.
-const MARKER_BYTES: usize = 64 * 1024;
+/// The limit on a marker's decompressed size.
+const MAX_MARKER_BYTES: usize = 64 * 1024;
 
-/// The transactions around the batch that was read last.
+/// The transactions that are open at the cleaner's read position.
 #[derive(Debug, Default)]
-pub(super) struct Transactions {
+pub(super) struct CleanerTransactions {
     /// Aborted ones that begin later, by their first offset.
-    ahead: VecDeque<AbortedTransaction>,
+    upcoming_aborted: VecDeque<AbortedTransaction>,
     /// Aborted ones without their marker so far, and whether a batch of them was seen.
     aborted: BTreeMap<ProducerId, bool>,
     /// Producers of committed batches whose marker is still to come.
     committed: BTreeSet<ProducerId>,
 }
 
-impl Transactions {
+impl CleanerTransactions {
     /// Before the first batch. `aborted`: every aborted transaction whose marker is still to come.
-    pub fn new(aborted: &[AbortedTransaction]) -> Transactions {
+    pub fn new(aborted: &[AbortedTransaction]) -> CleanerTransactions {
         let mut ahead = aborted.to_vec();
-        ahead.sort_by_key(|aborted| aborted.first);
-        Transactions {
-            ahead: ahead.into(),
-            ..Transactions::default()
+        ahead.sort_by_key(|aborted| aborted.first_offset);
+        CleanerTransactions {
+            upcoming_aborted: ahead.into(),
+            ..CleanerTransactions::default()
         }
     }
 
-    fn reach(&mut self, offset: Offset) {
-        while let Some(next) = self.ahead.pop_front_if(|next| next.first <= offset) {
+    fn advance_to(&mut self, offset: Offset) {
+        while let Some(next) = self
+            .upcoming_aborted
+            .pop_front_if(|next| next.first_offset <= offset)
+        {
             self.aborted.entry(next.producer).or_insert(false);
         }
     }
 
-    /// Takes a batch of records; whether they were aborted.
+    /// Processes a data batch and returns whether it was aborted.
     pub fn on_batch(&mut self, header: &BatchHeader) -> bool {
-        self.reach(header.last_offset());
+        self.advance_to(header.last_offset());
         if !header.is_transactional() {
             return false;
         }
@@ -60,10 +63,11 @@ impl Transactions {
         }
     }
 
-    /// Takes a control batch; whether it may go, because nothing is left of what it ended.
+    /// Processes a control batch and returns whether it can be discarded, because none of its transaction's batches
+    /// remain.
     pub fn on_marker(&mut self, batch: &BatchView<'_>) -> bool {
         let header = batch.header();
-        self.reach(header.last_offset());
+        self.advance_to(header.last_offset());
         match control_type(batch) {
             Some(ControlType::Abort) => {
                 let seen = self.aborted.remove(&header.producer_id);
@@ -78,14 +82,14 @@ impl Transactions {
 }
 
 fn control_type(batch: &BatchView<'_>) -> Option<ControlType> {
-    let mut records = batch.records(MARKER_BYTES).ok()?;
+    let mut records = batch.records(MAX_MARKER_BYTES).ok()?;
     records.next_record().ok()??.control_type()
 }
 
-/// The batches that tell a log what its producers wrote last. They keep their headers, so that the log finds its
-/// producers again without a snapshot, and followers learn of them (P2).
+/// Each producer's most recent batches. The cleaner keeps their headers, so that the producer state can be rebuilt
+/// without a snapshot and reaches followers (P2).
 #[derive(Debug, Default)]
-pub(super) struct LastBatches {
+pub(super) struct LastProducerBatches {
     /// First offsets, in order.
     batches: Vec<Offset>,
     /// Producers of which no batch is remembered, with the epoch that fences earlier ones (P3) and the timestamp of their
@@ -93,9 +97,9 @@ pub(super) struct LastBatches {
     markers: Vec<(ProducerId, ProducerEpoch, i64)>,
 }
 
-impl LastBatches {
-    pub fn new(producers: &Producers) -> LastBatches {
-        let mut last = LastBatches::default();
+impl LastProducerBatches {
+    pub fn new(producers: &ProducerStateTable) -> LastProducerBatches {
+        let mut last = LastProducerBatches::default();
         for (id, entry) in producers.entries() {
             if entry.batches.is_empty() {
                 last.markers.push((id, entry.epoch, entry.timestamp_ms));
@@ -107,8 +111,8 @@ impl LastBatches {
         last
     }
 
-    /// Whether the log still needs what this header says of its producer.
-    pub fn need(&self, header: &BatchHeader) -> bool {
+    /// Whether this header is needed to rebuild its producer's state.
+    pub fn is_needed(&self, header: &BatchHeader) -> bool {
         if !header.has_producer() {
             return false;
         }
@@ -127,7 +131,7 @@ impl LastBatches {
 
 #[cfg(test)]
 mod tests {
-    use klar_wire::records::{BatchBuilder, emptied};
+    use klar_wire::records::{BatchBuilder, without_records};
 
     use super::*;
 
@@ -151,7 +155,11 @@ mod tests {
         builder.build().unwrap()
     }
 
-    fn may_go(transactions: &mut Transactions, offset: i64, control: ControlType) -> bool {
+    fn is_discardable(
+        transactions: &mut CleanerTransactions,
+        offset: i64,
+        control: ControlType,
+    ) -> bool {
         let marker = marker(offset, control);
         transactions.on_marker(&BatchView::first(&marker).unwrap())
     }
@@ -160,21 +168,21 @@ mod tests {
     fn a_marker_stays_while_a_batch_of_its_transaction_does() {
         let aborted = [AbortedTransaction {
             producer: P,
-            first: Offset(10),
-            marker: Offset(11),
+            first_offset: Offset(10),
+            marker_offset: Offset(11),
             last_stable: Offset(11),
         }];
-        let mut read = Transactions::new(&aborted);
+        let mut read = CleanerTransactions::new(&aborted);
         assert!(!read.on_batch(&data(5)), "committed");
-        assert!(!may_go(&mut read, 6, ControlType::Commit));
+        assert!(!is_discardable(&mut read, 6, ControlType::Commit));
         assert!(read.on_batch(&data(10)));
-        assert!(!may_go(&mut read, 11, ControlType::Abort));
+        assert!(!is_discardable(&mut read, 11, ControlType::Abort));
         // Nothing is left of them the next time.
-        let mut read = Transactions::new(&aborted);
-        assert!(may_go(&mut read, 6, ControlType::Commit));
-        assert!(may_go(&mut read, 11, ControlType::Abort));
+        let mut read = CleanerTransactions::new(&aborted);
+        assert!(is_discardable(&mut read, 6, ControlType::Commit));
+        assert!(is_discardable(&mut read, 11, ControlType::Abort));
         let header = BatchHeader::parse(&marker(12, ControlType::Abort)).unwrap();
-        let empty = emptied(&header);
+        let empty = without_records(&header);
         assert!(read.on_marker(&BatchView::first(&empty).unwrap()));
     }
 }

@@ -8,76 +8,76 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use bytes::Bytes;
 
 /// Buffers kept for the next read.
-const KEPT_BUFFERS: usize = 8;
-/// Reads shorter than this many bytes are not worth a kept buffer, those longer are too much to keep.
-const KEPT_BYTES: std::ops::RangeInclusive<usize> = 32 * 1024..=2 * 1024 * 1024;
+const MAX_POOLED_BUFFERS: usize = 8;
+/// The read sizes that use pooled buffers. Smaller ones are not worth it, and larger ones would hold too much memory.
+const POOLED_SIZES: std::ops::RangeInclusive<usize> = 32 * 1024..=2 * 1024 * 1024;
 
 /// Buffers for one disk.
 #[derive(Debug)]
-pub struct Buffers {
-    give: SyncSender<Vec<u8>>,
-    take: Receiver<Vec<u8>>,
+pub struct BufferPool {
+    sender: SyncSender<Vec<u8>>,
+    receiver: Receiver<Vec<u8>>,
 }
 
-/// A buffer that is on loan, or one that will not be kept.
+/// A read buffer that returns to its pool on drop, if it has one.
 #[derive(Debug)]
-pub struct Buffer {
+pub struct PooledBuffer {
     bytes: Vec<u8>,
     /// Bytes of it that hold what was read.
     filled: usize,
-    back: Option<SyncSender<Vec<u8>>>,
+    return_to: Option<SyncSender<Vec<u8>>>,
 }
 
-impl Default for Buffers {
-    fn default() -> Buffers {
-        let (give, take) = sync_channel(KEPT_BUFFERS);
-        Buffers { give, take }
+impl Default for BufferPool {
+    fn default() -> BufferPool {
+        let (sender, receiver) = sync_channel(MAX_POOLED_BUFFERS);
+        BufferPool { sender, receiver }
     }
 }
 
-impl Buffers {
+impl BufferPool {
     /// A buffer of at least `len` bytes, whose contents do not matter.
-    pub fn take(&self, len: usize) -> Buffer {
-        let kept = KEPT_BYTES.contains(&len);
-        let mut bytes = if kept {
-            self.take.try_recv().unwrap_or_default()
+    pub fn take(&self, len: usize) -> PooledBuffer {
+        let pooled = POOLED_SIZES.contains(&len);
+        let mut bytes = if pooled {
+            self.receiver.try_recv().unwrap_or_default()
         } else {
             Vec::new()
         };
         if bytes.len() < len {
             bytes = vec![0; len];
         }
-        Buffer {
+        PooledBuffer {
             bytes,
             filled: 0,
-            back: kept.then(|| self.give.clone()),
+            return_to: pooled.then(|| self.sender.clone()),
         }
     }
 }
 
-impl Buffer {
+impl PooledBuffer {
     /// The whole buffer, to read into.
-    pub fn room(&mut self) -> &mut [u8] {
+    pub fn as_mut_slice(&mut self) -> &mut [u8] {
         &mut self.bytes
     }
 
     /// Its first `filled` bytes, shared; the buffer goes back when nobody holds them any more.
-    pub fn share(mut self, filled: usize) -> Bytes {
+    pub fn into_bytes(mut self, filled: usize) -> Bytes {
         self.filled = filled.min(self.bytes.len());
         Bytes::from_owner(self)
     }
 }
 
-impl AsRef<[u8]> for Buffer {
+impl AsRef<[u8]> for PooledBuffer {
     fn as_ref(&self) -> &[u8] {
         &self.bytes[..self.filled]
     }
 }
 
-impl Drop for Buffer {
+impl Drop for PooledBuffer {
     fn drop(&mut self) {
-        if let Some(back) = &self.back {
-            // Full, or the disk is gone: the buffer is freed.
+        if let Some(back) = &self.return_to {
+            // If the pool is full or dropped, the buffer is freed.
             let _ = back.try_send(std::mem::take(&mut self.bytes));
         }
     }
@@ -89,14 +89,14 @@ mod tests {
 
     #[test]
     fn a_buffer_comes_back_only_when_its_last_slice_is_gone() {
-        let buffers = Buffers::default();
+        let buffers = BufferPool::default();
         let mut first = buffers.take(64 * 1024);
-        first.room()[..3].copy_from_slice(b"abc");
-        let shared = first.share(3);
+        first.as_mut_slice()[..3].copy_from_slice(b"abc");
+        let shared = first.into_bytes(3);
         let slice = shared.slice(1..);
         drop(shared);
         let mut second = buffers.take(64 * 1024);
-        second.room()[..3].copy_from_slice(b"xyz");
+        second.as_mut_slice()[..3].copy_from_slice(b"xyz");
         assert_eq!(&slice[..], b"bc", "still held, so not lent again");
         drop(slice);
         let third = buffers.take(40 * 1024);
@@ -105,14 +105,14 @@ mod tests {
 
     #[test]
     fn no_more_are_kept_than_allowed() {
-        let buffers = Buffers::default();
-        let many: Vec<_> = (0..3 * KEPT_BUFFERS)
+        let buffers = BufferPool::default();
+        let many: Vec<_> = (0..3 * MAX_POOLED_BUFFERS)
             .map(|_| buffers.take(1 << 16))
             .collect();
         drop(many);
-        assert_eq!(buffers.take.try_iter().count(), KEPT_BUFFERS);
+        assert_eq!(buffers.receiver.try_iter().count(), MAX_POOLED_BUFFERS);
         drop(buffers.take(1 << 24));
         drop(buffers.take(16));
-        assert_eq!(buffers.take.try_iter().count(), 0);
+        assert_eq!(buffers.receiver.try_iter().count(), 0);
     }
 }

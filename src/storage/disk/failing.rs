@@ -12,11 +12,11 @@ use std::rc::Rc;
 use bytes::Bytes;
 use klar_base::ids::Time;
 
-use super::{Disk, Entry, Room};
+use super::{DirEntryInfo, Disk, VolumeSpace};
 
 /// Kinds of operation a fault can be about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Operation {
+pub enum DiskOperation {
     Write,
     Read,
     Truncate,
@@ -27,22 +27,22 @@ pub enum Operation {
     List,
 }
 
-/// Operations that go wrong until the fault is lifted.
+/// A fault that makes matching operations fail until it is cleared.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fault {
-    pub operation: Operation,
-    /// Only paths with this ending; empty matches all.
-    pub path_end: String,
+pub struct DiskFault {
+    pub operation: DiskOperation,
+    /// The fault applies only to paths with this suffix; empty matches all.
+    pub path_suffix: String,
     pub error: io::ErrorKind,
     /// Bytes of a write that still arrive before it fails.
     pub short_write: usize,
-    /// How often it strikes; `None` is until lifted.
+    /// How many operations fail; `None` means all, until the fault is cleared.
     pub times: Option<u32>,
 }
 
 #[derive(Default)]
-struct Plan {
-    faults: Vec<Fault>,
+struct FaultPlanState {
+    faults: Vec<DiskFault>,
     operations: u64,
     crash_at: Option<u64>,
     /// Bytes of the crashing write that still arrive.
@@ -52,16 +52,16 @@ struct Plan {
 /// The faults of one failing disk; clones share them.
 #[derive(Clone, Default)]
 pub struct FaultPlan {
-    plan: Rc<RefCell<Plan>>,
+    plan: Rc<RefCell<FaultPlanState>>,
 }
 
 impl FaultPlan {
     /// Adds a fault.
-    pub fn add(&self, fault: Fault) {
+    pub fn add(&self, fault: DiskFault) {
         self.plan.borrow_mut().faults.push(fault);
     }
 
-    /// Lifts every fault.
+    /// Clears every fault.
     pub fn heal(&self) {
         self.plan.borrow_mut().faults.clear();
     }
@@ -74,15 +74,15 @@ impl FaultPlan {
         plan.crash_short_write = short_write;
     }
 
-    /// Operations that change something, so far.
+    /// The number of mutating operations so far.
     pub fn operations(&self) -> u64 {
         self.plan.borrow().operations
     }
 
-    /// What becomes of the next operation: nothing, or an error after so many bytes.
-    fn strike(&self, operation: Operation, path: &Path) -> Result<(), (usize, io::Error)> {
+    /// Decides whether the next operation fails, and if so after how many bytes.
+    fn inject(&self, operation: DiskOperation, path: &Path) -> Result<(), (usize, io::Error)> {
         let mut plan = self.plan.borrow_mut();
-        let changes = !matches!(operation, Operation::Read | Operation::List);
+        let changes = !matches!(operation, DiskOperation::Read | DiskOperation::List);
         let number = plan.operations;
         plan.operations += u64::from(changes);
         if let Some(crash) = plan.crash_at
@@ -96,12 +96,12 @@ impl FaultPlan {
             return Err((short, io::Error::other("crashed on purpose")));
         }
         let path_text = path.to_string_lossy();
-        let strikes = |fault: &&mut Fault| {
+        let applies = |fault: &&mut DiskFault| {
             fault.operation == operation
                 && fault.times != Some(0)
-                && path_text.ends_with(&fault.path_end)
+                && path_text.ends_with(&fault.path_suffix)
         };
-        let Some(fault) = plan.faults.iter_mut().find(strikes) else {
+        let Some(fault) = plan.faults.iter_mut().find(applies) else {
             return Ok(());
         };
         if let Some(times) = &mut fault.times {
@@ -110,19 +110,18 @@ impl FaultPlan {
         Err((fault.short_write, io::Error::from(fault.error)))
     }
 
-    fn check(&self, operation: Operation, path: &Path) -> io::Result<()> {
-        self.strike(operation, path).map_err(|(_, error)| error)
+    fn check(&self, operation: DiskOperation, path: &Path) -> io::Result<()> {
+        self.inject(operation, path).map_err(|(_, error)| error)
     }
 }
 
-/// A disk with a plan of faults before it.
+/// A wrapper that injects the faults of a [`FaultPlan`] into another disk.
 pub struct FailingDisk {
     inner: Box<dyn Disk>,
     plan: FaultPlan,
 }
 
 impl FailingDisk {
-    /// `inner`, failing as `plan` says.
     pub fn new(inner: Box<dyn Disk>, plan: FaultPlan) -> FailingDisk {
         FailingDisk { inner, plan }
     }
@@ -130,7 +129,7 @@ impl FailingDisk {
 
 impl Disk for FailingDisk {
     fn write_at(&mut self, path: &Path, at: u64, bytes: &[u8]) -> io::Result<()> {
-        match self.plan.strike(Operation::Write, path) {
+        match self.plan.inject(DiskOperation::Write, path) {
             Ok(()) => self.inner.write_at(path, at, bytes),
             Err((short, error)) => {
                 let short = short.min(bytes.len());
@@ -143,67 +142,67 @@ impl Disk for FailingDisk {
     }
 
     fn read_at(&mut self, path: &Path, at: u64, len: usize) -> io::Result<Bytes> {
-        self.plan.check(Operation::Read, path)?;
+        self.plan.check(DiskOperation::Read, path)?;
         self.inner.read_at(path, at, len)
     }
 
     fn read_shared(&mut self, path: &Path, at: u64, len: usize) -> io::Result<Bytes> {
-        self.plan.check(Operation::Read, path)?;
+        self.plan.check(DiskOperation::Read, path)?;
         self.inner.read_shared(path, at, len)
     }
 
     fn len(&mut self, path: &Path) -> io::Result<u64> {
-        self.plan.check(Operation::Read, path)?;
+        self.plan.check(DiskOperation::Read, path)?;
         self.inner.len(path)
     }
 
-    fn written_at(&mut self, path: &Path) -> io::Result<Option<Time>> {
-        self.plan.check(Operation::Read, path)?;
-        self.inner.written_at(path)
+    fn modified_at(&mut self, path: &Path) -> io::Result<Option<Time>> {
+        self.plan.check(DiskOperation::Read, path)?;
+        self.inner.modified_at(path)
     }
 
     fn truncate(&mut self, path: &Path, len: u64) -> io::Result<()> {
-        self.plan.check(Operation::Truncate, path)?;
+        self.plan.check(DiskOperation::Truncate, path)?;
         self.inner.truncate(path, len)
     }
 
     fn sync(&mut self, path: &Path) -> io::Result<()> {
-        self.plan.check(Operation::Sync, path)?;
+        self.plan.check(DiskOperation::Sync, path)?;
         self.inner.sync(path)
     }
 
     fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
-        self.plan.check(Operation::Rename, from)?;
+        self.plan.check(DiskOperation::Rename, from)?;
         self.inner.rename(from, to)
     }
 
     fn remove(&mut self, path: &Path) -> io::Result<()> {
-        self.plan.check(Operation::Remove, path)?;
+        self.plan.check(DiskOperation::Remove, path)?;
         self.inner.remove(path)
     }
 
     fn create_dir_all(&mut self, path: &Path) -> io::Result<()> {
-        self.plan.check(Operation::MakeDir, path)?;
+        self.plan.check(DiskOperation::MakeDir, path)?;
         self.inner.create_dir_all(path)
     }
 
     fn remove_dir_all(&mut self, path: &Path) -> io::Result<()> {
-        self.plan.check(Operation::Remove, path)?;
+        self.plan.check(DiskOperation::Remove, path)?;
         self.inner.remove_dir_all(path)
     }
 
-    fn list(&mut self, path: &Path) -> io::Result<Vec<Entry>> {
-        self.plan.check(Operation::List, path)?;
+    fn list(&mut self, path: &Path) -> io::Result<Vec<DirEntryInfo>> {
+        self.plan.check(DiskOperation::List, path)?;
         self.inner.list(path)
     }
 
-    fn folds_case(&mut self, path: &Path) -> bool {
-        self.inner.folds_case(path)
+    fn is_case_insensitive(&mut self, path: &Path) -> bool {
+        self.inner.is_case_insensitive(path)
     }
 
-    fn room(&mut self, path: &Path) -> io::Result<Option<Room>> {
-        self.plan.check(Operation::Read, path)?;
-        self.inner.room(path)
+    fn volume_space(&mut self, path: &Path) -> io::Result<Option<VolumeSpace>> {
+        self.plan.check(DiskOperation::Read, path)?;
+        self.inner.volume_space(path)
     }
 
     fn release_idle(&mut self) {

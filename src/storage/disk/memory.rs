@@ -1,7 +1,7 @@
 //! A disk in memory: for `--durability memory`, for tests, and for crashes on demand.
 //!
 //! A handle: clones see the same files, so a test keeps one, drops whatever used the other, and opens
-//! again. With [`MemoryDisk::with_power`] it also remembers what was synced, and
+//! again. With [`MemoryDisk::with_sync_tracking`] it also remembers what was synced, and
 //! [`MemoryDisk::lose_power`] forgets a random part of the rest, by sectors of 512 bytes; directory
 //! changes are lost from the newest back, as a journalling file system loses them.
 
@@ -16,52 +16,52 @@ use klar_base::ids::Time;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use super::{Disk, Entry};
+use super::{DirEntryInfo, Disk};
 
-/// Bytes a medium writes at once: a power loss keeps or loses each as a whole.
-const SECTOR: usize = 512;
-/// Bytes in the longest name, as most file systems have it.
-const NAME_BYTES: usize = 255;
-/// Bytes of a file kept in one piece, so that growing it never copies more than this.
-const PIECE: usize = 256 * 1024;
+/// The sector size: a power loss keeps or loses each sector as a whole.
+const SECTOR_BYTES: usize = 512;
+/// The longest file name on most file systems.
+const MAX_NAME_BYTES: usize = 255;
+/// Files are stored in chunks of this size, so that growing one never copies more.
+const CHUNK_BYTES: usize = 256 * 1024;
 
 /// Files in memory, shared by every clone of the handle.
 #[derive(Clone, Default)]
 pub struct MemoryDisk {
-    state: Rc<RefCell<State>>,
+    state: Rc<RefCell<MemoryDiskState>>,
 }
 
 /// What a [`MemoryDisk`] holds, to be handed to another thread.
 #[derive(Default)]
-pub struct MemoryFiles(State);
+pub struct MemoryFiles(MemoryDiskState);
 
 #[derive(Default)]
-struct State {
-    names: Names,
-    files: BTreeMap<u64, Content>,
+struct MemoryDiskState {
+    names: DirectoryTree,
+    files: BTreeMap<u64, FileContent>,
     next_file: u64,
-    /// Present when power losses are asked for.
-    synced: Option<Synced>,
+    /// Present if the disk can simulate a power loss.
+    synced: Option<DurableState>,
 }
 
 /// The directory tree: file numbers by path, and the directories.
 #[derive(Default, Clone)]
-struct Names {
+struct DirectoryTree {
     files: BTreeMap<PathBuf, u64>,
     dirs: BTreeSet<PathBuf>,
 }
 
 /// What survives a power loss.
 #[derive(Default)]
-struct Synced {
-    names: Names,
+struct DurableState {
+    names: DirectoryTree,
     /// Changes to names that no directory sync has covered yet, oldest first.
-    pending: Vec<NameChange>,
+    pending: Vec<DirectoryChange>,
     files: BTreeMap<u64, Vec<u8>>,
 }
 
 #[derive(Clone)]
-enum NameChange {
+enum DirectoryChange {
     Create(PathBuf, u64),
     Rename(PathBuf, PathBuf),
     Remove(PathBuf),
@@ -76,16 +76,16 @@ impl std::fmt::Debug for MemoryFiles {
 }
 
 #[derive(Default)]
-struct Content {
-    pieces: Vec<Vec<u8>>,
+struct FileContent {
+    chunks: Vec<Vec<u8>>,
     len: usize,
     /// Nothing before this was changed since the last sync.
     changed_from: usize,
 }
 
-impl Content {
-    fn from_bytes(bytes: &[u8]) -> Content {
-        let mut content = Content::default();
+impl FileContent {
+    fn from_bytes(bytes: &[u8]) -> FileContent {
+        let mut content = FileContent::default();
         content.write(0, bytes);
         content
     }
@@ -97,15 +97,15 @@ impl Content {
         self.changed_from = self.changed_from.min(at);
         let mut at = at;
         while !bytes.is_empty() {
-            let (piece, within) = (at / PIECE, at % PIECE);
-            if piece == self.pieces.len() {
-                self.pieces.push(Vec::new());
+            let (chunk, within) = (at / CHUNK_BYTES, at % CHUNK_BYTES);
+            if chunk == self.chunks.len() {
+                self.chunks.push(Vec::new());
             }
-            let piece = &mut self.pieces[piece];
-            let take = bytes.len().min(PIECE - within);
-            let overlap = take.min(piece.len().saturating_sub(within));
-            piece[within..within + overlap].copy_from_slice(&bytes[..overlap]);
-            piece.extend_from_slice(&bytes[overlap..take]);
+            let chunk = &mut self.chunks[chunk];
+            let take = bytes.len().min(CHUNK_BYTES - within);
+            let overlap = take.min(chunk.len().saturating_sub(within));
+            chunk[within..within + overlap].copy_from_slice(&bytes[..overlap]);
+            chunk.extend_from_slice(&bytes[overlap..take]);
             bytes = &bytes[take..];
             at += take;
         }
@@ -119,9 +119,9 @@ impl Content {
             return;
         }
         self.changed_from = self.changed_from.min(len);
-        self.pieces.truncate(len.div_ceil(PIECE));
-        if let Some(last) = self.pieces.last_mut() {
-            last.truncate(len - (len - 1) / PIECE * PIECE);
+        self.chunks.truncate(len.div_ceil(CHUNK_BYTES));
+        if let Some(last) = self.chunks.last_mut() {
+            last.truncate(len - (len - 1) / CHUNK_BYTES * CHUNK_BYTES);
         }
         self.len = len;
     }
@@ -131,31 +131,31 @@ impl Content {
         let mut at = at.min(end);
         let mut bytes = BytesMut::with_capacity(end - at);
         while at < end {
-            let (piece, within) = (at / PIECE, at % PIECE);
-            let take = (end - at).min(PIECE - within);
-            bytes.extend_from_slice(&self.pieces[piece][within..within + take]);
+            let (chunk, within) = (at / CHUNK_BYTES, at % CHUNK_BYTES);
+            let take = (end - at).min(CHUNK_BYTES - within);
+            bytes.extend_from_slice(&self.chunks[chunk][within..within + take]);
             at += take;
         }
         bytes.freeze()
     }
 }
 
-impl Names {
-    fn apply(&mut self, change: &NameChange) {
+impl DirectoryTree {
+    fn apply(&mut self, change: &DirectoryChange) {
         match change {
-            NameChange::Create(path, file) => {
+            DirectoryChange::Create(path, file) => {
                 self.files.insert(path.clone(), *file);
             }
-            NameChange::Rename(from, to) => self.rename(from, to),
-            NameChange::Remove(path) => {
+            DirectoryChange::Rename(from, to) => self.rename(from, to),
+            DirectoryChange::Remove(path) => {
                 self.files.remove(path);
             }
-            NameChange::MakeDir(path) => {
+            DirectoryChange::MakeDir(path) => {
                 for dir in path.ancestors() {
                     self.dirs.insert(dir.to_owned());
                 }
             }
-            NameChange::RemoveDir(path) => {
+            DirectoryChange::RemoveDir(path) => {
                 self.files.retain(|file, _| !file.starts_with(path));
                 self.dirs.retain(|dir| !dir.starts_with(path));
             }
@@ -186,35 +186,35 @@ impl MemoryDisk {
     }
 
     /// A disk with these files on it.
-    pub fn holding(files: MemoryFiles) -> MemoryDisk {
+    pub fn from_files(files: MemoryFiles) -> MemoryDisk {
         MemoryDisk {
             state: Rc::new(RefCell::new(files.0)),
         }
     }
 
-    /// Takes everything off the disk, from under whoever still uses it.
+    /// Takes all files, leaving every handle to this disk empty.
     pub fn take_files(&self) -> MemoryFiles {
         MemoryFiles(self.state.take())
     }
 
     /// An empty disk that remembers what was synced, for [`MemoryDisk::lose_power`].
-    pub fn with_power() -> MemoryDisk {
+    pub fn with_sync_tracking() -> MemoryDisk {
         let disk = MemoryDisk::default();
-        disk.state.borrow_mut().synced = Some(Synced::default());
+        disk.state.borrow_mut().synced = Some(DurableState::default());
         disk
     }
 
-    /// Forgets a random part of what was not synced. Only on a disk made by [`MemoryDisk::with_power`].
+    /// Forgets a random part of what was not synced. Only on a disk made by [`MemoryDisk::with_sync_tracking`].
     pub fn lose_power(&self, seed: u64) {
         let mut rng = SmallRng::seed_from_u64(seed);
         let mut state = self.state.borrow_mut();
-        let State {
+        let MemoryDiskState {
             names,
             files,
             synced,
             ..
         } = &mut *state;
-        let synced = synced.as_mut().expect("made by with_power");
+        let synced = synced.as_mut().expect("the disk tracks syncs");
         let kept = rng.random_range(0..=synced.pending.len());
         for change in synced.pending.drain(..).take(kept) {
             synced.names.apply(&change);
@@ -224,22 +224,22 @@ impl MemoryDisk {
         for file in names.files.values() {
             let old = synced.files.get(file).map_or(&[][..], Vec::as_slice);
             let cached = files.get(file).map(|c| c.read(0, c.len));
-            let mixed = mix(old, &cached.unwrap_or_default(), &mut rng);
+            let mixed = after_power_loss(old, &cached.unwrap_or_default(), &mut rng);
             survivors.insert(*file, mixed);
         }
         *files = survivors
             .iter()
-            .map(|(file, bytes)| (*file, Content::from_bytes(bytes)))
+            .map(|(file, bytes)| (*file, FileContent::from_bytes(bytes)))
             .collect();
         synced.files = survivors;
     }
 
-    /// A sync of a file failed: the system takes a random part of what was not synced for written and forgets it.
-    /// Only on a disk made by [`MemoryDisk::with_power`].
+    /// Simulates a failed sync: the kernel marks the dirty pages clean, and a random part of them is lost. Only for a
+    /// disk made by [`MemoryDisk::with_sync_tracking`].
     pub fn drop_unsynced(&self, path: &Path, seed: u64) {
         let mut state = self.state.borrow_mut();
         let state = &mut *state;
-        let synced = state.synced.as_ref().expect("made by with_power");
+        let synced = state.synced.as_ref().expect("the disk tracks syncs");
         let Some(file) = state.names.files.get(path) else {
             return;
         };
@@ -248,19 +248,18 @@ impl MemoryDisk {
         };
         let old = synced.files.get(file).map_or(&[][..], Vec::as_slice);
         let cached = content.read(0, content.len);
-        let kept = sectors(
+        let kept = mix_sectors(
             cached.len(),
             old,
             &cached,
             &mut SmallRng::seed_from_u64(seed),
         );
         let changed_from = content.changed_from;
-        *content = Content::from_bytes(&kept);
+        *content = FileContent::from_bytes(&kept);
         content.changed_from = changed_from;
     }
 
-    /// Turns one bit of a file over where nothing was changed since the last sync, as a medium that ages does. Whether
-    /// there was such a byte.
+    /// Simulates bit rot by flipping one bit in the synced part of a file. Returns whether there was such a byte.
     pub fn flip_bit(&self, path: &Path, at: usize, bit: u8) -> bool {
         let mut state = self.state.borrow_mut();
         let state = &mut *state;
@@ -272,7 +271,7 @@ impl MemoryDisk {
             return false;
         };
         let mask = 1 << (bit % 8);
-        content.pieces[at / PIECE][at % PIECE] ^= mask;
+        content.chunks[at / CHUNK_BYTES][at % CHUNK_BYTES] ^= mask;
         let synced = state.synced.as_mut();
         if let Some(kept) = synced.and_then(|synced| synced.files.get_mut(file)) {
             kept[at] ^= mask;
@@ -288,13 +287,13 @@ impl MemoryDisk {
     /// A copy that shares nothing with this disk.
     pub fn fork(&self) -> MemoryDisk {
         let state = self.state.borrow();
-        let copy = |content: &Content| Content::from_bytes(&content.read(0, content.len));
+        let copy = |content: &FileContent| FileContent::from_bytes(&content.read(0, content.len));
         MemoryDisk {
-            state: Rc::new(RefCell::new(State {
+            state: Rc::new(RefCell::new(MemoryDiskState {
                 names: state.names.clone(),
                 files: state.files.iter().map(|(f, c)| (*f, copy(c))).collect(),
                 next_file: state.next_file,
-                synced: state.synced.as_ref().map(|synced| Synced {
+                synced: state.synced.as_ref().map(|synced| DurableState {
                     names: synced.names.clone(),
                     pending: synced.pending.clone(),
                     files: synced.files.clone(),
@@ -305,16 +304,16 @@ impl MemoryDisk {
 }
 
 /// What a power loss leaves of a file: each unsynced sector is there or not, and so is the new length.
-fn mix(old: &[u8], new: &[u8], rng: &mut SmallRng) -> Vec<u8> {
+fn after_power_loss(old: &[u8], new: &[u8], rng: &mut SmallRng) -> Vec<u8> {
     let len = if rng.random() { new.len() } else { old.len() };
-    sectors(len, old, new, rng)
+    mix_sectors(len, old, new, rng)
 }
 
-/// `len` bytes, each sector of them as it was or as it is.
-fn sectors(len: usize, old: &[u8], new: &[u8], rng: &mut SmallRng) -> Vec<u8> {
+/// Returns `len` bytes, taking each sector at random from `old` or `new`.
+fn mix_sectors(len: usize, old: &[u8], new: &[u8], rng: &mut SmallRng) -> Vec<u8> {
     let mut mixed = vec![0; len];
-    for start in (0..len).step_by(SECTOR) {
-        let end = len.min(start + SECTOR);
+    for start in (0..len).step_by(SECTOR_BYTES) {
+        let end = len.min(start + SECTOR_BYTES);
         let source = if rng.random() { new } else { old };
         let available = source.len().clamp(start, end);
         if available > start {
@@ -324,8 +323,8 @@ fn sectors(len: usize, old: &[u8], new: &[u8], rng: &mut SmallRng) -> Vec<u8> {
     mixed
 }
 
-impl State {
-    fn change(&mut self, change: NameChange) {
+impl MemoryDiskState {
+    fn change(&mut self, change: DirectoryChange) {
         self.names.apply(&change);
         if let Some(synced) = &mut self.synced {
             synced.pending.push(change);
@@ -337,7 +336,7 @@ impl State {
         file.ok_or_else(|| not_found(path))
     }
 
-    fn content(&self, path: &Path) -> io::Result<&Content> {
+    fn content(&self, path: &Path) -> io::Result<&FileContent> {
         self.file(path).map(|file| &self.files[&file])
     }
 }
@@ -349,10 +348,10 @@ fn not_found(path: &Path) -> io::Error {
     )
 }
 
-/// Refuses a name that file systems have no room for.
+/// Rejects a name that is too long for real file systems.
 fn check_name(path: &Path) -> io::Result<()> {
     let len = path.file_name().map_or(0, |name| name.len());
-    if len > NAME_BYTES {
+    if len > MAX_NAME_BYTES {
         Err(io::Error::new(
             io::ErrorKind::InvalidInput,
             format!("a name of {len} bytes"),
@@ -362,7 +361,7 @@ fn check_name(path: &Path) -> io::Result<()> {
     }
 }
 
-fn in_memory(position: u64) -> io::Result<usize> {
+fn to_usize(position: u64) -> io::Result<usize> {
     usize::try_from(position).map_err(io::Error::other)
 }
 
@@ -379,19 +378,19 @@ impl Disk for MemoryDisk {
                 }
                 let file = state.next_file;
                 state.next_file += 1;
-                state.change(NameChange::Create(path.to_owned(), file));
+                state.change(DirectoryChange::Create(path.to_owned(), file));
                 file
             }
         };
         let content = state.files.entry(file).or_default();
-        content.write(in_memory(at)?, bytes);
+        content.write(to_usize(at)?, bytes);
         Ok(())
     }
 
     fn read_at(&mut self, path: &Path, at: u64, len: usize) -> io::Result<Bytes> {
         let state = self.state.borrow();
         let content = state.content(path)?;
-        Ok(content.read(in_memory(at)?, len))
+        Ok(content.read(to_usize(at)?, len))
     }
 
     fn read_shared(&mut self, path: &Path, at: u64, len: usize) -> io::Result<Bytes> {
@@ -402,7 +401,7 @@ impl Disk for MemoryDisk {
         Ok(self.state.borrow().content(path)?.len as u64)
     }
 
-    fn written_at(&mut self, _path: &Path) -> io::Result<Option<Time>> {
+    fn modified_at(&mut self, _path: &Path) -> io::Result<Option<Time>> {
         Ok(None)
     }
 
@@ -410,7 +409,7 @@ impl Disk for MemoryDisk {
         let mut state = self.state.borrow_mut();
         let file = state.file(path)?;
         let content = state.files.entry(file).or_default();
-        content.resize(in_memory(len)?);
+        content.resize(to_usize(len)?);
         Ok(())
     }
 
@@ -449,14 +448,14 @@ impl Disk for MemoryDisk {
         if !state.names.files.contains_key(from) && !state.names.dirs.contains(from) {
             return Err(not_found(from));
         }
-        state.change(NameChange::Rename(from.to_owned(), to.to_owned()));
+        state.change(DirectoryChange::Rename(from.to_owned(), to.to_owned()));
         Ok(())
     }
 
     fn remove(&mut self, path: &Path) -> io::Result<()> {
         let mut state = self.state.borrow_mut();
         let file = state.file(path)?;
-        state.change(NameChange::Remove(path.to_owned()));
+        state.change(DirectoryChange::Remove(path.to_owned()));
         if state.synced.is_none() {
             state.files.remove(&file);
         }
@@ -467,7 +466,7 @@ impl Disk for MemoryDisk {
         check_name(path)?;
         let mut state = self.state.borrow_mut();
         if !state.names.dirs.contains(path) {
-            state.change(NameChange::MakeDir(path.to_owned()));
+            state.change(DirectoryChange::MakeDir(path.to_owned()));
         }
         Ok(())
     }
@@ -477,16 +476,16 @@ impl Disk for MemoryDisk {
         if !state.names.dirs.contains(path) {
             return Err(not_found(path));
         }
-        state.change(NameChange::RemoveDir(path.to_owned()));
+        state.change(DirectoryChange::RemoveDir(path.to_owned()));
         if state.synced.is_none() {
-            let State { names, files, .. } = &mut *state;
+            let MemoryDiskState { names, files, .. } = &mut *state;
             let alive: BTreeSet<u64> = names.files.values().copied().collect();
             files.retain(|file, _| alive.contains(file));
         }
         Ok(())
     }
 
-    fn list(&mut self, path: &Path) -> io::Result<Vec<Entry>> {
+    fn list(&mut self, path: &Path) -> io::Result<Vec<DirEntryInfo>> {
         let state = self.state.borrow();
         if !state.names.dirs.contains(path) {
             return Err(not_found(path));
@@ -499,7 +498,7 @@ impl Disk for MemoryDisk {
         let under = under.take_while(|dir| dir.starts_with(path));
         let dirs = under.filter_map(|dir| {
             let name = name_of(dir)?;
-            Some(Entry {
+            Some(DirEntryInfo {
                 name,
                 is_dir: true,
                 len: 0,
@@ -510,13 +509,13 @@ impl Disk for MemoryDisk {
         let files = under.filter_map(|(file, number)| {
             let name = name_of(file)?;
             let len = state.files[number].len as u64;
-            Some(Entry {
+            Some(DirEntryInfo {
                 name,
                 is_dir: false,
                 len,
             })
         });
-        let mut entries: Vec<Entry> = dirs.chain(files).collect();
+        let mut entries: Vec<DirEntryInfo> = dirs.chain(files).collect();
         entries.sort();
         Ok(entries)
     }

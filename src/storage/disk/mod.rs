@@ -1,32 +1,32 @@
-//! The disk as storage sees it: short synchronous calls on paths.
+//! The disk abstraction under storage: short synchronous calls on paths.
 //!
-//! Four implementations: [`RealDisk`] (files), [`WatchedDisk`] (files, and which of their bytes a power loss would
-//! take), [`MemoryDisk`] (no file at all, and crashes on demand) and [`FailingDisk`] (another disk that fails on
-//! purpose). A write that returned reached the operating system, so it survives a crash of the program; only
-//! [`Disk::sync`] makes it survive a power loss. No call retries, and none hides a short write: after an error the
-//! caller looks at what is there.
+//! Four implementations: [`RealDisk`] (files), [`SyncTrackingDisk`] (files, and which of their bytes a power loss would
+//! destroy), [`MemoryDisk`] (no files, and crashes on demand) and [`FailingDisk`] (injects faults into another disk). A
+//! write that returned has reached the operating system, so it survives a process crash; only [`Disk::sync`] makes it
+//! survive a power loss. No call retries, and none hides a short write: after an error the caller checks the file's
+//! state.
 
 mod buffers;
 mod failing;
 mod memory;
+mod parallel_sync;
 mod real;
-mod together;
 mod unsynced;
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-pub use failing::{FailingDisk, Fault, FaultPlan, Operation};
+pub use failing::{DiskFault, DiskOperation, FailingDisk, FaultPlan};
 use klar_base::ids::Time;
 pub use memory::{MemoryDisk, MemoryFiles};
+pub use parallel_sync::sync_paths;
 pub use real::RealDisk;
-pub use together::sync_paths;
-pub use unsynced::{LostTail, SyncMarks, Unsynced, WatchedDisk};
+pub use unsynced::{LostTail, SyncMarks, SyncTrackingDisk, UnsyncedFiles};
 
 /// One entry of a directory.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Entry {
+pub struct DirEntryInfo {
     pub name: String,
     pub is_dir: bool,
     /// Bytes in the file; 0 for a directory.
@@ -35,7 +35,7 @@ pub struct Entry {
 
 /// The size of a volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Room {
+pub struct VolumeSpace {
     pub total_bytes: u64,
     /// What this process may still write.
     pub usable_bytes: u64,
@@ -58,8 +58,8 @@ pub trait Disk {
     /// Bytes in the file.
     fn len(&mut self, path: &Path) -> io::Result<u64>;
 
-    /// When the file was last written; `None` where nobody notes that.
-    fn written_at(&mut self, path: &Path) -> io::Result<Option<Time>>;
+    /// The file's modification time; `None` if this disk does not track it.
+    fn modified_at(&mut self, path: &Path) -> io::Result<Option<Time>>;
 
     /// Shortens (or lengthens with zeros) the file.
     fn truncate(&mut self, path: &Path, len: u64) -> io::Result<()>;
@@ -86,84 +86,83 @@ pub trait Disk {
     fn remove_dir_all(&mut self, path: &Path) -> io::Result<()>;
 
     /// What is in the directory, by name.
-    fn list(&mut self, path: &Path) -> io::Result<Vec<Entry>>;
+    fn list(&mut self, path: &Path) -> io::Result<Vec<DirEntryInfo>>;
 
     /// How large the volume with this path is; `None` where there is no volume.
-    fn room(&mut self, _path: &Path) -> io::Result<Option<Room>> {
+    fn volume_space(&mut self, _path: &Path) -> io::Result<Option<VolumeSpace>> {
         Ok(None)
     }
 
-    /// Whether names that differ only in upper and lower case are one beside this file or directory.
-    fn folds_case(&mut self, _path: &Path) -> bool {
+    /// Whether the file system ignores case in names next to this path.
+    fn is_case_insensitive(&mut self, _path: &Path) -> bool {
         false
     }
 
-    /// Gives up memory that speeds up reading and that nobody has used since the last call. Call it every few seconds.
+    /// Frees read caches that were not used since the last call. Call it every few seconds.
     fn release_idle(&mut self) {}
 }
 
-/// Whether a replaced file is on the medium before its old version is deleted.
+/// Whether a new file is synced before it replaces the old version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Synced {
+pub enum SyncMode {
     Yes,
-    /// The old or the new version, or after a power loss a torn one: only for what has a checksum and
-    /// can be rebuilt.
+    /// A power loss may leave a torn file. Use it only for files that have a checksum and can be rebuilt.
     No,
 }
 
-/// Name ending of a file being written; one left over is removed when its log is opened.
-pub const UNFINISHED: &str = ".tmp";
+/// Suffix of a file that is being written. Leftovers are removed when their log is opened.
+pub const TEMP_SUFFIX: &str = ".tmp";
 
 /// Bytes copied at once.
 const COPY_BYTES: usize = 1024 * 1024;
 
 /// Replaces a whole small file: afterwards it is the old one or the new one, never a mixture.
-pub fn replace(disk: &mut dyn Disk, path: &Path, bytes: &[u8], synced: Synced) -> io::Result<()> {
-    put_in_place(disk, path, synced, |disk, to| {
+pub fn replace(disk: &mut dyn Disk, path: &Path, bytes: &[u8], synced: SyncMode) -> io::Result<()> {
+    write_then_rename(disk, path, synced, |disk, to| {
         write_new(disk, to, bytes, synced)
     })
 }
 
-/// Shortens a file by putting a copy of its first `len` bytes in its place: maps of the old one stay whole.
+/// Shortens a file by replacing it with a copy of its first `len` bytes, so that memory maps of the old one stay valid.
 pub fn replace_by_prefix(disk: &mut dyn Disk, path: &Path, len: u64) -> io::Result<()> {
-    put_in_place(disk, path, Synced::Yes, |disk, to| {
+    write_then_rename(disk, path, SyncMode::Yes, |disk, to| {
         copy_prefix(disk, path, to, len)
     })
 }
 
-/// Under which name a file is written before it is put in place.
-pub fn unfinished(path: &Path) -> PathBuf {
+/// The temporary path under which a file is written before it is renamed.
+pub fn temp_path(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
-    name.push(UNFINISHED);
+    name.push(TEMP_SUFFIX);
     PathBuf::from(name)
 }
 
-/// Has a file written under another name, then takes it for `path`.
-fn put_in_place(
+/// Calls `write` with a temporary path, then renames that file to `path`.
+fn write_then_rename(
     disk: &mut dyn Disk,
     path: &Path,
-    synced: Synced,
+    synced: SyncMode,
     write: impl FnOnce(&mut dyn Disk, &Path) -> io::Result<()>,
 ) -> io::Result<()> {
-    let unfinished = unfinished(path);
-    if let Err(error) = write(disk, &unfinished) {
+    let temp = temp_path(path);
+    if let Err(error) = write(disk, &temp) {
         // What cannot be removed now is removed when the directory is opened next.
-        let _ = disk.remove(&unfinished);
+        let _ = disk.remove(&temp);
         return Err(error);
     }
-    disk.rename(&unfinished, path)?;
+    disk.rename(&temp, path)?;
     match path.parent() {
-        Some(parent) if synced == Synced::Yes => disk.sync(parent),
+        Some(parent) if synced == SyncMode::Yes => disk.sync(parent),
         _ => Ok(()),
     }
 }
 
 fn copy_prefix(disk: &mut dyn Disk, path: &Path, to: &Path, len: u64) -> io::Result<()> {
-    write_new(disk, to, &[], Synced::No)?;
+    write_new(disk, to, &[], SyncMode::No)?;
     let mut at = 0;
     while at < len {
-        let piece = usize::try_from(len - at).map_or(COPY_BYTES, |left| left.min(COPY_BYTES));
-        let bytes = disk.read_at(path, at, piece)?;
+        let chunk = usize::try_from(len - at).map_or(COPY_BYTES, |left| left.min(COPY_BYTES));
+        let bytes = disk.read_at(path, at, chunk)?;
         if bytes.is_empty() {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
@@ -173,16 +172,21 @@ fn copy_prefix(disk: &mut dyn Disk, path: &Path, to: &Path, len: u64) -> io::Res
     disk.sync(to)
 }
 
-/// Writes a file as if there had been none.
-pub fn write_new(disk: &mut dyn Disk, path: &Path, bytes: &[u8], synced: Synced) -> io::Result<()> {
+/// Writes a file from scratch, removing any existing one.
+pub fn write_new(
+    disk: &mut dyn Disk,
+    path: &Path,
+    bytes: &[u8],
+    synced: SyncMode,
+) -> io::Result<()> {
     match disk.remove(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
     disk.write_at(path, 0, bytes)?;
     match synced {
-        Synced::Yes => disk.sync(path),
-        Synced::No => Ok(()),
+        SyncMode::Yes => disk.sync(path),
+        SyncMode::No => Ok(()),
     }
 }
 

@@ -1,8 +1,8 @@
-//! Files of the operating system.
+//! The [`Disk`] backed by the operating system's files.
 //!
-//! Keeps the most recently used files open and the most recently used sealed files mapped, so that
-//! 10,000 partitions need neither 10,000 descriptors nor an `open` per append. Where a mapped file cannot be cut or
-//! removed, bytes are read instead, and those of indexes kept. Does not lock or check anything.
+//! It keeps the most recently used files open and the most recently used sealed files mapped, so that 10,000 partitions
+//! need neither 10,000 descriptors nor an `open` per append. On platforms where a mapped file cannot be truncated or
+//! removed, it reads instead and caches the indexes. It does not lock or validate anything.
 
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
@@ -13,52 +13,52 @@ use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use klar_base::ids::Time;
-use klar_system::{exact, patiently};
+use klar_system::{retry_if_busy, verbatim_path};
 use memmap2::Mmap;
 
-use super::buffers::Buffers;
-use super::{Disk, Entry, Room, sync_paths};
+use super::buffers::BufferPool;
+use super::{DirEntryInfo, Disk, VolumeSpace, sync_paths};
 
-/// Files kept open at most, and at least whatever the process's limit.
+/// The bounds on the number of files kept open, whatever the process's limit.
 const OPEN_FILES: RangeInclusive<usize> = 8..=256;
-/// One disk keeps at most this part of the files the process may have open: brokers and connections share it.
-const SHARE_OF_LIMIT: usize = 16;
+/// One disk uses at most one in this many of the process's file descriptors, which all brokers and connections share.
+const FD_LIMIT_DIVISOR: usize = 16;
 /// Files kept mapped. The kernel allows 65,530 maps per process.
-const MAPPED_FILES: usize = 512;
+const MAX_MAPPED_FILES: usize = 512;
 /// Bytes of files kept mapped, besides the one read last: what was read of them counts as the program's memory.
-const MAPPED_BYTES: usize = 256 * 1024 * 1024;
-/// Longest read from the beginning of a file that is kept instead of a map, bytes: indexes are read so for each look-up.
-const KEPT_BYTES: usize = 4 * 1024 * 1024;
+const MAX_MAPPED_BYTES: usize = 256 * 1024 * 1024;
+/// Without maps, reads from the start of a file are cached up to this size. Every index lookup does such a read.
+const MAX_CACHED_PREFIX_BYTES: usize = 4 * 1024 * 1024;
 
 /// The operating system's files.
 pub struct RealDisk {
-    open_files: usize,
-    files: Recent<File>,
+    max_open_files: usize,
+    files: PathLru<File>,
     /// Whether files are mapped. Otherwise `maps` has what was read from the beginning of files.
-    maps_files: bool,
-    maps: Recent<Bytes>,
-    buffers: Buffers,
+    use_mmap: bool,
+    maps: PathLru<Bytes>,
+    buffers: BufferPool,
 }
 
 /// At most a fixed number of values by path; the least recently used one goes first.
-struct Recent<T> {
+struct PathLru<T> {
     by_path: HashMap<PathBuf, (T, u64)>,
     uses: u64,
-    /// `uses` when what was idle went last.
-    uses_then: u64,
+    /// The value of `uses` at the last idle eviction.
+    uses_at_last_sweep: u64,
 }
 
-impl<T> Default for Recent<T> {
+impl<T> Default for PathLru<T> {
     fn default() -> Self {
-        Recent {
+        PathLru {
             by_path: HashMap::new(),
             uses: 0,
-            uses_then: 0,
+            uses_at_last_sweep: 0,
         }
     }
 }
 
-impl<T> Recent<T> {
+impl<T> PathLru<T> {
     fn get(&mut self, path: &Path) -> Option<&T> {
         self.uses += 1;
         let (value, used) = self.by_path.get_mut(path)?;
@@ -68,20 +68,20 @@ impl<T> Recent<T> {
 
     fn insert(&mut self, path: &Path, value: T, limit: usize) {
         while self.by_path.len() >= limit {
-            self.forget_oldest();
+            self.evict_oldest();
         }
         self.by_path.insert(path.to_owned(), (value, self.uses));
     }
 
-    fn forget_oldest(&mut self) {
+    fn evict_oldest(&mut self) {
         let oldest = self.by_path.iter().min_by_key(|(_, (_, used))| *used);
         let oldest = oldest.map(|(path, _)| path.clone());
         oldest.map(|path| self.by_path.remove(&path));
     }
 
     /// Forgets what was not used since the last call.
-    fn forget_idle(&mut self) {
-        let then = std::mem::replace(&mut self.uses_then, self.uses);
+    fn evict_idle(&mut self) {
+        let then = std::mem::replace(&mut self.uses_at_last_sweep, self.uses);
         self.by_path.retain(|_, (_, used)| *used > then);
     }
 
@@ -97,11 +97,11 @@ impl<T> Recent<T> {
 impl Default for RealDisk {
     fn default() -> Self {
         RealDisk {
-            open_files: RealDisk::open_files(klar_system::open_files()),
-            files: Recent::default(),
-            maps_files: klar_system::MAPS_FILES,
-            maps: Recent::default(),
-            buffers: Buffers::default(),
+            max_open_files: RealDisk::open_file_limit(klar_system::open_files()),
+            files: PathLru::default(),
+            use_mmap: klar_system::MAPS_FILES,
+            maps: PathLru::default(),
+            buffers: BufferPool::default(),
         }
     }
 }
@@ -113,10 +113,10 @@ impl RealDisk {
     }
 
     /// Files to keep open when the process may have `limit` open, if there is a limit.
-    fn open_files(limit: Option<u64>) -> usize {
+    fn open_file_limit(limit: Option<u64>) -> usize {
         let limit = limit.and_then(|limit| usize::try_from(limit).ok());
         let limit = limit.unwrap_or(usize::MAX);
-        (limit / SHARE_OF_LIMIT).clamp(*OPEN_FILES.start(), *OPEN_FILES.end())
+        (limit / FD_LIMIT_DIVISOR).clamp(*OPEN_FILES.start(), *OPEN_FILES.end())
     }
 
     fn file(&mut self, path: &Path, create: bool) -> io::Result<&File> {
@@ -124,8 +124,8 @@ impl RealDisk {
             let mut options = OpenOptions::new();
             options.read(true).write(true);
             options.create(create).truncate(false);
-            let file = patiently(|| options.open(exact(path)))?;
-            self.files.insert(path, file, self.open_files);
+            let file = retry_if_busy(|| options.open(verbatim_path(path)))?;
+            self.files.insert(path, file, self.max_open_files);
         }
         Ok(self.files.get(path).expect("inserted above"))
     }
@@ -147,7 +147,7 @@ impl RealDisk {
         {
             return Ok(map.clone());
         }
-        let file = File::open(exact(path))?;
+        let file = File::open(verbatim_path(path))?;
         let len = file.metadata()?.len();
         if let Some(map) = self.maps.get(path)
             && map.len() as u64 == len
@@ -160,20 +160,20 @@ impl RealDisk {
         // SAFETY: nobody cuts off or rewrites bytes that were given out of a map while they are held, and the
         // directory lock keeps a second program away; see `Disk::read_shared`.
         let map = Bytes::from_owner(unsafe { Mmap::map(&file)? });
-        self.keep(path, map.clone());
+        self.cache_map(path, map.clone());
         Ok(map)
     }
 
-    fn keep(&mut self, path: &Path, map: Bytes) {
+    fn cache_map(&mut self, path: &Path, map: Bytes) {
         self.maps.forget(path);
-        while self.mapped_bytes() > MAPPED_BYTES {
-            self.maps.forget_oldest();
+        while self.mapped_bytes() > MAX_MAPPED_BYTES {
+            self.maps.evict_oldest();
         }
-        self.maps.insert(path, map, MAPPED_FILES);
+        self.maps.insert(path, map, MAX_MAPPED_FILES);
     }
 
-    /// Bytes from the beginning of a file that is not mapped, read once.
-    fn beginning(&mut self, path: &Path, len: usize) -> io::Result<Bytes> {
+    /// Reads and caches the start of a file that is not mapped.
+    fn read_cached_prefix(&mut self, path: &Path, len: usize) -> io::Result<Bytes> {
         if let Some(kept) = self.maps.get(path)
             && kept.len() >= len
         {
@@ -181,14 +181,14 @@ impl RealDisk {
         }
         // A copy, as the buffer it was read into may be much longer.
         let read = Bytes::copy_from_slice(&self.read_at(path, 0, len)?);
-        self.keep(path, read.clone());
+        self.cache_map(path, read.clone());
         Ok(read)
     }
 }
 
 impl Disk for RealDisk {
     fn write_at(&mut self, path: &Path, at: u64, bytes: &[u8]) -> io::Result<()> {
-        if !self.maps_files {
+        if !self.use_mmap {
             self.maps.forget(path);
         }
         klar_system::write_all_at(self.file(path, true)?, bytes, at)
@@ -199,20 +199,24 @@ impl Disk for RealDisk {
         let file = self.file(path, false)?;
         let mut filled = 0;
         while filled < len {
-            match klar_system::read_at(file, &mut buffer.room()[filled..len], at + filled as u64) {
+            match klar_system::read_at(
+                file,
+                &mut buffer.as_mut_slice()[filled..len],
+                at + filled as u64,
+            ) {
                 Ok(0) => break,
                 Ok(read) => filled += read,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(buffer.share(filled))
+        Ok(buffer.into_bytes(filled))
     }
 
     fn read_shared(&mut self, path: &Path, at: u64, len: usize) -> io::Result<Bytes> {
-        if !self.maps_files {
+        if !self.use_mmap {
             return match at {
-                0 if len <= KEPT_BYTES => self.beginning(path, len),
+                0 if len <= MAX_CACHED_PREFIX_BYTES => self.read_cached_prefix(path, len),
                 _ => self.read_at(path, at, len),
             };
         }
@@ -224,11 +228,11 @@ impl Disk for RealDisk {
     }
 
     fn len(&mut self, path: &Path) -> io::Result<u64> {
-        Ok(fs::metadata(exact(path))?.len())
+        Ok(fs::metadata(verbatim_path(path))?.len())
     }
 
-    fn written_at(&mut self, path: &Path) -> io::Result<Option<Time>> {
-        let modified = fs::metadata(exact(path))?.modified()?;
+    fn modified_at(&mut self, path: &Path) -> io::Result<Option<Time>> {
+        let modified = fs::metadata(verbatim_path(path))?.modified()?;
         let since_epoch = modified.duration_since(UNIX_EPOCH).unwrap_or_default();
         Ok(i64::try_from(since_epoch.as_micros()).ok().map(Time))
     }
@@ -253,27 +257,27 @@ impl Disk for RealDisk {
         self.files.forget_under(from);
         self.maps.forget_under(from);
         self.forget(to);
-        patiently(|| fs::rename(exact(from), exact(to)))
+        retry_if_busy(|| fs::rename(verbatim_path(from), verbatim_path(to)))
     }
 
     fn remove(&mut self, path: &Path) -> io::Result<()> {
         self.forget(path);
-        patiently(|| fs::remove_file(exact(path)))
+        retry_if_busy(|| fs::remove_file(verbatim_path(path)))
     }
 
     fn create_dir_all(&mut self, path: &Path) -> io::Result<()> {
-        patiently(|| fs::create_dir_all(exact(path)))
+        retry_if_busy(|| fs::create_dir_all(verbatim_path(path)))
     }
 
     fn remove_dir_all(&mut self, path: &Path) -> io::Result<()> {
         self.files.forget_under(path);
         self.maps.forget_under(path);
-        patiently(|| fs::remove_dir_all(exact(path)))
+        retry_if_busy(|| fs::remove_dir_all(verbatim_path(path)))
     }
 
-    fn list(&mut self, path: &Path) -> io::Result<Vec<Entry>> {
+    fn list(&mut self, path: &Path) -> io::Result<Vec<DirEntryInfo>> {
         let mut entries = Vec::new();
-        for entry in fs::read_dir(exact(path))? {
+        for entry in fs::read_dir(verbatim_path(path))? {
             let entry = entry?;
             // A name that is not UTF-8 is none of ours.
             let Ok(name) = entry.file_name().into_string() else {
@@ -282,28 +286,28 @@ impl Disk for RealDisk {
             let metadata = entry.metadata()?;
             let is_dir = metadata.is_dir();
             let len = if is_dir { 0 } else { metadata.len() };
-            entries.push(Entry { name, is_dir, len });
+            entries.push(DirEntryInfo { name, is_dir, len });
         }
         entries.sort();
         Ok(entries)
     }
 
-    fn room(&mut self, path: &Path) -> io::Result<Option<Room>> {
+    fn volume_space(&mut self, path: &Path) -> io::Result<Option<VolumeSpace>> {
         let volume = klar_system::volume(path)?;
-        Ok(Some(Room {
+        Ok(Some(VolumeSpace {
             total_bytes: volume.total,
             usable_bytes: volume.usable,
         }))
     }
 
-    fn folds_case(&mut self, path: &Path) -> bool {
+    fn is_case_insensitive(&mut self, path: &Path) -> bool {
         let name = path.file_name().unwrap_or_default();
         let upper = name.to_ascii_uppercase();
-        upper != name && exact(&path.with_file_name(upper)).exists()
+        upper != name && verbatim_path(&path.with_file_name(upper)).exists()
     }
 
     fn release_idle(&mut self) {
-        self.maps.forget_idle();
+        self.maps.evict_idle();
     }
 }
 
@@ -313,13 +317,13 @@ mod tests {
 
     #[test]
     fn few_files_stay_open_where_few_are_allowed() {
-        assert_eq!(RealDisk::open_files(Some(256)), 16);
-        assert_eq!(RealDisk::open_files(Some(10)), 8);
-        assert_eq!(RealDisk::open_files(Some(1 << 20)), 256);
-        assert_eq!(RealDisk::open_files(None), 256);
+        assert_eq!(RealDisk::open_file_limit(Some(256)), 16);
+        assert_eq!(RealDisk::open_file_limit(Some(10)), 8);
+        assert_eq!(RealDisk::open_file_limit(Some(1 << 20)), 256);
+        assert_eq!(RealDisk::open_file_limit(None), 256);
         let dir = tempfile::tempdir().unwrap();
         let mut disk = RealDisk {
-            open_files: 8,
+            max_open_files: 8,
             ..RealDisk::new()
         };
         for n in 0..40 {
@@ -333,10 +337,10 @@ mod tests {
     #[test]
     fn a_directory_lies_on_a_volume_that_has_a_size() {
         let dir = tempfile::tempdir().unwrap();
-        let room = RealDisk::new().room(dir.path()).unwrap();
+        let room = RealDisk::new().volume_space(dir.path()).unwrap();
         let room = room.expect("there is a volume");
         assert!(room.usable_bytes > 0 && room.usable_bytes <= room.total_bytes);
-        let nowhere = RealDisk::new().room(&dir.path().join("nowhere"));
+        let nowhere = RealDisk::new().volume_space(&dir.path().join("nowhere"));
         assert_eq!(nowhere.unwrap_err().kind(), io::ErrorKind::NotFound);
     }
 
@@ -346,7 +350,7 @@ mod tests {
         let dir = home.path().join("broker-1");
         let mut disk = RealDisk::new();
         disk.create_dir_all(&dir).unwrap();
-        let folds = disk.folds_case(&dir);
+        let folds = disk.is_case_insensitive(&dir);
         disk.create_dir_all(&home.path().join("Broker-1")).unwrap();
         let names = disk.list(home.path()).unwrap().len();
         assert_eq!(names, if folds { 1 } else { 2 });
@@ -377,7 +381,7 @@ mod tests {
         for maps_files in [true, false] {
             let dir = tempfile::tempdir().unwrap();
             let mut disk = RealDisk {
-                maps_files: maps_files && klar_system::MAPS_FILES,
+                use_mmap: maps_files && klar_system::MAPS_FILES,
                 ..RealDisk::new()
             };
             let path = dir.path().join("00.index");
@@ -390,7 +394,7 @@ mod tests {
             check(&mut disk, 1, 9, b"bc");
             disk.write_at(&path, 3, b"def").unwrap();
             check(&mut disk, 0, 9, b"abcdef");
-            check(&mut disk, 0, KEPT_BYTES + 1, b"abcdef");
+            check(&mut disk, 0, MAX_CACHED_PREFIX_BYTES + 1, b"abcdef");
             let new = dir.path().join("new");
             disk.write_at(&new, 0, b"ABC").unwrap();
             disk.rename(&new, &path).unwrap();
@@ -410,10 +414,10 @@ mod tests {
         for n in 0..5 {
             let path = dir.path().join(n.to_string());
             // A hole takes no room on the disk.
-            disk.write_at(&path, MAPPED_BYTES as u64 / 2 - 1, b"x")
+            disk.write_at(&path, MAX_MAPPED_BYTES as u64 / 2 - 1, b"x")
                 .unwrap();
             disk.read_shared(&path, 0, 1).unwrap();
-            assert!(disk.mapped_bytes() <= MAPPED_BYTES + MAPPED_BYTES / 2);
+            assert!(disk.mapped_bytes() <= MAX_MAPPED_BYTES + MAX_MAPPED_BYTES / 2);
         }
         assert!(disk.maps.by_path.len() >= 2);
     }

@@ -1,9 +1,9 @@
-//! Which bytes of the operating system's files a power loss would take.
+//! Tracks which bytes of real files a power loss would destroy.
 //!
-//! [`WatchedDisk`] passes everything on to [`RealDisk`] and notes in an [`Unsynced`] where each file's bytes stop being
-//! synced. [`Unsynced::lose`] then does to the files what a power loss does at its worst to files that only grow:
-//! everything after the last sync is gone. Names survive, also those no sync of their directory has covered, and so does
-//! what a file was shortened to; the simulator's disk loses those, too.
+//! [`SyncTrackingDisk`] forwards everything to [`RealDisk`] and records in an [`UnsyncedFiles`] where each file's
+//! unsynced bytes begin. [`UnsyncedFiles::discard_unsynced`] then simulates the worst power loss for append-only files:
+//! everything after the last sync is lost. Directory entries and truncations survive even if they were not synced; the
+//! simulator's disk loses those too.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -13,31 +13,32 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use klar_base::ids::Time;
-use klar_system::exact;
+use klar_system::verbatim_path;
 
-use super::{Disk, Entry, RealDisk, Room};
+use super::{DirEntryInfo, Disk, RealDisk, VolumeSpace};
 
-/// Where the files of one broker stop being synced. It outlives the broker: a program's death syncs nothing.
+/// Where the unsynced bytes begin in each file of one broker. It outlives the broker, because a process crash syncs
+/// nothing.
 #[derive(Debug, Default)]
-pub struct Unsynced {
-    marks: HashMap<PathBuf, Mark>,
+pub struct UnsyncedFiles {
+    marks: HashMap<PathBuf, UnsyncedMark>,
 }
 
-/// An [`Unsynced`] that a disk and whoever has its files synced share, on one thread.
-pub type SyncMarks = Rc<RefCell<Unsynced>>;
+/// An [`UnsyncedFiles`] that a disk and whoever has its files synced share, on one thread.
+pub type SyncMarks = Rc<RefCell<UnsyncedFiles>>;
 
 /// One file's first byte that is not synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct Mark {
-    /// Written since the last sync was ordered.
+struct UnsyncedMark {
+    /// The lowest position written since the last sync began.
     dirty: Option<u64>,
-    /// What the syncs under way are to cover.
+    /// The lowest position that the syncs in progress will cover.
     syncing: Option<u64>,
-    syncs: u32,
+    syncs_in_progress: u32,
 }
 
-impl Mark {
-    fn from(self) -> Option<u64> {
+impl UnsyncedMark {
+    fn first_unsynced(self) -> Option<u64> {
         self.dirty.into_iter().chain(self.syncing).min()
     }
 }
@@ -49,24 +50,24 @@ pub struct LostTail {
     pub bytes: u64,
 }
 
-impl Unsynced {
-    /// A sync of these files is ordered: it covers what was written until now. To be followed by
-    /// [`Unsynced::end_sync`] with the same files.
+impl UnsyncedFiles {
+    /// Records that a sync of these files begins; it covers what was written so far. Follow it with
+    /// [`UnsyncedFiles::end_sync`] for the same files.
     pub fn begin_sync(&mut self, files: &[PathBuf]) {
         files.iter().for_each(|path| self.begin_one(path));
     }
 
-    /// A sync that was ordered has ended; unless it is `done` it covers nothing.
-    pub fn end_sync(&mut self, files: &[PathBuf], done: bool) {
-        files.iter().for_each(|path| self.end_one(path, done));
+    /// Records that a sync has ended. It covers nothing unless `succeeded` is set.
+    pub fn end_sync(&mut self, files: &[PathBuf], succeeded: bool) {
+        files.iter().for_each(|path| self.end_one(path, succeeded));
     }
 
-    /// What remains when the broker has ended: nobody hears of the syncs that were under way.
-    pub fn abandoned(mut self) -> Unsynced {
+    /// Call when the broker has stopped: the syncs in progress will never be confirmed.
+    pub fn abandon_syncs(mut self) -> UnsyncedFiles {
         for mark in self.marks.values_mut() {
-            *mark = Mark {
-                dirty: mark.from(),
-                ..Mark::default()
+            *mark = UnsyncedMark {
+                dirty: mark.first_unsynced(),
+                ..UnsyncedMark::default()
             };
         }
         self
@@ -74,22 +75,25 @@ impl Unsynced {
 
     /// Files with bytes that are not synced.
     pub fn paths(&self) -> impl Iterator<Item = &Path> {
-        let dirty = self.marks.iter().filter(|(_, mark)| mark.from().is_some());
+        let dirty = self
+            .marks
+            .iter()
+            .filter(|(_, mark)| mark.first_unsynced().is_some());
         dirty.map(|(path, _)| path.as_path())
     }
 
-    /// Cuts every file to what was synced: what pulling the plug does. Nobody may use the files meanwhile.
+    /// Simulates a power loss by truncating every file to its synced length. The files must not be in use.
     ///
     /// # Errors
-    /// A file cannot be shortened; the others are, and it is tried again by the next call.
-    pub fn lose(&mut self) -> io::Result<Vec<LostTail>> {
+    /// A file cannot be truncated. The others still are, and the next call retries it.
+    pub fn discard_unsynced(&mut self) -> io::Result<Vec<LostTail>> {
         let mut lost = Vec::new();
         let mut failed = None;
         self.marks.retain(|path, mark| {
-            let Some(from) = mark.from() else {
+            let Some(from) = mark.first_unsynced() else {
                 return false;
             };
-            match cut(path, from) {
+            match truncate_file(path, from) {
                 Ok(0) => false,
                 Ok(bytes) => {
                     let path = path.clone();
@@ -112,37 +116,41 @@ impl Unsynced {
 
     fn begin_one(&mut self, path: &Path) {
         if let Some(mark) = self.marks.get_mut(path) {
-            mark.syncing = mark.from();
+            mark.syncing = mark.first_unsynced();
             mark.dirty = None;
-            mark.syncs += 1;
+            mark.syncs_in_progress += 1;
         }
     }
 
-    fn end_one(&mut self, path: &Path, done: bool) {
-        // Without one it was written first after the sync had begun, or removed.
-        let Some(mark) = self.marks.get_mut(path).filter(|mark| mark.syncs > 0) else {
+    fn end_one(&mut self, path: &Path, succeeded: bool) {
+        // Without a mark, the file was removed, or first written after the sync began.
+        let Some(mark) = self
+            .marks
+            .get_mut(path)
+            .filter(|mark| mark.syncs_in_progress > 0)
+        else {
             return;
         };
-        mark.syncs -= 1;
-        if !done {
-            mark.dirty = mark.from();
+        mark.syncs_in_progress -= 1;
+        if !succeeded {
+            mark.dirty = mark.first_unsynced();
         }
-        if mark.syncs == 0 {
+        if mark.syncs_in_progress == 0 {
             mark.syncing = None;
         }
-        if *mark == Mark::default() {
+        if *mark == UnsyncedMark::default() {
             self.marks.remove(path);
         }
     }
 
-    fn wrote(&mut self, path: &Path, at: u64) {
+    fn on_write(&mut self, path: &Path, at: u64) {
         match self.marks.get_mut(path) {
             Some(mark) => mark.dirty = Some(mark.dirty.map_or(at, |dirty| dirty.min(at))),
             None => {
                 let dirty = Some(at);
-                let mark = Mark {
+                let mark = UnsyncedMark {
                     dirty,
-                    ..Mark::default()
+                    ..UnsyncedMark::default()
                 };
                 self.marks.insert(path.to_owned(), mark);
             }
@@ -150,9 +158,9 @@ impl Unsynced {
     }
 
     /// Shortened, or lengthened with zeros that are not synced either.
-    fn resized(&mut self, path: &Path, before: u64, len: u64) {
+    fn on_resize(&mut self, path: &Path, before: u64, len: u64) {
         if len > before {
-            return self.wrote(path, before);
+            return self.on_write(path, before);
         }
         if let Some(mark) = self.marks.get_mut(path) {
             mark.dirty = mark.dirty.map(|dirty| dirty.min(len));
@@ -160,7 +168,7 @@ impl Unsynced {
         }
     }
 
-    fn renamed(&mut self, from: &Path, to: &Path) {
+    fn on_rename(&mut self, from: &Path, to: &Path) {
         self.marks.remove(to);
         if let Some(mark) = self.marks.remove(from) {
             self.marks.insert(to.to_owned(), mark);
@@ -176,18 +184,20 @@ impl Unsynced {
         }
     }
 
-    fn removed(&mut self, path: &Path) {
+    fn on_remove(&mut self, path: &Path) {
         self.marks.remove(path);
     }
 
-    fn removed_under(&mut self, dir: &Path) {
+    fn on_remove_dir(&mut self, dir: &Path) {
         self.marks.retain(|path, _| !path.starts_with(dir));
     }
 }
 
-/// Cuts a file; how many bytes went.
-fn cut(path: &Path, len: u64) -> io::Result<u64> {
-    let file = std::fs::OpenOptions::new().write(true).open(exact(path));
+/// Truncates a file and returns the number of bytes removed.
+fn truncate_file(path: &Path, len: u64) -> io::Result<u64> {
+    let file = std::fs::OpenOptions::new()
+        .write(true)
+        .open(verbatim_path(path));
     let file = match file {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
@@ -201,26 +211,26 @@ fn cut(path: &Path, len: u64) -> io::Result<u64> {
     Ok(before - len)
 }
 
-/// The operating system's files, watched for what is not synced.
-pub struct WatchedDisk {
+/// A [`RealDisk`] that tracks which bytes are not synced.
+pub struct SyncTrackingDisk {
     disk: RealDisk,
     marks: SyncMarks,
 }
 
-impl WatchedDisk {
-    /// A disk with nothing open. What is on it is taken for synced, but for what `marks` know better.
-    pub fn new(marks: SyncMarks) -> WatchedDisk {
-        WatchedDisk {
+impl SyncTrackingDisk {
+    /// Existing files count as synced, except where `marks` says otherwise.
+    pub fn new(marks: SyncMarks) -> SyncTrackingDisk {
+        SyncTrackingDisk {
             disk: RealDisk::new(),
             marks,
         }
     }
 }
 
-impl Disk for WatchedDisk {
+impl Disk for SyncTrackingDisk {
     fn write_at(&mut self, path: &Path, at: u64, bytes: &[u8]) -> io::Result<()> {
-        // Also where it fails: a prefix may have been written.
-        self.marks.borrow_mut().wrote(path, at);
+        // Mark it even if the write fails: a prefix may have been written.
+        self.marks.borrow_mut().on_write(path, at);
         self.disk.write_at(path, at, bytes)
     }
 
@@ -236,14 +246,14 @@ impl Disk for WatchedDisk {
         self.disk.len(path)
     }
 
-    fn written_at(&mut self, path: &Path) -> io::Result<Option<Time>> {
-        self.disk.written_at(path)
+    fn modified_at(&mut self, path: &Path) -> io::Result<Option<Time>> {
+        self.disk.modified_at(path)
     }
 
     fn truncate(&mut self, path: &Path, len: u64) -> io::Result<()> {
         let before = self.disk.len(path)?;
         self.disk.truncate(path, len)?;
-        self.marks.borrow_mut().resized(path, before, len);
+        self.marks.borrow_mut().on_resize(path, before, len);
         Ok(())
     }
 
@@ -265,13 +275,13 @@ impl Disk for WatchedDisk {
 
     fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         self.disk.rename(from, to)?;
-        self.marks.borrow_mut().renamed(from, to);
+        self.marks.borrow_mut().on_rename(from, to);
         Ok(())
     }
 
     fn remove(&mut self, path: &Path) -> io::Result<()> {
         self.disk.remove(path)?;
-        self.marks.borrow_mut().removed(path);
+        self.marks.borrow_mut().on_remove(path);
         Ok(())
     }
 
@@ -281,20 +291,20 @@ impl Disk for WatchedDisk {
 
     fn remove_dir_all(&mut self, path: &Path) -> io::Result<()> {
         self.disk.remove_dir_all(path)?;
-        self.marks.borrow_mut().removed_under(path);
+        self.marks.borrow_mut().on_remove_dir(path);
         Ok(())
     }
 
-    fn list(&mut self, path: &Path) -> io::Result<Vec<Entry>> {
+    fn list(&mut self, path: &Path) -> io::Result<Vec<DirEntryInfo>> {
         self.disk.list(path)
     }
 
-    fn room(&mut self, path: &Path) -> io::Result<Option<Room>> {
-        self.disk.room(path)
+    fn volume_space(&mut self, path: &Path) -> io::Result<Option<VolumeSpace>> {
+        self.disk.volume_space(path)
     }
 
-    fn folds_case(&mut self, path: &Path) -> bool {
-        self.disk.folds_case(path)
+    fn is_case_insensitive(&mut self, path: &Path) -> bool {
+        self.disk.is_case_insensitive(path)
     }
 
     fn release_idle(&mut self) {
@@ -309,7 +319,7 @@ mod tests {
     struct Rig {
         dir: tempfile::TempDir,
         marks: SyncMarks,
-        disk: WatchedDisk,
+        disk: SyncTrackingDisk,
     }
 
     impl Rig {
@@ -317,7 +327,7 @@ mod tests {
             let marks = SyncMarks::default();
             Rig {
                 dir: tempfile::tempdir().unwrap(),
-                disk: WatchedDisk::new(Rc::clone(&marks)),
+                disk: SyncTrackingDisk::new(Rc::clone(&marks)),
                 marks,
             }
         }
@@ -335,12 +345,14 @@ mod tests {
             self.marks.borrow_mut().begin_sync(&[self.path(name)]);
         }
 
-        fn end_sync(&self, name: &str, done: bool) {
-            self.marks.borrow_mut().end_sync(&[self.path(name)], done);
+        fn end_sync(&self, name: &str, succeeded: bool) {
+            self.marks
+                .borrow_mut()
+                .end_sync(&[self.path(name)], succeeded);
         }
 
         fn lose(&self) -> Vec<(String, u64)> {
-            let lost = self.marks.borrow_mut().lose().unwrap();
+            let lost = self.marks.borrow_mut().discard_unsynced().unwrap();
             let named = lost.into_iter().map(|tail| {
                 let name = tail.path.file_name().unwrap().to_string_lossy();
                 (name.into_owned(), tail.bytes)
@@ -385,11 +397,11 @@ mod tests {
             rig.disk.sync(&rig.path("log")).unwrap();
             rig.write("log", 2, "cd");
             rig.begin_sync("log");
-            if let Some(done) = end {
-                rig.end_sync("log", done);
+            if let Some(succeeded) = end {
+                rig.end_sync("log", succeeded);
             }
             // The broker dies, and the next run syncs.
-            let left = rig.marks.take().abandoned();
+            let left = rig.marks.take().abandon_syncs();
             rig.marks.replace(left);
             assert_eq!(rig.marks.borrow().paths().count(), 1);
             rig.begin_sync("log");
@@ -403,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_syncs_the_last_one_tells() {
+    fn overlapping_syncs_count_when_the_last_one_ends() {
         let mut rig = Rig::new();
         rig.write("log", 0, "ab");
         rig.begin_sync("log");

@@ -7,8 +7,8 @@ use klar_wire::records::{BatchHeader, BatchView, batches};
 
 use super::support::*;
 use crate::{
-    AppendError, Disk, Log, LogConfig, LookBudget, MemoryDisk, Note, Opening, ReadError, RealDisk,
-    TimestampType,
+    AppendError, Disk, Log, LogConfig, LogNotice, LogOpenMode, MemoryDisk, ReadError, RealDisk,
+    TimestampSearchBudget, TimestampType,
 };
 
 #[test]
@@ -71,17 +71,17 @@ fn a_log_opens_again_after_a_clean_stop_and_after_a_crash() {
         let shown: Vec<_> = log.segment_states().collect();
         drop(log);
         for opening in [
-            Opening::Clean(Box::new(state.clone())),
+            LogOpenMode::Clean(Box::new(state.clone())),
             unclean(60),
             unclean(30),
             unclean(0),
-            Opening::Unknown,
+            LogOpenMode::Unknown,
         ] {
             let mut disk = disk.fork();
-            let clean = matches!(opening, Opening::Clean(_));
+            let clean = matches!(opening, LogOpenMode::Clean(_));
             let (mut log, recovered) = open(&mut disk, config.clone(), opening);
             assert_eq!(recovered.clean, clean);
-            assert_eq!((recovered.cut_bytes, recovered.damages.len()), (0, 0));
+            assert_eq!((recovered.truncated_bytes, recovered.damages.len()), (0, 0));
             assert_eq!(log.log_end(), Offset(60));
             let same = log.segment_states().zip(&shown);
             assert!(same.into_iter().all(|(now, before)| now == *before));
@@ -91,13 +91,13 @@ fn a_log_opens_again_after_a_clean_stop_and_after_a_crash() {
             let more = log.append(&mut disk, NOW, more, LeaderEpoch(4)).unwrap();
             assert_eq!((more.base, more.last), (Offset(60), Offset(61)));
             assert_eq!(read_all(&mut disk, &mut log, Offset(0)).len(), 21);
-            log.check();
+            log.check_invariants();
         }
     }
 }
 
 #[test]
-fn real_files_hold_what_memory_holds() {
+fn real_and_memory_disks_store_the_same_bytes() {
     let temp = tempfile::tempdir().unwrap();
     let dir = temp.path().join("broker-1/t-0");
     let mut disk = RealDisk::new();
@@ -117,7 +117,7 @@ fn real_files_hold_what_memory_holds() {
         assert_eq!(get_file(&mut disk, &dir.join(name)), same, "{name}");
     }
     let mut disk = RealDisk::new();
-    let opening = Opening::Clean(Box::new(state));
+    let opening = LogOpenMode::Clean(Box::new(state));
     let (mut log, recovered) = Log::open(&mut disk, &dir, config, NOW, opening).unwrap();
     assert!(recovered.clean);
     assert_eq!(read_all(&mut disk, &mut log, Offset(0)), stored);
@@ -198,7 +198,7 @@ fn idempotent_batches_are_appended_once_p1_p2_p3() {
     };
     check(&mut log, &mut disk);
     let state = log.close_clean(&mut disk).unwrap();
-    for opening in [Opening::Clean(Box::new(state)), unclean(14), unclean(0)] {
+    for opening in [LogOpenMode::Clean(Box::new(state)), unclean(14), unclean(0)] {
         for lost in [false, true] {
             let mut disk = disk.fork();
             for path in disk.paths() {
@@ -237,7 +237,7 @@ fn sequences_wrap_and_silent_producers_are_forgotten() {
         .unwrap();
     assert_eq!(log.producer_count(), 1);
     let later = NOW.plus_ms(log.config().producer_expiration_ms + 1);
-    log.forget_idle(later);
+    log.expire_idle(later);
     assert_eq!(log.producer_count(), 0);
 }
 
@@ -246,7 +246,12 @@ fn the_first_record_at_or_after_a_time_is_found() {
     let (mut disk, mut log, _) = filled(cold(), 30);
     let mut find = |ms| {
         let found = log
-            .offset_for_time(&mut disk, ms, Offset(90), &mut LookBudget::default())
+            .offset_for_time(
+                &mut disk,
+                ms,
+                Offset(90),
+                &mut TimestampSearchBudget::default(),
+            )
             .unwrap();
         found.map(|found| (found.offset.0, found.timestamp_ms))
     };
@@ -258,7 +263,7 @@ fn the_first_record_at_or_after_a_time_is_found() {
         assert_eq!(find(1000 * n + 3), next);
     }
     let latest = log
-        .offset_of_max_timestamp(&mut disk, Offset(90), &mut LookBudget::default())
+        .offset_of_max_timestamp(&mut disk, Offset(90), &mut TimestampSearchBudget::default())
         .unwrap()
         .unwrap();
     assert_eq!((latest.offset, latest.timestamp_ms), (Offset(89), 29_002));
@@ -296,8 +301,8 @@ fn retention_deletes_by_age_by_size_and_below_the_log_start() {
     let start = log.log_start();
     assert!(start > Offset(30) && start <= Offset(45), "{start}");
     assert!(matches!(
-        log.take_notes().last(),
-        Some(Note::Deleted { .. })
+        log.take_notices().last(),
+        Some(LogNotice::Deleted { .. })
     ));
     assert_eq!(log.apply_retention(&mut disk, now, Offset(90)).unwrap(), 0);
 
@@ -319,7 +324,7 @@ fn retention_deletes_by_age_by_size_and_below_the_log_start() {
 }
 
 #[test]
-fn a_wholly_expired_log_keeps_its_place() {
+fn a_wholly_expired_log_keeps_its_end_offset() {
     let (mut disk, mut log, _) = filled(cold(), 10);
     let config = LogConfig {
         retention_ms: 1,
@@ -385,13 +390,13 @@ fn a_follower_takes_what_continues_its_log_and_truncates() {
     let error = follower
         .append_as_follower(&mut disk2, NOW, &all, EPOCH)
         .unwrap_err();
-    assert!(matches!(error, AppendError::NotNext { .. }));
+    assert!(matches!(error, AppendError::UnexpectedOffset { .. }));
     log.append(&mut disk, NOW, batch(3, b"x", 0), LeaderEpoch(5))
         .unwrap();
     assert_eq!(log.end_of_epoch(LeaderEpoch(4)), Some((EPOCH, Offset(30))));
     for end in [Offset(30), Offset(17), Offset(6), Offset(0)] {
         log.truncate_to(&mut disk, NOW, end).unwrap();
-        log.check();
+        log.check_invariants();
         let whole = end.0 as usize / 3;
         assert_eq!(log.log_end(), Offset(whole as i64 * 3));
         assert_eq!(read_all(&mut disk, &mut log, Offset(0)), stored[..whole]);

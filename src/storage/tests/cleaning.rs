@@ -6,15 +6,15 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
 use klar_wire::records::{
-    BatchBuilder, BatchHeader, BatchView, Codec, EndMarker, GapMarker, Horizon, OwnedRecord,
-    batches, filler, filtered,
+    BatchBuilder, BatchHeader, BatchView, CompressionCodec, DeleteHorizon, EndMarker, GapMarker,
+    OwnedRecord, batches, filler_batch, filter_batch,
 };
 use proptest::prelude::*;
 
 use super::support::*;
 use crate::{
-    CleaningRules, CleaningTally, Compaction, ConsumerRead, Disk, FailingDisk, FaultPlan, Log,
-    LogConfig, LookBudget, Marker, MemoryDisk, Opening,
+    CleanerConfig, CleanerStats, CompactionConfig, ConsumerRead, Disk, FailingDisk, FaultPlan, Log,
+    LogConfig, LogOpenMode, MarkerAppend, MemoryDisk, TimestampSearchBudget,
 };
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
@@ -22,7 +22,7 @@ const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 fn config() -> LogConfig {
     LogConfig {
         segment_bytes: 700,
-        compaction: Some(Compaction {
+        compaction: Some(CompactionConfig {
             min_dirty_ratio: 0.0,
             min_lag_ms: 0,
             max_lag_ms: i64::MAX,
@@ -32,10 +32,10 @@ fn config() -> LogConfig {
     }
 }
 
-fn rules(run: u64) -> CleaningRules {
-    CleaningRules {
-        run,
-        seed: run * 77,
+fn rules(run_id: u64) -> CleanerConfig {
+    CleanerConfig {
+        run_id,
+        seed: run_id * 77,
         memory_bytes: 1 << 20,
         load_factor: 0.9,
         synced: true,
@@ -43,9 +43,9 @@ fn rules(run: u64) -> CleaningRules {
 }
 
 /// A key and its value; without one it is a tombstone.
-type Pair = (Option<u8>, Option<u16>);
+type KeyValue = (Option<u8>, Option<u16>);
 
-fn keyed(pairs: &[Pair], codec: Codec) -> BatchBuilder {
+fn keyed(pairs: &[KeyValue], codec: CompressionCodec) -> BatchBuilder {
     let mut builder = BatchBuilder::new().codec(codec);
     for (key, value) in pairs {
         let key = key.map(|key| vec![b'k', key]);
@@ -81,8 +81,11 @@ fn contents(disk: &mut dyn Disk, log: &mut Log) -> (BTreeMap<i64, OwnedRecord>, 
     (records, headers)
 }
 
-/// What somebody knows who has read these records from an offset on.
-fn known(records: &BTreeMap<i64, OwnedRecord>, from: i64) -> BTreeMap<Vec<u8>, OwnedRecord> {
+/// The latest record of each key, as a consumer sees it who reads from an offset on.
+fn latest_by_key(
+    records: &BTreeMap<i64, OwnedRecord>,
+    from: i64,
+) -> BTreeMap<Vec<u8>, OwnedRecord> {
     let mut known = BTreeMap::new();
     for record in records.range(from..).map(|(_, record)| record) {
         if let Some(key) = &record.key {
@@ -93,33 +96,33 @@ fn known(records: &BTreeMap<i64, OwnedRecord>, from: i64) -> BTreeMap<Vec<u8>, O
 }
 
 /// One run from begin to end, in small steps; `None` if there was nothing to do.
-fn compact(disk: &mut dyn Disk, log: &mut Log, now: Time, run: u64) -> Option<CleaningTally> {
+fn compact(disk: &mut dyn Disk, log: &mut Log, now: Time, run: u64) -> Option<CleanerStats> {
     let settled = log.log_end();
     let mut cleaning = log.begin_cleaning(disk, now, settled, &rules(run))?;
-    while !cleaning.is_over() {
+    while !cleaning.is_finished() {
         cleaning.step(disk, 300, || true);
-        assert!(log.take_cleaned(disk, &mut cleaning).unwrap());
-        log.check();
+        assert!(log.swap_in_cleaned(disk, &mut cleaning).unwrap());
+        log.check_invariants();
     }
     assert_eq!(cleaning.failure(), None);
     log.end_cleaning(disk, &cleaning).unwrap();
     cleaning.discard(disk);
-    Some(cleaning.tally())
+    Some(cleaning.stats())
 }
 
-fn counting(disk: &mut dyn Disk, log: &mut Log, count: u16, keys: u16) {
+fn append_counter_values(disk: &mut dyn Disk, log: &mut Log, count: u16, keys: u16) {
     for n in 0..count {
         let pair = (Some((n % keys) as u8), Some(n));
-        append(disk, log, 3, keyed(&[pair], Codec::None));
+        append(disk, log, 3, keyed(&[pair], CompressionCodec::None));
     }
 }
 
 /// Writes one record in a transaction of producer 5, and ends it.
-fn transact(disk: &mut dyn Disk, log: &mut Log, sequence: i32, pair: Pair, committed: bool) {
+fn transact(disk: &mut dyn Disk, log: &mut Log, sequence: i32, pair: KeyValue, committed: bool) {
     let (producer, epoch) = (ProducerId(5), ProducerEpoch(0));
-    let batch = keyed(&[pair], Codec::None).transactional();
+    let batch = keyed(&[pair], CompressionCodec::None).transactional();
     append(disk, log, 3, batch.producer(producer, epoch, sequence));
-    let marker = Marker {
+    let marker = MarkerAppend {
         producer,
         epoch,
         end: EndMarker {
@@ -145,11 +148,11 @@ fn offsets_of(disk: &mut dyn Disk, log: &mut Log, key: u8) -> Vec<i64> {
 fn the_newest_record_of_each_key_stays_at_its_offset() {
     let mut disk = MemoryDisk::new();
     let mut log = fresh(&mut disk, config());
-    counting(&mut disk, &mut log, 100, 5);
+    append_counter_values(&mut disk, &mut log, 100, 5);
     let (before, _) = contents(&mut disk, &mut log);
     let tally = compact(&mut disk, &mut log, NOW, 1).unwrap();
     let (after, headers) = contents(&mut disk, &mut log);
-    assert_eq!(known(&after, 0), known(&before, 0));
+    assert_eq!(latest_by_key(&after, 0), latest_by_key(&before, 0));
     assert!(
         after
             .iter()
@@ -180,15 +183,15 @@ fn tombstones_stay_for_those_who_have_not_seen_them_and_then_go() {
         &mut disk,
         &mut log,
         3,
-        keyed(&[(Some(99), Some(7))], Codec::None),
+        keyed(&[(Some(99), Some(7))], CompressionCodec::None),
     );
     append(
         &mut disk,
         &mut log,
         3,
-        keyed(&[(Some(99), None)], Codec::Zstd),
+        keyed(&[(Some(99), None)], CompressionCodec::Zstd),
     );
-    counting(&mut disk, &mut log, 30, 30);
+    append_counter_values(&mut disk, &mut log, 30, 30);
     let left = |disk: &mut MemoryDisk, log: &mut Log| offsets_of(disk, log, 99);
     compact(&mut disk, &mut log, NOW, 1).unwrap();
     assert_eq!(left(&mut disk, &mut log), [1], "the value goes at once");
@@ -202,25 +205,25 @@ fn tombstones_stay_for_those_who_have_not_seen_them_and_then_go() {
 fn aborted_records_go_at_once_and_their_marker_once_nobody_needs_it() {
     let mut disk = MemoryDisk::new();
     let mut log = fresh(&mut disk, config());
-    let first = keyed(&[(Some(99), Some(1))], Codec::None);
+    let first = keyed(&[(Some(99), Some(1))], CompressionCodec::None);
     append(&mut disk, &mut log, 3, first);
     transact(&mut disk, &mut log, 0, (Some(99), Some(2)), false);
     transact(&mut disk, &mut log, 1, (Some(98), Some(2)), true);
-    counting(&mut disk, &mut log, 30, 30);
+    append_counter_values(&mut disk, &mut log, 30, 30);
     let mut left = |log: &mut Log, now: Time, run: u64| {
         compact(&mut disk, log, now, run).unwrap();
         let (records, _) = contents(&mut disk, log);
         let offsets: Vec<i64> = records.range(..5).map(|(offset, _)| *offset).collect();
         let end = log.log_end();
-        let aborted = log.aborted(&mut disk, Offset(0), end).unwrap();
+        let aborted = log.aborted_transactions(&mut disk, Offset(0), end).unwrap();
         (offsets, aborted.len())
     };
-    // What was aborted supersedes nothing, and its marker stays beside the entry that names it.
+    // Aborted records supersede nothing, and the marker stays along with its index entry.
     assert_eq!(left(&mut log, NOW, 1), (vec![0, 2, 3, 4], 1));
     let later = |days: i64| NOW.plus_ms(days * DAY_MS);
     assert_eq!(left(&mut log, later(2), 2), (vec![0, 2, 3, 4], 1));
     // The producer is forgotten, then the empty batch goes, then the marker gets its horizon.
-    log.forget_idle(later(2));
+    log.expire_idle(later(2));
     assert_eq!(left(&mut log, later(2), 3), (vec![0, 2, 3, 4], 1));
     assert_eq!(left(&mut log, later(2), 4), (vec![0, 2, 3, 4], 1));
     assert_eq!(left(&mut log, later(3), 5), (vec![0, 3, 4], 0));
@@ -238,9 +241,9 @@ fn offsets_committed_in_one_producer_epoch_leave_only_the_last_marker() {
         &mut disk,
         &mut log,
         3,
-        keyed(&[(Some(99), Some(10))], Codec::None),
+        keyed(&[(Some(99), Some(10))], CompressionCodec::None),
     );
-    counting(&mut disk, &mut log, 30, 30);
+    append_counter_values(&mut disk, &mut log, 30, 30);
     for run in 1..=4 {
         compact(&mut disk, &mut log, NOW.plus_ms(run * DAY_MS), run as u64).unwrap();
     }
@@ -253,14 +256,14 @@ fn offsets_committed_in_one_producer_epoch_leave_only_the_last_marker() {
 fn a_key_deleted_after_its_producer_once_aborted_does_not_come_back() {
     let mut disk = MemoryDisk::new();
     let mut log = fresh(&mut disk, config());
-    let value = keyed(&[(Some(99), Some(7))], Codec::None);
+    let value = keyed(&[(Some(99), Some(7))], CompressionCodec::None);
     append(&mut disk, &mut log, 3, value);
     transact(&mut disk, &mut log, 0, (Some(98), Some(1)), false);
-    counting(&mut disk, &mut log, 30, 30);
+    append_counter_values(&mut disk, &mut log, 30, 30);
     compact(&mut disk, &mut log, NOW, 1).unwrap();
     // The next run begins after the marker of the abort, which is still in the log.
     transact(&mut disk, &mut log, 1, (Some(99), None), true);
-    counting(&mut disk, &mut log, 30, 30);
+    append_counter_values(&mut disk, &mut log, 30, 30);
     compact(&mut disk, &mut log, NOW, 2).unwrap();
     assert_eq!(offsets_of(&mut disk, &mut log, 99), [33], "the tombstone");
     compact(&mut disk, &mut log, NOW.plus_ms(DAY_MS), 3).unwrap();
@@ -268,13 +271,13 @@ fn a_key_deleted_after_its_producer_once_aborted_does_not_come_back() {
 }
 
 #[test]
-fn what_is_written_after_a_cut_is_dirty_also_after_a_restart() {
+fn records_written_after_a_truncation_are_dirty_also_after_a_restart() {
     let mut disk = MemoryDisk::new();
     let mut log = fresh(&mut disk, config());
-    counting(&mut disk, &mut log, 60, 60);
+    append_counter_values(&mut disk, &mut log, 60, 60);
     compact(&mut disk, &mut log, NOW, 1).unwrap();
     log.truncate_to(&mut disk, NOW, Offset(20)).unwrap();
-    counting(&mut disk, &mut log, 60, 60);
+    append_counter_values(&mut disk, &mut log, 60, 60);
     let end = log.log_end();
     let (log, _) = open(&mut disk, config(), unclean(end.0));
     let cleanable = log.cleanable(NOW, end).unwrap();
@@ -290,27 +293,27 @@ fn the_latest_record_is_found_where_a_later_one_was_superseded() {
     late.push(5_000, Some(b"k\0"), Some(b"late"), &[]);
     late.set_producer(ProducerId(5), ProducerEpoch(0), 0);
     append(&mut disk, &mut log, 3, late);
-    let kept = keyed(&[(Some(99), Some(7))], Codec::None);
+    let kept = keyed(&[(Some(99), Some(7))], CompressionCodec::None);
     append(&mut disk, &mut log, 3, kept);
-    counting(&mut disk, &mut log, 40, 5);
+    append_counter_values(&mut disk, &mut log, 40, 5);
     compact(&mut disk, &mut log, NOW, 1).unwrap();
     let (records, headers) = contents(&mut disk, &mut log);
     assert_eq!(
         (headers[0].record_count, records[&1].timestamp_ms),
         (0, 1_000)
     );
-    let (end, mut budget) = (log.log_end(), LookBudget::default());
+    let (end, mut budget) = (log.log_end(), TimestampSearchBudget::default());
     let latest = log.offset_of_max_timestamp(&mut disk, end, &mut budget);
     assert_eq!(latest.unwrap().unwrap().offset, Offset(1));
 }
 
 #[test]
-fn what_is_young_open_or_active_is_not_touched() {
+fn recent_records_open_transactions_and_the_active_segment_are_not_cleaned() {
     let mut disk = MemoryDisk::new();
     let mut young = config();
     young.compaction.as_mut().unwrap().min_lag_ms = 5_000;
     let mut log = fresh(&mut disk, young);
-    counting(&mut disk, &mut log, 60, 2);
+    append_counter_values(&mut disk, &mut log, 60, 2);
     let at = |ms: i64| Time::from_ms(ms);
     let end = log.log_end();
     let cleanable = log.cleanable(at(5_999), end).unwrap();
@@ -337,15 +340,15 @@ fn records_without_a_key_go_and_their_offsets_stay() {
         &mut disk,
         &mut log,
         2,
-        keyed(&[(None, Some(1)); 4], Codec::Lz4),
+        keyed(&[(None, Some(1)); 4], CompressionCodec::Lz4),
     );
     append(
         &mut disk,
         &mut log,
         3,
-        keyed(&[(None, Some(1)); 4], Codec::None),
+        keyed(&[(None, Some(1)); 4], CompressionCodec::None),
     );
-    counting(&mut disk, &mut log, 40, 40);
+    append_counter_values(&mut disk, &mut log, 40, 40);
     compact(&mut disk, &mut log, NOW, 1).unwrap();
     let (records, headers) = contents(&mut disk, &mut log);
     assert_eq!(records.keys().next(), Some(&8));
@@ -363,24 +366,34 @@ fn the_last_readable_record_stays_until_another_follows() {
                 disk,
                 log,
                 3,
-                keyed(&[(Some(8), Some(1)), (Some(0), None)], Codec::Lz4),
+                keyed(
+                    &[(Some(8), Some(1)), (Some(0), None)],
+                    CompressionCodec::Lz4,
+                ),
             )
         },
-        |disk, log| append(disk, log, 3, keyed(&[(None, Some(1))], Codec::None)),
+        |disk, log| {
+            append(
+                disk,
+                log,
+                3,
+                keyed(&[(None, Some(1))], CompressionCodec::None),
+            )
+        },
         |disk, log| transact(disk, log, 0, (Some(0), Some(1)), false),
     ];
     for ending in endings {
         let mut disk = MemoryDisk::new();
         let mut log = fresh(&mut disk, config());
-        counting(&mut disk, &mut log, 3, 3);
+        append_counter_values(&mut disk, &mut log, 3, 3);
         ending(&mut disk, &mut log);
         let last = log.log_end().0 - 1;
         for run in 1..=6 {
             let now = NOW.plus_ms(run * 2 * DAY_MS);
             if run == 6 {
-                counting(&mut disk, &mut log, 1, 1);
+                append_counter_values(&mut disk, &mut log, 1, 1);
             }
-            log.forget_idle(now);
+            log.expire_idle(now);
             log.seal(&mut disk, "test").unwrap();
             compact(&mut disk, &mut log, now, run as u64).unwrap();
             let (records, _) = contents(&mut disk, &mut log);
@@ -440,13 +453,13 @@ fn stored(disk: &mut dyn Disk, config: LogConfig, batches: &[Vec<u8>]) -> Log {
     log
 }
 
-fn records_at(base: i64, epoch: i32, pairs: &[Pair]) -> Vec<u8> {
-    let builder = keyed(pairs, Codec::Lz4).base(Offset(base), LeaderEpoch(epoch));
+fn records_at(base: i64, epoch: i32, pairs: &[KeyValue]) -> Vec<u8> {
+    let builder = keyed(pairs, CompressionCodec::Lz4).base(Offset(base), LeaderEpoch(epoch));
     builder.build().unwrap()
 }
 
 fn empty(first: i64, end: i64, epoch: i32) -> Vec<u8> {
-    filler(Offset(first), Offset(end), LeaderEpoch(epoch))
+    filler_batch(Offset(first), Offset(end), LeaderEpoch(epoch))
 }
 
 #[test]
@@ -484,12 +497,12 @@ fn a_marker_takes_consumers_to_the_end_of_a_log_whose_last_record_is_gone() {
         1,
         &[(Some(1), Some(1)), (Some(2), None), (Some(3), None)],
     );
-    let horizon = Horizon {
+    let horizon = DeleteHorizon {
         at_ms: 0,
         always: false,
     };
     let view = BatchView::first(&whole).unwrap();
-    let fewer = filtered(&view, horizon, 1 << 20, |record| {
+    let fewer = filter_batch(&view, horizon, 1 << 20, |record| {
         record.value_bytes.is_some()
     });
     let first = records_at(0, 1, &[(Some(1), Some(1))]);
@@ -541,11 +554,11 @@ fn a_follower_takes_a_compacted_log_over_and_knows_its_producers() {
     let mut disk = MemoryDisk::new();
     let mut log = fresh(&mut disk, config());
     for sequence in 0..40 {
-        let mut builder = keyed(&[(Some(1), Some(sequence as u16))], Codec::None);
+        let mut builder = keyed(&[(Some(1), Some(sequence as u16))], CompressionCodec::None);
         builder.set_producer(ProducerId(5), ProducerEpoch(1), sequence);
         append(&mut disk, &mut log, 3, builder);
     }
-    counting(&mut disk, &mut log, 40, 1);
+    append_counter_values(&mut disk, &mut log, 40, 1);
     compact(&mut disk, &mut log, NOW, 1).unwrap();
     let mut other = MemoryDisk::new();
     let mut follower = fresh(&mut other, config());
@@ -560,7 +573,7 @@ fn a_follower_takes_a_compacted_log_over_and_knows_its_producers() {
 }
 
 #[test]
-fn a_log_that_changes_takes_nothing_more_of_a_run() {
+fn a_log_that_changes_discards_the_rest_of_the_cleaner_run() {
     type Change = fn(&mut MemoryDisk, &mut Log);
     let changes: [Change; 4] = [
         |disk, log| assert!(log.truncate_to(disk, NOW, Offset(50)).unwrap() > 0),
@@ -571,13 +584,13 @@ fn a_log_that_changes_takes_nothing_more_of_a_run() {
     for change in changes {
         let mut disk = MemoryDisk::new();
         let mut log = fresh(&mut disk, config());
-        counting(&mut disk, &mut log, 100, 3);
+        append_counter_values(&mut disk, &mut log, 100, 3);
         let end = log.log_end();
         let mut cleaning = log.begin_cleaning(&mut disk, NOW, end, &rules(1)).unwrap();
         cleaning.step(&mut disk, u64::MAX, || true);
         change(&mut disk, &mut log);
         let before = contents(&mut disk, &mut log);
-        assert!(!log.take_cleaned(&mut disk, &mut cleaning).unwrap());
+        assert!(!log.swap_in_cleaned(&mut disk, &mut cleaning).unwrap());
         cleaning.discard(&mut disk);
         assert_eq!(contents(&mut disk, &mut log), before);
     }
@@ -590,7 +603,7 @@ fn a_reader_keeps_what_it_holds_of_a_file_that_was_replaced() {
     let opening = unclean(0);
     let path = home.path().join("t-0");
     let (mut log, _) = Log::open(&mut disk, &path, config().into(), NOW, opening).unwrap();
-    counting(&mut disk, &mut log, 100, 3);
+    append_counter_values(&mut disk, &mut log, 100, 3);
     let end = log.log_end();
     let held = log.read(&mut disk, Offset(0), end, 5_000, true).unwrap();
     let copy: Vec<Vec<u8>> = held.iter().map(|bytes| bytes.to_vec()).collect();
@@ -598,17 +611,17 @@ fn a_reader_keeps_what_it_holds_of_a_file_that_was_replaced() {
     compact(&mut disk, &mut log, NOW, 1).unwrap();
     assert_eq!(held, copy);
     assert_eq!(
-        known(&contents(&mut disk, &mut log).0, 0),
-        known(&before, 0)
+        latest_by_key(&contents(&mut disk, &mut log).0, 0),
+        latest_by_key(&before, 0)
     );
 }
 
 /// A log in which the next run merges segments, synced as a whole, and its records.
 fn before_the_crash(mut disk: MemoryDisk) -> (MemoryDisk, BTreeMap<i64, OwnedRecord>) {
     let mut log = fresh(&mut disk, config());
-    counting(&mut disk, &mut log, 60, 4);
+    append_counter_values(&mut disk, &mut log, 60, 4);
     compact(&mut disk, &mut log, NOW, 7).unwrap();
-    counting(&mut disk, &mut log, 30, 4);
+    append_counter_values(&mut disk, &mut log, 30, 4);
     log.sync_now(&mut disk).unwrap();
     let (records, _) = contents(&mut disk, &mut log);
     (disk, records)
@@ -618,15 +631,19 @@ fn reopened(disk: &MemoryDisk) -> Log {
     open(&mut disk.clone(), config(), unclean(90)).0
 }
 
-/// Opens what is left and holds it against what there was.
+/// Opens the log after the crash and compares it with the records from before.
 fn verify(disk: &MemoryDisk, recovery_point: i64, before: &BTreeMap<i64, OwnedRecord>, what: &str) {
     let mut disk = disk.clone();
     let (mut log, recovered) = open(&mut disk, config(), unclean(recovery_point));
-    assert_eq!(recovered.cut_bytes, 0, "{what}");
+    assert_eq!(recovered.truncated_bytes, 0, "{what}");
     assert_eq!(recovered.damages, [], "{what}");
     let (after, _) = contents(&mut disk, &mut log);
     for from in [0, 20, 70] {
-        assert_eq!(known(&after, from), known(before, from), "{what}");
+        assert_eq!(
+            latest_by_key(&after, from),
+            latest_by_key(before, from),
+            "{what}"
+        );
     }
     assert!(
         after
@@ -639,7 +656,10 @@ fn verify(disk: &MemoryDisk, recovery_point: i64, before: &BTreeMap<i64, OwnedRe
     assert!(!left(".tmp") && !left(".merged"), "{what}: {names:?}");
     // And it can be compacted again.
     compact(&mut disk, &mut log, NOW, 9);
-    assert_eq!(known(&contents(&mut disk, &mut log).0, 0), known(before, 0));
+    assert_eq!(
+        latest_by_key(&contents(&mut disk, &mut log).0, 0),
+        latest_by_key(before, 0)
+    );
 }
 
 /// Compacts until the disk crashes; whether it did.
@@ -651,9 +671,9 @@ fn compact_until_crash(disk: &MemoryDisk, log: &mut Log, at: u64, short: usize) 
     let mut cleaning = log
         .begin_cleaning(&mut disk.clone(), NOW, end, &rules(1))
         .unwrap();
-    while !cleaning.is_over() {
+    while !cleaning.is_finished() {
         cleaning.step(&mut failing, 300, || true);
-        if log.take_cleaned(&mut failing, &mut cleaning).is_err() {
+        if log.swap_in_cleaned(&mut failing, &mut cleaning).is_err() {
             return true;
         }
     }
@@ -680,7 +700,7 @@ fn a_kill_at_any_moment_leaves_the_old_or_the_new_segments() {
 
 #[test]
 fn a_power_loss_at_any_moment_loses_nothing_either() {
-    let (base, before) = before_the_crash(MemoryDisk::with_power());
+    let (base, before) = before_the_crash(MemoryDisk::with_sync_tracking());
     for at in 0.. {
         let mut crashed = false;
         for seed in 0..4 {
@@ -696,22 +716,22 @@ fn a_power_loss_at_any_moment_loses_nothing_either() {
 }
 
 #[test]
-fn a_disk_that_refuses_costs_the_run_and_no_record() {
-    use crate::{Fault, Operation};
+fn a_disk_error_fails_the_run_and_loses_no_record() {
+    use crate::{DiskFault, DiskOperation};
     let (base, before) = before_the_crash(MemoryDisk::new());
     for operation in [
-        Operation::Write,
-        Operation::Rename,
-        Operation::Remove,
-        Operation::Sync,
+        DiskOperation::Write,
+        DiskOperation::Rename,
+        DiskOperation::Remove,
+        DiskOperation::Sync,
     ] {
         for times in [1, 2, 5, 1_000] {
             let mut disk = base.fork();
             let mut log = reopened(&disk);
             let plan = FaultPlan::default();
-            plan.add(Fault {
+            plan.add(DiskFault {
                 operation,
-                path_end: String::new(),
+                path_suffix: String::new(),
                 error: std::io::ErrorKind::StorageFull,
                 short_write: 10,
                 times: Some(times),
@@ -719,22 +739,26 @@ fn a_disk_that_refuses_costs_the_run_and_no_record() {
             let mut failing = FailingDisk::new(Box::new(disk.clone()), plan.clone());
             let end = log.log_end();
             let mut cleaning = log.begin_cleaning(&mut disk, NOW, end, &rules(1)).unwrap();
-            while !cleaning.is_over() {
+            while !cleaning.is_finished() {
                 cleaning.step(&mut failing, 300, || true);
-                if log.take_cleaned(&mut failing, &mut cleaning).is_err() {
+                if log.swap_in_cleaned(&mut failing, &mut cleaning).is_err() {
                     break;
                 }
             }
             cleaning.discard(&mut failing);
             let (now, _) = contents(&mut failing, &mut log);
-            assert_eq!(known(&now, 0), known(&before, 0), "{operation:?}, {times}");
+            assert_eq!(
+                latest_by_key(&now, 0),
+                latest_by_key(&before, 0),
+                "{operation:?}, {times}"
+            );
             plan.heal();
             // What could not be removed goes before the log is cut, or stays out of the way.
             log.truncate_to(&mut failing, NOW, Offset(70)).unwrap();
             let state = log.close_clean(&mut disk).unwrap();
             drop(log);
             cleaning.discard(&mut disk);
-            let opening = Opening::Clean(Box::new(state));
+            let opening = LogOpenMode::Clean(Box::new(state));
             let (mut log, _) = open(&mut disk, config(), opening);
             let (after, _) = contents(&mut disk, &mut log);
             let cut = before.range(..log.log_end().0);
@@ -747,7 +771,7 @@ fn a_disk_that_refuses_costs_the_run_and_no_record() {
 #[derive(Debug, Clone)]
 enum Step {
     Append {
-        pairs: Vec<Pair>,
+        pairs: Vec<KeyValue>,
         codec: usize,
         producer: bool,
     },
@@ -776,7 +800,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn readers_know_the_same_with_and_without_compaction(steps in prop::collection::vec(step(), 1..80)) {
+    fn compaction_preserves_the_latest_value_of_each_key(steps in prop::collection::vec(step(), 1..80)) {
         let mut disk = MemoryDisk::new();
         let mut log = fresh(&mut disk, config());
         let mut all = BTreeMap::new();
@@ -784,7 +808,7 @@ proptest! {
         for step in steps {
             match step {
                 Step::Append { pairs, codec, producer } => {
-                    let mut builder = keyed(&pairs, Codec::ALL[codec]);
+                    let mut builder = keyed(&pairs, CompressionCodec::ALL[codec]);
                     if producer {
                         builder.set_producer(ProducerId(1), ProducerEpoch(0), sequence);
                         sequence += pairs.len() as i32;
@@ -808,13 +832,13 @@ proptest! {
                 Step::Restart { clean } => {
                     log.sync_now(&mut disk).unwrap();
                     let opening = if clean {
-                        Opening::Clean(Box::new(log.close_clean(&mut disk).unwrap()))
+                        LogOpenMode::Clean(Box::new(log.close_clean(&mut disk).unwrap()))
                     } else {
                         unclean(log.recovery_point().0)
                     };
                     let producers = log.producers().clone();
                     let (again, recovered) = open(&mut disk, config(), opening);
-                    prop_assert_eq!((recovered.cut_bytes, recovered.damages.len()), (0, 0));
+                    prop_assert_eq!((recovered.truncated_bytes, recovered.damages.len()), (0, 0));
                     log = again;
                     prop_assert_eq!(log.producers().count(), producers.count());
                 }
@@ -823,7 +847,7 @@ proptest! {
             prop_assert!(left.iter().all(|(offset, record)| all[offset] == *record));
             let end = log.log_end().0;
             for from in [0, end / 3, end * 2 / 3] {
-                prop_assert_eq!(known(&left, from), known(&all, from));
+                prop_assert_eq!(latest_by_key(&left, from), latest_by_key(&all, from));
             }
         }
     }

@@ -24,12 +24,12 @@ fn config() -> LogConfig {
     }
 }
 
-/// What a client and an operator were told before the crash.
+/// What was acknowledged to the client and the operator before the crash.
 #[derive(Debug, Default, Clone)]
-struct Told {
+struct Acknowledged {
     /// Every batch as stored, by base offset: acked ones, and the one under way.
     acked: BTreeMap<i64, Bytes>,
-    under_way: Option<Bytes>,
+    in_flight: Option<Bytes>,
     /// Everything below was reported as synced.
     synced: i64,
     log_start: i64,
@@ -38,69 +38,78 @@ struct Told {
 }
 
 /// One run: opens, appends, syncs, deletes, closes. Ends at the first error.
-fn run(disk: &mut dyn Disk, told: &mut Told, rounds: i32) -> Result<(), AppendError> {
+fn run(
+    disk: &mut dyn Disk,
+    acknowledged: &mut Acknowledged,
+    rounds: i32,
+) -> Result<(), AppendError> {
     let (mut home, mut last) = BrokerDir::open(disk, Path::new(ROOT), BrokerId(1))?;
-    let opening = last.opening(NAME);
+    let opening = last.take_open_mode(NAME);
     let log_dir = home.log_dir(NAME);
     let (mut log, _) = Log::open(disk, &log_dir, config().into(), NOW, opening)?;
     for n in 0..rounds {
-        append(disk, &mut log, told, n)?;
+        append(disk, &mut log, acknowledged, n)?;
         match n % 6 {
             2 => {
                 log.sync_now(disk)?;
-                told.synced = log.recovery_point().0;
+                acknowledged.synced = log.recovery_point().0;
                 let points = BTreeMap::from([(NAME.to_owned(), log.recovery_point())]);
                 home.write_recovery_points(disk, &points)?;
             }
             4 => {
-                told.deleting = log.log_end().0;
+                acknowledged.deleting = log.log_end().0;
                 log.apply_retention(disk, NOW, log.log_end())?;
-                told.log_start = log.log_start().0;
-                told.deleting = told.log_start;
+                acknowledged.log_start = log.log_start().0;
+                acknowledged.deleting = acknowledged.log_start;
             }
             5 => {
                 let start = log.log_start() + 1;
-                told.deleting = start.0;
+                acknowledged.deleting = start.0;
                 log.set_log_start(disk, start)?;
-                told.log_start = start.0;
+                acknowledged.log_start = start.0;
             }
             _ => {}
         }
-        log.check();
+        log.check_invariants();
     }
     let state = log.close_clean(disk)?;
-    told.synced = log.log_end().0;
+    acknowledged.synced = log.log_end().0;
     let states = BTreeMap::from([(NAME.to_owned(), state)]);
     home.write_clean_stop(disk, &states)?;
     Ok(())
 }
 
-fn append(disk: &mut dyn Disk, log: &mut Log, told: &mut Told, n: i32) -> Result<(), AppendError> {
+fn append(
+    disk: &mut dyn Disk,
+    log: &mut Log,
+    acknowledged: &mut Acknowledged,
+    n: i32,
+) -> Result<(), AppendError> {
     let base = log.log_end();
     let epoch = LeaderEpoch(1 + n / 7);
     let sequence = base.0 as i32;
     let batch = produced(2, 77, 0, sequence);
     let mut stored = batch.to_vec();
     klar_wire::records::set_base(&mut stored, base, epoch);
-    told.under_way = Some(stored.into());
+    acknowledged.in_flight = Some(stored.into());
     log.append(disk, Time(NOW.0 + i64::from(n)), batch, epoch)?;
-    let stored = told.under_way.take().expect("set above");
-    told.acked.insert(base.0, stored);
+    let stored = acknowledged.in_flight.take().expect("set above");
+    acknowledged.acked.insert(base.0, stored);
     Ok(())
 }
 
-/// Opens what the crash left and holds it against what was told.
-fn verify(disk: &mut dyn Disk, told: &Told, may_lose_from: i64, what: &str) {
+/// Opens the log after the crash and compares it with what was acknowledged.
+fn verify(disk: &mut dyn Disk, acknowledged: &Acknowledged, may_lose_from: i64, what: &str) {
     let (home, mut last) = BrokerDir::open(disk, Path::new(ROOT), BrokerId(1))
         .unwrap_or_else(|error| panic!("{what}: {error}"));
-    let opening = last.opening(NAME);
+    let opening = last.take_open_mode(NAME);
     let (mut log, recovered) = Log::open(disk, &home.log_dir(NAME), config().into(), NOW, opening)
         .unwrap_or_else(|error| panic!("{what}: {error}"));
-    log.check();
+    log.check_invariants();
     assert_eq!(recovered.damages, [], "{what}");
     let (start, end) = (log.log_start().0, log.log_end().0);
     assert!(
-        start <= told.log_start.max(told.deleting),
+        start <= acknowledged.log_start.max(acknowledged.deleting),
         "{what}: starts at {start}"
     );
     assert!(end >= may_lose_from, "{what}: ends at {end}");
@@ -113,12 +122,12 @@ fn verify(disk: &mut dyn Disk, told: &Told, may_lose_from: i64, what: &str) {
             "{what}: gap in front of {base}"
         );
         due = Some(base + 2);
-        match told.acked.get(&base) {
+        match acknowledged.acked.get(&base) {
             Some(acked) => assert_eq!(acked, batch, "{what}"),
-            None => assert_eq!(told.under_way.as_ref(), Some(batch), "{what}"),
+            None => assert_eq!(acknowledged.in_flight.as_ref(), Some(batch), "{what}"),
         }
     }
-    for base in told
+    for base in acknowledged
         .acked
         .keys()
         .filter(|base| **base >= start && **base + 2 <= may_lose_from)
@@ -153,11 +162,16 @@ fn idempotence_holds(disk: &mut dyn Disk, log: &mut Log, what: &str) {
 }
 
 /// Runs until the crash; `None` if the run ended before it.
-fn crashed(memory: &MemoryDisk, told: &mut Told, at: u64, short: usize) -> Option<()> {
+fn crashed(
+    memory: &MemoryDisk,
+    acknowledged: &mut Acknowledged,
+    at: u64,
+    short: usize,
+) -> Option<()> {
     let plan = FaultPlan::default();
     plan.crash_at(at, short);
     let mut disk = FailingDisk::new(Box::new(memory.clone()), plan);
-    match run(&mut disk, told, 20) {
+    match run(&mut disk, acknowledged, 20) {
         Ok(()) => None,
         Err(AppendError::Storage(StorageError::Io { .. } | StorageError::SyncFailed { .. })) => {
             Some(())
@@ -171,11 +185,11 @@ fn a_process_crash_between_any_two_operations_loses_nothing_acked() {
     for short in [0, 30, 100_000] {
         for at in 0.. {
             let disk = MemoryDisk::new();
-            let mut told = Told::default();
-            let ended = crashed(&disk, &mut told, at, short).is_none();
+            let mut acknowledged = Acknowledged::default();
+            let ended = crashed(&disk, &mut acknowledged, at, short).is_none();
             let what = format!("crash at operation {at}, {short} bytes of it written");
-            let end = told.acked.keys().last().map_or(0, |base| base + 2);
-            verify(&mut disk.clone(), &told, end, &what);
+            let end = acknowledged.acked.keys().last().map_or(0, |base| base + 2);
+            verify(&mut disk.clone(), &acknowledged, end, &what);
             if ended {
                 assert!(at > 100, "only {at} operations");
                 break;
@@ -189,12 +203,12 @@ fn a_power_loss_between_any_two_operations_loses_nothing_synced() {
     for at in 0.. {
         let mut ended = false;
         for seed in 0..6 {
-            let disk = MemoryDisk::with_power();
-            let mut told = Told::default();
-            ended = crashed(&disk, &mut told, at, 200).is_none();
+            let disk = MemoryDisk::with_sync_tracking();
+            let mut acknowledged = Acknowledged::default();
+            ended = crashed(&disk, &mut acknowledged, at, 200).is_none();
             disk.lose_power(seed * 1_000_003 + at);
             let what = format!("power loss at operation {at}, seed {seed}");
-            verify(&mut disk.clone(), &told, told.synced, &what);
+            verify(&mut disk.clone(), &acknowledged, acknowledged.synced, &what);
         }
         if ended {
             break;
@@ -206,19 +220,19 @@ fn a_power_loss_between_any_two_operations_loses_nothing_synced() {
 fn a_second_crash_while_recovering_loses_nothing_either() {
     for first in (40..160).step_by(9) {
         let disk = MemoryDisk::new();
-        let mut told = Told::default();
-        crashed(&disk, &mut told, first, 50);
-        let end = told.acked.keys().last().map_or(0, |base| base + 2);
+        let mut acknowledged = Acknowledged::default();
+        crashed(&disk, &mut acknowledged, first, 50);
+        let end = acknowledged.acked.keys().last().map_or(0, |base| base + 2);
         for second in 0..40 {
             let disk = disk.fork();
             let plan = FaultPlan::default();
             plan.crash_at(second, 10);
             let mut failing = FailingDisk::new(Box::new(disk.clone()), plan);
-            let mut later = told.clone();
-            // Opening only: nothing new is told.
+            let mut later = acknowledged.clone();
+            // It only opens the log, so nothing new is acknowledged.
             let opened = BrokerDir::open(&mut failing, Path::new(ROOT), BrokerId(1));
             if let Ok((home, mut last)) = opened {
-                let opening = last.opening(NAME);
+                let opening = last.take_open_mode(NAME);
                 let _ = Log::open(
                     &mut failing,
                     &home.log_dir(NAME),
@@ -237,7 +251,7 @@ fn a_second_crash_while_recovering_loses_nothing_either() {
 #[test]
 fn epochs_cut_off_the_end_do_not_come_back_behind_other_batches() {
     for seed in 0..32 {
-        let disk = MemoryDisk::with_power();
+        let disk = MemoryDisk::with_sync_tracking();
         let mut log = fresh(&mut disk.clone(), cold());
         let append = |log: &mut Log, epoch| {
             let batch = batch(5, b"v", 1_000);
@@ -248,7 +262,7 @@ fn epochs_cut_off_the_end_do_not_come_back_behind_other_batches() {
         append(&mut log, 5);
         append(&mut log, 6);
         log.sync_now(&mut disk.clone()).unwrap();
-        // What another leader says stands where epoch 6 began. Only the batches reach the medium.
+        // Another leader's batches replace those of epoch 6. Only the batches reach the disk.
         log.truncate_to(&mut disk.clone(), NOW, Offset(7)).unwrap();
         append(&mut log, 9);
         append(&mut log, 9);
@@ -258,7 +272,7 @@ fn epochs_cut_off_the_end_do_not_come_back_behind_other_batches() {
         drop(log);
         disk.lose_power(seed);
         let (log, _) = open(&mut disk.clone(), cold(), unclean(0));
-        log.check();
+        log.check_invariants();
         let starts = [(LeaderEpoch(5), Offset(0)), (LeaderEpoch(9), Offset(5))];
         assert_eq!(log.epochs().starts(), starts, "seed {seed}");
         assert_eq!(log.log_end(), Offset(15), "seed {seed}");

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use klar_base::ids::Offset;
 
 use super::support::*;
-use crate::{Disk, Log, LogConfig, MemoryDisk, Opening, ReadError, Recovered};
+use crate::{Disk, Log, LogConfig, LogOpenMode, MemoryDisk, ReadError, RecoveryReport};
 
 const BATCHES: usize = 4;
 const END: i64 = 3 * BATCHES as i64;
@@ -15,7 +15,7 @@ const END: i64 = 3 * BATCHES as i64;
 const EPOCH_BYTES: Range<usize> = 12..16;
 
 /// One segment, and where its batches lie.
-struct Victim {
+struct SegmentFixture {
     disk: MemoryDisk,
     path: std::path::PathBuf,
     file: Vec<u8>,
@@ -29,13 +29,13 @@ fn one_segment() -> LogConfig {
     }
 }
 
-impl Victim {
-    fn new() -> Victim {
+impl SegmentFixture {
+    fn new() -> SegmentFixture {
         let (mut disk, _, stored) = filled_with(one_segment(), BATCHES, 2);
         let path = dir().join("00000000000000000000.log");
         let file = get_file(&mut disk, &path);
         assert_eq!(file, stored.concat());
-        Victim {
+        SegmentFixture {
             disk,
             path,
             file,
@@ -48,18 +48,18 @@ impl Victim {
     }
 
     /// Opens a copy of the log whose segment holds `file`.
-    fn open_with(&self, file: &[u8], recovery_point: i64) -> (MemoryDisk, Log, Recovered) {
+    fn open_with(&self, file: &[u8], recovery_point: i64) -> (MemoryDisk, Log, RecoveryReport) {
         let mut disk = self.disk.fork();
         put_file(&mut disk, &self.path, file);
         let (log, recovered) = open(&mut disk, one_segment(), unclean(recovery_point));
-        log.check();
+        log.check_invariants();
         (disk, log, recovered)
     }
 
     /// The log must hold exactly the batches in `kept`, with the offsets in `damaged` lost.
     fn expect(
         &self,
-        (mut disk, mut log, recovered): (MemoryDisk, Log, Recovered),
+        (mut disk, mut log, recovered): (MemoryDisk, Log, RecoveryReport),
         kept: &[Bytes],
         damaged: Option<Range<i64>>,
         end: i64,
@@ -74,12 +74,12 @@ impl Victim {
             let error = log.read(&mut disk, Offset(offset), Offset(end), 1, true);
             assert!(matches!(error, Err(ReadError::Corrupt { .. })), "{what}");
         }
-        self.goes_on(disk, log, kept, what);
+        self.assert_appendable(disk, log, kept, what);
     }
 
     /// The log takes another batch, and opening it again shows the same.
-    fn goes_on(&self, mut disk: MemoryDisk, mut log: Log, kept: &[Bytes], what: &str) {
-        let damages = log.damages();
+    fn assert_appendable(&self, mut disk: MemoryDisk, mut log: Log, kept: &[Bytes], what: &str) {
+        let damages = log.damaged_ranges();
         let more = batch(1, b"behind", 1_000_000);
         log.append(&mut disk, NOW, more, EPOCH).unwrap();
         let end = log.log_end();
@@ -88,15 +88,15 @@ impl Victim {
         assert_eq!(before.len(), kept.len() + 1, "{what}");
         let (mut again, recovered) = open(&mut disk, one_segment(), unclean(end.0));
         assert_eq!(again.log_end(), end, "{what}");
-        assert_eq!(recovered.cut_bytes, 0, "{what}");
+        assert_eq!(recovered.truncated_bytes, 0, "{what}");
         assert_eq!(read_all(&mut disk, &mut again, Offset(0)), before, "{what}");
-        assert_eq!(again.damages().len(), damages.len(), "{what}");
+        assert_eq!(again.damaged_ranges().len(), damages.len(), "{what}");
     }
 }
 
 #[test]
 fn cut_at_every_byte() {
-    let victim = Victim::new();
+    let victim = SegmentFixture::new();
     for recovery_point in [0, 6, END] {
         for len in 0..=victim.file.len() {
             let what = format!("cut to {len}, recovery point {recovery_point}");
@@ -106,7 +106,7 @@ fn cut_at_every_byte() {
             let kept = &victim.stored[..whole];
             if end >= recovery_point {
                 let cut = (len - victim.bytes_of(whole)) as u64;
-                assert_eq!(opened.2.cut_bytes, cut, "{what}");
+                assert_eq!(opened.2.truncated_bytes, cut, "{what}");
                 victim.expect(opened, kept, None, end, &what);
             } else {
                 let mut disk = opened.0.clone();
@@ -120,7 +120,7 @@ fn cut_at_every_byte() {
 
 #[test]
 fn flipped_at_every_bit() {
-    let victim = Victim::new();
+    let victim = SegmentFixture::new();
     for recovery_point in [0, 6, END] {
         for bit in 0..victim.file.len() * 8 {
             let mut file = victim.file.clone();
@@ -138,12 +138,12 @@ fn flipped_at_every_bit() {
                 assert_eq!(get_file(&mut disk, &victim.path), file, "{what}");
                 victim.expect(opened, &kept, Some(first..first + 3), END, &what);
             } else if EPOCH_BYTES.contains(&(bit / 8 - victim.bytes_of(hit))) {
-                // Covered by no checksum: a later epoch is believed, and then what follows is not.
+                // No checksum covers the epoch: a later one is accepted, and then the following batches are rejected.
                 let kept = opened.1.log_end().0 / 3;
                 assert!([hit as i64, hit as i64 + 1].contains(&kept), "{what}");
             } else {
                 let cut = (victim.file.len() - victim.bytes_of(hit)) as u64;
-                assert_eq!(opened.2.cut_bytes, cut, "{what}");
+                assert_eq!(opened.2.truncated_bytes, cut, "{what}");
                 victim.expect(opened, &victim.stored[..hit], None, first, &what);
             }
         }
@@ -152,12 +152,12 @@ fn flipped_at_every_bit() {
 
 #[test]
 fn without_a_recovery_point_only_the_torn_tail_is_cut() {
-    let victim = Victim::new();
+    let victim = SegmentFixture::new();
     let open_with = |file: &[u8]| {
         let mut disk = victim.disk.fork();
         put_file(&mut disk, &victim.path, file);
-        let (log, recovered) = open(&mut disk, one_segment(), Opening::Unknown);
-        log.check();
+        let (log, recovered) = open(&mut disk, one_segment(), LogOpenMode::Unknown);
+        log.check_invariants();
         assert_eq!(log.recovery_point(), Offset(0), "nothing says it is synced");
         (disk, log, recovered)
     };
@@ -177,7 +177,7 @@ fn without_a_recovery_point_only_the_torn_tail_is_cut() {
     }
     for torn in [1, 50, 61, 70] {
         let opened = open_with(&victim.file[..victim.bytes_of(3) + torn]);
-        assert_eq!(opened.2.cut_bytes, torn as u64);
+        assert_eq!(opened.2.truncated_bytes, torn as u64);
         victim.expect(opened, &victim.stored[..3], None, 9, "torn");
     }
 }
@@ -197,7 +197,7 @@ fn flipped_after_a_clean_stop_only_the_hit_batch_is_lost() {
             let mut file = get_file(&mut disk, &path);
             file[byte as usize] ^= 0x10;
             put_file(&mut disk, &path, &file);
-            let opening = Opening::Clean(Box::new(state.clone()));
+            let opening = LogOpenMode::Clean(Box::new(state.clone()));
             let (mut log, recovered) = open(&mut disk, cold(), opening);
             assert!(recovered.clean);
             let found = read_all(&mut disk, &mut log, Offset(0));
@@ -205,8 +205,8 @@ fn flipped_after_a_clean_stop_only_the_hit_batch_is_lost() {
             let missing = stored.iter().filter(|batch| !found.contains(batch));
             assert_eq!(missing.count(), 1, "byte {byte} of {}", path.display());
             assert_eq!(found.len(), 19);
-            assert_eq!(log.damages().len(), 1);
-            assert!(log.trouble().is_some());
+            assert_eq!(log.damaged_ranges().len(), 1);
+            assert!(log.problem_description().is_some());
         }
     }
 }
@@ -230,12 +230,12 @@ fn a_missing_segment_below_the_recovery_point_is_a_gap() {
         );
         let (log, recovered) = open(&mut disk, cold(), unclean(0));
         assert_eq!(log.log_end(), *base);
-        assert_eq!(recovered.cut_bytes > 0, n + 1 < bases.len());
+        assert_eq!(recovered.truncated_bytes > 0, n + 1 < bases.len());
     }
 }
 
 #[test]
-fn a_batch_hidden_in_a_damaged_record_is_not_believed() {
+fn a_batch_hidden_in_a_damaged_record_is_ignored() {
     let mut disk = MemoryDisk::new();
     let mut log = fresh(&mut disk, one_segment());
     let mut hidden = batch(1, b"hidden", 0).to_vec();

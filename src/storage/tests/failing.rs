@@ -1,4 +1,4 @@
-//! Disks that refuse: full ones, unsyncable ones, unreadable ones.
+//! Tests with failing disks: full, unsyncable and unreadable ones.
 
 use std::io::ErrorKind;
 
@@ -6,21 +6,21 @@ use klar_base::ids::{LeaderEpoch, Offset};
 
 use super::support::*;
 use crate::{
-    AppendError, FailingDisk, Fault, FaultPlan, Log, LogConfig, MemoryDisk, Note, Operation,
-    StorageError,
+    AppendError, DiskFault, DiskOperation, FailingDisk, FaultPlan, Log, LogConfig, LogNotice,
+    MemoryDisk, StorageError,
 };
 
 fn failing() -> (FailingDisk, FaultPlan, MemoryDisk) {
-    let memory = MemoryDisk::with_power();
+    let memory = MemoryDisk::with_sync_tracking();
     let plan = FaultPlan::default();
     let disk = FailingDisk::new(Box::new(memory.clone()), plan.clone());
     (disk, plan, memory)
 }
 
-fn fault(operation: Operation, path_end: &str, short_write: usize) -> Fault {
-    Fault {
+fn fault(operation: DiskOperation, path_end: &str, short_write: usize) -> DiskFault {
+    DiskFault {
         operation,
-        path_end: path_end.to_owned(),
+        path_suffix: path_end.to_owned(),
         error: ErrorKind::StorageFull,
         short_write,
         times: None,
@@ -38,9 +38,9 @@ fn a_full_disk_is_rolled_back_reads_go_on_and_writes_resume() {
                     .unwrap();
             }
             let stored = read_all(&mut disk, &mut log, Offset(0));
-            plan.add(fault(Operation::Write, ".log", short));
+            plan.add(fault(DiskOperation::Write, ".log", short));
             if also_truncate {
-                plan.add(fault(Operation::Truncate, ".log", 0));
+                plan.add(fault(DiskOperation::Truncate, ".log", 0));
             }
             for _ in 0..2 {
                 let error = log
@@ -52,7 +52,7 @@ fn a_full_disk_is_rolled_back_reads_go_on_and_writes_resume() {
                 ));
                 assert_eq!(log.log_end(), Offset(9));
                 assert_eq!(read_all(&mut disk, &mut log, Offset(0)), stored);
-                assert!(log.trouble().is_some());
+                assert!(log.problem_description().is_some());
             }
             // Killed while the disk is full: what was acked is there, and no more.
             let (mut other, _) = open(&mut memory.fork(), small(), unclean(0));
@@ -60,18 +60,18 @@ fn a_full_disk_is_rolled_back_reads_go_on_and_writes_resume() {
             plan.heal();
             log.append(&mut disk, NOW, batch(1, &[7; 5], 0), EPOCH)
                 .unwrap();
-            assert_eq!(log.trouble(), None);
-            let notes = log.take_notes();
+            assert_eq!(log.problem_description(), None);
+            let notes = log.take_notices();
             let failed = notes
                 .iter()
-                .filter(|n| matches!(n, Note::WriteFailed { .. }));
+                .filter(|n| matches!(n, LogNotice::WriteFailed { .. }));
             let healed = notes
                 .iter()
-                .filter(|n| matches!(n, Note::WriteHealed { .. }));
+                .filter(|n| matches!(n, LogNotice::WriteRecovered { .. }));
             assert_eq!((failed.count(), healed.count()), (1, 1));
             let now = read_all(&mut disk, &mut log, Offset(0));
             let (mut other, recovered) = open(&mut memory.fork(), small(), unclean(0));
-            assert_eq!(recovered.cut_bytes, 0);
+            assert_eq!(recovered.truncated_bytes, 0);
             assert_eq!(read_all(&mut memory.fork(), &mut other, Offset(0)), now);
         }
     }
@@ -89,7 +89,7 @@ fn a_full_disk_at_any_other_write_of_an_append_changes_nothing() {
         let mut log = fresh(&mut disk, small());
         let mut acked = 0;
         for n in 0..30 {
-            plan.add(fault(Operation::Write, ending, 3));
+            plan.add(fault(DiskOperation::Write, ending, 3));
             let refused = log
                 .append(&mut disk, NOW, batch(3, &[n; 40], 0), EPOCH)
                 .is_err();
@@ -100,7 +100,7 @@ fn a_full_disk_at_any_other_write_of_an_append_changes_nothing() {
             }
             acked += 1;
             assert_eq!(log.log_end(), Offset(3 * acked));
-            log.check();
+            log.check_invariants();
         }
         let stored = read_all(&mut disk, &mut log, Offset(0));
         let mut disk = memory.fork();
@@ -123,9 +123,9 @@ fn a_failed_sync_is_never_trusted() {
     assert_eq!(log.recovery_point(), Offset(3));
     log.append(&mut disk, NOW, batch(3, b"not", 0), EPOCH)
         .unwrap();
-    plan.add(Fault {
+    plan.add(DiskFault {
         times: Some(1),
-        ..fault(Operation::Sync, ".log", 0)
+        ..fault(DiskOperation::Sync, ".log", 0)
     });
     assert!(!synced(&mut log, &mut disk));
     // The next sync would succeed, and would prove nothing.
@@ -168,16 +168,16 @@ fn a_sync_begun_before_a_truncation_proves_nothing() {
     assert!(!log.needs_sync());
 }
 
-/// A follower whose disk refused while it cut its log kept the cut records' sequences: led again, it acknowledged
-/// their repetition as a duplicate of what was gone.
+/// Regression: a follower whose truncation failed kept the sequences of the truncated records. As leader it
+/// acknowledged their retries as duplicates of records that no longer existed.
 #[test]
 fn p2_a_cut_that_failed_half_way_is_finished_before_anything_is_appended() {
     let producer = |sequence| produced(2, 7, 0, sequence);
     let steps = [
-        (Operation::Write, ".log.tmp"),
-        (Operation::Rename, ".log.tmp"),
-        (Operation::Write, "leader-epoch-checkpoint.tmp"),
-        (Operation::Rename, "leader-epoch-checkpoint.tmp"),
+        (DiskOperation::Write, ".log.tmp"),
+        (DiskOperation::Rename, ".log.tmp"),
+        (DiskOperation::Write, "leader-epoch-checkpoint.tmp"),
+        (DiskOperation::Rename, "leader-epoch-checkpoint.tmp"),
     ];
     for (operation, path_end) in steps {
         let (mut disk, plan, memory) = failing();
@@ -189,7 +189,7 @@ fn p2_a_cut_that_failed_half_way_is_finished_before_anything_is_appended() {
         let failed = log.truncate_to(&mut disk, NOW, Offset(2)).is_err();
         assert!(failed, "{operation:?} {path_end}");
         assert_eq!(log.log_end(), Offset(2), "{operation:?} {path_end}");
-        // Of what is gone by its end nothing is told by its epochs either.
+        // The epoch cache does not report the truncated records either.
         assert_eq!(log.epochs().latest(), EPOCH, "{operation:?} {path_end}");
         let refused = log.append(&mut disk, NOW, producer(2), EPOCH);
         assert!(refused.is_err(), "{operation:?} {path_end}");
@@ -204,14 +204,14 @@ fn p2_a_cut_that_failed_half_way_is_finished_before_anything_is_appended() {
     }
 }
 
-/// A controller's follower died while its log was to go on behind a snapshot. The old epochs stayed, and when it was
-/// elected it told others that what they had before the snapshot was something else.
+/// Regression: a quorum follower crashed while restarting its log after a snapshot. The old epochs remained, and once
+/// elected it told the others that their logs had diverged before the snapshot.
 #[test]
-fn a_log_that_was_to_begin_anew_tells_nothing_of_what_was_in_front() {
+fn an_interrupted_log_restart_forgets_the_old_epochs() {
     for (operation, path_end) in [
-        (Operation::Remove, ".log"),
-        (Operation::Write, "leader-epoch-checkpoint.tmp"),
-        (Operation::Rename, "leader-epoch-checkpoint.tmp"),
+        (DiskOperation::Remove, ".log"),
+        (DiskOperation::Write, "leader-epoch-checkpoint.tmp"),
+        (DiskOperation::Rename, "leader-epoch-checkpoint.tmp"),
     ] {
         let (mut disk, plan, memory) = failing();
         let mut log = fresh(&mut disk, small());
@@ -235,7 +235,7 @@ fn an_unreadable_file_is_an_error_and_changes_nothing() {
             .unwrap();
     }
     let stored = read_all(&mut disk, &mut log, Offset(0));
-    plan.add(fault(Operation::Read, ".log", 0));
+    plan.add(fault(DiskOperation::Read, ".log", 0));
     assert!(
         log.read(&mut disk, Offset(4), Offset(60), 100, true)
             .is_err()
@@ -251,9 +251,9 @@ fn an_unreadable_file_is_an_error_and_changes_nothing() {
 
 /// After a failed sync the kernel may have dropped what was written. What lies there instead is damage.
 #[test]
-fn what_a_failed_sync_dropped_is_not_given_out() {
+fn data_dropped_by_a_failed_sync_is_not_served() {
     for seed in 0..20 {
-        let mut disk = MemoryDisk::with_power();
+        let mut disk = MemoryDisk::with_sync_tracking();
         let config = LogConfig {
             segment_bytes: 100_000,
             ..cold()

@@ -6,7 +6,8 @@ use klar_base::ids::{BrokerId, Offset};
 
 use super::support::*;
 use crate::{
-    BrokerDir, DirLock, Disk, Identity, Log, LogState, MemoryDisk, Opening, StorageError, dump,
+    BrokerDir, ClusterIdentity, DirLock, Disk, Log, LogOpenMode, LogState, MemoryDisk,
+    StorageError, dump,
 };
 
 /// Endings of the small files of a log.
@@ -24,7 +25,7 @@ fn is_small(path: &std::path::Path) -> bool {
 }
 
 #[test]
-fn every_flipped_byte_in_an_index_snapshot_or_checkpoint_is_made_good() {
+fn every_flipped_byte_in_an_index_snapshot_or_checkpoint_is_repaired() {
     let (mut disk, mut log, stored) = filled(cold(), 12);
     log.append(&mut disk, NOW, produced(1, 4, 0, 0), EPOCH)
         .unwrap();
@@ -37,11 +38,11 @@ fn every_flipped_byte_in_an_index_snapshot_or_checkpoint_is_made_good() {
             let mut file = get_file(&mut disk, &path);
             file[byte] ^= 0x40;
             put_file(&mut disk, &path, &file);
-            for opening in [Opening::Clean(Box::new(state.clone())), unclean(37)] {
+            for opening in [LogOpenMode::Clean(Box::new(state.clone())), unclean(37)] {
                 let mut disk = disk.fork();
                 let (mut log, recovered) = open(&mut disk, cold(), opening);
                 let what = format!("byte {byte} of {}", path.display());
-                assert_eq!(recovered.cut_bytes, 0, "{what}");
+                assert_eq!(recovered.truncated_bytes, 0, "{what}");
                 assert_eq!(recovered.damages.len(), 0, "{what}");
                 let found = read_all(&mut disk, &mut log, Offset(4));
                 assert_eq!(found[..11], stored[1..], "{what}");
@@ -94,13 +95,13 @@ fn a_file_of_a_newer_version_is_refused_and_left_untouched() {
 }
 
 #[test]
-fn a_clean_stop_is_believed_once() {
+fn a_clean_stop_file_is_used_only_once() {
     let root = std::path::Path::new("/klar");
     let mut disk = MemoryDisk::new();
     let (mut home, mut last) = BrokerDir::open(&mut disk, root, BrokerId(1)).unwrap();
     assert!(!last.clean);
-    assert_eq!(last.opening("t-0"), unclean(0));
-    let (mut log, _) = open(&mut disk, cold(), last.opening("t-0"));
+    assert_eq!(last.take_open_mode("t-0"), unclean(0));
+    let (mut log, _) = open(&mut disk, cold(), last.take_open_mode("t-0"));
     assert_eq!(home.log_dir("t-0"), dir());
     log.append(&mut disk, NOW, batch(3, b"x", 0), EPOCH)
         .unwrap();
@@ -110,33 +111,36 @@ fn a_clean_stop_is_believed_once() {
 
     let (home, mut last) = BrokerDir::open(&mut disk, root, BrokerId(1)).unwrap();
     assert!(last.clean);
-    assert_eq!(last.opening("t-0"), Opening::Clean(Box::new(state)));
+    assert_eq!(
+        last.take_open_mode("t-0"),
+        LogOpenMode::Clean(Box::new(state))
+    );
     assert_eq!(home.log_names(&mut disk).unwrap(), ["t-0"]);
 
     let (_, mut last) = BrokerDir::open(&mut disk, root, BrokerId(1)).unwrap();
     assert!(!last.clean);
-    assert_eq!(last.opening("t-0"), unclean(3));
+    assert_eq!(last.take_open_mode("t-0"), unclean(3));
 
     let path = root.join("broker-1/recovery-point-offset-checkpoint");
     put_file(&mut disk, &path, b"damaged");
     let (_, mut last) = BrokerDir::open(&mut disk, root, BrokerId(1)).unwrap();
-    assert_eq!(last.opening("t-0"), Opening::Unknown);
+    assert_eq!(last.take_open_mode("t-0"), LogOpenMode::Unknown);
 }
 
 #[test]
-fn a_directory_is_one_programs_and_keeps_its_cluster_id() {
+fn a_directory_is_locked_exclusively_and_keeps_its_cluster_id() {
     let temp = tempfile::tempdir().unwrap();
-    let lock = DirLock::take(temp.path()).unwrap();
-    let error = DirLock::take(temp.path()).unwrap_err();
+    let lock = DirLock::acquire(temp.path()).unwrap();
+    let error = DirLock::acquire(temp.path()).unwrap_err();
     assert!(matches!(error, StorageError::Locked { .. }));
     assert!(error.to_string().ends_with("is in use by another klar"));
     drop(lock);
-    DirLock::take(temp.path()).unwrap();
+    DirLock::acquire(temp.path()).unwrap();
 
     let mut disk = crate::RealDisk::new();
     for _ in 0..2 {
         let identity =
-            Identity::load_or_create(&mut disk, temp.path(), || "first".to_owned()).unwrap();
+            ClusterIdentity::load_or_create(&mut disk, temp.path(), || "first".to_owned()).unwrap();
         assert_eq!(identity.cluster_id, "first");
     }
     put_file(
@@ -144,7 +148,8 @@ fn a_directory_is_one_programs_and_keeps_its_cluster_id() {
         &temp.path().join("meta"),
         b"KLARMETA but damaged",
     );
-    let error = Identity::load_or_create(&mut disk, temp.path(), || "x".to_owned()).unwrap_err();
+    let error =
+        ClusterIdentity::load_or_create(&mut disk, temp.path(), || "x".to_owned()).unwrap_err();
     assert!(matches!(error, StorageError::Damaged { .. }));
 }
 
@@ -152,7 +157,7 @@ fn a_directory_is_one_programs_and_keeps_its_cluster_id() {
 fn everything_klar_writes_can_be_dumped() {
     let temp = tempfile::tempdir().unwrap();
     let mut disk = crate::RealDisk::new();
-    Identity::load_or_create(&mut disk, temp.path(), || "the-id".to_owned()).unwrap();
+    ClusterIdentity::load_or_create(&mut disk, temp.path(), || "the-id".to_owned()).unwrap();
     let (mut home, _) = BrokerDir::open(&mut disk, temp.path(), BrokerId(1)).unwrap();
     let config = std::sync::Arc::new(cold());
     let log_dir = home.log_dir("t-0");
@@ -176,7 +181,7 @@ fn everything_klar_writes_can_be_dumped() {
     for part in [
         "cluster the-id",
         "clean stop, 1 logs",
-        "t-0: synced in front of offset 40",
+        "t-0: synced before offset 40",
         "segment from offset 0,",
         "producer 7 epoch 0 sequence 0",
         "offset index,",
@@ -221,9 +226,9 @@ fn the_storage_page_names_every_file_and_magic() {
     }
 }
 
-/// Found by fuzzing: a right checksum over a log end that cannot be.
+/// Found by fuzzing: a valid checksum over an impossible log end.
 #[test]
-fn a_clean_stop_that_cannot_be_is_taken_for_none() {
+fn an_inconsistent_clean_stop_file_is_ignored() {
     let (mut disk, mut log, _) = filled(cold(), 12);
     let state = log.close_clean(&mut disk).unwrap();
     let possible = |change: fn(&mut LogState)| {
@@ -236,7 +241,7 @@ fn a_clean_stop_that_cannot_be_is_taken_for_none() {
         dir.write_clean_stop(&mut disk, &[("t-0".to_owned(), state)].into())
             .unwrap();
         let mut opening = open(&mut disk).1;
-        matches!(opening.opening("t-0"), Opening::Clean(_))
+        matches!(opening.take_open_mode("t-0"), LogOpenMode::Clean(_))
     };
     assert!(possible(|_| {}));
     assert!(!possible(|state| state.recovery_point = Offset(1 << 40)));
@@ -250,15 +255,19 @@ fn a_log_the_checkpoint_does_not_name_is_newer_than_it() {
     let mut disk = MemoryDisk::new();
     let open = |disk: &mut MemoryDisk| BrokerDir::open(disk, "/k".as_ref(), BrokerId(1)).unwrap();
     let (mut dir, mut last) = open(&mut disk);
-    assert_eq!(last.opening("t-0"), unclean(0), "a new broker");
+    assert_eq!(last.take_open_mode("t-0"), unclean(0), "a new broker");
     let points = [("u-0", Offset(7)), ("v-0", Offset::NONE)].map(|(n, p)| (n.to_owned(), p));
     dir.write_recovery_points(&mut disk, &points.into())
         .unwrap();
     let (mut dir, mut last) = open(&mut disk);
     assert_eq!(last.unopened().count(), 2);
-    assert_eq!(last.opening("u-0"), unclean(7));
-    assert_eq!(last.opening("v-0"), Opening::Unknown, "it was not known");
-    assert_eq!(last.opening("t-0"), unclean(0), "it is new");
+    assert_eq!(last.take_open_mode("u-0"), unclean(7));
+    assert_eq!(
+        last.take_open_mode("v-0"),
+        LogOpenMode::Unknown,
+        "it was not known"
+    );
+    assert_eq!(last.take_open_mode("t-0"), unclean(0), "it is new");
     assert_eq!(last.unopened().count(), 0);
 
     dir.lower_recovery_point(&mut disk, "u-0", Offset(3))
@@ -266,15 +275,15 @@ fn a_log_the_checkpoint_does_not_name_is_newer_than_it() {
     dir.lower_recovery_point(&mut disk, "u-0", Offset(5))
         .unwrap();
     let (_, mut last) = open(&mut disk);
-    assert_eq!(last.opening("u-0"), unclean(3), "it was cut");
-    assert_eq!(last.opening("v-0"), Opening::Unknown);
+    assert_eq!(last.take_open_mode("u-0"), unclean(3), "it was cut");
+    assert_eq!(last.take_open_mode("v-0"), LogOpenMode::Unknown);
 }
 
 #[test]
 fn a_checkpoint_counts_once_it_is_synced_and_in_place() {
     let mut disk = MemoryDisk::new();
     let open = |disk: &mut MemoryDisk| BrokerDir::open(disk, "/k".as_ref(), BrokerId(1)).unwrap();
-    let point_of = |disk: &mut MemoryDisk| open(&mut disk.fork()).1.opening("t-0");
+    let point_of = |disk: &mut MemoryDisk| open(&mut disk.fork()).1.take_open_mode("t-0");
     let points = |point| BTreeMap::from([("t-0".to_owned(), Offset(point))]);
     let (mut dir, _) = open(&mut disk);
     dir.write_recovery_points(&mut disk, &points(4)).unwrap();
@@ -282,7 +291,7 @@ fn a_checkpoint_counts_once_it_is_synced_and_in_place() {
     assert_eq!(point_of(&mut disk), unclean(4), "under way");
     dir.finish_recovery_points(&mut disk).unwrap();
     assert_eq!(point_of(&mut disk), unclean(9));
-    // A cut meanwhile: what was begun is never put in place, whether the one before says too much or not.
+    // After a truncation the pending checkpoint is discarded, whether or not the current one is too high.
     dir.begin_recovery_points(&mut disk, points(20)).unwrap();
     dir.lower_recovery_point(&mut disk, "t-0", Offset(15))
         .unwrap();

@@ -5,7 +5,10 @@ use std::io::ErrorKind;
 use klar_base::ids::{Offset, Time};
 
 use super::support::*;
-use crate::{Disk, FailingDisk, Fault, FaultPlan, LogConfig, MemoryDisk, Note, Opening, Operation};
+use crate::{
+    Disk, DiskFault, DiskOperation, FailingDisk, FaultPlan, LogConfig, LogNotice, LogOpenMode,
+    MemoryDisk,
+};
 
 fn on(memory: &MemoryDisk) -> (FailingDisk, FaultPlan) {
     let plan = FaultPlan::default();
@@ -13,10 +16,10 @@ fn on(memory: &MemoryDisk) -> (FailingDisk, FaultPlan) {
     (disk, plan)
 }
 
-fn refuse(plan: &FaultPlan, operation: Operation, path_end: &str, times: Option<u32>) {
-    plan.add(Fault {
+fn refuse(plan: &FaultPlan, operation: DiskOperation, path_end: &str, times: Option<u32>) {
+    plan.add(DiskFault {
         operation,
-        path_end: path_end.to_owned(),
+        path_suffix: path_end.to_owned(),
         error: ErrorKind::StorageFull,
         short_write: 0,
         times,
@@ -42,15 +45,15 @@ const LATER: Time = Time(1_000_000_000);
 fn retention_makes_room_on_a_full_disk() {
     let (memory, mut log, _) = filled(expiring(), 10);
     let (mut disk, plan) = on(&memory);
-    // Nothing can be written down, only files be made and removed.
-    refuse(&plan, Operation::Write, ".tmp", None);
+    // No bytes can be written, but files can be created and removed.
+    refuse(&plan, DiskOperation::Write, ".tmp", None);
     let bytes = log.bytes();
     let freed = log.apply_retention(&mut disk, LATER, Offset(30)).unwrap();
     assert_eq!((freed, log.bytes()), (bytes, 0));
     assert_eq!((log.log_start(), log.log_end()), (Offset(30), Offset(30)));
     assert!(matches!(
-        log.take_notes().last(),
-        Some(Note::Deleted { .. })
+        log.take_notices().last(),
+        Some(LogNotice::Deleted { .. })
     ));
     // Killed while it is still full: no offset is given out twice.
     let (mut log, _) = open(&mut disk, expiring(), unclean(0));
@@ -68,13 +71,13 @@ fn deleting_records_makes_room_on_a_full_disk() {
     let (mut disk, plan) = on(&memory);
     refuse(
         &plan,
-        Operation::Write,
+        DiskOperation::Write,
         "log-start-offset-checkpoint.tmp",
         Some(1),
     );
     refuse(
         &plan,
-        Operation::Write,
+        DiskOperation::Write,
         "log-start-offset-checkpoint.tmp",
         Some(1),
     );
@@ -90,7 +93,7 @@ fn deleting_records_makes_room_on_a_full_disk() {
 fn deleting_never_syncs_on_its_own() {
     let (memory, mut log, _) = filled(expiring(), 10);
     let (mut disk, plan) = on(&memory);
-    refuse(&plan, Operation::Sync, "", None);
+    refuse(&plan, DiskOperation::Sync, "", None);
     log.set_log_start(&mut disk, Offset(4)).unwrap();
     let start = dir().join("log-start-offset-checkpoint");
     let ticket = log.begin_sync().unwrap();
@@ -111,10 +114,10 @@ fn a_log_opens_on_a_full_disk_and_writes_its_indexes_once_there_is_room() {
         }
     }
     let (mut disk, plan) = on(&memory);
-    refuse(&plan, Operation::Write, "", None);
+    refuse(&plan, DiskOperation::Write, "", None);
     let (mut log, _) = open(&mut disk, cold(), unclean(0));
     assert_eq!(read_all(&mut disk, &mut log, Offset(0)), stored);
-    assert!(log.trouble().is_some());
+    assert!(log.problem_description().is_some());
     assert_eq!(log.apply_retention(&mut disk, NOW, Offset(90)).unwrap(), 0);
     assert_eq!(count(&memory, ".index"), 0);
     plan.heal();
@@ -123,7 +126,7 @@ fn a_log_opens_on_a_full_disk_and_writes_its_indexes_once_there_is_room() {
     assert_eq!(count(&memory, ".timeindex"), sealed);
     log.append(&mut disk, NOW, batch(1, b"x", 0), EPOCH)
         .unwrap();
-    assert_eq!(log.trouble(), None);
+    assert_eq!(log.problem_description(), None);
 }
 
 #[test]
@@ -133,7 +136,7 @@ fn an_index_rebuilt_after_a_clean_stop_is_written_back() {
     let index = dir().join("00000000000000000000.index");
     let before = get_file(&mut disk, &index);
     put_file(&mut disk, &index, b"torn");
-    let (mut log, _) = open(&mut disk, cold(), Opening::Clean(Box::new(state)));
+    let (mut log, _) = open(&mut disk, cold(), LogOpenMode::Clean(Box::new(state)));
     assert_eq!(read_all(&mut disk, &mut log, Offset(0)), stored);
     log.apply_retention(&mut disk, NOW, Offset(90)).unwrap();
     assert_eq!(get_file(&mut disk, &index), before);
@@ -147,7 +150,7 @@ fn producer_snapshots_do_not_pile_up() {
         log.append(&mut disk, NOW, produced(1, 7, 0, n), EPOCH)
             .unwrap();
         let state = log.close_clean(&mut disk).unwrap();
-        let opening = Opening::Clean(Box::new(state));
+        let opening = LogOpenMode::Clean(Box::new(state));
         log = open(&mut disk, small(), opening).0;
         assert!(count(&disk, ".snapshot") <= 3);
     }
@@ -170,8 +173,8 @@ fn a_full_index_begins_a_new_segment() {
         log.append(&mut disk, NOW, batch(1, &[7; 60], n), EPOCH)
             .unwrap();
     }
-    let rolled = |note: &Note| matches!(note, Note::Rolled { cause, .. } if cause == "segment.index.bytes = 40 reached");
-    assert!(log.take_notes().iter().any(rolled));
+    let rolled = |note: &LogNotice| matches!(note, LogNotice::Rolled { cause, .. } if cause == "segment.index.bytes = 40 reached");
+    assert!(log.take_notices().iter().any(rolled));
     for state in log.segment_states() {
         assert!(
             state.index_bytes <= 40 && state.time_index_bytes <= 40,
@@ -181,7 +184,7 @@ fn a_full_index_begins_a_new_segment() {
 }
 
 #[test]
-fn a_damaged_log_start_is_told_of() {
+fn a_damaged_log_start_is_reported() {
     let (mut disk, mut log, _) = filled(cold(), 4);
     log.set_log_start(&mut disk, Offset(4)).unwrap();
     let path = dir().join("log-start-offset-checkpoint");
@@ -189,13 +192,13 @@ fn a_damaged_log_start_is_told_of() {
     let (mut log, recovered) = open(&mut disk, cold(), unclean(0));
     assert_eq!(log.log_start(), Offset(0));
     assert_eq!(recovered.rebuilt, 1);
-    let lost = |note: &Note| {
+    let lost = |note: &LogNotice| {
         matches!(
             note,
-            Note::StartLost {
+            LogNotice::StartLost {
                 log_start: Offset(0)
             }
         )
     };
-    assert!(log.take_notes().iter().any(lost));
+    assert!(log.take_notices().iter().any(lost));
 }

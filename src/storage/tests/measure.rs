@@ -1,4 +1,4 @@
-//! Figures, not promises: run with
+//! Benchmarks without assertions on speed: run with
 //! `cargo test --release --no-default-features --lib storage::tests::measure -- --ignored --nocapture --test-threads 1`.
 
 use std::collections::BTreeMap;
@@ -106,7 +106,7 @@ fn append_and_read_against_raw_calls() {
         println!("read back and copy once: {read:.0} MB/s, {ratio:.2} of memcpy");
         let state = log.close_clean(&mut disk).unwrap();
         drop(log);
-        let opening = crate::Opening::Clean(Box::new(state));
+        let opening = crate::LogOpenMode::Clean(Box::new(state));
         let config = Arc::new(large());
         let (mut log, _) = Log::open(&mut disk, &dir, config, NOW, opening).unwrap();
         let read = read_everything(&mut disk, &mut log, &mut sink);
@@ -161,7 +161,7 @@ fn ten_thousand_partitions() {
         let mut logs = Vec::new();
         for name in points.keys() {
             let dir = home.log_dir(name);
-            let opening = last.opening(name);
+            let opening = last.take_open_mode(name);
             let (log, found) = Log::open(&mut disk, &dir, config.clone(), NOW, opening).unwrap();
             assert_eq!(found.clean, clean);
             logs.push(log);

@@ -1,6 +1,5 @@
 //! Tests of whole logs: on the memory disk, on real files, and on disks that fail.
 
-mod ages;
 mod basics;
 mod cleaning;
 mod crash;
@@ -10,6 +9,7 @@ mod files;
 mod full;
 mod measure;
 mod model;
+mod segment_age;
 mod support;
 mod timestamps;
 mod transactions;

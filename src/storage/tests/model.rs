@@ -67,7 +67,7 @@ struct Model {
     end: Offset,
 }
 
-struct Pair {
+struct LogAndModel {
     disk: MemoryDisk,
     home: BrokerDir,
     log: Log,
@@ -76,8 +76,8 @@ struct Pair {
     config: Arc<LogConfig>,
 }
 
-impl Pair {
-    fn new(tail_bytes: usize) -> Pair {
+impl LogAndModel {
+    fn new(tail_bytes: usize) -> LogAndModel {
         let mut disk = MemoryDisk::new();
         let config = Arc::new(LogConfig {
             tail_bytes,
@@ -85,9 +85,9 @@ impl Pair {
             ..small()
         });
         let (home, mut last) = BrokerDir::open(&mut disk, Path::new("/klar"), BrokerId(1)).unwrap();
-        let opening = last.opening("t-0");
+        let opening = last.take_open_mode("t-0");
         let (log, _) = Log::open(&mut disk, &dir(), config.clone(), NOW, opening).unwrap();
-        Pair {
+        LogAndModel {
             disk,
             home,
             log,
@@ -113,7 +113,7 @@ impl Pair {
             Step::Sync => self.log.sync_now(&mut self.disk).unwrap(),
             Step::Restart { clean } => self.restart(*clean),
         }
-        self.log.check();
+        self.log.check_invariants();
         assert_eq!(self.log.log_end(), self.model.end);
         assert_eq!(self.log.log_start(), self.model.start);
         let segments = self.log.segment_states().map(|s| s.bytes).sum::<u64>();
@@ -218,10 +218,10 @@ impl Pair {
         let epochs = self.log.epochs().clone();
         let (home, mut last) = BrokerDir::open(&mut self.disk, root, BrokerId(1)).unwrap();
         assert_eq!(last.clean, clean);
-        let opening = last.opening("t-0");
+        let opening = last.take_open_mode("t-0");
         let config = self.config.clone();
         let (log, found) = Log::open(&mut self.disk, &dir(), config, NOW, opening).unwrap();
-        assert_eq!((found.cut_bytes, found.damages.len()), (0, 0));
+        assert_eq!((found.truncated_bytes, found.damages.len()), (0, 0));
         assert_eq!(found.clean, clean);
         for offset in self.model.start.0..self.model.end.0 {
             assert_eq!(log.epochs().at(Offset(offset)), epochs.at(Offset(offset)));
@@ -242,7 +242,7 @@ proptest! {
         steps in prop::collection::vec(step(), 1..60),
         tail in prop_oneof![Just(0usize), Just(700), Just(100_000)],
     ) {
-        let mut pair = Pair::new(tail);
+        let mut pair = LogAndModel::new(tail);
         for step in &steps {
             pair.step(step);
         }

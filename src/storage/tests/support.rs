@@ -7,7 +7,7 @@ use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
 use klar_wire::records::{BatchBuilder, batches};
 
-use crate::{Disk, Log, LogConfig, MemoryDisk, Opening, Recovered};
+use crate::{Disk, Log, LogConfig, LogOpenMode, MemoryDisk, RecoveryReport};
 
 pub const EPOCH: LeaderEpoch = LeaderEpoch(3);
 pub const NOW: Time = Time(1_000_000_000);
@@ -54,7 +54,7 @@ pub fn cold() -> LogConfig {
     }
 }
 
-pub fn open(disk: &mut dyn Disk, config: LogConfig, opening: Opening) -> (Log, Recovered) {
+pub fn open(disk: &mut dyn Disk, config: LogConfig, opening: LogOpenMode) -> (Log, RecoveryReport) {
     Log::open(disk, &dir(), Arc::new(config), NOW, opening).unwrap()
 }
 
@@ -62,8 +62,8 @@ pub fn fresh(disk: &mut dyn Disk, config: LogConfig) -> Log {
     open(disk, config, unclean(0)).0
 }
 
-pub fn unclean(recovery_point: i64) -> Opening {
-    Opening::Unclean {
+pub fn unclean(recovery_point: i64) -> LogOpenMode {
+    LogOpenMode::Unclean {
         recovery_point: Offset(recovery_point),
     }
 }
@@ -108,7 +108,7 @@ pub fn filled_with(config: LogConfig, count: usize, len: usize) -> (MemoryDisk, 
     for n in 0..count {
         let batch = batch(3, &vec![n as u8; len], 1000 * n as i64);
         log.append(&mut disk, NOW, batch, EPOCH).unwrap();
-        log.check();
+        log.check_invariants();
     }
     let stored = read_all(&mut disk, &mut log, Offset::ZERO);
     assert_eq!(stored.len(), count);

@@ -2,16 +2,16 @@
 
 use bytes::Bytes;
 use klar_base::ids::Offset;
-use klar_wire::records::{BatchBuilder, Codec};
+use klar_wire::records::{BatchBuilder, CompressionCodec};
 
 use super::support::*;
-use crate::{Log, LogConfig, LookBudget, MemoryDisk};
+use crate::{Log, LogConfig, MemoryDisk, TimestampSearchBudget};
 
 const LATE: i64 = 1 << 40;
 
 /// A small batch that unpacks to 3 MiB and whose header claims a later record than it has.
-fn lying(first_ms: i64) -> Bytes {
-    let mut builder = BatchBuilder::new().codec(Codec::Zstd);
+fn batch_with_overstated_timestamp(first_ms: i64) -> Bytes {
+    let mut builder = BatchBuilder::new().codec(CompressionCodec::Zstd);
     for n in 0..3 {
         builder.push(first_ms + n, None, Some(&[0; 1024 * 1024]), &[]);
     }
@@ -37,30 +37,34 @@ fn log_of(batches: impl IntoIterator<Item = Bytes>) -> (MemoryDisk, Log) {
 
 #[test]
 fn looking_for_a_time_unpacks_no_more_than_a_few_mebibytes() {
-    let (mut disk, mut log) = log_of((0..40).map(lying));
+    let (mut disk, mut log) = log_of((0..40).map(batch_with_overstated_timestamp));
     let end = log.log_end();
-    let mut budget = LookBudget::default();
+    let mut budget = TimestampSearchBudget::default();
     let mut find = |log: &mut Log| {
         let found = log.offset_for_time(&mut disk, LATE, end, &mut budget);
         found
             .unwrap()
             .map(|found| (found.offset, found.timestamp_ms))
     };
-    // Two batches are read in vain; of the third the header is believed.
+    // Two batches are read in vain; the third one's header is trusted.
     assert_eq!(find(&mut log), Some((Offset(6), LATE)));
     // The same request gets no more.
     assert_eq!(find(&mut log), Some((Offset(0), LATE)));
-    let found = log.offset_of_max_timestamp(&mut disk, end, &mut LookBudget::default());
+    let found = log.offset_of_max_timestamp(&mut disk, end, &mut TimestampSearchBudget::default());
     assert_eq!(found.unwrap().unwrap().timestamp_ms, LATE);
 }
 
 #[test]
-fn one_lie_does_not_hide_what_is_behind_it() {
+fn one_wrong_header_does_not_hide_later_records() {
     let honest = (0..3).map(|n| batch(1, b"x", LATE + n));
-    let (mut disk, mut log) = log_of([lying(0)].into_iter().chain(honest));
+    let (mut disk, mut log) = log_of(
+        [batch_with_overstated_timestamp(0)]
+            .into_iter()
+            .chain(honest),
+    );
     let end = log.log_end();
     for (ms, offset) in [(1, 1), (LATE, 3), (LATE + 2, 5)] {
-        let found = log.offset_for_time(&mut disk, ms, end, &mut LookBudget::default());
+        let found = log.offset_for_time(&mut disk, ms, end, &mut TimestampSearchBudget::default());
         assert_eq!(found.unwrap().unwrap().offset, Offset(offset));
     }
 }
@@ -71,7 +75,8 @@ fn the_largest_timestamp_is_that_of_the_records_that_can_be_read() {
     let (mut disk, mut log) = log_of(times.map(|ms| batch(1, b"x", ms)));
     let mut latest = |log: &mut Log, below: i64| {
         let below = Offset(below);
-        let found = log.offset_of_max_timestamp(&mut disk, below, &mut LookBudget::default());
+        let found =
+            log.offset_of_max_timestamp(&mut disk, below, &mut TimestampSearchBudget::default());
         found.unwrap().map(|f| (f.offset.0, f.timestamp_ms))
     };
     assert_eq!(latest(&mut log, 4), Some((1, 5000)));
@@ -80,7 +85,8 @@ fn the_largest_timestamp_is_that_of_the_records_that_can_be_read() {
     log.set_log_start(&mut other, Offset(2)).unwrap();
     let mut latest = |log: &mut Log, below: i64| {
         let below = Offset(below);
-        let found = log.offset_of_max_timestamp(&mut disk, below, &mut LookBudget::default());
+        let found =
+            log.offset_of_max_timestamp(&mut disk, below, &mut TimestampSearchBudget::default());
         found.unwrap().map(|f| (f.offset.0, f.timestamp_ms))
     };
     assert_eq!(latest(&mut log, 4), Some((3, 3000)));
@@ -94,7 +100,8 @@ fn the_largest_timestamp_is_found_in_a_batch_that_is_half_deleted_and_across_seg
     for (start, below) in [(1, 90), (2, 3), (1, 3), (40, 60), (41, 42)] {
         log.set_log_start(&mut disk, Offset(start)).unwrap();
         let below = Offset(below);
-        let found = log.offset_of_max_timestamp(&mut disk, below, &mut LookBudget::default());
+        let found =
+            log.offset_of_max_timestamp(&mut disk, below, &mut TimestampSearchBudget::default());
         let found = found.unwrap().unwrap();
         assert_eq!(found.offset, below + -1, "from {start}");
         assert_eq!(

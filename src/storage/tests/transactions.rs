@@ -8,8 +8,8 @@ use proptest::prelude::*;
 
 use super::support::*;
 use crate::{
-    AppendError, Disk, FirstSequence, Log, LogConfig, Marker, MemoryDisk, OpenTransaction, Opening,
-    RealDisk, dump,
+    AppendError, Disk, FirstSequence, Log, LogConfig, LogOpenMode, MarkerAppend, MemoryDisk,
+    OpenLogTransaction, RealDisk, dump,
 };
 
 fn transactional(producer: i64, epoch: i16, sequence: i32, records: usize) -> Bytes {
@@ -23,8 +23,8 @@ fn transactional(producer: i64, epoch: i16, sequence: i32, records: usize) -> By
     batch.build().unwrap().into()
 }
 
-fn marker(producer: i64, epoch: i16, committed: bool, transaction_version: i8) -> Marker {
-    Marker {
+fn marker(producer: i64, epoch: i16, committed: bool, transaction_version: i8) -> MarkerAppend {
+    MarkerAppend {
         producer: ProducerId(producer),
         epoch: ProducerEpoch(epoch),
         end: EndMarker {
@@ -36,10 +36,12 @@ fn marker(producer: i64, epoch: i16, committed: bool, transaction_version: i8) -
 }
 
 fn aborted(disk: &mut MemoryDisk, log: &mut Log, from: i64, below: i64) -> Vec<(i64, i64, i64)> {
-    let found = log.aborted(disk, Offset(from), Offset(below)).unwrap();
+    let found = log
+        .aborted_transactions(disk, Offset(from), Offset(below))
+        .unwrap();
     let found = found.iter();
     found
-        .map(|one| (one.producer.0, one.first.0, one.marker.0))
+        .map(|one| (one.producer.0, one.first_offset.0, one.marker_offset.0))
         .collect()
 }
 
@@ -66,14 +68,14 @@ fn a_log_knows_its_transactions_after_every_kind_of_start() {
         assert_eq!(stable, [0, 0, 2, 2, 7], "{what}");
         assert_eq!(aborted(disk, log, 0, 10), [(1, 0, 6)], "{what}");
         assert_eq!(aborted(disk, log, 7, 10), [], "{what}");
-        let open: Vec<OpenTransaction> = log.open_transactions().collect();
+        let open: Vec<OpenLogTransaction> = log.open_transactions().collect();
         assert_eq!((open.len(), open[0].producer.0, open[0].first.0), (1, 3, 7));
         assert!(log.has_open_transaction(ProducerId(3), ProducerEpoch(0)));
         assert!(!log.has_open_transaction(ProducerId(3), ProducerEpoch(1)));
     };
     check(&mut log, &mut disk, "as written");
     let state = log.close_clean(&mut disk).unwrap();
-    for opening in [Opening::Clean(Box::new(state)), unclean(10), unclean(0)] {
+    for opening in [LogOpenMode::Clean(Box::new(state)), unclean(10), unclean(0)] {
         for lost in ["", "snapshot", "txnindex"] {
             let mut disk = disk.fork();
             for path in disk.paths() {
@@ -94,7 +96,7 @@ fn a_log_knows_its_transactions_after_every_kind_of_start() {
 }
 
 #[test]
-fn what_is_late_is_fenced_t4() {
+fn late_batches_and_markers_are_fenced_t4() {
     let mut disk = MemoryDisk::new();
     let mut log = fresh(&mut disk, cold());
     let mut mark = |log: &mut Log, marker| log.append_marker(&mut disk, NOW, &marker, EPOCH);
@@ -112,7 +114,7 @@ fn what_is_late_is_fenced_t4() {
     // With transaction version 2 the marker of epoch 1 ended the transaction before this one.
     let late = mark(&mut log, marker(1, 1, false, 2)).unwrap_err();
     assert!(matches!(late, AppendError::FencedProducer { .. }));
-    let zombie = Marker {
+    let zombie = MarkerAppend {
         end: EndMarker {
             committed: true,
             coordinator_epoch: LeaderEpoch(4),
@@ -120,7 +122,7 @@ fn what_is_late_is_fenced_t4() {
         ..marker(1, 2, true, 2)
     };
     mark(&mut log, marker(1, 2, false, 2)).unwrap();
-    // It comes again, because its answer was lost.
+    // It is retried, because its response was lost.
     mark(&mut log, marker(1, 2, false, 2)).unwrap();
     let fenced = mark(&mut log, zombie).unwrap_err();
     assert!(matches!(fenced, AppendError::FencedCoordinator { .. }));
@@ -133,7 +135,7 @@ fn what_is_late_is_fenced_t4() {
 }
 
 #[test]
-fn what_overtook_an_earlier_batch_does_not_begin_a_producers_log() {
+fn a_batch_that_overtook_the_first_one_is_rejected() {
     let mut disk = MemoryDisk::new();
     let mut log = fresh(&mut disk, cold());
     // The limit holds for batches of an earlier epoch, too.
@@ -143,7 +145,7 @@ fn what_overtook_an_earlier_batch_does_not_begin_a_producers_log() {
             sequence,
             epoch_per_transaction: false,
         };
-        log.expect(ProducerId(8), first);
+        log.expect_first_sequence(ProducerId(8), first);
     }
     let later = log.append(&mut disk, NOW, transactional(8, 0, 5, 1), EPOCH);
     let refused = matches!(later, Err(AppendError::OutOfOrderSequence { .. }));
@@ -163,12 +165,12 @@ fn a_producer_with_an_open_transaction_is_never_forgotten() {
     log.append(&mut disk, NOW, produced(1, 2, 0, 0), EPOCH)
         .unwrap();
     let later = NOW.plus_ms(log.config().producer_expiration_ms + 1);
-    log.forget_idle(later);
+    log.expire_idle(later);
     assert_eq!(log.producer_count(), 1);
     log.append_marker(&mut disk, later, &marker(1, 0, true, 1), EPOCH)
         .unwrap();
     let later = later.plus_ms(log.config().producer_expiration_ms + 1);
-    log.forget_idle(later);
+    log.expire_idle(later);
     assert_eq!(log.producer_count(), 0);
 }
 
@@ -246,7 +248,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 /// A batch as it was written; `ends` is a marker's verdict.
 #[derive(Debug, Clone, Copy)]
-struct Written {
+struct WrittenBatch {
     first: i64,
     end: i64,
     producer: i64,
@@ -255,14 +257,14 @@ struct Written {
 
 /// A transaction as a walk over everything written finds it.
 #[derive(Debug)]
-struct Known {
+struct ModelTransaction {
     producer: i64,
     parts: Vec<(i64, i64)>,
     marker: Option<i64>,
     aborted: bool,
 }
 
-impl Known {
+impl ModelTransaction {
     fn first(&self) -> i64 {
         self.parts[0].0
     }
@@ -274,19 +276,19 @@ impl Known {
     }
 }
 
-struct Pair {
+struct LogAndModel {
     disk: MemoryDisk,
     log: Log,
-    written: Vec<Written>,
+    written: Vec<WrittenBatch>,
     /// The high watermark.
     committed: i64,
 }
 
-impl Pair {
-    fn new() -> Pair {
+impl LogAndModel {
+    fn new() -> LogAndModel {
         let mut disk = MemoryDisk::new();
         let log = fresh(&mut disk, cold());
-        Pair {
+        LogAndModel {
             disk,
             log,
             written: Vec::new(),
@@ -341,7 +343,7 @@ impl Pair {
             }
             Step::Restart { clean } => {
                 let opening = if clean {
-                    Opening::Clean(Box::new(self.log.close_clean(&mut self.disk).unwrap()))
+                    LogOpenMode::Clean(Box::new(self.log.close_clean(&mut self.disk).unwrap()))
                 } else {
                     unclean(self.log.recovery_point().0)
                 };
@@ -358,7 +360,7 @@ impl Pair {
         self.check(step);
     }
 
-    /// Appends a batch as a follower, which judges nothing.
+    /// Appends a batch as a follower, which does no producer checks.
     fn write(&mut self, producer: i64, ends: Option<bool>, batch: Bytes) {
         let first = self.log.log_end();
         let mut batch = batch.to_vec();
@@ -367,7 +369,7 @@ impl Pair {
         let appended = self
             .log
             .append_as_follower(&mut self.disk, NOW, &batch, EPOCH);
-        self.written.push(Written {
+        self.written.push(WrittenBatch {
             first: first.0,
             end: appended.unwrap().unwrap().last.0 + 1,
             producer,
@@ -375,10 +377,12 @@ impl Pair {
         });
     }
 
-    fn transactions(&self) -> Vec<Known> {
-        let mut known: Vec<Known> = Vec::new();
+    fn transactions(&self) -> Vec<ModelTransaction> {
+        let mut known: Vec<ModelTransaction> = Vec::new();
         for batch in self.written.iter().filter(|batch| batch.producer > 0) {
-            let open = |one: &&mut Known| one.producer == batch.producer && one.marker.is_none();
+            let open = |one: &&mut ModelTransaction| {
+                one.producer == batch.producer && one.marker.is_none()
+            };
             match (known.iter_mut().find(open), batch.ends) {
                 (Some(one), Some(committed)) => {
                     one.marker = Some(batch.first);
@@ -386,7 +390,7 @@ impl Pair {
                 }
                 (Some(one), None) => one.parts.push((batch.first, batch.end)),
                 (None, Some(_)) => {}
-                (None, None) => known.push(Known {
+                (None, None) => known.push(ModelTransaction {
                     producer: batch.producer,
                     parts: vec![(batch.first, batch.end)],
                     marker: None,
@@ -398,14 +402,15 @@ impl Pair {
     }
 
     fn check(&mut self, after: &Step) {
-        self.log.check();
+        self.log.check_invariants();
         let known = self.transactions();
         let (start, end) = (self.log.log_start().0, self.log.log_end().0);
         for high_watermark in [self.committed, (self.committed + end) / 2, end] {
-            let is_open = |one: &&Known| one.marker.is_none_or(|marker| marker >= high_watermark);
-            let open: Vec<&Known> = known.iter().filter(is_open).collect();
+            let is_open =
+                |one: &&ModelTransaction| one.marker.is_none_or(|marker| marker >= high_watermark);
+            let open: Vec<&ModelTransaction> = known.iter().filter(is_open).collect();
             let found = self.log.last_stable(Offset(high_watermark)).0;
-            // One whose records are all deleted may hold readers up or not: there is nothing to read of it.
+            // A transaction whose records are all deleted may or may not hold back consumers: none of it can be read.
             let left = open.iter().filter_map(|one| one.first_from(start));
             let most = left
                 .min()
@@ -426,11 +431,11 @@ impl Pair {
         }
     }
 
-    fn check_aborted(&mut self, known: &[Known], from: i64, below: i64, after: &Step) {
+    fn check_aborted(&mut self, known: &[ModelTransaction], from: i64, below: i64, after: &Step) {
         let found = aborted(&mut self.disk, &mut self.log, from, below);
         let what = format!("{found:?} in {from}..{below} after {after:?}");
         for (producer, first, marker) in &found {
-            let is_it = |one: &&Known| one.aborted && one.marker == Some(*marker);
+            let is_it = |one: &&ModelTransaction| one.aborted && one.marker == Some(*marker);
             let one = known.iter().find(is_it);
             let one = one.unwrap_or_else(|| panic!("not aborted: {what}"));
             assert!(one.producer == *producer && one.first() <= *first, "{what}");
@@ -451,10 +456,10 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn readers_of_committed_records_are_told_the_truth_t1_t2(
+    fn read_committed_matches_the_model_t1_t2(
         steps in prop::collection::vec(step(), 1..80),
     ) {
-        let mut pair = Pair::new();
+        let mut pair = LogAndModel::new();
         for step in &steps {
             pair.step(step);
         }

@@ -6,9 +6,9 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
-use crate::Volume;
+use crate::VolumeCapacity;
 
-/// Whether a file can be cut, renamed and removed while parts of it are mapped.
+/// Whether a file can be truncated, renamed and removed while parts of it are memory-mapped.
 pub const MAPS_FILES: bool = true;
 
 /// Reads from `at`; 0 bytes at the end of the file.
@@ -21,41 +21,41 @@ pub fn write_all_at(file: &File, bytes: &[u8], at: u64) -> io::Result<()> {
     file.write_all_at(bytes, at)
 }
 
-/// Returns once the file's bytes, or the directory's names, survive a power loss.
+/// Returns once the file's contents, or the directory's entries, would survive a power loss.
 pub fn sync_path(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// The path for a call of the system that is to take every name in it as it is.
-pub fn exact(path: &Path) -> Cow<'_, Path> {
+/// Returns the form of a path in which the system takes every component literally.
+pub fn verbatim_path(path: &Path) -> Cow<'_, Path> {
     Cow::Borrowed(path)
 }
 
-/// The path of something that exists, whatever the working directory is.
+/// Returns the absolute path of an existing file or directory.
 pub fn absolute(path: &Path) -> io::Result<PathBuf> {
     path.canonicalize()
 }
 
-/// Opens, renames or removes a file or directory, and waits a moment if other programs are in the way.
-pub fn patiently<T>(mut act: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    act()
+/// Runs an open, rename or remove operation, retrying briefly if other programs block it. On Unix they never do.
+pub fn retry_if_busy<T>(mut operation: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    operation()
 }
 
-/// The size of the volume with this path.
-pub fn volume(path: &Path) -> io::Result<Volume> {
+/// Returns the size of the volume that contains `path`.
+pub fn volume(path: &Path) -> io::Result<VolumeCapacity> {
     let volume = rustix::fs::statvfs(path)?;
-    Ok(Volume {
+    Ok(VolumeCapacity {
         total: volume.f_blocks.saturating_mul(volume.f_frsize),
         usable: volume.f_bavail.saturating_mul(volume.f_frsize),
     })
 }
 
-/// Makes a directory, with its parents, that only its owner may enter; one that is there keeps its permissions.
+/// Creates a directory, with its parents, that only its owner may enter. An existing one keeps its permissions.
 pub fn make_private_dir(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(dir)
 }
 
-/// Whose file it is, as a number to compare.
+/// Returns the file's owner as a number for comparison.
 pub fn owner(file: &Metadata) -> u32 {
     file.uid()
 }

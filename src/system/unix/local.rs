@@ -5,32 +5,32 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Longest path a socket may have on every system, bytes.
-const PATH_BYTES: usize = 100;
+/// The longest socket path that works on every system.
+const MAX_PATH_BYTES: usize = 100;
 
-/// The end of whoever asks.
+/// The client's end of a connection.
 pub type LocalClient = std::os::unix::net::UnixStream;
-/// The end of whoever answers.
+/// The server's end of a connection.
 pub type LocalStream = tokio::net::UnixStream;
 
-/// A local socket; it goes when this is dropped.
+/// A bound local socket. Dropping it removes the socket.
 #[derive(Debug)]
 pub struct LocalListener {
     listener: std::os::unix::net::UnixListener,
     path: PathBuf,
 }
 
-/// Takes in whoever connects.
+/// Accepts connections on a local socket.
 #[derive(Debug)]
 pub struct LocalAcceptor(tokio::net::UnixListener);
 
-/// Where a socket can be that is wanted at `wished`: another path where that one cannot have any.
-pub fn local_path(wished: &Path) -> PathBuf {
-    static ELSEWHERE: AtomicU32 = AtomicU32::new(0);
-    if wished.as_os_str().len() <= PATH_BYTES {
-        return wished.to_owned();
+/// Returns `preferred` if a socket can be created there, and otherwise a path in the temporary directory.
+pub fn local_path(preferred: &Path) -> PathBuf {
+    static NEXT_FALLBACK: AtomicU32 = AtomicU32::new(0);
+    if preferred.as_os_str().len() <= MAX_PATH_BYTES {
+        return preferred.to_owned();
     }
-    let number = ELSEWHERE.fetch_add(1, Ordering::Relaxed);
+    let number = NEXT_FALLBACK.fetch_add(1, Ordering::Relaxed);
     std::env::temp_dir().join(format!("klar-{}-{number}.sock", std::process::id()))
 }
 
@@ -40,8 +40,8 @@ pub fn connect(path: &Path) -> io::Result<LocalClient> {
 }
 
 impl LocalListener {
-    /// Listens at a path from [`local_path`]. What is there already is a dead program's, and goes. It binds under another
-    /// name first, so that the socket is never there with wider permissions.
+    /// Listens at a path from [`local_path`], replacing a stale socket. It binds under another name first, so that the
+    /// socket never exists there with wider permissions.
     pub fn bind(path: &Path) -> io::Result<LocalListener> {
         let unfinished = path.with_extension("new");
         for old in [path, &unfinished] {
@@ -58,7 +58,7 @@ impl LocalListener {
         Ok(LocalListener { listener, path })
     }
 
-    /// Begins to take in whoever connects, within a runtime.
+    /// Starts accepting connections. Call it inside a runtime.
     pub fn acceptor(&self) -> io::Result<LocalAcceptor> {
         let listener = self.listener.try_clone()?;
         tokio::net::UnixListener::from_std(listener).map(LocalAcceptor)
@@ -67,13 +67,12 @@ impl LocalListener {
 
 impl Drop for LocalListener {
     fn drop(&mut self) {
-        // Gone already is what we want.
+        // The socket may already have been removed.
         let _ = std::fs::remove_file(&self.path);
     }
 }
 
 impl LocalAcceptor {
-    /// The next one who connects.
     pub async fn accept(&mut self) -> io::Result<LocalStream> {
         self.0.accept().await.map(|(stream, _)| stream)
     }

@@ -1,23 +1,23 @@
-//! Where the pointer is, also while another program has it.
+//! The position of the mouse pointer, even while another program has grabbed it.
 
-/// Asks the X server. A window gets no events of the pointer while another program drags something over it.
+/// Queries the X server, because a window gets no pointer events while another program drags something over it.
 #[cfg(not(target_os = "macos"))]
 #[derive(Default)]
-pub struct Pointer {
+pub struct ScreenPointer {
     display: Option<x11rb::rust_connection::RustConnection>,
     root: u32,
-    has_asked: bool,
+    has_tried_connecting: bool,
 }
 
 #[cfg(not(target_os = "macos"))]
-impl Pointer {
-    /// Its place on the screen, in pixels. `None` where nobody says it, as under Wayland.
-    pub fn place(&mut self) -> Option<[i32; 2]> {
+impl ScreenPointer {
+    /// The position on the screen in pixels, or `None` where it is unavailable, as under Wayland.
+    pub fn position(&mut self) -> Option<[i32; 2]> {
         use x11rb::connection::Connection as _;
         use x11rb::protocol::xproto::ConnectionExt as _;
         use x11rb::rust_connection::RustConnection;
 
-        if !std::mem::replace(&mut self.has_asked, true)
+        if !std::mem::replace(&mut self.has_tried_connecting, true)
             && let Ok((display, screen)) = RustConnection::connect(None)
         {
             self.root = display.setup().roots[screen].root;
@@ -31,12 +31,12 @@ impl Pointer {
 
 #[cfg(target_os = "macos")]
 #[derive(Default)]
-pub struct Pointer;
+pub struct ScreenScreenPointer;
 
 #[cfg(target_os = "macos")]
-impl Pointer {
-    /// Nobody is asked there.
-    pub fn place(&mut self) -> Option<[i32; 2]> {
+impl ScreenScreenPointer {
+    /// The position is not queried on macOS.
+    pub fn position(&mut self) -> Option<[i32; 2]> {
         None
     }
 }

@@ -8,20 +8,21 @@ use rlimit::Resource;
 use socket2::{SockAddr, Socket};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::Hold;
+use crate::PortReservation;
 
-/// How ports are kept here. Where a bound socket keeps others from listening on its port, ours would, too.
-pub const HOLD: Hold = if cfg!(target_os = "linux") {
-    Hold::Beside
+/// How ports are reserved on this system. Outside Linux, a bound socket that blocks other programs would block klar's
+/// own listener too.
+pub const PORT_RESERVATION: PortReservation = if cfg!(target_os = "linux") {
+    PortReservation::Alongside
 } else {
-    Hold::Never
+    PortReservation::Never
 };
 
-/// What asks a program to stop, heard from the moment this is made.
+/// Receives the signals that ask a program to stop, from the moment it is created.
 pub struct StopSignals(Vec<(Signal, &'static str)>);
 
 impl StopSignals {
-    /// Begins to listen, within a runtime.
+    /// Starts listening. Call it inside a runtime.
     pub fn listen() -> io::Result<StopSignals> {
         Ok(StopSignals(vec![
             (signal(SignalKind::terminate())?, "SIGTERM"),
@@ -30,32 +31,32 @@ impl StopSignals {
         ]))
     }
 
-    /// The next one's name.
+    /// Waits for the next signal and returns its name.
     pub async fn next(&mut self) -> &'static str {
         std::future::poll_fn(|cx| {
-            let heard = self
+            let received = self
                 .0
                 .iter_mut()
                 .find_map(|(signal, name)| signal.poll_recv(cx).is_ready().then_some(*name));
-            heard.map_or(Poll::Pending, Poll::Ready)
+            received.map_or(Poll::Pending, Poll::Ready)
         })
         .await
     }
 }
 
-/// Binds a socket that is to listen. No other program gets its port, and connections of an earlier socket are not in the
-/// way. A port that somebody has is [`io::ErrorKind::AddrInUse`].
+/// Binds a socket for listening. No other program can share the port, and lingering connections of an earlier socket do
+/// not block it. An occupied port gives [`io::ErrorKind::AddrInUse`].
 pub fn bind(socket: &Socket, address: &SockAddr) -> io::Result<()> {
     socket.set_reuse_address(true)?;
     socket.bind(address)
 }
 
-/// How many files this process may have open; `None` where nobody says.
+/// The limit on this process's open files; `None` if it is unknown.
 pub fn open_files() -> Option<u64> {
     Resource::NOFILE.get_soft().ok()
 }
 
-/// Raises that limit to `wanted`, or as far as it may be. It never falls. Returns what it is now.
+/// Raises the open-file limit to `wanted`, or as far as allowed, and never lowers it. Returns the new limit.
 pub fn raise_open_files(wanted: u64) -> Option<u64> {
     let (soft, hard) = Resource::NOFILE.get().ok()?;
     let wanted = hard.min(wanted).max(soft);
@@ -65,18 +66,18 @@ pub fn raise_open_files(wanted: u64) -> Option<u64> {
     }
 }
 
-/// Gives up a console that opened for this program alone, because somebody clicked on it. True if nobody reads its stderr
-/// then.
+/// Detaches from a console that was opened only for this program, because it was started by a click. Returns true if
+/// stderr then has no reader.
 pub fn leave_own_console() -> bool {
     false
 }
 
-/// Has a program begin without a console that would open for it.
+/// Makes a child process start without opening a console.
 pub fn without_console(command: &mut Command) -> &mut Command {
     command
 }
 
-/// Whether stderr is read by somebody who sees colours instead of their codes.
+/// Whether stderr is a terminal that displays colours.
 pub fn shows_colours() -> bool {
     io::stderr().is_terminal()
 }

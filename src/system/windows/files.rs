@@ -17,15 +17,15 @@ use windows_sys::Win32::Storage::FileSystem::{
 
 use super::this_user::OnlyThisUser;
 use super::wide;
-use crate::Volume;
+use crate::VolumeCapacity;
 
-/// A file with a mapped part is neither cut nor removed here.
+/// Windows can neither truncate nor remove a file that is partly mapped.
 pub const MAPS_FILES: bool = false;
 
-/// How long [`patiently`] waits before each further try, milliseconds.
+/// How long [`retry_if_busy`] waits before each retry.
 const WAITS_MS: [u64; 10] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 256];
 
-/// Moves the file's cursor, which nobody uses.
+/// This moves the file's cursor, which klar does not use.
 pub fn read_at(file: &File, buffer: &mut [u8], at: u64) -> io::Result<usize> {
     file.seek_read(buffer, at)
 }
@@ -45,10 +45,10 @@ pub fn write_all_at(file: &File, mut bytes: &[u8], mut at: u64) -> io::Result<()
     Ok(())
 }
 
-/// NTFS syncs a directory that is open for writing. Other file systems refuse, and their names are as safe as they make
-/// them.
+/// NTFS syncs a directory that is open for writing. Other file systems refuse, so their entries are only as durable as
+/// they make them.
 pub fn sync_path(path: &Path) -> io::Result<()> {
-    let path = exact(path);
+    let path = verbatim_path(path);
     let mut options = OpenOptions::new();
     options.read(true).write(true);
     options.custom_flags(FILE_FLAG_BACKUP_SEMANTICS);
@@ -59,7 +59,7 @@ pub fn sync_path(path: &Path) -> io::Result<()> {
 }
 
 /// Without the prefix added here, Windows takes `con.orders-0` for a device and drops dots at the end of a name.
-pub fn exact(path: &Path) -> Cow<'_, Path> {
+pub fn verbatim_path(path: &Path) -> Cow<'_, Path> {
     let Some(Component::Prefix(prefix)) = path.components().next() else {
         return Cow::Borrowed(path);
     };
@@ -75,19 +75,19 @@ pub fn exact(path: &Path) -> Cow<'_, Path> {
         _ => return Cow::Borrowed(path),
     }
     begin.push("\\");
-    let mut exact = PathBuf::from(begin);
-    exact.extend(path.components().skip(2));
-    Cow::Owned(exact)
+    let mut verbatim_path = PathBuf::from(begin);
+    verbatim_path.extend(path.components().skip(2));
+    Cow::Owned(verbatim_path)
 }
 
-/// Not with the prefix of [`exact`], which other programs do not understand.
+/// Omits the prefix of [`verbatim_path`], which other programs do not understand.
 pub fn absolute(path: &Path) -> io::Result<PathBuf> {
     std::path::absolute(path)
 }
 
-/// Nothing that is open is renamed, and nothing with an open file in it. Virus scanners and indexers open every new file
-/// for a moment.
-pub fn patiently<T>(mut act: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+/// Windows cannot rename an open file or a directory that contains one. Virus scanners and indexers briefly open every
+/// new file.
+pub fn retry_if_busy<T>(mut act: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     let in_the_way = [
         ERROR_ACCESS_DENIED,
         ERROR_SHARING_VIOLATION,
@@ -105,16 +105,16 @@ pub fn patiently<T>(mut act: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     act()
 }
 
-pub fn volume(path: &Path) -> io::Result<Volume> {
+pub fn volume(path: &Path) -> io::Result<VolumeCapacity> {
     let (mut total, mut usable) = (0, 0);
-    let path = wide(exact(path).as_os_str());
+    let path = wide(verbatim_path(path).as_os_str());
     // SAFETY: the path ends with a zero, and the numbers outlive the call.
     let known = unsafe {
         GetDiskFreeSpaceExW(path.as_ptr(), &mut usable, &mut total, std::ptr::null_mut())
     };
     match known {
         0 => Err(io::Error::last_os_error()),
-        _ => Ok(Volume { total, usable }),
+        _ => Ok(VolumeCapacity { total, usable }),
     }
 }
 
@@ -127,11 +127,11 @@ pub fn make_private_dir(dir: &Path) -> io::Result<()> {
     }
     let user = OnlyThisUser::new()?;
     for dir in missing.into_iter().rev() {
-        let path = wide(exact(dir).as_os_str());
+        let path = wide(verbatim_path(dir).as_os_str());
         // SAFETY: the path ends with a zero, and the attributes live as long as `user`.
         if unsafe { CreateDirectoryW(path.as_ptr(), &user.attributes()) } == 0 {
             let error = io::Error::last_os_error();
-            // Another program was quicker.
+            // Another program may have created it first.
             if error.kind() != io::ErrorKind::AlreadyExists {
                 return Err(error);
             }
@@ -140,7 +140,7 @@ pub fn make_private_dir(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// klar compares only files in temporary directories, and each user has one here.
+/// klar compares only files in temporary directories, and on Windows each user has their own.
 pub fn owner(_: &Metadata) -> u32 {
     0
 }
@@ -151,8 +151,9 @@ mod tests {
 
     #[test]
     fn a_path_is_taken_as_it_is_once_it_begins_at_a_volume() {
-        let check =
-            |path: &str, expected: &str| assert_eq!(exact(Path::new(path)), Path::new(expected));
+        let check = |path: &str, expected: &str| {
+            assert_eq!(verbatim_path(Path::new(path)), Path::new(expected))
+        };
         check(r"C:\data/broker-1\nul.x-0", r"\\?\C:\data\broker-1\nul.x-0");
         check(r"\\nas\klar\data", r"\\?\UNC\nas\klar\data");
         check(r"\\?\C:\data", r"\\?\C:\data");

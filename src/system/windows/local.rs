@@ -24,8 +24,8 @@ use super::wide;
 
 /// Buffer of a pipe in each direction, bytes.
 const BUFFER_BYTES: u32 = 64 * 1024;
-/// How often an asker tries while others are being taken in, and how long it waits in between.
-const TRIES: u32 = 100;
+/// How often a client retries while the pipe is busy, and the delay between tries.
+const MAX_CLEANUP_ATTEMPTS: u32 = 100;
 const BETWEEN_TRIES: Duration = Duration::from_millis(20);
 
 pub type LocalClient = std::fs::File;
@@ -34,7 +34,7 @@ pub type LocalStream = NamedPipeServer;
 #[derive(Debug)]
 pub struct LocalListener {
     path: PathBuf,
-    /// The pipe for the first asker: made at once, so that nobody else can have its name.
+    /// The pipe instance for the first client. It is created immediately, so that no other process can take its name.
     first: RefCell<Option<OwnedHandle>>,
 }
 
@@ -45,19 +45,19 @@ pub struct LocalAcceptor {
     next: NamedPipeServer,
 }
 
-/// Pipes are not among the files.
+/// Named pipes are not in the file system, so the preferred path is ignored.
 pub fn local_path(_: &Path) -> PathBuf {
     static OPENED: AtomicU32 = AtomicU32::new(0);
     let number = OPENED.fetch_add(1, Ordering::Relaxed);
     format!(r"\\.\pipe\klar-{}-{number}", std::process::id()).into()
 }
 
-/// Whoever answers may see who asks, and nothing more.
+/// The server may identify the client, but not impersonate it.
 pub fn connect(path: &Path) -> io::Result<LocalClient> {
     let mut options = OpenOptions::new();
     options.read(true).write(true);
     options.security_qos_flags(SECURITY_IDENTIFICATION);
-    for _ in 0..TRIES {
+    for _ in 0..MAX_CLEANUP_ATTEMPTS {
         match options.open(path) {
             Err(error) if error.raw_os_error() == Some(ERROR_PIPE_BUSY.cast_signed()) => {
                 std::thread::sleep(BETWEEN_TRIES);
@@ -96,7 +96,7 @@ impl LocalListener {
         })
     }
 
-    /// Once: the pipe for the first asker goes with what this returns.
+    /// Can be called only once, because the first pipe instance moves into the acceptor.
     pub fn acceptor(&self) -> io::Result<LocalAcceptor> {
         let first = self.first.take().ok_or(io::ErrorKind::NotConnected)?;
         // SAFETY: it is a pipe that was made for overlapped operations.

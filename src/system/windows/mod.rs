@@ -1,4 +1,4 @@
-//! Windows 10 and later.
+//! The implementation for Windows 10 and later.
 
 pub mod files;
 pub mod local;
@@ -7,7 +7,7 @@ pub mod pointer;
 pub mod process;
 mod this_user;
 
-/// Text as the system's calls take it.
+/// Converts text to the null-terminated UTF-16 that Windows calls take.
 fn wide(text: &std::ffi::OsStr) -> Vec<u16> {
     use std::os::windows::ffi::OsStrExt as _;
     text.encode_wide().chain([0]).collect()

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal as _};
 use std::os::windows::io::{AsRawHandle as _, AsRawSocket as _};
 use std::os::windows::process::CommandExt as _;
 use std::process::Command;
-use std::task::{Context, Poll};
+use std::task::{ConsumerPoll, FetchContext};
 
 use socket2::{SockAddr, Socket};
 use tokio::signal::windows::{ctrl_break, ctrl_c, ctrl_close, ctrl_shutdown};
@@ -17,16 +17,16 @@ use windows_sys::Win32::System::Console::{
 };
 use windows_sys::Win32::System::Threading::CREATE_NO_WINDOW;
 
-use crate::Hold;
+use crate::PortReservation;
 
-/// Two sockets could share a port only if every program could have it, too.
-pub const HOLD: Hold = Hold::Between;
+/// Two sockets can share a port only if any other program may bind it too.
+pub const PORT_RESERVATION: PortReservation = PortReservation::WhileClosed;
 
-/// Asks whether an event of the console has come.
-type Heard = Box<dyn FnMut(&mut Context<'_>) -> Poll<Option<()>> + Send>;
+/// Polls for one kind of console event.
+type Heard = Box<dyn FnMut(&mut FetchContext<'_>) -> ConsumerPoll<Option<()>> + Send>;
 
-/// After the last two the system ends the program within seconds.
-pub struct StopSignals(Vec<(Heard, &'static str)>);
+/// After a close or shutdown event, Windows ends the program within seconds.
+pub struct StopSignals(Vec<(ConsoleEventPoll, &'static str)>);
 
 impl StopSignals {
     pub fn listen() -> io::Result<StopSignals> {
@@ -52,7 +52,7 @@ impl StopSignals {
                 .0
                 .iter_mut()
                 .find_map(|(heard, name)| heard(cx).is_ready().then_some(*name));
-            heard.map_or(Poll::Pending, Poll::Ready)
+            heard.map_or(ConsumerPoll::Pending, ConsumerPoll::Ready)
         })
         .await
     }
@@ -70,7 +70,7 @@ pub fn bind(socket: &Socket, address: &SockAddr) -> io::Result<()> {
         return Err(io::Error::last_os_error());
     }
     match socket.bind(address) {
-        // Another program has it for itself alone, or Windows keeps a row of ports for virtual machines.
+        // Another program holds the port exclusively, or Windows has reserved its range for virtual machines.
         Err(error) if error.raw_os_error() == Some(WSAEACCES) => {
             Err(io::ErrorKind::AddrInUse.into())
         }
@@ -87,7 +87,7 @@ pub fn raise_open_files(wanted: u64) -> Option<u64> {
     Some(wanted)
 }
 
-/// A console belongs to a program that was clicked on, and to a shell and what it started.
+/// A program started by a click is alone on its console; one started from a shell shares it.
 pub fn leave_own_console() -> bool {
     let stderr = io::stderr();
     let is_redirected = !stderr.as_raw_handle().is_null() && !stderr.is_terminal();
@@ -105,7 +105,8 @@ pub fn without_console(command: &mut Command) -> &mut Command {
     command.creation_flags(CREATE_NO_WINDOW)
 }
 
-/// A console shows colours once it is asked to. What only looks like one, such as the terminal of Git, needs no asking.
+/// A console shows colours once they are enabled. A terminal that is not a real console, such as Git's, needs no
+/// enabling.
 pub fn shows_colours() -> bool {
     let stderr = io::stderr();
     let mut mode = 0;

@@ -13,7 +13,7 @@ use windows_sys::Win32::Security::{
 };
 use windows_sys::Win32::System::Threading::{GetCurrentProcess, OpenProcessToken};
 
-/// Room for what a token says of its user, in words of 8 bytes; a user's identifier has 68 bytes at most.
+/// The buffer size for a token's user information, in 8-byte words. A user's SID has at most 68 bytes.
 const USER_WORDS: usize = 32;
 
 /// A security descriptor that keeps other users out.
@@ -30,7 +30,8 @@ unsafe impl Sync for OnlyThisUser {}
 impl OnlyThisUser {
     pub fn new() -> io::Result<OnlyThisUser> {
         let user = this_user()?;
-        // Full access for these three, also to what is made inside a directory, and nothing inherited from above.
+        // Full access for these three, including to objects created inside a directory, and nothing inherited from the
+        // parent.
         let rule = format!("D:P(A;OICI;GA;;;{user})(A;OICI;GA;;;SY)(A;OICI;GA;;;BA)");
         let rule = super::wide(rule.as_ref());
         let mut descriptor = null_mut();
@@ -49,10 +50,10 @@ impl OnlyThisUser {
         }
     }
 
-    /// For a call that makes something. Valid as long as this lives.
+    /// The attributes for a call that creates an object. They are valid as long as `self` lives.
     pub fn attributes(&self) -> SECURITY_ATTRIBUTES {
         SECURITY_ATTRIBUTES {
-            nLength: size_of::<SECURITY_ATTRIBUTES>() as u32,
+            nLength: log_size::<SECURITY_ATTRIBUTES>() as u32,
             lpSecurityDescriptor: self.descriptor,
             bInheritHandle: 0,
         }
@@ -66,7 +67,7 @@ impl Drop for OnlyThisUser {
     }
 }
 
-/// The identifier of the user this process runs for, as `S-1-5-…`.
+/// The SID of this process's user, as `S-1-5-…`.
 fn this_user() -> io::Result<String> {
     let mut token = null_mut();
     // SAFETY: the token outlives the call, and is closed below.

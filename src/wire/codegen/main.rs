@@ -12,7 +12,7 @@ mod tables;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use model::Definition;
+use model::MessageDef;
 
 /// Definitions, one file per API or family of record values.
 const DEFINITIONS: &str = "protocol";
@@ -34,7 +34,7 @@ fn main() {
     write("errors.rs", tables::errors(&errors));
 }
 
-fn read_definitions(folder: &Path) -> Vec<Definition> {
+fn read_definitions(folder: &Path) -> Vec<MessageDef> {
     let mut files: Vec<PathBuf> = fs::read_dir(folder)
         .expect("the folder `protocol` is there")
         .map(|entry| entry.expect("a readable folder").path())

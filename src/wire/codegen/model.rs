@@ -1,24 +1,23 @@
-//! What one definition file says, checked and ready to be written out as Rust.
+//! The parsed and validated contents of a protocol definition file.
 //!
-//! Knows nothing of files or of the generated code. A `Versions` range is inclusive; "no limit" does
-//! not exist here, the parser has cut every range to its message's.
+//! A `VersionRange` is inclusive and always bounded: the parser limits every range to that of its message.
 
 /// An inclusive range of versions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Versions {
+pub struct VersionRange {
     pub from: i16,
     pub to: i16,
 }
 
-impl Versions {
+impl VersionRange {
     /// Whether every version of `inner` lies in this range.
-    pub fn covers(self, inner: Versions) -> bool {
+    pub fn covers(self, inner: VersionRange) -> bool {
         self.from <= inner.from && inner.to <= self.to
     }
 
     /// The versions in both ranges.
-    pub fn cut_to(self, outer: Versions) -> Option<Versions> {
-        let cut = Versions {
+    pub fn intersect(self, outer: VersionRange) -> Option<VersionRange> {
+        let cut = VersionRange {
             from: self.from.max(outer.from),
             to: self.to.min(outer.to),
         };
@@ -28,7 +27,7 @@ impl Versions {
 
 /// What a field, or each element of an array field, holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Kind {
+pub enum FieldDefType {
     Bool,
     Int8,
     Int16,
@@ -45,14 +44,14 @@ pub enum Kind {
 
 /// One field of a struct.
 #[derive(Debug, Clone)]
-pub struct Field {
+pub struct FieldDef {
     pub name: String,
-    pub kind: Kind,
+    pub kind: FieldDefType,
     pub array: bool,
     /// The versions that have the field, cut to those of its struct.
-    pub versions: Versions,
+    pub versions: VersionRange,
     /// The versions, among `versions`, in which it may be null.
-    pub nullable: Option<Versions>,
+    pub nullable: Option<VersionRange>,
     /// Its number, if it travels in the tagged section.
     pub tag: Option<u32>,
     /// The default as written; `None` is zero, empty or false.
@@ -63,7 +62,7 @@ pub struct Field {
     pub entity: String,
 }
 
-impl Field {
+impl FieldDef {
     pub fn null_default(&self) -> bool {
         self.default.as_deref() == Some("null")
     }
@@ -71,15 +70,15 @@ impl Field {
 
 /// A struct: a whole body or a part of one.
 #[derive(Debug, Clone)]
-pub struct Struct {
+pub struct StructDef {
     pub name: String,
-    pub versions: Versions,
-    pub fields: Vec<Field>,
+    pub versions: VersionRange,
+    pub fields: Vec<FieldDef>,
 }
 
 /// What a body is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Role {
+pub enum BodyRole {
     Request,
     Response,
     /// Not a frame: a value inside a record or inside opaque bytes.
@@ -88,14 +87,14 @@ pub enum Role {
 
 /// One body: its root struct's name; the structs themselves are the definition's.
 #[derive(Debug, Clone)]
-pub struct Body {
-    pub role: Role,
+pub struct MessageBody {
+    pub role: BodyRole,
     pub root: String,
 }
 
-/// What only an API has.
+/// The parts of a definition that only an API has.
 #[derive(Debug, Clone)]
-pub struct Api {
+pub struct ApiDef {
     pub key: i16,
     pub on_broker: bool,
     pub on_controller: bool,
@@ -107,22 +106,22 @@ pub struct Api {
 
 /// One definition: an API with its request and response, or one kind of record value.
 #[derive(Debug, Clone)]
-pub struct Definition {
+pub struct MessageDef {
     pub name: String,
     pub doc: String,
-    pub api: Option<Api>,
+    pub api: Option<ApiDef>,
     /// A number records of this kind carry; `None` for APIs and for kinds without one.
     pub id: Option<i16>,
-    pub versions: Versions,
+    pub versions: VersionRange,
     /// First version with compact lengths and tagged fields.
     pub flexible_from: Option<i16>,
-    pub bodies: Vec<Body>,
-    pub structs: Vec<Struct>,
+    pub bodies: Vec<MessageBody>,
+    pub structs: Vec<StructDef>,
 }
 
-impl Definition {
+impl MessageDef {
     /// The struct of that name; the parser has checked that it is there.
-    pub fn structure(&self, name: &str) -> &Struct {
+    pub fn find_struct(&self, name: &str) -> &StructDef {
         self.structs
             .iter()
             .find(|s| s.name == name)
@@ -135,7 +134,7 @@ impl Definition {
 }
 
 /// `TopicPartition` → `topic_partition`; Kafka's own spelling `KRaft` counts as one word.
-pub fn snake(camel: &str) -> String {
+pub fn to_snake_case(camel: &str) -> String {
     let mut out = String::new();
     for c in camel.replace("KRaft", "Kraft").chars() {
         if c.is_uppercase() && !out.is_empty() {
@@ -147,7 +146,7 @@ pub fn snake(camel: &str) -> String {
 }
 
 /// `OFFSET_OUT_OF_RANGE` → `OffsetOutOfRange`.
-pub fn camel(upper: &str) -> String {
+pub fn to_camel_case(upper: &str) -> String {
     upper
         .split('_')
         .map(|word| {

@@ -2,24 +2,26 @@
 //!
 //! Every mistake in a file is an error that names file and line; nothing is guessed.
 
-use crate::model::{Api, Body, Definition, Field, Kind, Role, Struct, Versions};
+use crate::model::{
+    ApiDef, BodyRole, FieldDef, FieldDefType, MessageBody, MessageDef, StructDef, VersionRange,
+};
 
 const INDENT: usize = 4;
 
-struct Line<'a> {
+struct DefinitionLine<'a> {
     number: usize,
     depth: usize,
     text: &'a str,
 }
 
-struct Parser<'a> {
-    lines: Vec<Line<'a>>,
+struct DefinitionParser<'a> {
+    lines: Vec<DefinitionLine<'a>>,
     at: usize,
 }
 
 /// All definitions of one file, in its order.
-pub fn definitions(text: &str) -> Result<Vec<Definition>, String> {
-    let mut parser = Parser {
+pub fn definitions(text: &str) -> Result<Vec<MessageDef>, String> {
+    let mut parser = DefinitionParser {
         lines: lines(text)?,
         at: 0,
     };
@@ -30,7 +32,7 @@ pub fn definitions(text: &str) -> Result<Vec<Definition>, String> {
     Ok(all)
 }
 
-fn lines(text: &str) -> Result<Vec<Line<'_>>, String> {
+fn lines(text: &str) -> Result<Vec<DefinitionLine<'_>>, String> {
     let mut lines = Vec::new();
     for (index, raw) in text.lines().enumerate() {
         let text = raw.trim();
@@ -41,7 +43,7 @@ fn lines(text: &str) -> Result<Vec<Line<'_>>, String> {
         if spaces % INDENT != 0 {
             return Err(format!("line {}: indent by {INDENT} spaces", index + 1));
         }
-        lines.push(Line {
+        lines.push(DefinitionLine {
             number: index + 1,
             depth: spaces / INDENT,
             text,
@@ -50,8 +52,8 @@ fn lines(text: &str) -> Result<Vec<Line<'_>>, String> {
     Ok(lines)
 }
 
-impl<'a> Parser<'a> {
-    fn peek(&self) -> Option<&Line<'a>> {
+impl<'a> DefinitionParser<'a> {
+    fn peek(&self) -> Option<&DefinitionLine<'a>> {
         self.lines.get(self.at)
     }
 
@@ -60,8 +62,8 @@ impl<'a> Parser<'a> {
         Err(format!("line {}: {why}: {}", line.number, line.text))
     }
 
-    /// The words after `word`, if the next line is at the margin and starts with it.
-    fn margin(&mut self, word: &str) -> Option<&'a str> {
+    /// Consumes the next line if it is unindented and starts with `word`, and returns its rest.
+    fn take_keyword(&mut self, word: &str) -> Option<&'a str> {
         let line = self.peek()?;
         let rest = line.text.strip_prefix(word)?;
         if line.depth != 0 || !(rest.is_empty() || rest.starts_with(' ')) {
@@ -72,41 +74,41 @@ impl<'a> Parser<'a> {
         Some(rest)
     }
 
-    fn definition(&mut self) -> Result<Definition, String> {
+    fn definition(&mut self) -> Result<MessageDef, String> {
         let mut doc = "";
-        while let Some(comment) = self.margin("#") {
+        while let Some(comment) = self.take_keyword("#") {
             doc = comment;
         }
-        let api = self.margin("api");
-        let Some(heading) = api.or_else(|| self.margin("data")) else {
+        let api = self.take_keyword("api");
+        let Some(heading) = api.or_else(|| self.take_keyword("data")) else {
             return self.fail("expected `api` or `data`");
         };
         let (name, number) = match heading.split_once(' ') {
             Some((name, number)) => (name, number.parse::<i16>().ok()),
             None => (heading, None),
         };
-        let listeners = self.margin("listeners").unwrap_or("");
-        let Some(versions) = self.margin("versions").and_then(|v| range(v, None)) else {
+        let listeners = self.take_keyword("listeners").unwrap_or("");
+        let Some(versions) = self.take_keyword("versions").and_then(|v| range(v, None)) else {
             return self.fail("expected `versions`");
         };
         let from = |word: Option<&str>| word.and_then(|w| w.trim_end_matches('+').parse().ok());
-        let mut definition = Definition {
+        let mut definition = MessageDef {
             name: name.to_owned(),
             doc: doc.to_owned(),
             api: None,
             id: number,
             versions,
-            flexible_from: from(self.margin("flexible")),
+            flexible_from: from(self.take_keyword("flexible")),
             bodies: Vec::new(),
             structs: Vec::new(),
         };
-        let unstable: Option<i16> = from(self.margin("unstable"));
-        let advertised: Option<i16> = from(self.margin("advertised-from"));
+        let unstable: Option<i16> = from(self.take_keyword("unstable"));
+        let advertised: Option<i16> = from(self.take_keyword("advertised-from"));
         if api.is_some() {
             let Some(key) = number else {
                 return self.fail("an api needs its key");
             };
-            definition.api = Some(Api {
+            definition.api = Some(ApiDef {
                 key,
                 on_broker: listeners.split(' ').any(|l| l == "broker"),
                 on_controller: listeners.split(' ').any(|l| l == "controller"),
@@ -114,10 +116,10 @@ impl<'a> Parser<'a> {
                 advertised_to: unstable.map_or(versions.to, |first| first - 1),
             });
             definition.id = None;
-            self.body(&mut definition, "request", Role::Request, "Request")?;
-            self.body(&mut definition, "response", Role::Response, "Response")?;
+            self.body(&mut definition, "request", BodyRole::Request, "Request")?;
+            self.body(&mut definition, "response", BodyRole::Response, "Response")?;
         } else {
-            self.body(&mut definition, "fields", Role::Fields, "")?;
+            self.body(&mut definition, "fields", BodyRole::Fields, "")?;
         }
         check_names(&definition)?;
         Ok(definition)
@@ -125,23 +127,23 @@ impl<'a> Parser<'a> {
 
     fn body(
         &mut self,
-        definition: &mut Definition,
+        definition: &mut MessageDef,
         word: &str,
-        role: Role,
+        role: BodyRole,
         suffix: &str,
     ) -> Result<(), String> {
-        if self.margin(word).is_none() {
+        if self.take_keyword(word).is_none() {
             return self.fail(&format!("expected `{word}`"));
         }
         let root = format!("{}{suffix}", definition.name);
         let versions = definition.versions;
         let fields = self.fields(1, versions, &mut definition.structs)?;
-        definition.structs.push(Struct {
+        definition.structs.push(StructDef {
             name: root.clone(),
             versions,
             fields,
         });
-        definition.bodies.push(Body { role, root });
+        definition.bodies.push(MessageBody { role, root });
         while let Some(line) = self.peek().filter(|line| line.depth == 1) {
             let Some(heading) = line.text.strip_prefix("struct ") else {
                 return self.fail("expected a field or `struct`");
@@ -152,7 +154,7 @@ impl<'a> Parser<'a> {
             let versions = own.unwrap_or(versions);
             self.at += 1;
             let fields = self.fields(2, versions, &mut definition.structs)?;
-            definition.structs.push(Struct {
+            definition.structs.push(StructDef {
                 name,
                 versions,
                 fields,
@@ -165,9 +167,9 @@ impl<'a> Parser<'a> {
     fn fields(
         &mut self,
         depth: usize,
-        versions: Versions,
-        structs: &mut Vec<Struct>,
-    ) -> Result<Vec<Field>, String> {
+        versions: VersionRange,
+        structs: &mut Vec<StructDef>,
+    ) -> Result<Vec<FieldDef>, String> {
         let mut fields = Vec::new();
         while let Some(line) = self.peek() {
             if line.depth != depth || line.text.starts_with("struct ") {
@@ -179,11 +181,11 @@ impl<'a> Parser<'a> {
             };
             self.at += 1;
             if self.peek().is_some_and(|next| next.depth == depth + 1) {
-                let Kind::Struct(name) = field.kind.clone() else {
+                let FieldDefType::Struct(name) = field.kind.clone() else {
                     return self.fail("only a struct has fields");
                 };
                 let inner = self.fields(depth + 1, field.versions, structs)?;
-                structs.push(Struct {
+                structs.push(StructDef {
                     name,
                     versions: field.versions,
                     fields: inner,
@@ -196,14 +198,14 @@ impl<'a> Parser<'a> {
 }
 
 /// Reads `name: type [versions] [null versions] [tag n] [= default] [ignorable] [of entity]`.
-fn field(text: &str, outer: Versions) -> Result<Field, String> {
+fn field(text: &str, outer: VersionRange) -> Result<FieldDef, String> {
     let (name, rest) = text.split_once(": ").ok_or("expected `name: type`")?;
     let mut words = rest.split(' ').peekable();
     let written = words.next().unwrap_or("");
     let always_nullable = written.ends_with('?');
     let bare = written.trim_end_matches('?');
     let array = bare.starts_with("[]");
-    let mut field = Field {
+    let mut field = FieldDef {
         name: name.to_owned(),
         kind: kind(bare.trim_start_matches("[]"))?,
         array,
@@ -226,7 +228,7 @@ fn field(text: &str, outer: Versions) -> Result<Field, String> {
         match word {
             "null" => {
                 let range = range(argument()?, Some(outer)).ok_or("bad versions after `null`")?;
-                field.nullable = range.cut_to(field.versions);
+                field.nullable = range.intersect(field.versions);
             }
             "tag" => field.tag = Some(argument()?.parse().map_err(|_| "bad tag")?),
             "=" => field.default = Some(argument()?.to_owned()),
@@ -238,39 +240,39 @@ fn field(text: &str, outer: Versions) -> Result<Field, String> {
     Ok(field)
 }
 
-fn kind(name: &str) -> Result<Kind, String> {
+fn kind(name: &str) -> Result<FieldDefType, String> {
     Ok(match name {
-        "bool" => Kind::Bool,
-        "int8" => Kind::Int8,
-        "int16" => Kind::Int16,
-        "uint16" => Kind::Uint16,
-        "int32" => Kind::Int32,
-        "int64" => Kind::Int64,
-        "float64" => Kind::Float64,
-        "uuid" => Kind::Uuid,
-        "string" => Kind::String,
-        "bytes" => Kind::Bytes,
-        "records" => Kind::Records,
-        _ if name.starts_with(char::is_uppercase) => Kind::Struct(name.to_owned()),
+        "bool" => FieldDefType::Bool,
+        "int8" => FieldDefType::Int8,
+        "int16" => FieldDefType::Int16,
+        "uint16" => FieldDefType::Uint16,
+        "int32" => FieldDefType::Int32,
+        "int64" => FieldDefType::Int64,
+        "float64" => FieldDefType::Float64,
+        "uuid" => FieldDefType::Uuid,
+        "string" => FieldDefType::String,
+        "bytes" => FieldDefType::Bytes,
+        "records" => FieldDefType::Records,
+        _ if name.starts_with(char::is_uppercase) => FieldDefType::Struct(name.to_owned()),
         _ => return Err(format!("unknown type `{name}`")),
     })
 }
 
 /// Reads `3`, `3-5` or `3+` (up to the end of `outer`); `None` if it is not a range inside `outer`.
-fn range(text: &str, outer: Option<Versions>) -> Option<Versions> {
+fn range(text: &str, outer: Option<VersionRange>) -> Option<VersionRange> {
     let versions = if let Some(from) = text.strip_suffix('+') {
-        Versions {
+        VersionRange {
             from: from.parse().ok()?,
             to: outer?.to,
         }
     } else if let Some((from, to)) = text.split_once('-') {
-        Versions {
+        VersionRange {
             from: from.parse().ok()?,
             to: to.parse().ok()?,
         }
     } else {
         let only = text.parse().ok()?;
-        Versions {
+        VersionRange {
             from: only,
             to: only,
         }
@@ -280,7 +282,7 @@ fn range(text: &str, outer: Option<Versions>) -> Option<Versions> {
 }
 
 /// Every struct is described exactly once and every struct a field names is described.
-fn check_names(definition: &Definition) -> Result<(), String> {
+fn check_names(definition: &MessageDef) -> Result<(), String> {
     for structure in &definition.structs {
         let same = definition
             .structs
@@ -290,7 +292,7 @@ fn check_names(definition: &Definition) -> Result<(), String> {
             return Err(format!("struct {} is described twice", structure.name));
         }
         for field in &structure.fields {
-            if let Kind::Struct(name) = &field.kind
+            if let FieldDefType::Struct(name) = &field.kind
                 && !definition.structs.iter().any(|s| s.name == *name)
             {
                 return Err(format!("struct {name} is not described"));

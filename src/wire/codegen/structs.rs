@@ -5,10 +5,12 @@
 
 use std::fmt::Write as _;
 
-use crate::model::{Definition, Field, Kind, Role, Struct, Versions, snake};
+use crate::model::{
+    BodyRole, FieldDef, FieldDefType, MessageDef, StructDef, VersionRange, to_snake_case,
+};
 
 /// All modules, one per definition, and the macros that list every frame body and record value.
-pub fn messages(definitions: &[Definition]) -> String {
+pub fn messages(definitions: &[MessageDef]) -> String {
     let mut out = String::new();
     for definition in definitions {
         module(&mut out, definition);
@@ -18,26 +20,26 @@ pub fn messages(definitions: &[Definition]) -> String {
     out
 }
 
-fn module(out: &mut String, definition: &Definition) {
+fn module(out: &mut String, definition: &MessageDef) {
     let _ = write!(
         out,
         "/// {}\npub mod {} {{\n    use super::prelude::*;\n",
         definition.doc,
-        snake(&definition.name)
+        to_snake_case(&definition.name)
     );
     for structure in &definition.structs {
-        Emit {
+        StructEmitter {
             definition,
             structure,
-            ranged: holds_ranges(definition, &structure.name),
+            uses_ranges: holds_ranges(definition, &structure.name),
         }
-        .all(out);
+        .emit(out);
     }
     for body in &definition.bodies {
-        let Versions { from, to } = definition.versions;
+        let VersionRange { from, to } = definition.versions;
         let flexible = definition.flexible_from.unwrap_or(i16::MAX);
         let name = &body.root;
-        if body.role == Role::Fields
+        if body.role == BodyRole::Fields
             && let Some(id) = definition.id
         {
             let _ = writeln!(out, "    impl {name} {{ pub const ID: i16 = {id}; }}");
@@ -51,37 +53,40 @@ fn module(out: &mut String, definition: &Definition) {
     out.push_str("}\n");
 }
 
-/// Whether `records` in this struct leave in pieces: those of responses do.
-fn holds_ranges(definition: &Definition, name: &str) -> bool {
-    let response = definition.bodies.iter().find(|b| b.role == Role::Response);
+/// Whether `records` fields of this struct are `RecordRanges`, as they are in responses.
+fn holds_ranges(definition: &MessageDef, name: &str) -> bool {
+    let response = definition
+        .bodies
+        .iter()
+        .find(|b| b.role == BodyRole::Response);
     response.is_some_and(|body| reaches(definition, &body.root, name))
 }
 
-fn reaches(definition: &Definition, from: &str, name: &str) -> bool {
+fn reaches(definition: &MessageDef, from: &str, name: &str) -> bool {
     from == name
         || definition
-            .structure(from)
+            .find_struct(from)
             .fields
             .iter()
             .any(|field| match &field.kind {
-                Kind::Struct(inner) => reaches(definition, inner, name),
+                FieldDefType::Struct(inner) => reaches(definition, inner, name),
                 _ => false,
             })
 }
 
-fn every_message(out: &mut String, definitions: &[Definition]) {
+fn every_message(out: &mut String, definitions: &[MessageDef]) {
     out.push_str("/// Calls the macro `$row` once, with a row `(module, struct, key, request or response)`\n");
     out.push_str("/// for every request and response: what tests and fuzz targets walk.\n");
     out.push_str("#[macro_export]\nmacro_rules! every_message {\n    ($row:ident) => { $row! {\n");
     for definition in definitions {
         let Some(api) = &definition.api else { continue };
         for body in &definition.bodies {
-            let side = if body.role == Role::Request {
+            let side = if body.role == BodyRole::Request {
                 "request"
             } else {
                 "response"
             };
-            let module = snake(&definition.name);
+            let module = to_snake_case(&definition.name);
             let _ = writeln!(
                 out,
                 "        ({module}, {}, {}, {side})",
@@ -92,7 +97,7 @@ fn every_message(out: &mut String, definitions: &[Definition]) {
     out.push_str("    } };\n}\n");
 }
 
-fn every_value(out: &mut String, definitions: &[Definition]) {
+fn every_value(out: &mut String, definitions: &[MessageDef]) {
     out.push_str(
         "/// Calls the macro `$row` once, with a row `(module, struct)` for every record value.\n",
     );
@@ -101,21 +106,21 @@ fn every_value(out: &mut String, definitions: &[Definition]) {
         let _ = writeln!(
             out,
             "        ({}, {})",
-            snake(&definition.name),
+            to_snake_case(&definition.name),
             definition.name
         );
     }
     out.push_str("    } };\n}\n");
 }
 
-struct Emit<'a> {
-    definition: &'a Definition,
-    structure: &'a Struct,
-    ranged: bool,
+struct StructEmitter<'a> {
+    definition: &'a MessageDef,
+    structure: &'a StructDef,
+    uses_ranges: bool,
 }
 
-impl Emit<'_> {
-    fn all(&self, out: &mut String) {
+impl StructEmitter<'_> {
+    fn emit(&self, out: &mut String) {
         let plain = self
             .structure
             .fields
@@ -163,20 +168,20 @@ impl Emit<'_> {
         out.push_str("} }\n    }\n");
     }
 
-    fn rust_type(&self, field: &Field) -> String {
+    fn rust_type(&self, field: &FieldDef) -> String {
         let one = match &field.kind {
-            Kind::Bool => "bool",
-            Kind::Int8 => "i8",
-            Kind::Int16 => "i16",
-            Kind::Uint16 => "u16",
-            Kind::Int32 => "i32",
-            Kind::Int64 => "i64",
-            Kind::Float64 => "f64",
-            Kind::Uuid => "TopicId",
-            Kind::String => "String",
-            Kind::Records if self.ranged => "RecordRanges",
-            Kind::Bytes | Kind::Records => "Bytes",
-            Kind::Struct(name) => name,
+            FieldDefType::Bool => "bool",
+            FieldDefType::Int8 => "i8",
+            FieldDefType::Int16 => "i16",
+            FieldDefType::Uint16 => "u16",
+            FieldDefType::Int32 => "i32",
+            FieldDefType::Int64 => "i64",
+            FieldDefType::Float64 => "f64",
+            FieldDefType::Uuid => "TopicId",
+            FieldDefType::String => "String",
+            FieldDefType::Records if self.uses_ranges => "RecordRanges",
+            FieldDefType::Bytes | FieldDefType::Records => "Bytes",
+            FieldDefType::Struct(name) => name,
         };
         let all = if field.array {
             format!("Vec<{one}>")
@@ -191,19 +196,19 @@ impl Emit<'_> {
     }
 
     /// The default as an expression; `None` if Rust's own default is the same.
-    fn default_value(&self, field: &Field) -> Option<String> {
+    fn default_value(&self, field: &FieldDef) -> Option<String> {
         if field.nullable.is_some() {
             return (!field.null_default()).then(|| "Some(Default::default())".to_owned());
         }
         let written = field.default.as_ref()?;
         Some(match &field.kind {
-            Kind::String => format!("String::from({written:?})"),
+            FieldDefType::String => format!("String::from({written:?})"),
             _ => written.clone(),
         })
     }
 
     /// An expression that is true if the field differs from its default.
-    fn changed(&self, field: &Field) -> String {
+    fn non_default_expr(&self, field: &FieldDef) -> String {
         let name = ident(field);
         if field.nullable.is_some() {
             return if field.null_default() {
@@ -213,25 +218,29 @@ impl Emit<'_> {
             };
         }
         match (&field.kind, field.array) {
-            (Kind::Bool, false) if field.default.as_deref() == Some("true") => {
+            (FieldDefType::Bool, false) if field.default.as_deref() == Some("true") => {
                 format!("!self.{name}")
             }
-            (Kind::Bool, false) => format!("self.{name}"),
-            (Kind::String | Kind::Bytes | Kind::Records, _) | (_, true) => {
+            (FieldDefType::Bool, false) => format!("self.{name}"),
+            (FieldDefType::String | FieldDefType::Bytes | FieldDefType::Records, _) | (_, true) => {
                 format!("!self.{name}.is_empty()")
             }
-            (Kind::Struct(_) | Kind::Uuid, false) => format!("self.{name} != Default::default()"),
-            (Kind::Float64, false) => format!("self.{name} != 0.0"),
+            (FieldDefType::Struct(_) | FieldDefType::Uuid, false) => {
+                format!("self.{name} != Default::default()")
+            }
+            (FieldDefType::Float64, false) => format!("self.{name} != 0.0"),
             _ => format!("self.{name} != {}", field.default.as_deref().unwrap_or("0")),
         }
     }
 
     fn decode(&self, out: &mut String) {
-        out.push_str("        fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {\n");
+        out.push_str(
+            "        fn decode(r: &mut WireReader, v: i16) -> Result<Self, DecodeError> {\n",
+        );
         out.push_str("            let mut x = Self::default();\n");
         for field in self.structure.fields.iter().filter(|f| f.tag.is_none()) {
             let read = format!("x.{} = {};", ident(field), self.read(field));
-            let _ = match self.when(field.versions) {
+            let _ = match self.version_condition(field.versions) {
                 None => writeln!(out, "            {read}"),
                 Some(when) => writeln!(out, "            if {when} {{ {read} }}"),
             };
@@ -243,7 +252,7 @@ impl Emit<'_> {
             out.push_str("                match tag.number {\n");
             for field in tagged {
                 let guard = self
-                    .when(field.versions)
+                    .version_condition(field.versions)
                     .map_or(String::new(), |w| format!(" if {w}"));
                 let _ = writeln!(
                     out,
@@ -261,7 +270,7 @@ impl Emit<'_> {
         out.push_str("            let _ = v;\n            Ok(x)\n        }\n");
     }
 
-    fn read(&self, field: &Field) -> String {
+    fn read(&self, field: &FieldDef) -> String {
         let nullable = self.nullable(field);
         let some = nullable.is_some();
         let null = nullable.unwrap_or_default();
@@ -273,9 +282,9 @@ impl Emit<'_> {
             };
         }
         let name = match &field.kind {
-            Kind::Struct(_) if some => return format!("r.nullable_item(v, {null})?"),
-            Kind::Struct(_) => return "Item::decode(r, v)?".into(),
-            Kind::Records if self.ranged => "ranges",
+            FieldDefType::Struct(_) if some => return format!("r.nullable_item(v, {null})?"),
+            FieldDefType::Struct(_) => return "Item::decode(r, v)?".into(),
+            FieldDefType::Records if self.uses_ranges => "ranges",
             kind => primitive(kind),
         };
         if some {
@@ -287,7 +296,7 @@ impl Emit<'_> {
 
     fn encode(&self, out: &mut String) {
         out.push_str(
-            "        fn encode(&self, w: &mut Writer, v: i16) -> Result<(), EncodeError> {\n",
+            "        fn encode(&self, w: &mut WireWriter, v: i16) -> Result<(), EncodeError> {\n",
         );
         for field in self.structure.fields.iter().filter(|f| f.tag.is_none()) {
             let write = format!("{};", self.write(field));
@@ -300,7 +309,7 @@ impl Emit<'_> {
                 let number = field.tag.unwrap_or(0);
                 let write = format!(
                     "if {} {{ let tag = w.begin_tag(tags, {number}); {}; w.end_tag(tag); }}",
-                    self.changed(field),
+                    self.non_default_expr(field),
                     self.write(field)
                 );
                 self.guarded(out, field, &write);
@@ -313,8 +322,8 @@ impl Emit<'_> {
 
     /// Writes `write` for the versions that have the field; elsewhere a value that would be lost is an
     /// error unless the definition says that it may be.
-    fn guarded(&self, out: &mut String, field: &Field, write: &str) {
-        let Some(when) = self.when(field.versions) else {
+    fn guarded(&self, out: &mut String, field: &FieldDef, write: &str) {
+        let Some(when) = self.version_condition(field.versions) else {
             let _ = writeln!(out, "            {write}");
             return;
         };
@@ -323,14 +332,14 @@ impl Emit<'_> {
             let _ = write!(
                 out,
                 " else if {} {{ return Err(EncodeError::absent({:?}, v)); }}",
-                self.changed(field),
+                self.non_default_expr(field),
                 field.name
             );
         }
         out.push('\n');
     }
 
-    fn write(&self, field: &Field) -> String {
+    fn write(&self, field: &FieldDef) -> String {
         let name = ident(field);
         let text = &field.name;
         let nullable = self.nullable(field);
@@ -344,16 +353,16 @@ impl Emit<'_> {
             };
         }
         match &field.kind {
-            Kind::Struct(_) if some => {
+            FieldDefType::Struct(_) if some => {
                 format!("w.nullable_item(self.{name}.as_ref(), v, {null}, {text:?})?")
             }
-            Kind::Struct(_) => format!("self.{name}.encode(w, v)?"),
-            Kind::String if some => {
+            FieldDefType::Struct(_) => format!("self.{name}.encode(w, v)?"),
+            FieldDefType::String if some => {
                 format!("w.nullable_string(self.{name}.as_deref(), {null}, {text:?})?")
             }
-            Kind::String => format!("w.string(&self.{name})?"),
-            Kind::Bytes | Kind::Records => {
-                let what = if self.ranged && field.kind == Kind::Records {
+            FieldDefType::String => format!("w.string(&self.{name})?"),
+            FieldDefType::Bytes | FieldDefType::Records => {
+                let what = if self.uses_ranges && field.kind == FieldDefType::Records {
                     "ranges"
                 } else {
                     "bytes"
@@ -369,17 +378,18 @@ impl Emit<'_> {
     }
 
     /// Whether null may be written, as an expression over `v`; `None` if the field is never null.
-    fn nullable(&self, field: &Field) -> Option<String> {
+    fn nullable(&self, field: &FieldDef) -> Option<String> {
         let nullable = field.nullable?;
         Some(if nullable.covers(field.versions) {
             "true".to_owned()
         } else {
-            self.when(nullable).unwrap_or_else(|| "true".to_owned())
+            self.version_condition(nullable)
+                .unwrap_or_else(|| "true".to_owned())
         })
     }
 
     /// A condition on `v` for a range; `None` if the struct only lives in that range.
-    fn when(&self, versions: Versions) -> Option<String> {
+    fn version_condition(&self, versions: VersionRange) -> Option<String> {
         let own = self.structure.versions;
         match (versions.from > own.from, versions.to < own.to) {
             (false, false) => None,
@@ -393,7 +403,7 @@ impl Emit<'_> {
         }
     }
 
-    fn tagged(&self) -> Vec<&Field> {
+    fn tagged(&self) -> Vec<&FieldDef> {
         let mut tagged: Vec<_> = self
             .structure
             .fields
@@ -406,7 +416,7 @@ impl Emit<'_> {
 
     /// The fewest bytes one of these takes in any version.
     fn smallest(&self) -> usize {
-        let Versions { from, to } = self.structure.versions;
+        let VersionRange { from, to } = self.structure.versions;
         (from..=to)
             .map(|version| smallest(self.definition, self.structure, version))
             .min()
@@ -414,9 +424,9 @@ impl Emit<'_> {
     }
 }
 
-fn smallest(definition: &Definition, structure: &Struct, version: i16) -> usize {
+fn smallest(definition: &MessageDef, structure: &StructDef, version: i16) -> usize {
     let flexible = definition.is_flexible(version);
-    let here = Versions {
+    let here = VersionRange {
         from: version,
         to: version,
     };
@@ -433,50 +443,52 @@ fn smallest(definition: &Definition, structure: &Struct, version: i16) -> usize 
                     4
                 }
             }
-            Kind::Bool | Kind::Int8 => 1,
-            Kind::Int16 | Kind::Uint16 => 2,
-            Kind::Int32 => 4,
-            Kind::Int64 | Kind::Float64 => 8,
-            Kind::Uuid => 16,
-            Kind::String => {
+            FieldDefType::Bool | FieldDefType::Int8 => 1,
+            FieldDefType::Int16 | FieldDefType::Uint16 => 2,
+            FieldDefType::Int32 => 4,
+            FieldDefType::Int64 | FieldDefType::Float64 => 8,
+            FieldDefType::Uuid => 16,
+            FieldDefType::String => {
                 if flexible {
                     1
                 } else {
                     2
                 }
             }
-            Kind::Bytes | Kind::Records => {
+            FieldDefType::Bytes | FieldDefType::Records => {
                 if flexible {
                     1
                 } else {
                     4
                 }
             }
-            Kind::Struct(_) if field.nullable.is_some() => 1,
-            Kind::Struct(name) => smallest(definition, definition.structure(name), version),
+            FieldDefType::Struct(_) if field.nullable.is_some() => 1,
+            FieldDefType::Struct(name) => {
+                smallest(definition, definition.find_struct(name), version)
+            }
         };
     }
     total
 }
 
-fn primitive(kind: &Kind) -> &'static str {
+fn primitive(kind: &FieldDefType) -> &'static str {
     match kind {
-        Kind::Bool => "bool",
-        Kind::Int8 => "i8",
-        Kind::Int16 => "i16",
-        Kind::Uint16 => "u16",
-        Kind::Int32 => "i32",
-        Kind::Int64 => "i64",
-        Kind::Float64 => "f64",
-        Kind::Uuid => "uuid",
-        Kind::String => "string",
-        Kind::Bytes | Kind::Records => "bytes",
-        Kind::Struct(_) => "item",
+        FieldDefType::Bool => "bool",
+        FieldDefType::Int8 => "i8",
+        FieldDefType::Int16 => "i16",
+        FieldDefType::Uint16 => "u16",
+        FieldDefType::Int32 => "i32",
+        FieldDefType::Int64 => "i64",
+        FieldDefType::Float64 => "f64",
+        FieldDefType::Uuid => "uuid",
+        FieldDefType::String => "string",
+        FieldDefType::Bytes | FieldDefType::Records => "bytes",
+        FieldDefType::Struct(_) => "item",
     }
 }
 
 /// A field's name in Rust.
-fn ident(field: &Field) -> String {
+fn ident(field: &FieldDef) -> String {
     match field.name.as_str() {
         "type" | "match" | "ref" | "self" => format!("r#{}", field.name),
         name => name.to_owned(),

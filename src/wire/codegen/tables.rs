@@ -5,10 +5,10 @@
 
 use std::fmt::Write as _;
 
-use crate::model::{Definition, Field, Kind, Role, Versions, camel};
+use crate::model::{BodyRole, FieldDef, FieldDefType, MessageDef, VersionRange, to_camel_case};
 
-/// `ApiKey`, `APIS` and one static `Shape` per request, response and record value.
-pub fn apis(definitions: &[Definition]) -> String {
+/// Generates `ApiKey`, `APIS` and one static `MessageSchema` per request, response and record value.
+pub fn apis(definitions: &[MessageDef]) -> String {
     let mut out = String::new();
     let mut apis: Vec<_> = definitions
         .iter()
@@ -27,11 +27,11 @@ pub fn apis(definitions: &[Definition]) -> String {
         );
     }
     out.push_str("}\n\n/// Every API with a definition, by key.\n");
-    out.push_str("pub static APIS: &[Api] = &[\n");
+    out.push_str("pub static APIS: &[ApiSpec] = &[\n");
     for (definition, api) in &apis {
         let _ = writeln!(
             out,
-            "    Api {{ key: ApiKey::{name}, name: {name:?}, doc: {:?}, min: {}, max: {}, \
+            "    ApiSpec {{ key: ApiKey::{name}, name: {name:?}, doc: {:?}, min: {}, max: {}, \
              advertised_min: {}, advertised_max: {}, flexible_from: {}, on_broker: {}, \
              on_controller: {}, request: &{}, response: &{} }},",
             definition.doc,
@@ -42,8 +42,8 @@ pub fn apis(definitions: &[Definition]) -> String {
             definition.flexible_from.unwrap_or(i16::MAX),
             api.on_broker,
             api.on_controller,
-            shape_name(definition, Role::Request),
-            shape_name(definition, Role::Response),
+            shape_name(definition, BodyRole::Request),
+            shape_name(definition, BodyRole::Response),
             name = definition.name,
         );
     }
@@ -55,19 +55,19 @@ pub fn apis(definitions: &[Definition]) -> String {
     out
 }
 
-fn shape_name(definition: &Definition, role: Role) -> String {
+fn shape_name(definition: &MessageDef, role: BodyRole) -> String {
     let body = definition.bodies.iter().find(|body| body.role == role);
     let root = &body
         .expect("an api has both, a record value its fields")
         .root;
-    crate::model::snake(root).to_uppercase()
+    crate::model::to_snake_case(root).to_uppercase()
 }
 
-fn shapes(out: &mut String, definition: &Definition) {
+fn shapes(out: &mut String, definition: &MessageDef) {
     for body in &definition.bodies {
         let _ = writeln!(
             out,
-            "static {}: Shape = Shape {{ name: {:?}, min: {}, max: {}, flexible_from: {}, fields: {} }};",
+            "static {}: MessageSchema = MessageSchema {{ name: {:?}, min: {}, max: {}, flexible_from: {}, fields: {} }};",
             shape_name(definition, body.role),
             body.root,
             definition.versions.from,
@@ -79,21 +79,21 @@ fn shapes(out: &mut String, definition: &Definition) {
 }
 
 /// The record values' shapes, which no API row refers to.
-fn record_shapes(out: &mut String, definitions: &[Definition]) {
+fn record_shapes(out: &mut String, definitions: &[MessageDef]) {
     out.push_str("/// The values found inside records and opaque bytes, by name.\n");
-    out.push_str("pub static RECORD_VALUES: &[&Shape] = &[\n");
+    out.push_str("pub static RECORD_VALUES: &[&MessageSchema] = &[\n");
     for definition in definitions.iter().filter(|d| d.api.is_none()) {
-        let _ = writeln!(out, "    &{},", shape_name(definition, Role::Fields));
+        let _ = writeln!(out, "    &{},", shape_name(definition, BodyRole::Fields));
     }
     out.push_str("];\n");
 }
 
-fn rows(definition: &Definition, structure: &str) -> String {
+fn rows(definition: &MessageDef, structure: &str) -> String {
     let mut out = String::from("&[");
-    for field in &definition.structure(structure).fields {
+    for field in &definition.find_struct(structure).fields {
         let _ = write!(
             out,
-            "Row {{ name: {:?}, kind: Kind::{}, array: {}, from: {}, to: {}, {}, tag: {}, \
+            "FieldSchema {{ name: {:?}, kind: WireType::{}, array: {}, from: {}, to: {}, {}, tag: {}, \
              entity: {:?}, fields: {} }}, ",
             field.name,
             kind(field),
@@ -104,7 +104,7 @@ fn rows(definition: &Definition, structure: &str) -> String {
             field.tag.map_or(-1, |tag| tag as i32),
             field.entity,
             match &field.kind {
-                Kind::Struct(name) => rows(definition, name),
+                FieldDefType::Struct(name) => rows(definition, name),
                 _ => "&[]".to_owned(),
             },
         );
@@ -113,26 +113,26 @@ fn rows(definition: &Definition, structure: &str) -> String {
     out
 }
 
-fn null_range(field: &Field) -> String {
-    let never = Versions { from: 1, to: 0 };
-    let Versions { from, to } = field.nullable.unwrap_or(never);
+fn null_range(field: &FieldDef) -> String {
+    let never = VersionRange { from: 1, to: 0 };
+    let VersionRange { from, to } = field.nullable.unwrap_or(never);
     format!("null_from: {from}, null_to: {to}")
 }
 
-fn kind(field: &Field) -> &'static str {
+fn kind(field: &FieldDef) -> &'static str {
     match &field.kind {
-        Kind::Bool => "Bool",
-        Kind::Int8 => "Int8",
-        Kind::Int16 => "Int16",
-        Kind::Uint16 => "Uint16",
-        Kind::Int32 => "Int32",
-        Kind::Int64 => "Int64",
-        Kind::Float64 => "Float64",
-        Kind::Uuid => "Uuid",
-        Kind::String => "String",
-        Kind::Bytes => "Bytes",
-        Kind::Records => "Records",
-        Kind::Struct(_) => "Struct",
+        FieldDefType::Bool => "Bool",
+        FieldDefType::Int8 => "Int8",
+        FieldDefType::Int16 => "Int16",
+        FieldDefType::Uint16 => "Uint16",
+        FieldDefType::Int32 => "Int32",
+        FieldDefType::Int64 => "Int64",
+        FieldDefType::Float64 => "Float64",
+        FieldDefType::Uuid => "Uuid",
+        FieldDefType::String => "String",
+        FieldDefType::Bytes => "Bytes",
+        FieldDefType::Records => "Records",
+        FieldDefType::Struct(_) => "Struct",
     }
 }
 
@@ -150,7 +150,11 @@ pub fn errors(text: &str) -> String {
         let [code, name, _, message] = row[..] else {
             panic!("errors.txt: expected four columns: {row:?}");
         };
-        let _ = writeln!(out, "    /// {message}\n    {} = {code},", camel(name));
+        let _ = writeln!(
+            out,
+            "    /// {message}\n    {} = {code},",
+            to_camel_case(name)
+        );
     }
     out.push_str(
         "}\n\n/// All of them, in order of their numbers.\npub static ERRORS: &[ErrorRow] = &[\n",
@@ -164,7 +168,7 @@ pub fn errors(text: &str) -> String {
         let _ = writeln!(
             out,
             "    ErrorRow {{ error: ErrorCode::{}, name: {:?}, retriable: {retriable}, message: {:?} }},",
-            camel(row[1]),
+            to_camel_case(row[1]),
             row[1],
             row[3]
         );

@@ -6,13 +6,13 @@
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use super::varint::{put_varlong, varlong_bytes};
-use super::{BatchError, BatchHeader, Codec, HeaderSlice};
+use super::{BatchError, BatchHeader, CompressionCodec, HeaderSlice};
 
 /// Collects records and makes a batch of them.
 #[derive(Debug, Clone)]
 pub struct BatchBuilder {
     header: BatchHeader,
-    codec: Codec,
+    codec: CompressionCodec,
     records: Vec<u8>,
 }
 
@@ -34,18 +34,18 @@ impl BatchBuilder {
                 base_sequence: -1,
                 record_count: 0,
             },
-            codec: Codec::None,
+            codec: CompressionCodec::None,
             records: Vec::new(),
         }
     }
 
     /// Compresses the records with `codec`.
-    pub fn codec(mut self, codec: Codec) -> BatchBuilder {
+    pub fn codec(mut self, codec: CompressionCodec) -> BatchBuilder {
         self.codec = codec;
         self
     }
 
-    /// Gives the batch its place in a log.
+    /// Sets the batch's base offset and leader epoch.
     pub fn base(mut self, offset: Offset, epoch: LeaderEpoch) -> BatchBuilder {
         self.header.base_offset = offset;
         self.header.leader_epoch = epoch;
@@ -154,7 +154,7 @@ impl BatchBuilder {
         let mut out = Vec::with_capacity(BatchHeader::BYTES + self.records.len());
         out.extend_from_slice(&[0; BatchHeader::BYTES]);
         self.codec
-            .pack(&self.records, &mut out)
+            .compress(&self.records, &mut out)
             .map_err(|_| BatchError::TooLargeToWrite)?;
         self.header.attributes |= self.codec.bits();
         self.header.length = i32::try_from(out.len() - BatchHeader::LENGTH_COUNTS_FROM)

@@ -1,6 +1,6 @@
-//! The five ways records are compressed: names, numbers, packing, and unpacking as a stream.
+//! The five compression codecs: their names and numbers, compression, and streaming decompression.
 //!
-//! Unpacking holds a decoder's window and nothing else; the caller decides when to stop.
+//! Decompression holds only a decoder's window; the caller decides when to stop.
 
 use std::fmt;
 use std::io::{self, Read, Write};
@@ -10,7 +10,7 @@ use super::snappy_stream::SnappyReader;
 
 /// How the records of a batch are compressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub enum Codec {
+pub enum CompressionCodec {
     #[default]
     None,
     Gzip,
@@ -29,14 +29,14 @@ pub(super) const OVER_LIMIT: io::ErrorKind = io::ErrorKind::FileTooLarge;
 /// Bytes per xerial snappy chunk this writer makes, as snappy-java does.
 const SNAPPY_CHUNK_BYTES: usize = 32 * 1024;
 
-impl Codec {
+impl CompressionCodec {
     /// Every codec, in the order of its number on the wire.
-    pub const ALL: [Codec; 5] = [
-        Codec::None,
-        Codec::Gzip,
-        Codec::Snappy,
-        Codec::Lz4,
-        Codec::Zstd,
+    pub const ALL: [CompressionCodec; 5] = [
+        CompressionCodec::None,
+        CompressionCodec::Gzip,
+        CompressionCodec::Snappy,
+        CompressionCodec::Lz4,
+        CompressionCodec::Zstd,
     ];
 
     /// Kafka's name for it in `compression.type`.
@@ -45,8 +45,10 @@ impl Codec {
     }
 
     /// Reads Kafka's name.
-    pub fn parse(name: &str) -> Option<Codec> {
-        Codec::ALL.into_iter().find(|codec| codec.name() == name)
+    pub fn parse(name: &str) -> Option<CompressionCodec> {
+        CompressionCodec::ALL
+            .into_iter()
+            .find(|codec| codec.name() == name)
     }
 
     /// The number that batch attributes carry in their low three bits.
@@ -54,73 +56,77 @@ impl Codec {
         self as i16
     }
 
-    pub(super) fn from_bits(bits: i16) -> Option<Codec> {
-        Codec::ALL.get(usize::try_from(bits).ok()?).copied()
+    pub(super) fn from_bits(bits: i16) -> Option<CompressionCodec> {
+        CompressionCodec::ALL
+            .get(usize::try_from(bits).ok()?)
+            .copied()
     }
 
-    /// How many bytes `packed` can unpack to at most; `None` if it does not begin as this codec's output does.
-    /// Looks at a few bytes and unpacks nothing.
-    pub(super) fn most_unpacked(self, packed: &[u8]) -> Option<usize> {
+    /// An upper bound on the decompressed size; `None` if the bytes do not begin like this codec's output. It looks at
+    /// only a few bytes.
+    pub(super) fn max_decompressed_size(self, compressed: &[u8]) -> Option<usize> {
         const GZIP_MAGIC: [u8; 3] = [0x1f, 0x8b, 8];
-        let (begins, expansion) = match self {
-            Codec::None => (true, 1),
+        let (has_magic, expansion) = match self {
+            CompressionCodec::None => (true, 1),
             // Deflate spends two bits on 258 bytes.
-            Codec::Gzip => (packed.starts_with(&GZIP_MAGIC), 1_032),
-            Codec::Snappy if !packed.starts_with(&super::snappy_stream::XERIAL_MAGIC) => {
+            CompressionCodec::Gzip => (compressed.starts_with(&GZIP_MAGIC), 1_032),
+            CompressionCodec::Snappy
+                if !compressed.starts_with(&super::snappy_stream::XERIAL_MAGIC) =>
+            {
                 // A raw block says first how long it is, and a byte of it stands for 22 at most.
-                let declared = snap::raw::decompress_len(packed).ok()?;
-                return (declared > 0).then(|| declared.min(packed.len().saturating_mul(22)));
+                let declared = snap::raw::decompress_len(compressed).ok()?;
+                return (declared > 0).then(|| declared.min(compressed.len().saturating_mul(22)));
             }
-            Codec::Snappy => (true, 22),
-            Codec::Lz4 => (packed.starts_with(&super::lz4_frame::MAGIC), 255),
+            CompressionCodec::Snappy => (true, 22),
+            CompressionCodec::Lz4 => (compressed.starts_with(&super::lz4_frame::MAGIC), 255),
             // A block of 4 bytes repeats one byte 128 KiB times.
-            Codec::Zstd => (is_zstd(packed), 32 * 1024),
+            CompressionCodec::Zstd => (is_zstd(compressed), 32 * 1024),
         };
-        begins.then(|| packed.len().saturating_mul(expansion))
+        has_magic.then(|| compressed.len().saturating_mul(expansion))
     }
 
-    /// A reader of the unpacked bytes, for a caller that stops after `limit` of them.
-    pub(super) fn unpack<'a>(
+    /// A reader of the decompressed bytes, for a caller that stops after `limit` of them.
+    pub(super) fn decompress<'a>(
         self,
-        packed: &'a [u8],
+        compressed: &'a [u8],
         limit: usize,
     ) -> io::Result<Box<dyn Read + 'a>> {
         Ok(match self {
-            Codec::None => Box::new(packed),
-            Codec::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(packed)),
-            Codec::Snappy => Box::new(SnappyReader::new(packed, limit)),
-            Codec::Lz4 => Box::new(Lz4FrameReader::new(packed)?),
-            Codec::Zstd => {
-                let mut decoder = zstd::stream::read::Decoder::with_buffer(packed)?;
+            CompressionCodec::None => Box::new(compressed),
+            CompressionCodec::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(compressed)),
+            CompressionCodec::Snappy => Box::new(SnappyReader::new(compressed, limit)),
+            CompressionCodec::Lz4 => Box::new(Lz4FrameReader::new(compressed)?),
+            CompressionCodec::Zstd => {
+                let mut decoder = zstd::stream::read::Decoder::with_buffer(compressed)?;
                 decoder.window_log_max(MAX_ZSTD_WINDOW_LOG)?;
                 Box::new(decoder)
             }
         })
     }
 
-    /// Packs `plain`, appending to `out`.
-    pub(super) fn pack(self, plain: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
-        self.pack_at(None, plain, out)
+    /// Compresses `plain`, appending to `out`.
+    pub(super) fn compress(self, plain: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
+        self.compress_with_level(None, plain, out)
     }
 
-    /// Packs `plain` at a level of the codec, appending to `out`; snappy and lz4 have one here.
-    pub(super) fn pack_at(
+    /// Compresses `plain` at a level, appending to `out`. Snappy and lz4 ignore the level.
+    pub(super) fn compress_with_level(
         self,
         level: Option<i32>,
         plain: &[u8],
         out: &mut Vec<u8>,
     ) -> io::Result<()> {
         match self {
-            Codec::None => out.extend_from_slice(plain),
-            Codec::Gzip => {
+            CompressionCodec::None => out.extend_from_slice(plain),
+            CompressionCodec::Gzip => {
                 let level = level.and_then(|level| u32::try_from(level).ok());
                 let level = level.map_or_else(Default::default, flate2::Compression::new);
                 let mut encoder = flate2::write::GzEncoder::new(&mut *out, level);
                 encoder.write_all(plain)?;
                 encoder.finish()?;
             }
-            Codec::Snappy => pack_xerial_snappy(plain, out)?,
-            Codec::Lz4 => {
+            CompressionCodec::Snappy => compress_xerial_snappy(plain, out)?,
+            CompressionCodec::Lz4 => {
                 let frame = lz4_flex::frame::FrameInfo::new()
                     .block_size(lz4_flex::frame::BlockSize::Max64KB)
                     .block_mode(lz4_flex::frame::BlockMode::Independent);
@@ -128,9 +134,9 @@ impl Codec {
                 encoder.write_all(plain)?;
                 encoder.finish().map_err(io::Error::other)?;
             }
-            Codec::Zstd => match level {
+            CompressionCodec::Zstd => match level {
                 None => zstd::stream::copy_encode(plain, &mut *out, 0)?,
-                // In one piece its size is known, so high levels ask readers for no larger window than that.
+                // Bulk compression knows the size, so even high levels need no larger window than that.
                 Some(level) => out.extend_from_slice(&zstd::bulk::compress(plain, level)?),
             },
         }
@@ -139,8 +145,8 @@ impl Codec {
 }
 
 /// Whether these bytes begin with a zstd frame or with one that decoders skip (RFC 8878, 3.1).
-fn is_zstd(packed: &[u8]) -> bool {
-    let Some(magic) = packed.first_chunk::<4>() else {
+fn is_zstd(compressed: &[u8]) -> bool {
+    let Some(magic) = compressed.first_chunk::<4>() else {
         return false;
     };
     matches!(
@@ -150,20 +156,20 @@ fn is_zstd(packed: &[u8]) -> bool {
 }
 
 /// Writes the framing that the Java client reads and writes (raw snappy has none).
-fn pack_xerial_snappy(plain: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
+fn compress_xerial_snappy(plain: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
     out.extend_from_slice(&super::snappy_stream::XERIAL_MAGIC);
     out.extend_from_slice(&1i32.to_be_bytes());
     out.extend_from_slice(&1i32.to_be_bytes());
     let mut encoder = snap::raw::Encoder::new();
     for chunk in plain.chunks(SNAPPY_CHUNK_BYTES) {
-        let packed = encoder.compress_vec(chunk).map_err(io::Error::other)?;
-        out.extend_from_slice(&(packed.len() as i32).to_be_bytes());
-        out.extend_from_slice(&packed);
+        let compressed = encoder.compress_vec(chunk).map_err(io::Error::other)?;
+        out.extend_from_slice(&(compressed.len() as i32).to_be_bytes());
+        out.extend_from_slice(&compressed);
     }
     Ok(())
 }
 
-impl fmt::Display for Codec {
+impl fmt::Display for CompressionCodec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }

@@ -7,7 +7,7 @@ use std::io::{self, Read};
 
 use super::codec::OVER_LIMIT;
 use super::varint::{MAX_VARLONG_BYTES, take_varint, take_varlong};
-use super::{BatchError, BatchHeader, Codec, Record, RecordSummary};
+use super::{BatchError, BatchHeader, CompressionCodec, RecordSummary, RecordView};
 
 /// Bytes taken from a decoder at a time.
 const CHUNK_BYTES: usize = 16 * 1024;
@@ -15,12 +15,12 @@ const CHUNK_BYTES: usize = 16 * 1024;
 /// The summary of a record of more than this many bytes is read without holding the record.
 const STREAMED_RECORD_BYTES: usize = 64 * 1024;
 
-/// The buffer of a large record grows by this factor as its bytes come, never on its word alone.
+/// The buffer of a large record grows by this factor as its bytes arrive, never from the declared length alone.
 const BUFFER_GROWTH: usize = 4;
 
 /// A decoder, and a buffer with the bytes that came out of it and were not consumed yet.
 pub(super) struct RecordDecompressor<'a> {
-    codec: Codec,
+    codec: CompressionCodec,
     reader: Box<dyn Read + 'a>,
     buffer: Vec<u8>,
     /// Where the bytes in `buffer` begin that were not consumed yet.
@@ -33,8 +33,12 @@ pub(super) struct RecordDecompressor<'a> {
 }
 
 impl<'a> RecordDecompressor<'a> {
-    pub fn new(codec: Codec, packed: &'a [u8], limit: usize) -> Result<Self, BatchError> {
-        let reader = codec.unpack(packed, limit);
+    pub fn new(
+        codec: CompressionCodec,
+        compressed: &'a [u8],
+        limit: usize,
+    ) -> Result<Self, BatchError> {
+        let reader = codec.decompress(compressed, limit);
         Ok(RecordDecompressor {
             codec,
             reader: reader.map_err(|_| BatchError::Unpack(codec))?,
@@ -55,7 +59,7 @@ impl<'a> RecordDecompressor<'a> {
         Ok(self.fill(1)?.is_empty())
     }
 
-    pub fn next_record(&mut self, batch: &BatchHeader) -> Result<Record<'_>, BatchError> {
+    pub fn next_record(&mut self, batch: &BatchHeader) -> Result<RecordView<'_>, BatchError> {
         let (prefix, total) = self.peek_length()?;
         self.take_record(prefix, total, batch)
     }
@@ -110,13 +114,13 @@ impl<'a> RecordDecompressor<'a> {
         prefix: usize,
         total: usize,
         batch: &BatchHeader,
-    ) -> Result<Record<'_>, BatchError> {
+    ) -> Result<RecordView<'_>, BatchError> {
         if self.fill(total)?.len() < total {
             return Err(BatchError::RecordCut);
         }
         let from = self.start;
         self.consume(total);
-        Record::parse(&self.buffer[from + prefix..from + total], total, batch)
+        RecordView::parse(&self.buffer[from + prefix..from + total], total, batch)
     }
 
     /// Reads a varint of the record that ends when `end` bytes are consumed.
@@ -184,8 +188,8 @@ impl<'a> RecordDecompressor<'a> {
             let kept = self.buffer.len();
             if self.buffer.capacity() < kept + CHUNK_BYTES {
                 let enough = self.start + wanted + CHUNK_BYTES;
-                let room = enough.min(kept * BUFFER_GROWTH).max(kept + CHUNK_BYTES);
-                self.buffer.reserve_exact(room - kept);
+                let capacity = enough.min(kept * BUFFER_GROWTH).max(kept + CHUNK_BYTES);
+                self.buffer.reserve_exact(capacity - kept);
             }
             self.buffer.resize(kept + CHUNK_BYTES, 0);
             let read = self.reader.read(&mut self.buffer[kept..]);

@@ -1,11 +1,11 @@
-//! Records that a topic cannot take, found one by one, as the `record_errors` of Produce name them (KIP-467).
+//! Per-record validation errors, as reported in the `record_errors` of a Produce response (KIP-467).
 
 use std::fmt;
 
 use thiserror::Error;
 
-use super::latest::NO_TIMESTAMP;
-use super::{BatchHeader, CheckBudget, ProducedRules, RecordSummary, Refusal};
+use super::max_timestamp::NO_TIMESTAMP;
+use super::{BatchHeader, BatchValidationError, RecordSummary, ValidationBudget, ValidationRules};
 use crate::ErrorCode;
 
 /// Why a topic cannot take one record.
@@ -25,53 +25,57 @@ pub enum RecordFault {
 
 /// The faulty records of one batch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Faults {
+pub struct RecordFaults {
     /// The first ones by their positions in the batch, as many as the request's budget allows.
-    pub named: Vec<(i32, RecordFault)>,
+    pub reported: Vec<(i32, RecordFault)>,
     /// How many there are.
     pub count: u32,
-    untimely: bool,
+    has_timestamp_fault: bool,
 }
 
-impl Faults {
-    pub(super) fn add(&mut self, index: i32, fault: RecordFault, budget: &mut CheckBudget) {
+impl RecordFaults {
+    pub(super) fn add(&mut self, index: i32, fault: RecordFault, budget: &mut ValidationBudget) {
         self.count += 1;
-        self.untimely |= fault != RecordFault::KeyMissing;
-        if budget.named_records > 0 {
-            budget.named_records -= 1;
-            self.named.push((index, fault));
+        self.has_timestamp_fault |= fault != RecordFault::KeyMissing;
+        if budget.reportable_records > 0 {
+            budget.reportable_records -= 1;
+            self.reported.push((index, fault));
         }
     }
 
-    /// A wrong timestamp is what the client hears of, whatever else is wrong.
+    /// An invalid timestamp takes precedence over other faults.
     pub(super) fn code(&self) -> ErrorCode {
-        if self.untimely {
+        if self.has_timestamp_fault {
             ErrorCode::InvalidTimestamp
         } else {
             ErrorCode::InvalidRecord
         }
     }
 
-    pub(super) fn refused(self) -> Result<(), Refusal> {
+    pub(super) fn into_result(self) -> Result<(), BatchValidationError> {
         match self.count {
             0 => Ok(()),
-            _ => Err(Refusal::Records(self)),
+            _ => Err(BatchValidationError::Records(self)),
         }
     }
 }
 
-impl fmt::Display for Faults {
+impl fmt::Display for RecordFaults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let records = if self.count == 1 { "record" } else { "records" };
-        write!(f, "{} {records} of the batch cannot be taken", self.count)?;
-        match self.named.first() {
+        write!(
+            f,
+            "{} {records} of the batch cannot be accepted",
+            self.count
+        )?;
+        match self.reported.first() {
             Some((index, fault)) => write!(f, "; record {index}: {fault}"),
             None => Ok(()),
         }
     }
 }
 
-impl ProducedRules {
+impl ValidationRules {
     #[inline]
     pub(super) fn fault_of(
         &self,
@@ -84,11 +88,11 @@ impl ProducedRules {
         if header.is_log_append_time() {
             Some(RecordFault::LogAppendTime)
         } else {
-            self.untimely(record.timestamp_ms)
+            self.timestamp_fault(record.timestamp_ms)
         }
     }
 
-    fn untimely(&self, timestamp_ms: i64) -> Option<RecordFault> {
+    fn timestamp_fault(&self, timestamp_ms: i64) -> Option<RecordFault> {
         let (earliest_ms, latest_ms) = self.timestamps_ms?;
         let fits =
             timestamp_ms == NO_TIMESTAMP || (earliest_ms..=latest_ms).contains(&timestamp_ms);
@@ -99,22 +103,24 @@ impl ProducedRules {
         })
     }
 
-    /// The latest timestamp of records that stay packed, by what their header says.
-    pub(super) fn believe(
+    /// Validates the header's timestamps of a batch that is not decompressed, and returns its max timestamp.
+    pub(super) fn check_header_timestamps(
         &self,
         header: &BatchHeader,
-        budget: &mut CheckBudget,
-    ) -> Result<i64, Refusal> {
-        let mut faults = Faults::default();
-        let told = [header.base_timestamp_ms, header.max_timestamp_ms];
+        budget: &mut ValidationBudget,
+    ) -> Result<i64, BatchValidationError> {
+        let mut faults = RecordFaults::default();
+        let timestamps = [header.base_timestamp_ms, header.max_timestamp_ms];
         let fault = if header.is_log_append_time() {
             Some(RecordFault::LogAppendTime)
         } else {
-            told.into_iter().find_map(|ms| self.untimely(ms))
+            timestamps
+                .into_iter()
+                .find_map(|ms| self.timestamp_fault(ms))
         };
         if let Some(fault) = fault {
             faults.add(0, fault, budget);
         }
-        faults.refused().map(|()| header.max_timestamp_ms)
+        faults.into_result().map(|()| header.max_timestamp_ms)
     }
 }

@@ -7,66 +7,66 @@
 use bytes::{Bytes, BytesMut};
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
-use super::latest::NO_TIMESTAMP;
+use super::max_timestamp::NO_TIMESTAMP;
 use super::{BatchError, BatchHeader, BatchView, RecordSummary};
 
-/// What a filter left of a batch.
+/// The result of filtering a batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Filtered {
+pub struct FilterResult {
     /// Records that stay.
     pub records: i32,
-    /// The batch written anew; `None` if its bytes stay as they are, or if no record stays.
+    /// The rewritten batch; `None` if its bytes are unchanged or no record is retained.
     pub batch: Option<Vec<u8>>,
 }
 
-/// How a filter treats what may go later.
+/// The delete horizon to set on a batch that has tombstones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Horizon {
+pub struct DeleteHorizon {
     /// Tombstones that get a delete horizon now may go after this moment.
     pub at_ms: i64,
     /// The batch gets one in any case: it is the marker of a transaction that has no other batch left.
     pub always: bool,
 }
 
-/// Keeps the records that `keep` wants. Records that expand to more than `unpack_bytes` are an error.
+/// Retains the records for which `keep` returns true.
 ///
 /// # Errors
-/// The records cannot be read, or not be packed again.
-pub fn filtered(
+/// The records cannot be read, expand to more than `max_decompressed`, or cannot be compressed again.
+pub fn filter_batch(
     batch: &BatchView<'_>,
-    horizon: Horizon,
-    unpack_bytes: usize,
+    horizon: DeleteHorizon,
+    max_decompressed: usize,
     mut keep: impl FnMut(&RecordSummary<'_>) -> bool,
-) -> Result<Filtered, BatchError> {
+) -> Result<FilterResult, BatchError> {
     let header = batch.header();
-    let mut stays = Vec::new();
+    let mut retained = Vec::new();
     let mut tombstones = false;
-    let mut records = batch.records(unpack_bytes)?;
+    let mut records = batch.records(max_decompressed)?;
     while let Some(record) = records.next_summary()? {
         let kept = keep(&record);
         tombstones |= kept && record.value_bytes.is_none();
-        stays.push(kept);
+        retained.push(kept);
     }
-    let kept = stays.iter().filter(|stays| **stays).count();
+    let kept = retained.iter().filter(|retained| **retained).count();
     let expires = (horizon.always || tombstones) && !header.has_delete_horizon();
     let records = i32::try_from(kept).map_err(|_| BatchError::TooLargeToWrite)?;
     let batch = match kept {
         0 => None,
-        _ if kept == stays.len() && !expires => None,
+        _ if kept == retained.len() && !expires => None,
         _ => {
             let horizon_ms = expires.then_some(horizon.at_ms);
-            Some(rewritten(batch, horizon_ms, unpack_bytes, &stays)?)
+            Some(rewrite(batch, horizon_ms, max_decompressed, &retained)?)
         }
     };
-    Ok(Filtered { records, batch })
+    Ok(FilterResult { records, batch })
 }
 
 /// The batch with those of its records that stay, in its own codec.
-fn rewritten(
+fn rewrite(
     batch: &BatchView<'_>,
     horizon_ms: Option<i64>,
-    unpack_bytes: usize,
-    stays: &[bool],
+    max_decompressed: usize,
+    retained: &[bool],
 ) -> Result<Vec<u8>, BatchError> {
     let mut header = *batch.header();
     if let Some(horizon_ms) = horizon_ms {
@@ -76,20 +76,20 @@ fn rewritten(
     let mut plain = Vec::new();
     let mut latest_ms = NO_TIMESTAMP;
     header.record_count = 0;
-    let mut records = batch.records(unpack_bytes)?;
-    for stays in stays {
-        if !stays {
+    let mut records = batch.records(max_decompressed)?;
+    for retained in retained {
+        if !retained {
             records.next_summary()?;
         } else if let Some(record) = records.next_record()? {
-            record.put(&header, &mut plain);
+            record.encode(&header, &mut plain);
             latest_ms = latest_ms.max(record.timestamp_ms);
             header.record_count += 1;
         }
     }
     header.max_timestamp_ms = latest_ms;
     let mut out = vec![0; BatchHeader::BYTES];
-    let packed = header.codec()?.pack(&plain, &mut out);
-    packed.map_err(|_| BatchError::TooLargeToWrite)?;
+    let compressed = header.codec()?.compress(&plain, &mut out);
+    compressed.map_err(|_| BatchError::TooLargeToWrite)?;
     let length = i32::try_from(out.len() - BatchHeader::LENGTH_COUNTS_FROM);
     header.length = length.map_err(|_| BatchError::TooLargeToWrite)?;
     header.seal(&mut out);
@@ -97,9 +97,9 @@ fn rewritten(
 }
 
 /// The batch without its records. Its producer, epoch and sequence stay for those who learn them from the log.
-pub fn emptied(header: &BatchHeader) -> Vec<u8> {
+pub fn without_records(header: &BatchHeader) -> Vec<u8> {
     let kinds = BatchHeader::TRANSACTIONAL | BatchHeader::CONTROL;
-    sealed(BatchHeader {
+    header_only_batch(BatchHeader {
         attributes: header.attributes & kinds,
         ..*header
     })
@@ -109,10 +109,10 @@ pub fn emptied(header: &BatchHeader) -> Vec<u8> {
 /// offsets still follow each other.
 ///
 /// Panics if they are none or more than a segment spans.
-pub fn filler(first: Offset, end: Offset, epoch: LeaderEpoch) -> Vec<u8> {
+pub fn filler_batch(first: Offset, end: Offset, epoch: LeaderEpoch) -> Vec<u8> {
     let delta = i32::try_from(end - first - 1).expect("a segment spans fewer offsets");
     assert!(delta >= 0, "a filler covers offsets");
-    sealed(BatchHeader {
+    header_only_batch(BatchHeader {
         base_offset: first,
         length: 0,
         leader_epoch: epoch,
@@ -129,7 +129,7 @@ pub fn filler(first: Offset, end: Offset, epoch: LeaderEpoch) -> Vec<u8> {
 }
 
 /// The whole batch of a header that has no records behind it.
-fn sealed(header: BatchHeader) -> Vec<u8> {
+fn header_only_batch(header: BatchHeader) -> Vec<u8> {
     let header = BatchHeader {
         length: (BatchHeader::BYTES - BatchHeader::LENGTH_COUNTS_FROM) as i32,
         base_timestamp_ms: NO_TIMESTAMP,
@@ -141,8 +141,8 @@ fn sealed(header: BatchHeader) -> Vec<u8> {
     out
 }
 
-/// The same batches, the first of which begins at `at` if it is a filler that covers `at`. A log that was not compacted
-/// as far may end there.
+/// If the first batch is a filler that covers `at`, shortens it to begin there. A follower's log that is less compacted
+/// may end at that offset.
 pub fn begin_filler_at(records: Bytes, at: Offset) -> Bytes {
     let Ok(header) = BatchHeader::parse(&records) else {
         return records;
@@ -151,7 +151,7 @@ pub fn begin_filler_at(records: Bytes, at: Offset) -> Bytes {
     if !header.is_filler() || !covers || records.len() < header.total_bytes() {
         return records;
     }
-    let shorter = filler(at, header.next_offset(), header.leader_epoch);
+    let shorter = filler_batch(at, header.next_offset(), header.leader_epoch);
     let mut records = records
         .try_into_mut()
         .unwrap_or_else(|shared| BytesMut::from(&shared[..]));
@@ -162,15 +162,15 @@ pub fn begin_filler_at(records: Bytes, at: Offset) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::{BatchBuilder, Codec, OwnedRecord, batches};
+    use crate::records::{BatchBuilder, CompressionCodec, OwnedRecord, batches};
 
-    const LATER: Horizon = Horizon {
+    const LATER: DeleteHorizon = DeleteHorizon {
         at_ms: 90_000,
         always: false,
     };
 
     /// Keys a, b, c and so on; every third record is a tombstone.
-    fn batch(codec: Codec, count: u8) -> Vec<u8> {
+    fn batch(codec: CompressionCodec, count: u8) -> Vec<u8> {
         let mut builder = BatchBuilder::new()
             .codec(codec)
             .base(Offset(100), LeaderEpoch(4))
@@ -194,17 +194,17 @@ mod tests {
         found
     }
 
-    fn filter(batch: &[u8], horizon: Horizon, keys: &[u8]) -> Filtered {
+    fn filter(batch: &[u8], horizon: DeleteHorizon, keys: &[u8]) -> FilterResult {
         let view = BatchView::first(batch).unwrap();
-        filtered(&view, horizon, 1 << 20, |record| {
+        filter_batch(&view, horizon, 1 << 20, |record| {
             keys.contains(&record.key.unwrap()[0])
         })
         .unwrap()
     }
 
     #[test]
-    fn what_stays_is_what_it_was_at_its_offset() {
-        for codec in Codec::ALL {
+    fn retained_records_keep_their_contents_and_offsets() {
+        for codec in CompressionCodec::ALL {
             let before = batch(codec, 6);
             let left = filter(&before, LATER, b"ae");
             assert_eq!(left.records, 2);
@@ -227,12 +227,14 @@ mod tests {
 
     #[test]
     fn a_tombstone_gets_its_delete_horizon_once() {
-        let first = filter(&batch(Codec::None, 3), LATER, b"abc").batch.unwrap();
+        let first = filter(&batch(CompressionCodec::None, 3), LATER, b"abc")
+            .batch
+            .unwrap();
         let header = BatchHeader::parse(&first).unwrap();
         assert!(header.has_delete_horizon());
         assert_eq!(header.base_timestamp_ms, LATER.at_ms);
-        assert_eq!(records(&first), records(&batch(Codec::None, 3)));
-        let even_later = Horizon {
+        assert_eq!(records(&first), records(&batch(CompressionCodec::None, 3)));
+        let even_later = DeleteHorizon {
             at_ms: 99_999,
             always: true,
         };
@@ -245,22 +247,22 @@ mod tests {
 
     #[test]
     fn a_batch_that_stays_or_goes_whole_is_not_written_anew() {
-        let whole = filter(&batch(Codec::Lz4, 2), LATER, b"ab");
+        let whole = filter(&batch(CompressionCodec::Lz4, 2), LATER, b"ab");
         assert_eq!((whole.records, whole.batch), (2, None));
-        let gone = filter(&batch(Codec::Lz4, 2), LATER, b"");
+        let gone = filter(&batch(CompressionCodec::Lz4, 2), LATER, b"");
         assert_eq!((gone.records, gone.batch), (0, None));
     }
 
     #[test]
     fn an_empty_batch_covers_its_offsets() {
-        let header = BatchHeader::parse(&batch(Codec::Zstd, 5)).unwrap();
-        let empty = emptied(&header);
+        let header = BatchHeader::parse(&batch(CompressionCodec::Zstd, 5)).unwrap();
+        let empty = without_records(&header);
         let left = BatchHeader::parse(&empty).unwrap();
         assert_eq!(records(&empty), []);
         assert!(!left.is_filler());
         assert_eq!(left.last_sequence(), header.last_sequence());
         assert_eq!(left.next_offset(), header.next_offset());
-        let filler = filler(Offset(3), Offset(9), LeaderEpoch(1));
+        let filler = filler_batch(Offset(3), Offset(9), LeaderEpoch(1));
         let covers = BatchHeader::parse(&filler).unwrap();
         assert_eq!(records(&filler), []);
         assert!(covers.is_filler());
@@ -272,16 +274,16 @@ mod tests {
 
     #[test]
     fn a_filler_begins_where_a_log_ends_and_nothing_else_does() {
-        let next = batch(Codec::None, 1);
-        let fill = filler(Offset(90), Offset(100), LeaderEpoch(4));
+        let next = batch(CompressionCodec::None, 1);
+        let fill = filler_batch(Offset(90), Offset(100), LeaderEpoch(4));
         let both = Bytes::from([&fill[..], &next[..]].concat());
         let cut = begin_filler_at(both.clone(), Offset(95));
-        let shorter = filler(Offset(95), Offset(100), LeaderEpoch(4));
+        let shorter = filler_batch(Offset(95), Offset(100), LeaderEpoch(4));
         assert_eq!(cut, [&shorter[..], &next[..]].concat());
         for at in [80, 90, 100, 101] {
             assert_eq!(begin_filler_at(both.clone(), Offset(at)), both);
         }
-        let records = Bytes::from(batch(Codec::None, 5));
+        let records = Bytes::from(batch(CompressionCodec::None, 5));
         assert_eq!(begin_filler_at(records.clone(), Offset(102)), records);
         let torn = both.slice(..20);
         assert_eq!(begin_filler_at(torn.clone(), Offset(95)), torn);

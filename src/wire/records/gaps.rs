@@ -4,13 +4,13 @@ use std::ops::Range;
 
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
-use super::latest::NO_TIMESTAMP;
-use super::{BatchHeader, BatchView, EndMarker, filler};
+use super::max_timestamp::NO_TIMESTAMP;
+use super::{BatchHeader, BatchView, EndMarker, filler_batch};
 
 /// Bytes that are decompressed to find the last record of a batch. A larger batch is served as it is stored.
 const MAX_SEARCHED_BYTES: usize = 4 * 1024 * 1024;
 
-/// Where the record of the commit marker lies that stands for a gap. The marker has no producer, so it ends no transaction.
+/// Where to put the commit marker that stands in for a gap. The marker has no producer, so it ends no transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GapMarker {
     /// At the last offset of the gap, because only a record or a marker moves librdkafka's position.
@@ -26,7 +26,7 @@ impl GapMarker {
             GapMarker::AtEnd => gap.end + -1,
             GapMarker::BeforeStart if gap.start > Offset::ZERO => gap.start + -1,
             // No offset lies before the first one. After this batch the consumer asks for offset 1.
-            GapMarker::BeforeStart => return filler(gap.start, gap.start + 1, leader_epoch),
+            GapMarker::BeforeStart => return filler_batch(gap.start, gap.start + 1, leader_epoch),
         };
         let commit = EndMarker {
             committed: true,

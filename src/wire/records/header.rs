@@ -13,12 +13,12 @@
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use thiserror::Error;
 
-use super::Codec;
+use super::CompressionCodec;
 
 /// Why bytes are not a record batch, or not its records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum BatchError {
-    #[error("{have} bytes are left where a record batch of {need} bytes is")]
+    #[error("only {have} bytes are left of a record batch of {need} bytes")]
     Cut { have: usize, need: usize },
     #[error("record format {0} is not supported; only 2 is")]
     Magic(i8),
@@ -26,8 +26,8 @@ pub enum BatchError {
     Length(i32),
     #[error("compression type {0} does not exist")]
     UnknownCodec(i16),
-    #[error("the records do not unpack as {0}")]
-    Unpack(Codec),
+    #[error("the records cannot be decompressed as {0}")]
+    Unpack(CompressionCodec),
     #[error("a compressed batch expands to more than the limit of {limit} bytes")]
     ExpandsTooMuch { limit: u64 },
     #[error("a compressed record expands to {bytes} bytes, more than the limit of {limit} bytes")]
@@ -150,7 +150,7 @@ impl BatchHeader {
         }
     }
 
-    /// The header as it stands on the wire.
+    /// The header in wire format.
     pub fn to_bytes(&self) -> [u8; Self::BYTES] {
         let mut out = [0; Self::BYTES];
         out[0..8].copy_from_slice(&self.base_offset.0.to_be_bytes());
@@ -169,7 +169,7 @@ impl BatchHeader {
         out
     }
 
-    /// Writes this header over the one in `batch`, with the CRC-32C of what stands there then.
+    /// Writes this header over the one in `batch` and recomputes the CRC-32C.
     ///
     /// Panics if `batch` is shorter than the header says.
     pub(super) fn seal(&self, batch: &mut [u8]) {
@@ -219,9 +219,9 @@ impl BatchHeader {
     }
 
     /// How the records are compressed.
-    pub fn codec(&self) -> Result<Codec, BatchError> {
+    pub fn codec(&self) -> Result<CompressionCodec, BatchError> {
         let bits = self.attributes & Self::CODEC;
-        Codec::from_bits(bits).ok_or(BatchError::UnknownCodec(bits))
+        CompressionCodec::from_bits(bits).ok_or(BatchError::UnknownCodec(bits))
     }
 
     /// The broker's clock, not the producer's, stamped these records: all carry the max timestamp.

@@ -16,12 +16,12 @@ const STORED_BLOCK: u32 = 1 << 31;
 
 /// Unpacks one frame; what follows it is ignored, as Kafka does.
 pub struct Lz4FrameReader<'a> {
-    packed: &'a [u8],
+    input: &'a [u8],
     linked: bool,
     block_checksums: bool,
     max_block_bytes: usize,
     block: Vec<u8>,
-    given: usize,
+    block_position: usize,
     /// The last bytes of earlier blocks, kept only when blocks are linked.
     window: Vec<u8>,
     ended: bool,
@@ -29,9 +29,9 @@ pub struct Lz4FrameReader<'a> {
 
 impl<'a> Lz4FrameReader<'a> {
     /// Reads the frame's header.
-    pub fn new(packed: &'a [u8]) -> io::Result<Lz4FrameReader<'a>> {
+    pub fn new(input: &'a [u8]) -> io::Result<Lz4FrameReader<'a>> {
         let cut = || invalid("the LZ4 frame ends in its header");
-        let rest = packed
+        let rest = input
             .strip_prefix(&MAGIC)
             .ok_or_else(|| invalid("not an LZ4 frame"))?;
         let [flags, block_size, ..] = *rest else {
@@ -53,12 +53,12 @@ impl<'a> Lz4FrameReader<'a> {
             _ => return Err(invalid("an LZ4 frame with an unknown block size")),
         };
         Ok(Lz4FrameReader {
-            packed: blocks,
+            input: blocks,
             linked: flags & 0x20 == 0,
             block_checksums: flags & 0x10 != 0,
             max_block_bytes,
             block: Vec::new(),
-            given: 0,
+            block_position: 0,
             window: Vec::new(),
             ended: false,
         })
@@ -66,7 +66,7 @@ impl<'a> Lz4FrameReader<'a> {
 
     /// Unpacks the next block into `self.block`; false at the end of the frame.
     fn next_block(&mut self) -> io::Result<bool> {
-        let Some((length, rest)) = self.packed.split_first_chunk::<4>() else {
+        let Some((length, rest)) = self.input.split_first_chunk::<4>() else {
             return Err(invalid("the LZ4 frame ends in a length"));
         };
         let length = u32::from_le_bytes(*length);
@@ -81,7 +81,7 @@ impl<'a> Lz4FrameReader<'a> {
             .split_at_checked(bytes)
             .ok_or_else(|| invalid("the LZ4 frame ends in a block"))?;
         let checksum_bytes = if self.block_checksums { 4 } else { 0 };
-        self.packed = rest
+        self.input = rest
             .get(checksum_bytes..)
             .ok_or_else(|| invalid("the LZ4 frame ends in a checksum"))?;
         self.remember_window();
@@ -89,16 +89,16 @@ impl<'a> Lz4FrameReader<'a> {
             self.block.clear();
             self.block.extend_from_slice(block);
         } else {
-            let most = self
+            let max_bytes = self
                 .max_block_bytes
                 .min(bytes.saturating_mul(MAX_EXPANSION));
-            self.block.resize(most, 0);
+            self.block.resize(max_bytes, 0);
             let written =
                 lz4_flex::block::decompress_into_with_dict(block, &mut self.block, &self.window)
                     .map_err(|_| invalid("an LZ4 block does not unpack"))?;
             self.block.truncate(written);
         }
-        self.given = 0;
+        self.block_position = 0;
         Ok(true)
     }
 
@@ -115,12 +115,12 @@ impl<'a> Lz4FrameReader<'a> {
 
 impl Read for Lz4FrameReader<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        while self.given == self.block.len() && !self.ended {
+        while self.block_position == self.block.len() && !self.ended {
             self.ended = !self.next_block()?;
         }
-        let n = out.len().min(self.block.len() - self.given);
-        out[..n].copy_from_slice(&self.block[self.given..self.given + n]);
-        self.given += n;
+        let n = out.len().min(self.block.len() - self.block_position);
+        out[..n].copy_from_slice(&self.block[self.block_position..self.block_position + n]);
+        self.block_position += n;
         Ok(n)
     }
 }

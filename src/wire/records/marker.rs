@@ -18,8 +18,8 @@ pub struct EndMarker {
 }
 
 impl EndMarker {
-    /// What a batch marks; `None` if it is no transaction's marker, or one whose record was compacted away.
-    pub fn of(batch: &BatchView<'_>) -> Option<EndMarker> {
+    /// Parses a transaction marker; `None` if the batch is not one, or if its record was compacted away.
+    pub fn from_batch(batch: &BatchView<'_>) -> Option<EndMarker> {
         let header = batch.header();
         if !header.is_control() || !header.has_producer() {
             return None;
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_marker_says_what_it_was_made_of_and_looks_as_kafkas() {
+    fn a_marker_round_trips_and_matches_kafkas_bytes() {
         for committed in [true, false] {
             let marker = EndMarker {
                 committed,
@@ -74,7 +74,7 @@ mod tests {
             };
             let batch = marker.batch(5, ProducerId(9), ProducerEpoch(2)).unwrap();
             let view = BatchView::first(&batch).unwrap();
-            assert_eq!(EndMarker::of(&view), Some(marker));
+            assert_eq!(EndMarker::from_batch(&view), Some(marker));
             assert!(view.crc_ok() && view.header().is_transactional());
             assert_eq!(view.header().base_sequence, -1);
             // Length 16, attributes, deltas; key of 4 bytes: version and type; value of 6: version and epoch; no headers.
@@ -92,7 +92,10 @@ mod tests {
         other.push(1, Some(&[0, 0, 0, 2]), Some(&[0; 6]), &[]);
         for batch in [plain, other] {
             let batch = batch.build().unwrap();
-            assert_eq!(EndMarker::of(&BatchView::first(&batch).unwrap()), None);
+            assert_eq!(
+                EndMarker::from_batch(&BatchView::first(&batch).unwrap()),
+                None
+            );
         }
     }
 }

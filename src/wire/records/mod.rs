@@ -1,9 +1,9 @@
 //! Record batches, format version 2 (KIP-98): the bytes that Produce carries, segments hold and Fetch returns.
 //!
-//! Everything reads the bytes where they lie: a header is 61 bytes, a batch is a slice, a record is parsed
-//! when asked for, and compressed records are unpacked through a small window, never as a whole. Nothing
-//! allocates what was only declared, nothing panics on any bytes.
-//! Duplicate record headers and header keys that are not UTF-8 survive. Formats 0 and 1 are refused.
+//! Everything is read in place: a header is 61 bytes, a batch is a slice, a record is parsed on demand, and compressed
+//! records are decompressed through a small window, never as a whole. No allocation is based on a declared size alone,
+//! and no input causes a panic. Duplicate record headers and header keys that are not UTF-8 are preserved. Formats 0
+//! and 1 are rejected.
 
 mod build;
 mod codec;
@@ -12,36 +12,38 @@ mod faults;
 mod filter;
 mod gaps;
 mod header;
-mod latest;
 mod lz4_frame;
 mod marker;
+mod max_timestamp;
 
+mod recompress;
 mod record;
-mod repack;
 mod snappy_stream;
 mod validate;
 mod varint;
 mod view;
 
 pub use build::BatchBuilder;
-pub use codec::Codec;
-pub use faults::{Faults, RecordFault};
-pub use filter::{Filtered, Horizon, begin_filler_at, emptied, filler, filtered};
+pub use codec::CompressionCodec;
+pub use faults::{RecordFault, RecordFaults};
+pub use filter::{
+    DeleteHorizon, FilterResult, begin_filler_at, filler_batch, filter_batch, without_records,
+};
 pub use gaps::{GapMarker, ending_at_last_record};
 pub use header::{BatchError, BatchHeader};
 pub use klar_base::ids::{murmur2, partition_for_key};
-pub use latest::with_latest_timestamp;
 pub use marker::EndMarker;
+pub use max_timestamp::with_latest_timestamp;
+pub use recompress::{TargetCompression, recompress_batch};
 pub use record::{
-    ControlType, HeaderSlice, MAX_DECOMPRESSED_BYTES, OwnedRecord, Record, RecordHeaders,
-    RecordSummary, Records,
+    BatchRecordReader, ControlType, HeaderSlice, MAX_DECOMPRESSED_BYTES, OwnedRecord,
+    RecordHeaders, RecordSummary, RecordView,
 };
-pub use repack::{Packing, repacked};
 pub use validate::{
-    CheckBudget, ProducedRules, Refusal, only_batch, set_base, set_log_append_time, set_producer,
-    validate_produced, validate_within,
+    BatchValidationError, ValidationBudget, ValidationRules, set_base, set_log_append_time,
+    set_producer, single_batch, validate_produced, validate_with_budget,
 };
-pub use view::{BatchView, Batches, batches};
+pub use view::{BatchIter, BatchView, batches};
 
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@ use klar_base::ids::Offset;
 use super::build::{nullable_bytes, put_nullable};
 use super::decompressor::RecordDecompressor;
 use super::varint::{put_varlong, take_varint, take_varlong, varlong_bytes};
-use super::{BatchError, BatchHeader, Codec};
+use super::{BatchError, BatchHeader, CompressionCodec};
 
 /// Export, search, copy, compaction and the record view decompress at most this much of one batch.
 pub const MAX_DECOMPRESSED_BYTES: usize = 128 * 1024 * 1024;
@@ -18,7 +18,7 @@ pub type HeaderSlice<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// One record, borrowed from the bytes it was read from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Record<'a> {
+pub struct RecordView<'a> {
     pub offset: Offset,
     /// Milliseconds since the Unix epoch.
     pub timestamp_ms: i64,
@@ -42,14 +42,14 @@ pub struct RecordSummary<'a> {
 }
 
 impl RecordSummary<'_> {
-    /// What the record says if its batch is a control batch. `None` when its key is not a control key.
+    /// The control type, if the record's batch is a control batch. `None` if its key is not a control key.
     pub fn control_type(&self) -> Option<ControlType> {
         let [_, _, number @ ..] = *self.key?.first_chunk::<4>()?;
         Some(ControlType::from_number(i16::from_be_bytes(number)))
     }
 }
 
-/// One record on its own.
+/// A record that owns its bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OwnedRecord {
     pub offset: Offset,
@@ -59,7 +59,7 @@ pub struct OwnedRecord {
     pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
-/// What a control record says.
+/// The type of a control record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ControlType {
     Abort,
@@ -109,7 +109,7 @@ impl ControlType {
     }
 }
 
-impl<'a> Record<'a> {
+impl<'a> RecordView<'a> {
     /// The headers in their order, duplicates included.
     pub fn headers(&self) -> RecordHeaders<'a> {
         RecordHeaders {
@@ -118,7 +118,7 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// What the record says if its batch is a control batch. `None` when its key is not a control key.
+    /// The control type, if the record's batch is a control batch. `None` if its key is not a control key.
     pub fn control_type(&self) -> Option<ControlType> {
         self.summary().control_type()
     }
@@ -148,7 +148,7 @@ impl<'a> Record<'a> {
     }
 
     /// Appends the record as it stands in a batch with this header, uncompressed.
-    pub(super) fn put(&self, batch: &BatchHeader, out: &mut Vec<u8>) {
+    pub(super) fn encode(&self, batch: &BatchHeader, out: &mut Vec<u8>) {
         let timestamp_delta = self.timestamp_ms.wrapping_sub(batch.base_timestamp_ms);
         let offset_delta = self.offset - batch.base_offset;
         let header_count = i64::from(self.header_count);
@@ -188,7 +188,7 @@ impl<'a> Record<'a> {
         if !rest.is_empty() {
             return Err(BatchError::RecordExcess);
         }
-        Ok(Record {
+        Ok(RecordView {
             offset: batch.offset_at(offset_delta),
             timestamp_ms: batch.timestamp_at(timestamp_delta),
             key,
@@ -261,32 +261,32 @@ impl<'a> Iterator for RecordHeaders<'a> {
 impl ExactSizeIterator for RecordHeaders<'_> {}
 
 /// Reads the records of one batch in order. Each borrows the reader until the next is asked for.
-pub struct Records<'a> {
+pub struct BatchRecordReader<'a> {
     batch: BatchHeader,
     /// Records not yet read; negative after the end.
     left: i32,
-    source: Source<'a>,
+    source: RecordInput<'a>,
 }
 
-enum Source<'a> {
+enum RecordInput<'a> {
     Plain(&'a [u8]),
-    Packed(RecordDecompressor<'a>),
+    Compressed(RecordDecompressor<'a>),
 }
 
-impl<'a> Records<'a> {
-    /// Instead of a count: there is nothing more to read.
+impl<'a> BatchRecordReader<'a> {
+    /// The value of `left` when there is nothing more to read.
     const ENDED: i32 = -1;
 
     pub(super) fn new(
         batch: BatchHeader,
         body: &'a [u8],
         limit: usize,
-    ) -> Result<Records<'a>, BatchError> {
+    ) -> Result<BatchRecordReader<'a>, BatchError> {
         let source = match batch.codec()? {
-            Codec::None => Source::Plain(body),
-            codec => Source::Packed(RecordDecompressor::new(codec, body, limit)?),
+            CompressionCodec::None => RecordInput::Plain(body),
+            codec => RecordInput::Compressed(RecordDecompressor::new(codec, body, limit)?),
         };
-        Ok(Records {
+        Ok(BatchRecordReader {
             batch,
             left: batch.record_count,
             source,
@@ -294,13 +294,13 @@ impl<'a> Records<'a> {
     }
 
     /// The next record; `None` after the last one. After an error there is nothing more to read.
-    pub fn next_record(&mut self) -> Result<Option<Record<'_>>, BatchError> {
+    pub fn next_record(&mut self) -> Result<Option<RecordView<'_>>, BatchError> {
         if !self.advance()? {
             return Ok(None);
         }
         let record = match &mut self.source {
-            Source::Plain(rest) => take_record(rest, &self.batch),
-            Source::Packed(decompressor) => decompressor.next_record(&self.batch),
+            RecordInput::Plain(rest) => take_record(rest, &self.batch),
+            RecordInput::Compressed(decompressor) => decompressor.next_record(&self.batch),
         };
         if record.is_err() {
             self.left = Self::ENDED;
@@ -314,8 +314,10 @@ impl<'a> Records<'a> {
             return Ok(None);
         }
         let summary = match &mut self.source {
-            Source::Plain(rest) => take_record(rest, &self.batch).map(|record| record.summary()),
-            Source::Packed(decompressor) => decompressor.next_summary(&self.batch),
+            RecordInput::Plain(rest) => {
+                take_record(rest, &self.batch).map(|record| record.summary())
+            }
+            RecordInput::Compressed(decompressor) => decompressor.next_summary(&self.batch),
         };
         if summary.is_err() {
             self.left = Self::ENDED;
@@ -339,24 +341,24 @@ impl<'a> Records<'a> {
         Ok(true)
     }
 
-    /// Passes each remaining record to `look`, until one cannot be read or `look` fails.
+    /// Passes each remaining record to `visit`, until one cannot be read or `visit` fails.
     ///
-    /// Every produced record comes through here. Uncompressed ones are parsed in one inlined loop: a call and a returned
-    /// record for each of them doubled the broker's own work on small records.
+    /// Every produced record comes through here. Uncompressed ones are parsed in one inlined loop: a call and a
+    /// returned record for each of them doubled the broker's own work on small records.
     pub(super) fn try_for_each(
         &mut self,
-        mut look: impl FnMut(&RecordSummary<'_>) -> Result<(), BatchError>,
+        mut visit: impl FnMut(&RecordSummary<'_>) -> Result<(), BatchError>,
     ) -> Result<(), BatchError> {
-        if let Source::Plain(mut rest) = self.source
+        if let RecordInput::Plain(mut rest) = self.source
             && self.left > 0
         {
             for _ in 0..std::mem::replace(&mut self.left, Self::ENDED) {
-                look(&take_record(&mut rest, &self.batch)?.summary())?;
+                visit(&take_record(&mut rest, &self.batch)?.summary())?;
             }
-            (self.source, self.left) = (Source::Plain(rest), 0);
+            (self.source, self.left) = (RecordInput::Plain(rest), 0);
         }
         while let Some(record) = self.next_summary()? {
-            look(&record)?;
+            visit(&record)?;
         }
         Ok(())
     }
@@ -364,25 +366,25 @@ impl<'a> Records<'a> {
     /// Bytes the records take uncompressed, as far as they were read.
     pub fn uncompressed_bytes(&self, whole_body: usize) -> u64 {
         match &self.source {
-            Source::Plain(rest) => (whole_body - rest.len()) as u64,
-            Source::Packed(decompressor) => decompressor.consumed_bytes(),
+            RecordInput::Plain(rest) => (whole_body - rest.len()) as u64,
+            RecordInput::Compressed(decompressor) => decompressor.consumed_bytes(),
         }
     }
 }
 
-impl Source<'_> {
+impl RecordInput<'_> {
     fn is_empty(&mut self) -> Result<bool, BatchError> {
         match self {
-            Source::Plain(rest) => Ok(rest.is_empty()),
-            Source::Packed(decompressor) => decompressor.is_empty(),
+            RecordInput::Plain(rest) => Ok(rest.is_empty()),
+            RecordInput::Compressed(decompressor) => decompressor.is_empty(),
         }
     }
 }
 
 #[inline(always)]
-fn take_record<'a>(rest: &mut &'a [u8], batch: &BatchHeader) -> Result<Record<'a>, BatchError> {
+fn take_record<'a>(rest: &mut &'a [u8], batch: &BatchHeader) -> Result<RecordView<'a>, BatchError> {
     let before = rest.len();
     let length = usize::try_from(take_varint(rest)?).map_err(|_| BatchError::RecordLength)?;
     let body = take_bytes(rest, length)?;
-    Record::parse(body, before - rest.len(), batch)
+    RecordView::parse(body, before - rest.len(), batch)
 }

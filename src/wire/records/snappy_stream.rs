@@ -1,7 +1,7 @@
 //! Snappy as Kafka clients write it: raw (librdkafka, Go) or in xerial frames (Java), distinguished by the first bytes.
 //!
-//! A frame is unpacked chunk by chunk. A chunk's declared size is believed only as far as snappy could
-//! possibly have packed it. A raw block cannot be unpacked in parts, so one above the caller's limit is refused.
+//! A frame is decompressed chunk by chunk. A chunk's declared size is trusted only up to snappy's maximum ratio. A raw
+//! block cannot be decompressed in parts, so one above the caller's limit is rejected.
 
 use std::io::{self, Read};
 
@@ -21,44 +21,44 @@ const FREE_BLOCK_BYTES: usize = 4 * 1024 * 1024;
 
 /// Unpacks either form.
 pub struct SnappyReader<'a> {
-    packed: &'a [u8],
+    input: &'a [u8],
     framed: bool,
     max_block_bytes: usize,
     block: Vec<u8>,
-    given: usize,
+    block_position: usize,
 }
 
 impl<'a> SnappyReader<'a> {
-    pub fn new(packed: &'a [u8], limit: usize) -> SnappyReader<'a> {
+    pub fn new(input: &'a [u8], limit: usize) -> SnappyReader<'a> {
         let framed =
-            packed.len() >= XERIAL_HEADER_BYTES && packed[..XERIAL_MAGIC.len()] == XERIAL_MAGIC;
+            input.len() >= XERIAL_HEADER_BYTES && input[..XERIAL_MAGIC.len()] == XERIAL_MAGIC;
         SnappyReader {
-            packed,
+            input,
             framed,
             max_block_bytes: limit.max(FREE_BLOCK_BYTES),
             block: Vec::new(),
-            given: 0,
+            block_position: 0,
         }
     }
 
     /// Cuts the next block off the input; `None` at its end.
     fn next_block(&mut self) -> io::Result<Option<&'a [u8]>> {
         if !self.framed {
-            let all = std::mem::take(&mut self.packed);
+            let all = std::mem::take(&mut self.input);
             return Ok((!all.is_empty()).then_some(all));
         }
         // Frames may be concatenated: a header can stand where a chunk length would.
-        while self.packed.starts_with(&XERIAL_MAGIC) {
-            let Some(rest) = self.packed.get(XERIAL_HEADER_BYTES..) else {
+        while self.input.starts_with(&XERIAL_MAGIC) {
+            let Some(rest) = self.input.get(XERIAL_HEADER_BYTES..) else {
                 return Err(invalid("the snappy frame ends in its header"));
             };
-            self.packed = rest;
+            self.input = rest;
         }
-        if self.packed.is_empty() {
+        if self.input.is_empty() {
             return Ok(None);
         }
         let (length, rest) = self
-            .packed
+            .input
             .split_first_chunk::<4>()
             .ok_or_else(|| invalid("the snappy frame ends in a length"))?;
         let length = usize::try_from(i32::from_be_bytes(*length))
@@ -66,11 +66,11 @@ impl<'a> SnappyReader<'a> {
         let (block, rest) = rest
             .split_at_checked(length)
             .ok_or_else(|| invalid("the snappy frame ends in a chunk"))?;
-        self.packed = rest;
+        self.input = rest;
         Ok(Some(block))
     }
 
-    fn unpack(&mut self, block: &[u8]) -> io::Result<()> {
+    fn decompress_block(&mut self, block: &[u8]) -> io::Result<()> {
         let declared = snap::raw::decompress_len(block)?;
         let possible = block.len().saturating_mul(MAX_EXPANSION);
         if declared > possible {
@@ -82,7 +82,7 @@ impl<'a> SnappyReader<'a> {
         // Growing by doubling could reserve twice the limit.
         self.block.clear();
         self.block.reserve_exact(declared);
-        self.given = 0;
+        self.block_position = 0;
         self.block.resize(declared, 0);
         let written = snap::raw::Decoder::new().decompress(block, &mut self.block)?;
         self.block.truncate(written);
@@ -92,15 +92,15 @@ impl<'a> SnappyReader<'a> {
 
 impl Read for SnappyReader<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        while self.given == self.block.len() {
+        while self.block_position == self.block.len() {
             match self.next_block()? {
-                Some(block) => self.unpack(block)?,
+                Some(block) => self.decompress_block(block)?,
                 None => return Ok(0),
             }
         }
-        let n = out.len().min(self.block.len() - self.given);
-        out[..n].copy_from_slice(&self.block[self.given..self.given + n]);
-        self.given += n;
+        let n = out.len().min(self.block.len() - self.block_position);
+        out[..n].copy_from_slice(&self.block[self.block_position..self.block_position + n]);
+        self.block_position += n;
         Ok(n)
     }
 }

@@ -7,13 +7,13 @@ use super::*;
 
 const LIMIT: usize = MAX_DECOMPRESSED_BYTES;
 
-const RULES: ProducedRules = ProducedRules {
+const RULES: ValidationRules = ValidationRules {
     max_batch_bytes: 1024 * 1024,
     keys_required: false,
     timestamps_ms: None,
 };
 
-fn build(codec: Codec, records: &[OwnedRecord]) -> Vec<u8> {
+fn build(codec: CompressionCodec, records: &[OwnedRecord]) -> Vec<u8> {
     let mut builder = BatchBuilder::new().codec(codec);
     for record in records {
         push(&mut builder, record);
@@ -81,8 +81,8 @@ fn any_record() -> impl Strategy<Value = OwnedRecord> {
         })
 }
 
-fn any_codec() -> impl Strategy<Value = Codec> {
-    proptest::sample::select(Codec::ALL.to_vec())
+fn any_codec() -> impl Strategy<Value = CompressionCodec> {
+    proptest::sample::select(CompressionCodec::ALL.to_vec())
 }
 
 proptest! {
@@ -117,7 +117,7 @@ proptest! {
         body in proptest::collection::vec(any::<u8>(), 0..300),
     ) {
         let batch = forge(codec, count, &body);
-        let keyed = ProducedRules { keys_required: true, ..RULES };
+        let keyed = ValidationRules { keys_required: true, ..RULES };
         let _ = validate_produced(&batch, &RULES);
         let _ = validate_produced(&batch, &keyed);
         let _ = read_all(&batch);
@@ -125,8 +125,8 @@ proptest! {
 }
 
 /// A batch with a consistent header around any body.
-fn forge(codec: Codec, count: i32, body: &[u8]) -> Vec<u8> {
-    let mut header = BatchHeader::parse(&build(Codec::None, &some_records(1))).unwrap();
+fn forge(codec: CompressionCodec, count: i32, body: &[u8]) -> Vec<u8> {
+    let mut header = BatchHeader::parse(&build(CompressionCodec::None, &some_records(1))).unwrap();
     header.attributes = codec.bits();
     header.record_count = count;
     header.last_offset_delta = count - 1;
@@ -140,7 +140,7 @@ fn forge(codec: Codec, count: i32, body: &[u8]) -> Vec<u8> {
 
 #[test]
 fn a_batch_cut_anywhere_or_with_any_bit_flipped_is_refused() {
-    for codec in Codec::ALL {
+    for codec in CompressionCodec::ALL {
         let batch = build(codec, &some_records(5));
         assert!(validate_produced(&batch, &RULES).is_ok());
         for end in 0..batch.len() {
@@ -165,13 +165,13 @@ fn a_batch_cut_anywhere_or_with_any_bit_flipped_is_refused() {
 /// As above, but the attacker computes the CRC after flipping.
 #[test]
 fn flipped_bits_under_a_right_crc_do_not_panic() {
-    for codec in Codec::ALL {
+    for codec in CompressionCodec::ALL {
         let batch = build(codec, &some_records(20));
         for bit in 0..(batch.len() - BatchHeader::BYTES) * 8 {
             let mut body = batch[BatchHeader::BYTES..].to_vec();
             body[bit / 8] ^= 1 << (bit % 8);
             let forged = forge(codec, 20, &body);
-            let keyed = ProducedRules {
+            let keyed = ValidationRules {
                 keys_required: true,
                 ..RULES
             };
@@ -192,7 +192,11 @@ fn duplicate_and_non_utf8_headers_survive_in_order() {
         ],
         ..OwnedRecord::default()
     };
-    let read = read_all(&build(Codec::Zstd, std::slice::from_ref(&record))).unwrap();
+    let read = read_all(&build(
+        CompressionCodec::Zstd,
+        std::slice::from_ref(&record),
+    ))
+    .unwrap();
     assert_eq!(read, [record]);
 }
 
@@ -238,14 +242,14 @@ fn control_records_say_what_they_are() {
 }
 
 #[test]
-fn what_a_client_may_not_send_is_refused() {
+fn invalid_client_batches_are_rejected() {
     let plain = || {
         let mut builder = BatchBuilder::new();
         builder.push(0, None, Some(b"v"), &[]);
         builder
     };
     let refusal = |batch: Vec<u8>| validate_produced(&batch, &RULES).unwrap_err();
-    let is_invalid = |batch| matches!(refusal(batch), Refusal::Invalid(_));
+    let is_invalid = |batch| matches!(refusal(batch), BatchValidationError::Invalid(_));
     assert!(is_invalid(Vec::new()));
     assert!(is_invalid(BatchBuilder::new().build().unwrap()), "empty");
     assert!(is_invalid(plain().control().build().unwrap()));
@@ -262,20 +266,23 @@ fn what_a_client_may_not_send_is_refused() {
         batch[16] = magic;
         refusal(batch)
     };
-    assert!(matches!(of_format(0), Refusal::Invalid(_)));
-    assert!(matches!(of_format(1), Refusal::Invalid(_)));
-    assert_eq!(of_format(3), Refusal::Corrupt(BatchError::Magic(3)));
-    let large = build(Codec::None, &some_records(100));
-    let small = ProducedRules {
+    assert!(matches!(of_format(0), BatchValidationError::Invalid(_)));
+    assert!(matches!(of_format(1), BatchValidationError::Invalid(_)));
+    assert_eq!(
+        of_format(3),
+        BatchValidationError::Corrupt(BatchError::Magic(3))
+    );
+    let large = build(CompressionCodec::None, &some_records(100));
+    let small = ValidationRules {
         max_batch_bytes: large.len() - 1,
         ..RULES
     };
     assert!(matches!(
         validate_produced(&large, &small),
-        Err(Refusal::TooLarge { .. })
+        Err(BatchValidationError::TooLarge { .. })
     ));
     let unknown = forge_attributes(&plain().build().unwrap(), 5);
-    assert_eq!(refusal(unknown), Refusal::UnknownCodec(5));
+    assert_eq!(refusal(unknown), BatchValidationError::UnknownCodec(5));
 }
 
 fn forge_attributes(batch: &[u8], attributes: i16) -> Vec<u8> {
@@ -288,11 +295,11 @@ fn forge_attributes(batch: &[u8], attributes: i16) -> Vec<u8> {
 
 #[test]
 fn a_compacted_topic_names_the_records_without_a_key() {
-    let rules = ProducedRules {
+    let rules = ValidationRules {
         keys_required: true,
         ..RULES
     };
-    for codec in Codec::ALL {
+    for codec in CompressionCodec::ALL {
         let mut records = some_records(5);
         assert!(validate_produced(&build(codec, &records), &rules).is_ok());
         records[1].key = None;
@@ -304,9 +311,9 @@ fn a_compacted_topic_names_the_records_without_a_key() {
 }
 
 /// The records that a refusal names.
-fn faults(checked: Result<BatchHeader, Refusal>) -> Vec<(i32, RecordFault)> {
+fn faults(checked: Result<BatchHeader, BatchValidationError>) -> Vec<(i32, RecordFault)> {
     match checked {
-        Err(Refusal::Records(faults)) => faults.named,
+        Err(BatchValidationError::Records(faults)) => faults.reported,
         other => panic!("{other:?}"),
     }
 }
@@ -314,12 +321,12 @@ fn faults(checked: Result<BatchHeader, Refusal>) -> Vec<(i32, RecordFault)> {
 #[test]
 fn records_too_early_or_too_late_are_named_and_those_without_a_time_are_not() {
     let (earliest_ms, latest_ms) = (1_000, 2_000);
-    let rules = ProducedRules {
+    let rules = ValidationRules {
         keys_required: true,
         timestamps_ms: Some((earliest_ms, latest_ms)),
         ..RULES
     };
-    for codec in Codec::ALL {
+    for codec in CompressionCodec::ALL {
         let mut records = some_records(6);
         let times = [1_000, 2_000, -1, 999, 2_001, 1_500];
         for (record, ms) in records.iter_mut().zip(times) {
@@ -345,25 +352,25 @@ fn records_too_early_or_too_late_are_named_and_those_without_a_time_are_not() {
 
 #[test]
 fn the_header_stands_for_records_that_cannot_be_unpacked_within_the_budget() {
-    let rules = ProducedRules {
+    let rules = ValidationRules {
         timestamps_ms: Some((0, 100)),
         ..RULES
     };
-    let within = ProducedRules {
+    let within = ValidationRules {
         timestamps_ms: Some((0, 1_000)),
         ..RULES
     };
-    let mut budget = CheckBudget::default();
-    let large = bomb(Codec::Gzip, 40 << 20);
-    assert!(validate_within(&large, &within, &mut budget).is_ok());
-    let refused = validate_within(&large, &rules, &mut budget);
+    let mut budget = ValidationBudget::default();
+    let large = bomb(CompressionCodec::Gzip, 40 << 20);
+    assert!(validate_with_budget(&large, &within, &mut budget).is_ok());
+    let refused = validate_with_budget(&large, &rules, &mut budget);
     assert_eq!(faults(refused).len(), 1, "nothing is unpacked any more");
-    let refused = validate_within(&large, &rules, &mut CheckBudget::default());
+    let refused = validate_with_budget(&large, &rules, &mut ValidationBudget::default());
     assert_eq!(faults(refused).len(), 100, "those that were unpacked");
 }
 
 /// Records that unpack to `bytes` and almost nothing when packed.
-fn bomb(codec: Codec, bytes: usize) -> Vec<u8> {
+fn bomb(codec: CompressionCodec, bytes: usize) -> Vec<u8> {
     let zeros = vec![0; 60_000];
     let mut builder = BatchBuilder::new().codec(codec);
     for n in 0..bytes / zeros.len() {
@@ -373,41 +380,51 @@ fn bomb(codec: Codec, bytes: usize) -> Vec<u8> {
 }
 
 #[test]
-fn the_batches_of_one_request_share_what_may_be_unpacked() {
-    let rules = ProducedRules {
+fn the_batches_of_one_request_share_the_decompression_budget() {
+    let rules = ValidationRules {
         keys_required: true,
         ..RULES
     };
-    let mut budget = CheckBudget::default();
-    let check = |batch: &[u8], budget: &mut CheckBudget| validate_within(batch, &rules, budget);
-    let large = bomb(Codec::Zstd, 80 << 20);
+    let mut budget = ValidationBudget::default();
+    let check =
+        |batch: &[u8], budget: &mut ValidationBudget| validate_with_budget(batch, &rules, budget);
+    let large = bomb(CompressionCodec::Zstd, 80 << 20);
     assert!(check(&large, &mut budget).is_ok());
     let refused = check(&large, &mut budget).unwrap_err();
-    assert_eq!(refused, Refusal::UnpacksTooMuch);
+    assert_eq!(refused, BatchValidationError::DecompressionLimit);
     assert_eq!(refused.code(), crate::ErrorCode::MessageTooLarge);
-    let small = build(Codec::Gzip, &some_records(3));
-    assert_eq!(check(&small, &mut budget), Err(Refusal::UnpacksTooMuch));
-    // What was never packed costs nothing to look at.
-    assert!(check(&build(Codec::None, &some_records(3)), &mut budget).is_ok());
-    assert!(check(&large, &mut CheckBudget::default()).is_ok());
+    let small = build(CompressionCodec::Gzip, &some_records(3));
+    assert_eq!(
+        check(&small, &mut budget),
+        Err(BatchValidationError::DecompressionLimit)
+    );
+    // Uncompressed batches do not use the budget.
+    assert!(
+        check(
+            &build(CompressionCodec::None, &some_records(3)),
+            &mut budget
+        )
+        .is_ok()
+    );
+    assert!(check(&large, &mut ValidationBudget::default()).is_ok());
 }
 
 #[test]
 fn batches_that_do_not_unpack_use_the_budget_up() {
-    let rules = ProducedRules {
+    let rules = ValidationRules {
         keys_required: true,
         ..RULES
     };
-    let mut budget = CheckBudget::default();
+    let mut budget = ValidationBudget::default();
     let damaged = forge(
-        Codec::Gzip,
+        CompressionCodec::Gzip,
         2,
         &[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3, 255, 255],
     );
     let mut failed = 0;
     while matches!(
-        validate_within(&damaged, &rules, &mut budget),
-        Err(Refusal::Corrupt(_))
+        validate_with_budget(&damaged, &rules, &mut budget),
+        Err(BatchValidationError::Corrupt(_))
     ) {
         failed += 1;
         assert!(failed <= MAX_DECOMPRESSED_BYTES / super::validate::FAILED_BATCH_BYTES);
@@ -417,17 +434,21 @@ fn batches_that_do_not_unpack_use_the_budget_up() {
 
 #[test]
 fn the_refusals_of_one_request_name_a_hundred_records_in_all() {
-    let rules = ProducedRules {
+    let rules = ValidationRules {
         keys_required: true,
         ..RULES
     };
-    let mut budget = CheckBudget::default();
+    let mut budget = ValidationBudget::default();
     let mut records = some_records(80);
     records.iter_mut().for_each(|record| record.key = None);
-    for (codec, named) in [(Codec::None, 80), (Codec::Zstd, 20), (Codec::None, 0)] {
-        match validate_within(&build(codec, &records), &rules, &mut budget) {
-            Err(Refusal::Records(faults)) => {
-                assert_eq!((faults.named.len(), faults.count), (named, 80));
+    for (codec, named) in [
+        (CompressionCodec::None, 80),
+        (CompressionCodec::Zstd, 20),
+        (CompressionCodec::None, 0),
+    ] {
+        match validate_with_budget(&build(codec, &records), &rules, &mut budget) {
+            Err(BatchValidationError::Records(faults)) => {
+                assert_eq!((faults.reported.len(), faults.count), (named, 80));
             }
             other => panic!("{other:?}"),
         }
@@ -436,10 +457,17 @@ fn the_refusals_of_one_request_name_a_hundred_records_in_all() {
 
 #[test]
 fn compressed_batches_must_begin_as_their_codec_and_can_hold_only_so_many_records() {
-    for codec in Codec::ALL.into_iter().filter(|codec| *codec != Codec::None) {
+    for codec in CompressionCodec::ALL
+        .into_iter()
+        .filter(|codec| *codec != CompressionCodec::None)
+    {
         for body in [&b"notgzip"[..], b"g", b""] {
             // A raw snappy block begins with nothing but a length.
-            let fewest = if codec == Codec::Snappy { 20 } else { 1 };
+            let fewest = if codec == CompressionCodec::Snappy {
+                20
+            } else {
+                1
+            };
             for count in [fewest, i32::MAX] {
                 assert!(
                     validate_produced(&forge(codec, count, body), &RULES).is_err(),
@@ -452,7 +480,10 @@ fn compressed_batches_must_begin_as_their_codec_and_can_hold_only_so_many_record
         let body = &honest[BatchHeader::BYTES..];
         let lying = forge(codec, i32::MAX, body);
         assert!(
-            matches!(validate_produced(&lying, &RULES), Err(Refusal::Invalid(_))),
+            matches!(
+                validate_produced(&lying, &RULES),
+                Err(BatchValidationError::Invalid(_))
+            ),
             "{codec}"
         );
         // The best each codec can do is accepted.
@@ -471,8 +502,8 @@ fn compressed_batches_must_begin_as_their_codec_and_can_hold_only_so_many_record
 }
 
 #[test]
-fn the_place_in_the_log_changes_no_crc_and_the_brokers_clock_does() {
-    let mut batch = build(Codec::Lz4, &some_records(3));
+fn log_append_time_changes_the_crc_and_the_base_offset_does_not() {
+    let mut batch = build(CompressionCodec::Lz4, &some_records(3));
     let before = BatchHeader::parse(&batch).unwrap();
     set_base(&mut batch, Offset(77), LeaderEpoch(5));
     let view = BatchView::first(&batch).unwrap();
@@ -492,9 +523,9 @@ fn the_place_in_the_log_changes_no_crc_and_the_brokers_clock_does() {
 
 #[test]
 fn a_cut_batch_ends_a_range_and_the_whole_ones_before_it_are_read() {
-    let mut bytes = build(Codec::None, &some_records(2));
+    let mut bytes = build(CompressionCodec::None, &some_records(2));
     let whole = bytes.len();
-    bytes.extend_from_slice(&build(Codec::Gzip, &some_records(2))[..70]);
+    bytes.extend_from_slice(&build(CompressionCodec::Gzip, &some_records(2))[..70]);
     let mut range = batches(&bytes);
     assert_eq!(range.next().unwrap().unwrap().bytes().len(), whole);
     assert_eq!(range.rest().len(), 70);
@@ -505,19 +536,25 @@ fn a_cut_batch_ends_a_range_and_the_whole_ones_before_it_are_read() {
 #[test]
 fn raw_and_concatenated_xerial_snappy_are_read() {
     let records = some_records(100);
-    let plain = build(Codec::None, &records);
+    let plain = build(CompressionCodec::None, &records);
     let body = &plain[BatchHeader::BYTES..];
     let raw = snap::raw::Encoder::new().compress_vec(body).unwrap();
     assert_eq!(
-        read_all(&forge(Codec::Snappy, 100, &raw)).unwrap()[99].value,
+        read_all(&forge(CompressionCodec::Snappy, 100, &raw)).unwrap()[99].value,
         records[99].value
     );
     let (first, second) = body.split_at(body.len() / 2);
     let mut framed = Vec::new();
-    Codec::Snappy.pack(first, &mut framed).unwrap();
-    Codec::Snappy.pack(second, &mut framed).unwrap();
+    CompressionCodec::Snappy
+        .compress(first, &mut framed)
+        .unwrap();
+    CompressionCodec::Snappy
+        .compress(second, &mut framed)
+        .unwrap();
     assert_eq!(
-        read_all(&forge(Codec::Snappy, 100, &framed)).unwrap().len(),
+        read_all(&forge(CompressionCodec::Snappy, 100, &framed))
+            .unwrap()
+            .len(),
         100
     );
 }
@@ -527,7 +564,7 @@ fn lz4_frames_of_every_shape_are_read() {
     use std::io::Write as _;
 
     use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
-    let plain = build(Codec::None, &some_records(5_000));
+    let plain = build(CompressionCodec::None, &some_records(5_000));
     let body = &plain[BatchHeader::BYTES..];
     for size in [BlockSize::Max64KB, BlockSize::Max256KB, BlockSize::Max4MB] {
         for mode in [BlockMode::Independent, BlockMode::Linked] {
@@ -541,7 +578,7 @@ fn lz4_frames_of_every_shape_are_read() {
                 let mut encoder = FrameEncoder::with_frame_info(frame, Vec::new());
                 encoder.write_all(body).unwrap();
                 let packed = encoder.finish().unwrap();
-                let batch = forge(Codec::Lz4, 5_000, &packed);
+                let batch = forge(CompressionCodec::Lz4, 5_000, &packed);
                 assert_eq!(read_all(&batch).unwrap(), some_records(5_000));
             }
         }
@@ -550,13 +587,15 @@ fn lz4_frames_of_every_shape_are_read() {
 
 #[test]
 fn multi_member_gzip_is_read() {
-    let plain = build(Codec::None, &some_records(10));
+    let plain = build(CompressionCodec::None, &some_records(10));
     let (first, second) = plain[BatchHeader::BYTES..].split_at(100);
     let mut packed = Vec::new();
-    Codec::Gzip.pack(first, &mut packed).unwrap();
-    Codec::Gzip.pack(second, &mut packed).unwrap();
+    CompressionCodec::Gzip.compress(first, &mut packed).unwrap();
+    CompressionCodec::Gzip
+        .compress(second, &mut packed)
+        .unwrap();
     assert_eq!(
-        read_all(&forge(Codec::Gzip, 10, &packed)).unwrap(),
+        read_all(&forge(CompressionCodec::Gzip, 10, &packed)).unwrap(),
         some_records(10)
     );
 }
@@ -565,12 +604,12 @@ fn multi_member_gzip_is_read() {
 #[test]
 fn zstd_of_every_level_is_read() {
     use std::io::Write as _;
-    let plain = build(Codec::None, &some_records(500));
+    let plain = build(CompressionCodec::None, &some_records(500));
     for level in [-5, 1, 3, 19, 22] {
         let mut encoder = zstd::stream::write::Encoder::new(Vec::new(), level).unwrap();
         encoder.write_all(&plain[BatchHeader::BYTES..]).unwrap();
         let packed = encoder.finish().unwrap();
-        let batch = forge(Codec::Zstd, 500, &packed);
+        let batch = forge(CompressionCodec::Zstd, 500, &packed);
         assert_eq!(
             read_all(&batch).unwrap(),
             some_records(500),
@@ -582,7 +621,12 @@ fn zstd_of_every_level_is_read() {
 #[test]
 fn a_batch_that_expands_beyond_the_limit_is_stopped_there() {
     let zeros = vec![0u8; 3_000_000];
-    for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
+    for codec in [
+        CompressionCodec::Gzip,
+        CompressionCodec::Snappy,
+        CompressionCodec::Lz4,
+        CompressionCodec::Zstd,
+    ] {
         let records: Vec<OwnedRecord> = (0..4)
             .map(|_| OwnedRecord {
                 value: Some(zeros.clone()),
@@ -607,9 +651,14 @@ fn a_packed_record_that_declares_gigabytes_is_refused_before_it_is_read() {
     let mut body = Vec::new();
     super::varint::put_varlong(&mut body, 2_000_000_000);
     body.resize(100_000, 0);
-    for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
+    for codec in [
+        CompressionCodec::Gzip,
+        CompressionCodec::Snappy,
+        CompressionCodec::Lz4,
+        CompressionCodec::Zstd,
+    ] {
         let mut packed = Vec::new();
-        codec.pack(&body, &mut packed).unwrap();
+        codec.compress(&body, &mut packed).unwrap();
         assert!(matches!(
             read_all(&forge(codec, 1, &packed)),
             Err(BatchError::RecordTooLarge { .. })
@@ -621,17 +670,26 @@ fn a_packed_record_that_declares_gigabytes_is_refused_before_it_is_read() {
 fn compressed_in_every_way(count: i32, body: &[u8]) -> Vec<Vec<u8>> {
     use std::io::Write as _;
     let mut all = Vec::new();
-    for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
+    for codec in [
+        CompressionCodec::Gzip,
+        CompressionCodec::Snappy,
+        CompressionCodec::Lz4,
+        CompressionCodec::Zstd,
+    ] {
         let mut packed = Vec::new();
-        codec.pack(body, &mut packed).unwrap();
+        codec.compress(body, &mut packed).unwrap();
         all.push(forge(codec, count, &packed));
     }
     let raw = snap::raw::Encoder::new().compress_vec(body).unwrap();
-    all.push(forge(Codec::Snappy, count, &raw));
+    all.push(forge(CompressionCodec::Snappy, count, &raw));
     let mut wide = zstd::stream::write::Encoder::new(Vec::new(), 1).unwrap();
     wide.window_log(27).unwrap();
     wide.write_all(body).unwrap();
-    all.push(forge(Codec::Zstd, count, &wide.finish().unwrap()));
+    all.push(forge(
+        CompressionCodec::Zstd,
+        count,
+        &wide.finish().unwrap(),
+    ));
     all
 }
 
@@ -639,8 +697,8 @@ fn compressed_in_every_way(count: i32, body: &[u8]) -> Vec<Vec<u8>> {
 fn a_large_record_that_compresses_well_is_accepted_and_read_up_to_the_limit() {
     let mut records = some_records(3);
     records[1].value = Some(b"a line of text\n".repeat(600_000));
-    let plain = build(Codec::None, &records);
-    let compacted = ProducedRules {
+    let plain = build(CompressionCodec::None, &records);
+    let compacted = ValidationRules {
         keys_required: true,
         ..RULES
     };
@@ -667,15 +725,15 @@ fn a_streamed_summary_agrees_with_the_whole_record() {
     let mut tombstone = records.clone();
     tombstone[0].key = tombstone[0].value.take();
     for records in [records, tombstone] {
-        let plain = build(Codec::None, &records);
+        let plain = build(CompressionCodec::None, &records);
         let body = &plain[BatchHeader::BYTES..];
         let fields = (0..30).chain(70_000..body.len());
         for (at, flip) in fields.flat_map(|at| [0, 1, 2, 0x80].map(|flip| (at, flip))) {
             let mut body = body.to_vec();
             body[at] ^= flip;
             let mut packed = Vec::new();
-            Codec::Zstd.pack(&body, &mut packed).unwrap();
-            let batch = forge(Codec::Zstd, 2, &packed);
+            CompressionCodec::Zstd.compress(&body, &mut packed).unwrap();
+            let batch = forge(CompressionCodec::Zstd, 2, &packed);
             let view = BatchView::first(&batch).unwrap();
             let (mut whole, mut streamed) =
                 (view.records(LIMIT).unwrap(), view.records(LIMIT).unwrap());

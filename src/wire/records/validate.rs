@@ -1,23 +1,24 @@
-//! What a broker checks before it appends a client's batch, and what it writes into one.
+//! Validation of a client's batch before it is appended, and the header fields that a broker sets.
 //!
-//! Every batch costs its header, a CRC-32C and a walk over its records, which finds wrong lengths, counts and offset
+//! Every batch gets a header check, a CRC-32C and a pass over its records, which finds wrong lengths, counts and offset
 //! deltas, missing keys, and the max timestamp, which some producers write wrong in the header. Compressed records are
-//! unpacked for it, up to a limit per request. Beyond the limit they are not unpacked if the topic needs no keys: the broker
-//! trusts their header, and readers find any errors inside, because they check too.
+//! decompressed for it, up to a limit per request. Beyond the limit, if the topic needs no keys, the broker trusts the
+//! header; consumers check too and find any errors inside.
 
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use thiserror::Error;
 
-use super::faults::Faults;
-use super::latest::NO_TIMESTAMP;
+use super::faults::RecordFaults;
+use super::max_timestamp::NO_TIMESTAMP;
 use super::{
-    BatchError, BatchHeader, BatchView, Codec, MAX_DECOMPRESSED_BYTES, RecordSummary, Records,
+    BatchError, BatchHeader, BatchRecordReader, BatchView, CompressionCodec,
+    MAX_DECOMPRESSED_BYTES, RecordSummary,
 };
 use crate::ErrorCode;
 
 /// What a topic demands of batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ProducedRules {
+pub struct ValidationRules {
     /// `max.message.bytes`, header included.
     pub max_batch_bytes: usize,
     /// The topic is compacted: each record needs a key.
@@ -26,15 +27,14 @@ pub struct ProducedRules {
     pub timestamps_ms: Option<(i64, i64)>,
 }
 
-/// Faulty records that the refusals of one request name.
-const MAX_NAMED_RECORDS: usize = 100;
+/// How many invalid records the response to one request lists.
+const MAX_REPORTED_RECORDS: usize = 100;
 
 /// Bytes the compressed batches of one request may expand to while they are checked: what can be unpacked without
 /// other clients noticing. Where keys must be checked, the limit is [`MAX_DECOMPRESSED_BYTES`].
-const MAX_UNPACKED_BYTES: usize = 32 * 1024 * 1024;
+const MAX_VALIDATED_BYTES: usize = 32 * 1024 * 1024;
 
-/// What a batch that does not unpack is charged beyond the records it gave: its decoder may have made this
-/// much before it failed.
+/// The extra charge for a batch that fails to decompress: its decoder may have produced this much before it failed.
 pub(super) const FAILED_BATCH_BYTES: usize = 4 * 1024 * 1024;
 
 /// Bytes of the smallest record: seven fields of one byte, key and value null.
@@ -42,27 +42,27 @@ const MIN_RECORD_BYTES: usize = 7;
 
 /// What checking the batches of one request may still cost.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CheckBudget {
+pub struct ValidationBudget {
     /// What the compressed batches have expanded to so far.
-    unpacked_bytes: usize,
+    decompressed_bytes: usize,
     /// Uncompressed bytes that may still get another codec.
-    pub(super) repack_bytes: usize,
-    pub(super) named_records: usize,
+    pub(super) recompress_bytes: usize,
+    pub(super) reportable_records: usize,
 }
 
-impl Default for CheckBudget {
-    fn default() -> CheckBudget {
-        CheckBudget {
-            unpacked_bytes: 0,
-            repack_bytes: super::repack::MAX_REPACKED_BYTES,
-            named_records: MAX_NAMED_RECORDS,
+impl Default for ValidationBudget {
+    fn default() -> ValidationBudget {
+        ValidationBudget {
+            decompressed_bytes: 0,
+            recompress_bytes: super::recompress::MAX_RECOMPRESSED_BYTES,
+            reportable_records: MAX_REPORTED_RECORDS,
         }
     }
 }
 
 /// Why a produced batch is refused.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum Refusal {
+pub enum BatchValidationError {
     #[error("{0}")]
     Invalid(&'static str),
     #[error("{0}")]
@@ -74,46 +74,56 @@ pub enum Refusal {
     #[error(
         "the compressed batches of the request expand to more than {MAX_DECOMPRESSED_BYTES} bytes, the limit for compacted topics"
     )]
-    UnpacksTooMuch,
-    /// Some of them, for `record_errors`.
+    DecompressionLimit,
+    /// Invalid records, for `record_errors`.
     #[error("{0}")]
-    Records(Faults),
+    Records(RecordFaults),
 }
 
-impl Refusal {
-    /// What the client is told.
+impl BatchValidationError {
+    /// The error code for the response.
     pub fn code(&self) -> ErrorCode {
         match self {
-            Refusal::Corrupt(BatchError::Crc | BatchError::Length(_) | BatchError::Magic(_)) => {
-                ErrorCode::CorruptMessage
+            BatchValidationError::Corrupt(
+                BatchError::Crc | BatchError::Length(_) | BatchError::Magic(_),
+            ) => ErrorCode::CorruptMessage,
+            // The producer built it that way: with CORRUPT_MESSAGE it would retry until it times out.
+            BatchValidationError::Invalid(_) | BatchValidationError::Corrupt(_) => {
+                ErrorCode::InvalidRecord
             }
-            // Its producer made it so: CORRUPT_MESSAGE would have it sent again until it times out.
-            Refusal::Invalid(_) | Refusal::Corrupt(_) => ErrorCode::InvalidRecord,
-            Refusal::Records(faults) => faults.code(),
-            Refusal::TooLarge { .. } | Refusal::UnpacksTooMuch => ErrorCode::MessageTooLarge,
-            Refusal::UnknownCodec(_) => ErrorCode::UnsupportedCompressionType,
+            BatchValidationError::Records(faults) => faults.code(),
+            BatchValidationError::TooLarge { .. } | BatchValidationError::DecompressionLimit => {
+                ErrorCode::MessageTooLarge
+            }
+            BatchValidationError::UnknownCodec(_) => ErrorCode::UnsupportedCompressionType,
         }
     }
 }
 
-/// Checks a batch that comes alone, as [`validate_within`] does.
-pub fn validate_produced(records: &[u8], rules: &ProducedRules) -> Result<BatchHeader, Refusal> {
-    validate_within(records, rules, &mut CheckBudget::default())
+/// Like [`validate_with_budget`], with a fresh budget.
+pub fn validate_produced(
+    records: &[u8],
+    rules: &ValidationRules,
+) -> Result<BatchHeader, BatchValidationError> {
+    validate_with_budget(records, rules, &mut ValidationBudget::default())
 }
 
-/// The batch of one partition of a Produce request, which must be one alone and of the only format. What it holds is
-/// not looked at.
-pub fn only_batch(records: &[u8]) -> Result<BatchView<'_>, Refusal> {
+/// Checks that a partition's data in a Produce request is a single batch of format 2, without looking at its records.
+pub fn single_batch(records: &[u8]) -> Result<BatchView<'_>, BatchValidationError> {
     if records.is_empty() {
-        return Err(Refusal::Invalid("a partition without a record batch"));
+        return Err(BatchValidationError::Invalid(
+            "a partition without a record batch",
+        ));
     }
     let batch = BatchView::first(records).map_err(|error| match error {
-        BatchError::Magic(0 | 1) => Refusal::Invalid("only record format 2 is accepted"),
-        error => Refusal::Corrupt(error),
+        BatchError::Magic(0 | 1) => {
+            BatchValidationError::Invalid("only record format 2 is accepted")
+        }
+        error => BatchValidationError::Corrupt(error),
     })?;
     let rest = &records[batch.bytes().len()..];
     if BatchView::first(rest).is_ok() {
-        return Err(Refusal::Invalid(
+        return Err(BatchValidationError::Invalid(
             "more than one record batch for a partition",
         ));
     }
@@ -125,39 +135,39 @@ pub fn only_batch(records: &[u8]) -> Result<BatchView<'_>, Refusal> {
 ///
 /// Returns the header with the latest timestamp that the records have; what the producer wrote there is corrected by
 /// [`with_latest_timestamp`](super::with_latest_timestamp).
-pub fn validate_within(
+pub fn validate_with_budget(
     records: &[u8],
-    rules: &ProducedRules,
-    budget: &mut CheckBudget,
-) -> Result<BatchHeader, Refusal> {
-    let batch = only_batch(records)?;
+    rules: &ValidationRules,
+    budget: &mut ValidationBudget,
+) -> Result<BatchHeader, BatchValidationError> {
+    let batch = single_batch(records)?;
     let rest = &records[batch.bytes().len()..];
     if records.len() > rules.max_batch_bytes {
-        return Err(Refusal::TooLarge {
+        return Err(BatchValidationError::TooLarge {
             bytes: records.len(),
             limit: rules.max_batch_bytes,
         });
     }
     if !batch.crc_ok() {
-        return Err(Refusal::Corrupt(BatchError::Crc));
+        return Err(BatchValidationError::Corrupt(BatchError::Crc));
     }
     if !rest.is_empty() {
-        return Err(Refusal::Invalid(
+        return Err(BatchValidationError::Invalid(
             "bytes are left over after the record batch",
         ));
     }
     let mut header = *batch.header();
     check_header(&header)?;
     match header.codec() {
-        Ok(Codec::None) => {}
-        Ok(codec) => check_packed(codec, &header, batch.body())?,
-        Err(_) => return Err(Refusal::UnknownCodec(header.attributes & 0x7)),
+        Ok(CompressionCodec::None) => {}
+        Ok(codec) => check_compressed(codec, &header, batch.body())?,
+        Err(_) => return Err(BatchValidationError::UnknownCodec(header.attributes & 0x7)),
     }
     header.max_timestamp_ms = check_records(&batch, rules, budget)?;
     Ok(header)
 }
 
-fn check_header(header: &BatchHeader) -> Result<(), Refusal> {
+fn check_header(header: &BatchHeader) -> Result<(), BatchValidationError> {
     let wrong = if header.base_offset != Offset::ZERO {
         "a produced batch begins at offset 0"
     } else if header.record_count <= 0 {
@@ -175,13 +185,13 @@ fn check_header(header: &BatchHeader) -> Result<(), Refusal> {
     } else {
         return Ok(());
     };
-    Err(Refusal::Invalid(wrong))
+    Err(BatchValidationError::Invalid(wrong))
 }
 
 /// Walks over the records, whose offset deltas must count up, and returns the latest timestamp.
-pub(super) fn walk(
-    records: &mut Records<'_>,
-    mut look: impl FnMut(i32, &RecordSummary<'_>),
+pub(super) fn visit_records(
+    records: &mut BatchRecordReader<'_>,
+    mut visit: impl FnMut(i32, &RecordSummary<'_>),
 ) -> Result<i64, BatchError> {
     let mut latest_ms = NO_TIMESTAMP;
     let mut index = 0;
@@ -190,21 +200,25 @@ pub(super) fn walk(
             return Err(BatchError::OffsetDelta);
         }
         latest_ms = latest_ms.max(record.timestamp_ms);
-        look(index, record);
+        visit(index, record);
         index += 1;
         Ok(())
     })?;
     Ok(latest_ms)
 }
 
-/// What compressed records show while they stay closed: how they begin, and how many there can be at most.
-fn check_packed(codec: Codec, header: &BatchHeader, body: &[u8]) -> Result<(), Refusal> {
-    let unpacked = codec
-        .most_unpacked(body)
-        .ok_or(Refusal::Corrupt(BatchError::Unpack(codec)))?;
+/// Checks compressed records without decompressing them: their magic bytes and the most records they can hold.
+fn check_compressed(
+    codec: CompressionCodec,
+    header: &BatchHeader,
+    body: &[u8],
+) -> Result<(), BatchValidationError> {
+    let max_size = codec
+        .max_decompressed_size(body)
+        .ok_or(BatchValidationError::Corrupt(BatchError::Unpack(codec)))?;
     let count = usize::try_from(header.record_count).unwrap_or(usize::MAX);
-    if count > unpacked / MIN_RECORD_BYTES {
-        Err(Refusal::Invalid(
+    if count > max_size / MIN_RECORD_BYTES {
+        Err(BatchValidationError::Invalid(
             "more records than its compressed bytes can hold",
         ))
     } else {
@@ -212,74 +226,74 @@ fn check_packed(codec: Codec, header: &BatchHeader, body: &[u8]) -> Result<(), R
     }
 }
 
-/// Looks at every record, unpacking them if they are packed, and returns the latest timestamp. Where unpacking would
-/// cost too much, and no keys are required, the header's word is returned.
+/// Validates every record and returns the max timestamp. If decompression would exceed the budget and no keys are
+/// required, returns the header's value.
 fn check_records(
     batch: &BatchView<'_>,
-    rules: &ProducedRules,
-    budget: &mut CheckBudget,
-) -> Result<i64, Refusal> {
+    rules: &ValidationRules,
+    budget: &mut ValidationBudget,
+) -> Result<i64, BatchValidationError> {
     let (header, body) = (batch.header(), batch.body().len());
-    let packed = header.codec() != Ok(Codec::None);
+    let compressed = header.codec() != Ok(CompressionCodec::None);
     let limit = if rules.keys_required {
         MAX_DECOMPRESSED_BYTES
     } else {
-        MAX_UNPACKED_BYTES
+        MAX_VALIDATED_BYTES
     };
-    let limit = limit.saturating_sub(budget.unpacked_bytes);
+    let limit = limit.saturating_sub(budget.decompressed_bytes);
     let mut records = match batch.records(limit) {
-        _ if packed && limit == 0 => {
+        _ if compressed && limit == 0 => {
             return if rules.keys_required {
-                Err(Refusal::UnpacksTooMuch)
+                Err(BatchValidationError::DecompressionLimit)
             } else {
-                rules.believe(header, budget)
+                rules.check_header_timestamps(header, budget)
             };
         }
         Ok(records) => records,
-        Err(error) => return Err(budget.failed(error, 0)),
+        Err(error) => return Err(budget.charge_failure(error, 0)),
     };
-    let mut faults = Faults::default();
-    let walked = walk(&mut records, |index, record| {
+    let mut faults = RecordFaults::default();
+    let walked = visit_records(&mut records, |index, record| {
         if let Some(fault) = rules.fault_of(header, record) {
             faults.add(index, fault, budget);
         }
     });
     let error = match walked {
         Ok(latest_ms) => {
-            if packed {
+            if compressed {
                 budget.charge(records.uncompressed_bytes(body));
             }
-            return faults.refused().map(|()| latest_ms);
+            return faults.into_result().map(|()| latest_ms);
         }
-        Err(error) if !packed => return Err(Refusal::Corrupt(error)),
+        Err(error) if !compressed => return Err(BatchValidationError::Corrupt(error)),
         Err(error) => error,
     };
-    let refusal = budget.failed(error, records.uncompressed_bytes(body));
+    let rejection = budget.charge_failure(error, records.uncompressed_bytes(body));
     if !error.is_over_limit() || rules.keys_required {
-        return Err(refusal);
+        return Err(rejection);
     }
-    faults.refused()?;
-    rules.believe(header, budget)
+    faults.into_result()?;
+    rules.check_header_timestamps(header, budget)
 }
 
-impl CheckBudget {
+impl ValidationBudget {
     fn charge(&mut self, bytes: u64) {
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-        self.unpacked_bytes = self.unpacked_bytes.saturating_add(bytes);
+        self.decompressed_bytes = self.decompressed_bytes.saturating_add(bytes);
     }
 
-    /// The refusal of a batch that went wrong after `bytes` of records.
-    fn failed(&mut self, error: BatchError, bytes: u64) -> Refusal {
+    /// Charges for a batch that failed after `bytes` of records, and returns its error.
+    fn charge_failure(&mut self, error: BatchError, bytes: u64) -> BatchValidationError {
         self.charge(bytes.saturating_add(FAILED_BATCH_BYTES as u64));
         if error.is_over_limit() {
-            Refusal::UnpacksTooMuch
+            BatchValidationError::DecompressionLimit
         } else {
-            Refusal::Corrupt(error)
+            BatchValidationError::Corrupt(error)
         }
     }
 }
 
-/// Gives the batch at the front of `batch` its place in the log. The CRC does not cover these fields.
+/// Sets the base offset and leader epoch of the first batch. The CRC does not cover these fields.
 ///
 /// Panics if `batch` is shorter than a header.
 pub fn set_base(batch: &mut [u8], offset: Offset, epoch: LeaderEpoch) {

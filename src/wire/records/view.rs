@@ -1,8 +1,8 @@
 //! Batches one after another in a range of bytes: a Produce or Fetch body, or a piece of a segment.
 
-use super::{BatchError, BatchHeader, Records};
+use super::{BatchError, BatchHeader, BatchRecordReader};
 
-/// One record batch where it lies.
+/// A borrowed record batch.
 #[derive(Debug, Clone, Copy)]
 pub struct BatchView<'a> {
     header: BatchHeader,
@@ -10,24 +10,24 @@ pub struct BatchView<'a> {
 }
 
 /// Iterates over the batches in `bytes`. A cut batch at the end is an error and the last item.
-pub fn batches(bytes: &[u8]) -> Batches<'_> {
-    Batches { rest: bytes }
+pub fn batches(bytes: &[u8]) -> BatchIter<'_> {
+    BatchIter { rest: bytes }
 }
 
 /// Iterates over batches.
 #[derive(Debug, Clone)]
-pub struct Batches<'a> {
+pub struct BatchIter<'a> {
     rest: &'a [u8],
 }
 
-impl<'a> Batches<'a> {
+impl<'a> BatchIter<'a> {
     /// The bytes not yet given out: after an error, everything from the batch that caused it.
     pub fn rest(&self) -> &'a [u8] {
         self.rest
     }
 }
 
-impl<'a> Iterator for Batches<'a> {
+impl<'a> Iterator for BatchIter<'a> {
     type Item = Result<BatchView<'a>, BatchError>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -67,7 +67,7 @@ impl<'a> BatchView<'a> {
         self.bytes
     }
 
-    /// The records as they lie: compressed if the header says so.
+    /// The records as stored: compressed if the header says so.
     pub fn body(&self) -> &'a [u8] {
         &self.bytes[BatchHeader::BYTES..]
     }
@@ -79,7 +79,7 @@ impl<'a> BatchView<'a> {
 
     /// A reader of the records that stops with an error once they expanded to more than `limit` bytes.
     /// Uncompressed records are not limited.
-    pub fn records(&self, limit: usize) -> Result<Records<'a>, BatchError> {
-        Records::new(self.header, self.body(), limit)
+    pub fn records(&self, limit: usize) -> Result<BatchRecordReader<'a>, BatchError> {
+        BatchRecordReader::new(self.header, self.body(), limit)
     }
 }

@@ -1,10 +1,10 @@
 //! Writes bodies from the field tables: every field set, to values that are never the default.
 
-use klar_wire::fields::{Kind, Row, Shape};
+use klar_wire::fields::{FieldSchema, MessageSchema, WireType};
 
 /// What to write where there is a choice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Content {
+pub enum BodyContent {
     /// Two elements in each array, text and bytes everywhere, nothing null.
     Full,
     /// Null wherever the version allows it.
@@ -12,57 +12,62 @@ pub enum Content {
     /// Empty arrays, texts and bytes.
     Empty,
     /// As `Full`, with two tagged fields nobody knows in every struct.
-    Strange,
+    UnknownTags,
 }
 
 /// Those that are written back byte for byte.
-pub const CONTENTS: [Content; 3] = [Content::Full, Content::Null, Content::Empty];
+pub const CONTENTS: [BodyContent; 3] = [BodyContent::Full, BodyContent::Null, BodyContent::Empty];
 
-/// A lie told in place of one of the lengths.
+/// A false value for one of the lengths.
 #[derive(Debug, Clone, Copy)]
-pub struct Lie {
+pub struct FalseLength {
     /// Which of the lengths, counted from 0.
     pub at: usize,
     pub length: i64,
 }
 
 /// A body and how many lengths it holds.
-pub struct Golden {
+pub struct GoldenBody {
     pub bytes: Vec<u8>,
     pub lengths: usize,
 }
 
 /// The body of `shape` in `version`.
-pub fn body(shape: &Shape, version: i16, content: Content, lie: Option<Lie>) -> Golden {
-    let mut write = Write {
+pub fn body(
+    schema: &MessageSchema,
+    version: i16,
+    content: BodyContent,
+    false_length: Option<FalseLength>,
+) -> GoldenBody {
+    let mut write = GoldenWriter {
         bytes: Vec::new(),
-        flexible: version >= shape.flexible_from,
+        flexible: version >= schema.flexible_from,
         version,
         content,
         next: 2,
         lengths: 0,
-        lie,
+        false_length,
     };
-    write.structure(shape.fields);
-    Golden {
+    write.structure(schema.fields);
+    GoldenBody {
         bytes: write.bytes,
         lengths: write.lengths,
     }
 }
 
-struct Write {
+struct GoldenWriter {
     bytes: Vec<u8>,
     flexible: bool,
     version: i16,
-    content: Content,
+    content: BodyContent,
     /// Values count up from 2, so that none is a default and neighbours differ.
     next: u8,
     lengths: usize,
-    lie: Option<Lie>,
+    false_length: Option<FalseLength>,
 }
 
-impl Write {
-    fn structure(&mut self, rows: &[Row]) {
+impl GoldenWriter {
+    fn structure(&mut self, rows: &[FieldSchema]) {
         for row in rows.iter().filter(|row| row.tag < 0) {
             if row.is_in(self.version) {
                 self.field(row);
@@ -73,14 +78,14 @@ impl Write {
         }
     }
 
-    fn tags(&mut self, rows: &[Row]) {
-        let mut tagged: Vec<&Row> = rows
+    fn tags(&mut self, rows: &[FieldSchema]) {
+        let mut tagged: Vec<&FieldSchema> = rows
             .iter()
             .filter(|row| row.tag >= 0 && row.is_in(self.version) && self.differs(row))
             .collect();
         tagged.sort_by_key(|row| row.tag);
         let strange: &[u8] = match self.content {
-            Content::Strange => &[99, 1, 7, 100, 0],
+            BodyContent::UnknownTags => &[99, 1, 7, 100, 0],
             _ => &[],
         };
         let unknown = if strange.is_empty() { 0 } else { 2 };
@@ -97,54 +102,58 @@ impl Write {
     }
 
     /// Whether a tagged field would get a value other than its default, and so is written.
-    fn differs(&self, row: &Row) -> bool {
+    fn differs(&self, row: &FieldSchema) -> bool {
         let nullable = row.may_be_null_in(self.version);
         match self.content {
-            Content::Full | Content::Strange => true,
-            Content::Null => !nullable,
-            Content::Empty => !row.array,
+            BodyContent::Full | BodyContent::UnknownTags => true,
+            BodyContent::Null => !nullable,
+            BodyContent::Empty => !row.array,
         }
     }
 
-    fn field(&mut self, row: &Row) {
-        let null = self.content == Content::Null && row.may_be_null_in(self.version);
+    fn field(&mut self, row: &FieldSchema) {
+        let null = self.content == BodyContent::Null && row.may_be_null_in(self.version);
         if row.array {
-            let count = if self.content == Content::Empty { 0 } else { 2 };
+            let count = if self.content == BodyContent::Empty {
+                0
+            } else {
+                2
+            };
             self.length(if null { -1 } else { count }, false);
             for _ in 0..if null { 0 } else { count } {
                 self.value(row, false);
             }
         } else {
-            if row.kind == Kind::Struct && row.may_be_null_in(self.version) {
+            if row.kind == WireType::Struct && row.may_be_null_in(self.version) {
                 self.bytes.push(if null { 0xff } else { 1 });
             }
-            if !(null && row.kind == Kind::Struct) {
+            if !(null && row.kind == WireType::Struct) {
                 self.value(row, null);
             }
         }
     }
 
-    fn value(&mut self, row: &Row, null: bool) {
+    fn value(&mut self, row: &FieldSchema, null: bool) {
         match row.kind {
-            Kind::Bool => self.bytes.push(1),
-            Kind::Int8 => self.number(1),
-            Kind::Int16 | Kind::Uint16 => self.number(2),
-            Kind::Int32 => self.number(4),
-            Kind::Int64 => self.number(8),
-            Kind::Uuid => self.number(16),
-            Kind::Float64 => {
+            WireType::Bool => self.bytes.push(1),
+            WireType::Int8 => self.number(1),
+            WireType::Int16 | WireType::Uint16 => self.number(2),
+            WireType::Int32 => self.number(4),
+            WireType::Int64 => self.number(8),
+            WireType::Uuid => self.number(16),
+            WireType::Float64 => {
                 let value = f64::from(self.count()) + 0.5;
                 self.bytes.extend(value.to_be_bytes());
             }
-            Kind::String => {
+            WireType::String => {
                 let text = format!("é{}", self.count());
                 self.piece(text.as_bytes(), true, null);
             }
-            Kind::Bytes | Kind::Records => {
+            WireType::Bytes | WireType::Records => {
                 let bytes = [self.count(), 0xff, 0];
                 self.piece(&bytes, false, null);
             }
-            Kind::Struct => self.structure(row.fields),
+            WireType::Struct => self.structure(row.fields),
         }
     }
 
@@ -161,7 +170,7 @@ impl Write {
 
     fn piece(&mut self, bytes: &[u8], short: bool, null: bool) {
         let empty: &[u8] = &[];
-        let bytes = if self.content == Content::Empty {
+        let bytes = if self.content == BodyContent::Empty {
             empty
         } else {
             bytes
@@ -172,10 +181,12 @@ impl Write {
         }
     }
 
-    fn length(&mut self, honest: i64, short: bool) {
-        let lie = self.lie.filter(|lie| lie.at == self.lengths);
+    fn length(&mut self, actual: i64, short: bool) {
+        let false_length = self
+            .false_length
+            .filter(|false_length| false_length.at == self.lengths);
         self.lengths += 1;
-        let length = lie.map_or(honest, |lie| lie.length);
+        let length = false_length.map_or(actual, |false_length| false_length.length);
         if self.flexible {
             self.uvarint((length + 1) as u64);
         } else if short {

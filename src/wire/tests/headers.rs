@@ -1,15 +1,15 @@
 //! Request and response headers.
 
 use bytes::Bytes;
-use klar_wire::apis::{api_versions, api_versions_answer_version};
+use klar_wire::apis::{api_versions, api_versions_response_version};
 use klar_wire::messages::api_versions::ApiVersionsResponse;
 use klar_wire::request::{RequestHeader, decode_header};
-use klar_wire::{ApiKey, DecodeError, Reader, Writer, apis, response};
+use klar_wire::{ApiKey, DecodeError, WireReader, WireWriter, apis, response};
 
 use crate::joined;
 
 fn encoded(header: &RequestHeader) -> Bytes {
-    let mut writer = Writer::new();
+    let mut writer = WireWriter::new();
     header.encode(&mut writer).expect("a short client id fits");
     writer.finish_value()
 }
@@ -25,10 +25,10 @@ fn a_request_header_of_every_version_is_read_back_and_nothing_more() {
                     correlation_id: 7,
                     client_id,
                 };
-                let mut reader = Reader::new(encoded(&header));
+                let mut reader = WireReader::new(encoded(&header));
                 assert_eq!(decode_header(&mut reader).unwrap(), header);
                 assert_eq!(reader.remaining(), 0);
-                assert!(header.version_known());
+                assert!(header.is_version_supported());
             }
         }
     }
@@ -38,7 +38,7 @@ fn a_request_header_of_every_version_is_read_back_and_nothing_more() {
 #[test]
 fn a_header_as_it_is_on_the_wire() {
     let bytes = [0, 18, 0, 3, 0, 0, 0, 9, 0, 1, b'a', 1, 5, 2, 1, 1];
-    let mut reader = Reader::new(Bytes::copy_from_slice(&bytes));
+    let mut reader = WireReader::new(Bytes::copy_from_slice(&bytes));
     let header = decode_header(&mut reader).unwrap();
     assert_eq!(header.api_key, ApiKey::ApiVersions);
     assert_eq!(header.client_id.as_deref(), Some("a"));
@@ -53,12 +53,12 @@ fn a_version_above_ours_is_read_and_an_unknown_key_is_not() {
         correlation_id: 1,
         client_id: None,
     };
-    let read = decode_header(&mut Reader::new(encoded(&header))).unwrap();
+    let read = decode_header(&mut WireReader::new(encoded(&header))).unwrap();
     assert_eq!(read, header);
-    assert!(!read.version_known());
+    assert!(!read.is_version_supported());
     let unknown = Bytes::from_static(&[0, 4, 0, 0, 0, 0, 0, 1, 0xff, 0xff]);
     assert_eq!(
-        decode_header(&mut Reader::new(unknown)),
+        decode_header(&mut WireReader::new(unknown)),
         Err(DecodeError::UnknownApi(4))
     );
 }
@@ -72,13 +72,13 @@ fn a_header_cut_or_flipped_does_no_harm() {
         client_id: Some("client".to_owned()),
     });
     for end in 0..whole.len() {
-        assert!(decode_header(&mut Reader::new(whole.slice(..end))).is_err());
+        assert!(decode_header(&mut WireReader::new(whole.slice(..end))).is_err());
     }
     let mut bytes = whole.to_vec();
     for at in 0..bytes.len() {
         for bit in 0..8 {
             bytes[at] ^= 1 << bit;
-            let _ = decode_header(&mut Reader::new(Bytes::copy_from_slice(&bytes)));
+            let _ = decode_header(&mut WireReader::new(Bytes::copy_from_slice(&bytes)));
             bytes[at] ^= 1 << bit;
         }
     }
@@ -92,11 +92,11 @@ fn only_api_versions_has_a_response_header_without_tags() {
             let tags = response::has_tags(api.key, version);
             let expected = api.key != ApiKey::ApiVersions && version >= api.flexible_from;
             assert_eq!(tags, expected, "{} v{version}", api.name);
-            let mut writer = Writer::new();
+            let mut writer = WireWriter::new();
             response::encode_header(&mut writer, api.key, version, -5);
             let bytes = writer.finish_value();
             assert_eq!(bytes.len(), if tags { 5 } else { 4 });
-            let mut reader = Reader::new(bytes);
+            let mut reader = WireReader::new(bytes);
             let read = response::decode_header(&mut reader, api.key, version);
             assert_eq!((read, reader.remaining()), (Ok(-5), 0));
         }
@@ -107,12 +107,12 @@ fn only_api_versions_has_a_response_header_without_tags() {
 #[test]
 fn a_client_newer_than_us_can_read_the_answer() {
     let answer = api_versions(99, |api| api.on_broker, 1);
-    let version = api_versions_answer_version(99);
-    let mut writer = Writer::new();
+    let version = api_versions_response_version(99);
+    let mut writer = WireWriter::new();
     response::encode_header(&mut writer, ApiKey::ApiVersions, 99, 3);
     answer.encode(&mut writer, version).unwrap();
     let frame = joined(writer.finish_frame());
-    let mut reader = Reader::new(frame.slice(8..));
+    let mut reader = WireReader::new(frame.slice(8..));
     let read = ApiVersionsResponse::decode(&mut reader, 0).unwrap();
     assert_eq!((read.error_code, reader.remaining()), (35, 0));
     let listed = read.api_keys.iter();

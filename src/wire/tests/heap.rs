@@ -3,26 +3,26 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-struct Counting;
+struct CountingAllocator;
 
 #[global_allocator]
-static COUNTING: Counting = Counting;
+static COUNTING: CountingAllocator = CountingAllocator;
 
 thread_local! {
     static HELD: Cell<isize> = const { Cell::new(0) };
-    static MOST: Cell<isize> = const { Cell::new(0) };
+    static PEAK: Cell<isize> = const { Cell::new(0) };
 }
 
 fn count(change: isize) {
     HELD.with(|held| {
         let now = held.get() + change;
         held.set(now);
-        MOST.with(|most| most.set(most.get().max(now)));
+        PEAK.with(|most| most.set(most.get().max(now)));
     });
 }
 
 // SAFETY: every call goes to the system's allocator unchanged; counting allocates nothing.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size() as isize);
         // SAFETY: the caller's promise about `layout` is passed on.
@@ -39,9 +39,9 @@ unsafe impl GlobalAlloc for Counting {
 /// Runs `work`; what it gives, and how many bytes this thread held at most beyond those before.
 pub fn peak<T>(work: impl FnOnce() -> T) -> (T, usize) {
     let before = HELD.with(Cell::get);
-    MOST.with(|most| most.set(before));
+    PEAK.with(|most| most.set(before));
     let result = work();
-    let most = MOST.with(Cell::get);
+    let most = PEAK.with(Cell::get);
     (result, (most - before).unsigned_abs())
 }
 

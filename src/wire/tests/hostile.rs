@@ -1,10 +1,10 @@
-//! Bytes that lie: an error or a success, never a panic, never more memory than the budget.
+//! Malformed input gives an error or a success, never a panic or more memory than the budget.
 
 use bytes::Bytes;
-use klar_wire::fields::{Side, describe};
-use klar_wire::{ApiKey, Reader};
+use klar_wire::fields::{FrameDirection, describe};
+use klar_wire::{ApiKey, WireReader};
 
-use crate::golden::{Content, Lie, body};
+use crate::golden::{BodyContent, FalseLength, body};
 use crate::{EVERY, Message, heap};
 
 /// What the test itself and the reference count of the frame may add to the budget.
@@ -13,7 +13,8 @@ const SLACK_BYTES: usize = 512;
 /// Decodes and holds the decoder to its budget.
 fn decode(message: &Message, version: i16, bytes: &[u8]) -> bool {
     let frame = Bytes::copy_from_slice(bytes);
-    let most = bytes.len() * Reader::BUDGET_PER_BYTE + Reader::BUDGET_BASE_BYTES + SLACK_BYTES;
+    let most =
+        bytes.len() * WireReader::BUDGET_PER_BYTE + WireReader::BUDGET_BASE_BYTES + SLACK_BYTES;
     let (result, peak) = heap::peak(|| (message.decode)(frame, version));
     assert!(peak <= most, "{} v{version}: {peak} > {most}", message.name);
     result.is_ok()
@@ -23,7 +24,7 @@ fn decode(message: &Message, version: i16, bytes: &[u8]) -> bool {
 fn each(half: usize, check: impl Fn(&Message, i16, Vec<u8>)) {
     for message in EVERY.iter().skip(half).step_by(2) {
         for version in message.versions() {
-            let golden = body(message.shape(), version, Content::Full, None);
+            let golden = body(message.shape(), version, BodyContent::Full, None);
             check(message, version, golden.bytes);
         }
     }
@@ -68,15 +69,15 @@ fn responses_with_any_bit_flipped_do_no_harm() {
 
 /// Every length of every message replaced by one that promises more than there is, or by nonsense.
 #[test]
-fn lengths_that_lie_do_no_harm() {
+fn false_lengths_do_no_harm() {
     let lies = [i64::from(i32::MAX), 0x7fff, 0x7ffe, 1 << 24, 300, -2, -3];
     for message in EVERY {
         for version in message.versions() {
-            let honest = body(message.shape(), version, Content::Full, None);
+            let honest = body(message.shape(), version, BodyContent::Full, None);
             for at in 0..honest.lengths {
                 for length in lies {
-                    let lie = Some(Lie { at, length });
-                    let bytes = body(message.shape(), version, Content::Full, lie).bytes;
+                    let lie = Some(FalseLength { at, length });
+                    let bytes = body(message.shape(), version, BodyContent::Full, lie).bytes;
                     decode(message, version, &bytes);
                 }
             }
@@ -91,12 +92,12 @@ fn the_cheapest_elements_stay_within_the_budget() {
     const TAIL_BYTES: usize = 256 * 1024;
     for message in EVERY {
         for version in [*message.versions().start(), *message.versions().end()] {
-            let honest = body(message.shape(), version, Content::Empty, None);
+            let honest = body(message.shape(), version, BodyContent::Empty, None);
             for at in 0..honest.lengths {
                 for per_element in [1, 2, 3, 5, 9, 17, 40] {
                     let length = (TAIL_BYTES / per_element) as i64;
-                    let lie = Some(Lie { at, length });
-                    let mut bytes = body(message.shape(), version, Content::Empty, lie).bytes;
+                    let lie = Some(FalseLength { at, length });
+                    let mut bytes = body(message.shape(), version, BodyContent::Empty, lie).bytes;
                     bytes.resize(bytes.len() + TAIL_BYTES, 0);
                     decode(message, version, &bytes);
                 }
@@ -124,10 +125,10 @@ fn frames_with_any_bit_flipped_are_described() {
             0xff,
             0,
         ];
-        if message.side == Side::Response {
+        if message.side == FrameDirection::Response {
             frame = vec![0, 0, 0, 7, 0];
         }
-        frame.extend(body(message.shape(), version, Content::Full, None).bytes);
+        frame.extend(body(message.shape(), version, BodyContent::Full, None).bytes);
         for at in 0..frame.len() {
             for bit in 0..8 {
                 frame[at] ^= 1 << bit;

@@ -1,8 +1,8 @@
-//! The codec against every message in every version: made from the tables, cut, flipped, lied to, and
-//! compared with another implementation.
+//! Tests the codec with every message in every version: generated from the tables, truncated, with flipped bits and
+//! false lengths, and compared with another implementation.
 //!
-//! `golden` writes bodies from the static field tables with a separate encoder, so a mistake in the generated code cannot
-//! hide behind the same mistake here. `heap` counts what decoding allocates.
+//! `golden` writes bodies from the static field tables with a separate encoder, so a mistake in the generated code
+//! cannot hide behind the same mistake here. `heap` counts what decoding allocates.
 
 #![allow(clippy::unwrap_used)]
 
@@ -11,21 +11,21 @@ mod headers;
 mod heap;
 mod hostile;
 mod records;
+mod reference_impl;
 mod round_trip;
-mod second_opinion;
 mod seeds;
 mod tree;
 
 use bytes::Bytes;
-use klar_wire::apis::{self, Api};
-use klar_wire::fields::{Shape, Side};
-use klar_wire::{ApiKey, DecodeError, Reader, RecordRanges, Writer};
+use klar_wire::apis::{self, ApiSpec};
+use klar_wire::fields::{FrameDirection, MessageSchema};
+use klar_wire::{ApiKey, DecodeError, RecordRanges, WireReader, WireWriter};
 
 /// One request or response: how to take it apart and put it together again.
 pub struct Message {
     pub name: &'static str,
     pub key: i16,
-    pub side: Side,
+    pub side: FrameDirection,
     /// Decodes a body; the bytes left over.
     pub decode: fn(Bytes, i16) -> Result<usize, DecodeError>,
     /// Decodes a body and encodes what came out, twice, checking that both decode to the same.
@@ -33,14 +33,14 @@ pub struct Message {
 }
 
 impl Message {
-    pub fn api(&self) -> &'static Api {
+    pub fn api(&self) -> &'static ApiSpec {
         apis::api(ApiKey::from_code(self.key).expect("a key of the table"))
     }
 
-    pub fn shape(&self) -> &'static Shape {
+    pub fn shape(&self) -> &'static MessageSchema {
         match self.side {
-            Side::Request => self.api().request,
-            Side::Response => self.api().response,
+            FrameDirection::Request => self.api().request,
+            FrameDirection::Response => self.api().response,
         }
     }
 
@@ -51,10 +51,10 @@ impl Message {
 
 macro_rules! side {
     (request) => {
-        Side::Request
+        FrameDirection::Request
     };
     (response) => {
-        Side::Response
+        FrameDirection::Response
     };
 }
 
@@ -66,15 +66,15 @@ macro_rules! rows {
             key: $key,
             side: side!($side),
             decode: |bytes, version| {
-                let mut reader = Reader::new(bytes);
+                let mut reader = WireReader::new(bytes);
                 klar_wire::messages::$module::$name::decode(&mut reader, version)?;
                 Ok(reader.remaining())
             },
             recode: |bytes, version| {
                 use klar_wire::messages::$module::$name;
-                let decode = |bytes| $name::decode(&mut Reader::new(bytes), version).unwrap();
+                let decode = |bytes| $name::decode(&mut WireReader::new(bytes), version).unwrap();
                 let first = decode(bytes);
-                let mut writer = Writer::new();
+                let mut writer = WireWriter::new();
                 first.encode(&mut writer, version).unwrap();
                 let again = writer.finish_value();
                 assert_eq!(decode(again.clone()), first);
@@ -97,10 +97,10 @@ macro_rules! values {
         pub static VALUES: &[RecordValue] = &[$(RecordValue {
             name: stringify!($name),
             recode: |bytes, version| {
-                let mut reader = Reader::new(bytes);
+                let mut reader = WireReader::new(bytes);
                 let value = klar_wire::messages::$module::$name::decode(&mut reader, version);
                 assert_eq!(reader.remaining(), 0);
-                let mut writer = Writer::new();
+                let mut writer = WireWriter::new();
                 value.unwrap().encode(&mut writer, version).unwrap();
                 writer.finish_value()
             },

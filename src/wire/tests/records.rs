@@ -3,19 +3,20 @@
 use std::io::Write as _;
 
 use klar_wire::records::{
-    BatchBuilder, BatchError, BatchHeader, BatchView, Codec, ProducedRules, validate_produced,
+    BatchBuilder, BatchError, BatchHeader, BatchView, CompressionCodec, ValidationRules,
+    validate_produced,
 };
 
 use crate::heap;
 
 /// Reading a hostile batch may hold at most this many times its bytes.
-const MOST_PER_BYTE: usize = 10;
+const MAX_HEAP_PER_BYTE: usize = 10;
 
 /// Bytes a batch of these tests may expand to before its reader stops.
 const LIMIT_BYTES: usize = 16 * 1024 * 1024;
 
 /// A batch with a right CRC around any body.
-fn forge(codec: Codec, count: i32, body: &[u8]) -> Vec<u8> {
+fn forge(codec: CompressionCodec, count: i32, body: &[u8]) -> Vec<u8> {
     let mut builder = BatchBuilder::new();
     builder.push(0, None, None, &[]);
     let mut header = BatchHeader::parse(&builder.build().unwrap()).unwrap();
@@ -38,7 +39,7 @@ fn open(batch: &[u8]) -> usize {
                 std::hint::black_box(record.headers().count());
             }
         }
-        let rules = ProducedRules {
+        let rules = ValidationRules {
             max_batch_bytes: usize::MAX,
             keys_required: true,
             timestamps_ms: None,
@@ -64,10 +65,10 @@ fn promise(length: u64) -> Vec<u8> {
 const SMALLEST: [u8; 7] = [0x0c, 0, 0, 0, 1, 1, 0];
 
 /// At least `packed` bytes that unpack to `first` and then to `fill` again and again.
-fn bomb(codec: Codec, first: &[u8], fill: &[u8], packed: usize) -> Vec<u8> {
+fn bomb(codec: CompressionCodec, first: &[u8], fill: &[u8], packed: usize) -> Vec<u8> {
     let filling = fill.repeat(4 * 1024 * 1024 / fill.len());
     match codec {
-        Codec::Gzip => {
+        CompressionCodec::Gzip => {
             // Members may follow one another, as may frames of zstd.
             let mut bytes = gzip(first);
             let member = gzip(&filling);
@@ -76,7 +77,7 @@ fn bomb(codec: Codec, first: &[u8], fill: &[u8], packed: usize) -> Vec<u8> {
             }
             bytes
         }
-        Codec::Zstd => {
+        CompressionCodec::Zstd => {
             let mut bytes = zstd::encode_all(first, 19).unwrap();
             let frame = zstd::encode_all(&filling[..], 19).unwrap();
             while bytes.len() < packed {
@@ -84,7 +85,7 @@ fn bomb(codec: Codec, first: &[u8], fill: &[u8], packed: usize) -> Vec<u8> {
             }
             bytes
         }
-        Codec::Lz4 => {
+        CompressionCodec::Lz4 => {
             use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
             let frame = FrameInfo::new()
                 .block_size(BlockSize::Max4MB)
@@ -96,7 +97,7 @@ fn bomb(codec: Codec, first: &[u8], fill: &[u8], packed: usize) -> Vec<u8> {
             }
             encoder.finish().unwrap()
         }
-        Codec::Snappy => {
+        CompressionCodec::Snappy => {
             let mut bytes = vec![0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
             bytes.extend_from_slice(&[0, 0, 0, 1, 0, 0, 0, 1]);
             let mut chunk = |plain: &[u8]| {
@@ -109,7 +110,7 @@ fn bomb(codec: Codec, first: &[u8], fill: &[u8], packed: usize) -> Vec<u8> {
             while chunk(&filling) < packed {}
             bytes
         }
-        Codec::None => unreachable!("nothing expands"),
+        CompressionCodec::None => unreachable!("nothing expands"),
     }
 }
 
@@ -119,7 +120,12 @@ fn gzip(plain: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
-const PACKED: [Codec; 4] = [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
+const PACKED: [CompressionCodec; 4] = [
+    CompressionCodec::Gzip,
+    CompressionCodec::Snappy,
+    CompressionCodec::Lz4,
+    CompressionCodec::Zstd,
+];
 
 /// The smallest records, by the hundred million.
 #[test]
@@ -127,7 +133,7 @@ fn bombs_of_many_records_take_no_more_than_ten_times_their_bytes() {
     for codec in PACKED {
         let batch = forge(codec, i32::MAX, &bomb(codec, &[], &SMALLEST, 1024 * 1024));
         let peak = open(&batch);
-        assert!(peak <= MOST_PER_BYTE * batch.len(), "{codec}: {peak}");
+        assert!(peak <= MAX_HEAP_PER_BYTE * batch.len(), "{codec}: {peak}");
     }
 }
 
@@ -140,7 +146,7 @@ fn bombs_of_one_record_take_no_more_than_ten_times_their_bytes() {
             let batch = forge(codec, 1, &body);
             let peak = open(&batch);
             assert!(
-                peak <= MOST_PER_BYTE * batch.len(),
+                peak <= MAX_HEAP_PER_BYTE * batch.len(),
                 "{codec} {length}: {peak}"
             );
         }
@@ -151,7 +157,7 @@ fn bombs_of_one_record_take_no_more_than_ten_times_their_bytes() {
 #[test]
 fn checking_a_large_record_takes_no_more_than_ten_times_its_compressed_bytes() {
     const VALUE_BYTES: u64 = 100_000_000;
-    let rules = ProducedRules {
+    let rules = ValidationRules {
         max_batch_bytes: usize::MAX,
         keys_required: true,
         timestamps_ms: None,
@@ -163,7 +169,7 @@ fn checking_a_large_record_takes_no_more_than_ten_times_its_compressed_bytes() {
         let batch = forge(codec, 1, &bomb(codec, &start, &[0], 1024 * 1024));
         let (checked, peak) = heap::peak(|| validate_produced(&batch, &rules));
         assert!(checked.is_err(), "{codec}: the record is not all there is");
-        assert!(peak <= MOST_PER_BYTE * batch.len(), "{codec}: {peak}");
+        assert!(peak <= MAX_HEAP_PER_BYTE * batch.len(), "{codec}: {peak}");
     }
 }
 
@@ -190,12 +196,12 @@ fn what_is_only_declared_is_not_allocated() {
     ]
     .concat();
     for (codec, body) in [
-        (Codec::Zstd, &zstd[..]),
-        (Codec::Zstd, &zstd_content[..]),
-        (Codec::Lz4, &lz4),
-        (Codec::Snappy, &raw_snappy),
-        (Codec::Snappy, &xerial),
-        (Codec::None, &promise(2_000_000_000)),
+        (CompressionCodec::Zstd, &zstd[..]),
+        (CompressionCodec::Zstd, &zstd_content[..]),
+        (CompressionCodec::Lz4, &lz4),
+        (CompressionCodec::Snappy, &raw_snappy),
+        (CompressionCodec::Snappy, &xerial),
+        (CompressionCodec::None, &promise(2_000_000_000)),
     ] {
         let peak = open(&forge(codec, 1, body));
         assert!(peak <= SLACK_BYTES, "{codec}: {peak}");

@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 use klar_wire::apis::RECORD_VALUES;
-use klar_wire::fields::{Side, describe_value};
+use klar_wire::fields::{FrameDirection, describe_value};
 use klar_wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
 use klar_wire::messages::metadata::MetadataRequest;
 use klar_wire::messages::produce::ProduceRequest;
-use klar_wire::{EncodeError, Reader, RecordRanges, Writer};
+use klar_wire::{EncodeError, RecordRanges, WireReader, WireWriter};
 
-use crate::golden::{CONTENTS, Content, body};
+use crate::golden::{BodyContent, CONTENTS, body};
 use crate::{EVERY, VALUES, joined};
 
 #[test]
@@ -51,7 +51,7 @@ fn the_list_of_messages_has_both_sides_of_every_api() {
         assert_eq!(pair[0].key, pair[1].key);
         assert_eq!(
             (pair[0].side, pair[1].side),
-            (Side::Request, Side::Response)
+            (FrameDirection::Request, FrameDirection::Response)
         );
         assert_eq!(pair[0].shape().name, pair[0].name);
     }
@@ -62,8 +62,8 @@ fn the_list_of_messages_has_both_sides_of_every_api() {
 fn unknown_tagged_fields_are_passed_over() {
     for message in EVERY {
         for version in message.versions() {
-            let strange = body(message.shape(), version, Content::Strange, None).bytes;
-            let plain = body(message.shape(), version, Content::Full, None).bytes;
+            let strange = body(message.shape(), version, BodyContent::UnknownTags, None).bytes;
+            let plain = body(message.shape(), version, BodyContent::Full, None).bytes;
             let what = format!("{} v{version}", message.name);
             let flexible = version >= message.shape().flexible_from;
             assert_eq!(strange != plain, flexible, "{what}");
@@ -73,7 +73,7 @@ fn unknown_tagged_fields_are_passed_over() {
 }
 
 #[test]
-fn records_leave_as_the_very_bytes_that_were_given() {
+fn records_are_encoded_without_a_copy() {
     let ranges = [Bytes::from(vec![1; 4096]), Bytes::from(vec![2; 70_000])];
     let response = FetchResponse {
         responses: vec![FetchableTopicResponse {
@@ -86,7 +86,7 @@ fn records_leave_as_the_very_bytes_that_were_given() {
         ..Default::default()
     };
     for version in FetchResponse::VERSIONS {
-        let mut writer = Writer::new();
+        let mut writer = WireWriter::new();
         response.encode(&mut writer, version).unwrap();
         let parts = writer.finish_frame();
         assert_eq!(parts[1].as_ptr(), ranges[0].as_ptr());
@@ -94,7 +94,7 @@ fn records_leave_as_the_very_bytes_that_were_given() {
         let frame = joined(parts);
         assert_eq!(frame[..4], u32::to_be_bytes(frame.len() as u32 - 4));
         let body = frame.slice(4..);
-        let again = FetchResponse::decode(&mut Reader::new(body.clone()), version).unwrap();
+        let again = FetchResponse::decode(&mut WireReader::new(body.clone()), version).unwrap();
         let records = again.responses[0].partitions[0].records.as_ref().unwrap();
         assert_eq!(records.len(), 74_096);
         assert!(body.as_ptr_range().contains(&records.pieces()[0].as_ptr()));
@@ -105,7 +105,7 @@ fn records_leave_as_the_very_bytes_that_were_given() {
 #[test]
 fn what_a_version_cannot_carry_is_refused_or_dropped_as_defined() {
     let encode = |request: &MetadataRequest, version| {
-        let mut writer = Writer::new();
+        let mut writer = WireWriter::new();
         request.encode(&mut writer, version)
     };
     let request = MetadataRequest {
@@ -113,7 +113,7 @@ fn what_a_version_cannot_carry_is_refused_or_dropped_as_defined() {
         topics: None,
         ..Default::default()
     };
-    let absent = EncodeError::Absent {
+    let absent = EncodeError::UnsupportedField {
         field: "allow_auto_topic_creation",
         version: 3,
     };
@@ -135,7 +135,7 @@ fn what_a_version_cannot_carry_is_refused_or_dropped_as_defined() {
         transactional_id: Some("x".repeat(40_000)),
         ..Default::default()
     };
-    let mut writer = Writer::new();
+    let mut writer = WireWriter::new();
     assert_eq!(
         produce.encode(&mut writer, 3),
         Err(EncodeError::TooLong { length: 40_000 })

@@ -7,31 +7,31 @@ use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
-use klar_wire::fields::Side;
+use klar_wire::fields::FrameDirection;
 use klar_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use klar_wire::records::{BatchBuilder, Codec};
+use klar_wire::records::{BatchBuilder, CompressionCodec};
 use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, Writer, apis, response};
+use klar_wire::{ApiKey, WireWriter, apis, response};
 
-use crate::golden::{Content, body};
+use crate::golden::{BodyContent, body};
 
 #[test]
 #[ignore = "writes tests/fuzz/corpus"]
 fn write_fuzz_seeds() {
     for api in apis::APIS {
-        let request = body(api.request, api.max, Content::Full, None).bytes;
-        let answer = body(api.response, api.max, Content::Full, None).bytes;
+        let request = body(api.request, api.max, BodyContent::Full, None).bytes;
+        let answer = body(api.response, api.max, BodyContent::Full, None).bytes;
         let choice = choice(api, api.max);
         write("requests", api.name, &[&choice[..], &request].concat());
         write("responses", api.name, &[&choice[..], &answer].concat());
-        let framed = frame(api, Side::Request, &request);
+        let framed = frame(api, FrameDirection::Request, &request);
         write("frames", api.name, &framed[4..]);
         write("tree", api.name, &[&choice[..], &framed[4..]].concat());
-        let framed = frame(api, Side::Response, &answer);
+        let framed = frame(api, FrameDirection::Response, &answer);
         let name = format!("{}-response", api.name);
         write("tree", &name, &[&choice[..], &framed[4..]].concat());
     }
-    for codec in Codec::ALL {
+    for codec in CompressionCodec::ALL {
         let mut builder = BatchBuilder::new().codec(codec);
         builder.push(
             1,
@@ -45,13 +45,13 @@ fn write_fuzz_seeds() {
         write("broker", codec.name(), &scenario(&batch));
     }
     for api in apis::APIS {
-        let request = body(api.request, api.max, Content::Full, None).bytes;
+        let request = body(api.request, api.max, BodyContent::Full, None).bytes;
         write("broker", api.name, &step(0, api, api.max, &request));
     }
 }
 
 /// One step of the `broker` target: a request, if it is short enough for one.
-fn step(kind: u8, api: &apis::Api, version: i16, body: &[u8]) -> Vec<u8> {
+fn step(kind: u8, api: &apis::ApiSpec, version: i16, body: &[u8]) -> Vec<u8> {
     let [index, version] = choice(api, version);
     let length = u8::try_from(body.len()).unwrap_or(u8::MAX);
     let body = &body[..usize::from(length)];
@@ -74,7 +74,7 @@ fn scenario(batch: &[u8]) -> Vec<u8> {
         }],
         ..Default::default()
     };
-    let mut writer = Writer::new();
+    let mut writer = WireWriter::new();
     request
         .encode(&mut writer, 12)
         .expect("names are sent up to version 12");
@@ -83,10 +83,10 @@ fn scenario(batch: &[u8]) -> Vec<u8> {
     [&produce[..], &produce, &wait, &fetch, &wait].concat()
 }
 
-fn frame(api: &apis::Api, side: Side, body: &[u8]) -> Vec<u8> {
-    let mut writer = Writer::new();
+fn frame(api: &apis::ApiSpec, side: FrameDirection, body: &[u8]) -> Vec<u8> {
+    let mut writer = WireWriter::new();
     match side {
-        Side::Request => RequestHeader {
+        FrameDirection::Request => RequestHeader {
             api_key: api.key,
             api_version: api.max,
             correlation_id: 1,
@@ -94,9 +94,9 @@ fn frame(api: &apis::Api, side: Side, body: &[u8]) -> Vec<u8> {
         }
         .encode(&mut writer)
         .expect("a short client id fits"),
-        Side::Response => response::encode_header(&mut writer, api.key, api.max, 1),
+        FrameDirection::Response => response::encode_header(&mut writer, api.key, api.max, 1),
     }
-    writer.piece(&Bytes::copy_from_slice(body));
+    writer.raw_bytes(&Bytes::copy_from_slice(body));
     writer.finish_frame().concat()
 }
 
@@ -108,7 +108,7 @@ fn write(target: &str, name: &str, bytes: &[u8]) {
 }
 
 /// The two bytes that make a target choose this API and version.
-fn choice(api: &apis::Api, version: i16) -> [u8; 2] {
+fn choice(api: &apis::ApiSpec, version: i16) -> [u8; 2] {
     let index = apis::APIS.iter().position(|row| row.key == api.key);
     [
         index.expect("a row of the table") as u8,

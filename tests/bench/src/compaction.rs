@@ -1,5 +1,5 @@
-//! A topic of which only the last value of each key matters: produce speed, disk use and memory while it is compacted,
-//! beside Apache Kafka. At the end every key must have its last value, also if klar was killed on the way.
+//! Benchmarks a compacted topic against Apache Kafka: produce speed, disk use and memory. At the end every key must
+//! have its last value, even if klar was killed on the way.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -11,53 +11,51 @@ use std::time::{Duration, Instant};
 use rdkafka_sys as c;
 
 use crate::apache::Apache;
-use crate::load::{Client, TIMEOUT, payload, send, wait_acked};
-use crate::measures::{Bench, Measured, TOPIC, Wanted, print_pair, text};
-use crate::raw::Connection;
-use crate::server::{self, Kind, Server, Shape};
-use crate::transactions::ALONE;
+use crate::benchmarks::{BenchConfig, BenchGoal, BenchResult, TOPIC, error_text, print_pair};
+use crate::load::{RdKafkaClient, TIMEOUT, payload, send, wait_acked};
+use crate::raw::RawConnection;
+use crate::server::{self, BenchServer, ServerKind, ServerSpec};
+use crate::transactions::SINGLE_BROKER_SETTINGS;
 
 /// Records written unless `--updates` says otherwise.
 pub const UPDATES: u64 = 10_000_000;
-/// Writes of each key.
-const TIMES: u64 = 10;
+const WRITES_PER_KEY: u64 = 10;
 const PARTITIONS: i32 = 4;
 const VALUE_BYTES: usize = 100;
-/// What both need so that there is something to clean before the end, and somebody who looks for it.
+/// Topic settings that give both servers something to compact before the end, and make their cleaners look for it.
 const TOPIC_SETTINGS: &[(&str, &str)] =
     &[("segment.bytes", "16777216"), ("cleanup.policy", "compact")];
 const BACKOFF_MS: &str = "1000";
-/// A klar that lives for a second has to begin cleaning sooner.
+/// A klar that is killed after a second has to start cleaning sooner.
 const BACKOFF_UNDER_KILLS_MS: &str = "50";
 /// How long a kill waits for the cleaner.
-const CLEANS_WITHIN: Duration = Duration::from_secs(2);
+const CLEANER_START_TIMEOUT: Duration = Duration::from_secs(2);
 /// Records between two chances of a kill.
 const KILL_STEP: u64 = 1_000;
-/// How often disk and memory are looked at.
-const LOOK: Duration = Duration::from_millis(200);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// A log is clean once its size has stayed the same for so long.
-const SETTLED: Duration = Duration::from_secs(5);
-const KLAR: Shape = Shape {
-    kind: Kind::Klar,
+const SETTLE_TIME: Duration = Duration::from_secs(5);
+const KLAR: ServerSpec = ServerSpec {
+    kind: ServerKind::Klar,
     brokers: 1,
 };
 
-/// What one server needs for all updates.
-struct Taken {
+/// One server's throughput and resource use over all updates.
+struct CompactionResult {
     megabytes_per_second: f64,
-    most_disk: f64,
+    peak_disk: f64,
     disk: f64,
-    most_memory: f64,
+    peak_memory: f64,
 }
 
 /// The second figure is Apache Kafka's.
-pub fn updates(bench: &Bench) -> Measured {
+pub fn updates(bench: &BenchConfig) -> BenchResult {
     let dir = bench.dir.join("server");
-    let server = Server::start_fresh(KLAR, &dir).map_err(text)?;
+    let server = BenchServer::start_fresh(KLAR, &dir).map_err(error_text)?;
     let klar = measure(bench, &server.bootstrap, &dir, &[server.pid()])?;
     server.discard();
     let dir = bench.dir.join("apache");
-    let apache = Apache::start(&dir, 1, &["-Xmx1g"], ALONE).map_err(text)?;
+    let apache = Apache::start(&dir, 1, &["-Xmx1g"], SINGLE_BROKER_SETTINGS).map_err(error_text)?;
     let pids = apache.pids();
     let apache = measure(bench, &apache.bootstrap, &dir, &pids)?;
     let rows = [
@@ -67,51 +65,51 @@ pub fn updates(bench: &Bench) -> Measured {
             klar.megabytes_per_second,
             apache.megabytes_per_second,
         ),
-        ("most disk use", "MB", klar.most_disk, apache.most_disk),
+        ("most disk use", "MB", klar.peak_disk, apache.peak_disk),
         ("disk use at the end", "MB", klar.disk, apache.disk),
-        ("most memory", "MB", klar.most_memory, apache.most_memory),
+        ("most memory", "MB", klar.peak_memory, apache.peak_memory),
     ];
     for (what, unit, klar, apache) in rows {
         let name = format!("compacted (Kafka): {what}");
-        print_pair(&name, unit, klar, Some(apache), Wanted::Nothing);
+        print_pair(&name, unit, klar, Some(apache), BenchGoal::Nothing);
     }
     Ok(())
 }
 
 /// The same updates while klar's process gets SIGKILL once in each pass over the keys: as soon as its cleaner writes a
 /// segment. At the end of a pass the writer waits a moment for that.
-pub fn under_kills(bench: &Bench) -> Measured {
+pub fn under_kills(bench: &BenchConfig) -> BenchResult {
     let dir = bench.dir.join("server");
-    let mut server = Server::start_fresh(KLAR, &dir).map_err(text)?;
+    let mut server = BenchServer::start_fresh(KLAR, &dir).map_err(error_text)?;
     let bootstrap = server.bootstrap.clone();
     make_topic(&bootstrap, BACKOFF_UNDER_KILLS_MS)?;
-    let keys = (bench.updates / TIMES).max(1);
+    let keys = (bench.updates / WRITES_PER_KEY).max(1);
     let (mut kills, mut while_cleaning) = (0, 0);
     write(&bootstrap, keys, |written| {
         let pass_ends = written == (kills + 1) * keys;
         let due = written > kills * keys && written.is_multiple_of(KILL_STEP);
         let cleans = due && is_cleaning(&dir) || pass_ends && begins_cleaning(&dir);
         if cleans || pass_ends {
-            server.kill_and_restart().map_err(text)?;
+            server.kill_and_restart().map_err(error_text)?;
             kills += 1;
             while_cleaning += u64::from(cleans);
         }
         Ok(())
     })?;
-    let megabytes = settled(|| disk_use(&dir)) / 1_000_000;
+    let megabytes = disk_use_when_settled(|| disk_use(&dir)) / 1_000_000;
     let left = check(&bootstrap, keys)?;
     server.discard();
     println!(
         "compacted under {kills} kills, {while_cleaning} of them while cleaning: all {keys} keys have their last value; \
          {left} of {} records are left in {megabytes} MB, each at its offset",
-        keys * TIMES
+        keys * WRITES_PER_KEY
     );
     Ok(())
 }
 
 fn begins_cleaning(dir: &Path) -> bool {
     let begun = Instant::now();
-    while begun.elapsed() < CLEANS_WITHIN {
+    while begun.elapsed() < CLEANER_START_TIMEOUT {
         if is_cleaning(dir) {
             return true;
         }
@@ -128,10 +126,10 @@ fn is_cleaning(dir: &Path) -> bool {
 }
 
 /// Waits until the cleaner has finished, and returns the disk use then.
-fn settled(look: impl Fn() -> u64) -> u64 {
+fn disk_use_when_settled(look: impl Fn() -> u64) -> u64 {
     let mut last = (look(), Instant::now());
-    while last.1.elapsed() < SETTLED {
-        std::thread::sleep(LOOK);
+    while last.1.elapsed() < SETTLE_TIME {
+        std::thread::sleep(SAMPLE_INTERVAL);
         let now = look();
         if now != last.0 {
             last = (now, Instant::now());
@@ -140,22 +138,29 @@ fn settled(look: impl Fn() -> u64) -> u64 {
     last.0
 }
 
-fn make_topic(bootstrap: &str, backoff_ms: &str) -> Measured {
-    let mut connection = Connection::open(bootstrap).map_err(text)?;
+fn make_topic(bootstrap: &str, backoff_ms: &str) -> BenchResult {
+    let mut connection = RawConnection::open(bootstrap).map_err(error_text)?;
     connection
         .create_topic(TOPIC, PARTITIONS, 1)
-        .map_err(text)?;
+        .map_err(error_text)?;
     for (name, value) in TOPIC_SETTINGS {
-        connection.set_for_topic(TOPIC, name, value).map_err(text)?;
+        connection
+            .set_for_topic(TOPIC, name, value)
+            .map_err(error_text)?;
     }
     connection
         .set_for_all_brokers("log.cleaner.backoff.ms", backoff_ms)
-        .map_err(text)
+        .map_err(error_text)
 }
 
-fn measure(bench: &Bench, bootstrap: &str, dir: &Path, pids: &[u32]) -> Result<Taken, String> {
+fn measure(
+    bench: &BenchConfig,
+    bootstrap: &str,
+    dir: &Path,
+    pids: &[u32],
+) -> Result<CompactionResult, String> {
     make_topic(bootstrap, BACKOFF_MS)?;
-    let keys = (bench.updates / TIMES).max(1);
+    let keys = (bench.updates / WRITES_PER_KEY).max(1);
     let over = AtomicBool::new(false);
     let (most_disk, most_memory) = (AtomicU64::new(0), AtomicU64::new(0));
     let look = || {
@@ -169,26 +174,26 @@ fn measure(bench: &Bench, bootstrap: &str, dir: &Path, pids: &[u32]) -> Result<T
         scope.spawn(|| {
             while !over.load(Ordering::Relaxed) {
                 look();
-                std::thread::sleep(LOOK);
+                std::thread::sleep(SAMPLE_INTERVAL);
             }
         });
         let taken = write(bootstrap, keys, |_| Ok(()));
         over.store(true, Ordering::Relaxed);
         taken
     })?;
-    let disk = settled(look);
+    let disk = disk_use_when_settled(look);
     check(bootstrap, keys)?;
     let megabytes = |bytes: u64| bytes as f64 / 1e6;
-    let written = keys * TIMES * (VALUE_BYTES as u64 + 8);
-    Ok(Taken {
+    let written = keys * WRITES_PER_KEY * (VALUE_BYTES as u64 + 8);
+    Ok(CompactionResult {
         megabytes_per_second: megabytes(written) / taken.as_secs_f64(),
-        most_disk: megabytes(most_disk.into_inner()),
+        peak_disk: megabytes(most_disk.into_inner()),
         disk: megabytes(disk),
-        most_memory: megabytes(most_memory.into_inner()),
+        peak_memory: megabytes(most_memory.into_inner()),
     })
 }
 
-/// Blocks that the topic's files have, wherever below `dir` they are.
+/// The disk space allocated to the topic's files, anywhere below `dir`.
 fn disk_use(dir: &Path) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let of = |entry: fs::DirEntry| {
@@ -212,24 +217,24 @@ fn key_of(number: u64, keys: u64) -> u64 {
     (number % keys * STEP + number / keys) % keys
 }
 
-/// Writes every key as often as it is due. A value begins with the number of its write. `after_each` gets the number of
-/// records sent so far.
+/// Writes every key `WRITES_PER_KEY` times. A value begins with the number of its write. `after_each` gets the number
+/// of records sent so far.
 fn write(
     bootstrap: &str,
     keys: u64,
-    mut after_each: impl FnMut(u64) -> Measured,
+    mut after_each: impl FnMut(u64) -> BenchResult,
 ) -> Result<Duration, String> {
-    let client = Client::producer(&[
+    let client = RdKafkaClient::producer(&[
         ("bootstrap.servers", bootstrap),
         ("enable.idempotence", "true"),
         ("reconnect.backoff.max.ms", "200"),
-        // Lost connections are no news under kills.
+        // Lost connections are expected while klar is being killed.
         ("log_level", "2"),
     ])?;
     let topic = client.topic(TOPIC);
     let mut value = payload(VALUE_BYTES);
     let begun = Instant::now();
-    for number in 0..keys * TIMES {
+    for number in 0..keys * WRITES_PER_KEY {
         let key = key_of(number, keys);
         value[..8].copy_from_slice(&number.to_be_bytes());
         let partition = (key % PARTITIONS as u64) as i32;
@@ -243,7 +248,7 @@ fn write(
         )?;
         after_each(number + 1)?;
     }
-    wait_acked(&client, keys * TIMES)?;
+    wait_acked(&client, keys * WRITES_PER_KEY)?;
     unsafe { c::rd_kafka_topic_destroy(topic) };
     Ok(begun.elapsed())
 }
@@ -251,7 +256,7 @@ fn write(
 /// The writes of each partition, by offset.
 fn writes_by_offset(keys: u64) -> Vec<Vec<u64>> {
     let mut writes = vec![Vec::new(); PARTITIONS as usize];
-    for number in 0..keys * TIMES {
+    for number in 0..keys * WRITES_PER_KEY {
         writes[(key_of(number, keys) % PARTITIONS as u64) as usize].push(number);
     }
     writes
@@ -262,7 +267,7 @@ fn writes_by_offset(keys: u64) -> Vec<Vec<u64>> {
 fn check(bootstrap: &str, keys: u64) -> Result<u64, String> {
     let (writes, filler) = (writes_by_offset(keys), payload(VALUE_BYTES));
     let (mut records, mut misplaced) = (0, 0);
-    let client = Client::consumer(&[
+    let client = RdKafkaClient::consumer(&[
         ("bootstrap.servers", bootstrap),
         ("group.id", "not-used"),
         ("enable.auto.commit", "false"),
@@ -309,10 +314,10 @@ fn check(bootstrap: &str, keys: u64) -> Result<u64, String> {
         c::rd_kafka_queue_destroy(queue);
         c::rd_kafka_topic_destroy(topic);
     }
-    let writes = keys * (TIMES - 1)..keys * TIMES;
+    let writes = keys * (WRITES_PER_KEY - 1)..keys * WRITES_PER_KEY;
     let wrong = writes.filter(|number| last[key_of(*number, keys) as usize] != Some(*number));
     match wrong.count() {
-        0 if records == keys * TIMES => Err("nothing was compacted".to_owned()),
+        0 if records == keys * WRITES_PER_KEY => Err("nothing was compacted".to_owned()),
         0 if misplaced == 0 => Ok(records),
         0 => Err(format!(
             "{misplaced} records are not the write of their offset"

@@ -4,55 +4,55 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use crate::apache::Apache;
+use crate::benchmarks::{BenchConfig, BenchGoal, BenchResult, error_text, median, print_pair};
 use crate::load;
-use crate::measures::{Bench, Measured, Wanted, median, print_pair, text};
-use crate::raw::{Connection, Fields, put_str};
-use crate::server::{Kind, Server, Shape};
+use crate::raw::{FieldReader, RawConnection, put_str};
+use crate::server::{BenchServer, ServerKind, ServerSpec};
 
-const KLAR: Shape = Shape {
-    kind: Kind::Klar,
+const KLAR: ServerSpec = ServerSpec {
+    kind: ServerKind::Klar,
     brokers: 1,
 };
 const GROUPS: usize = 1_000;
 const MEMBERS: usize = 10;
-/// How long members say nothing but that they live.
+/// How long members only send heartbeats.
 const IDLE: Duration = Duration::from_secs(30);
 /// Between two heartbeats of a member, as clients have it by default.
 const HEARTBEAT: Duration = Duration::from_secs(3);
 const TOPIC: &str = "groups";
-/// The error code of a heartbeat that tells to join again.
+/// The heartbeat error code that makes a member rejoin.
 const REBALANCE_IN_PROGRESS: i16 = 27;
-/// Longest a coordinator may take to be there.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// How long to wait for a coordinator.
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(20);
 /// Members of the one large group.
 const MANY_MEMBERS: usize = 100;
-/// A lone broker of Apache Kafka cannot make the topic of offsets without it.
+/// A single Apache Kafka broker cannot create `__consumer_offsets` without this.
 const OFFSETS: &str = "offsets.topic.replication.factor=1";
-/// Rounds that are not counted: Apache Kafka's machine compiles what it runs often.
+/// Rounds that are not counted, so that the JVM can compile its hot code.
 const WARM_UP: usize = 20;
 
 /// From subscribing to the first record of a lone librdkafka member, when `__consumer_offsets` is there. The second
 /// figure is Apache Kafka's.
-pub fn join(bench: &Bench) -> Measured {
-    let server = Server::start_fresh(KLAR, &bench.dir.join("server")).map_err(text)?;
+pub fn join(bench: &BenchConfig) -> BenchResult {
+    let server = BenchServer::start_fresh(KLAR, &bench.dir.join("server")).map_err(error_text)?;
     let delay = "group.initial.rebalance.delay.ms=0";
     let apache = Apache::start(&bench.dir.join("apache"), 1, &["-Xmx1g"], &[delay, OFFSETS])
-        .map_err(text)?;
+        .map_err(error_text)?;
     let rounds = bench.rounds.max(5);
     let klar = join_each(&server.bootstrap, rounds)?;
     let apache = join_each(&apache.bootstrap, rounds)?;
     server.discard();
     let name = "join to record (Apache Kafka)";
-    print_pair(name, "ms", klar, Some(apache), Wanted::AtMost(50.0));
+    print_pair(name, "ms", klar, Some(apache), BenchGoal::AtMost(50.0));
     Ok(())
 }
 
-/// The median of so many joins, each of a group of its own.
+/// The median of `rounds` joins, each to a new group.
 fn join_each(bootstrap: &str, rounds: usize) -> Result<f64, String> {
-    let topic = Connection::open(bootstrap).and_then(|mut c| c.create_topic(TOPIC, 1, 1));
-    topic.map_err(text)?;
+    let topic = RawConnection::open(bootstrap).and_then(|mut c| c.create_topic(TOPIC, 1, 1));
+    topic.map_err(error_text)?;
     // Of several partitions the first request may name only empty ones, which librdkafka then waits for, 500 ms.
-    let target = load::Target {
+    let target = load::LoadTarget {
         bootstrap,
         topic: TOPIC,
         partitions: 1,
@@ -72,40 +72,40 @@ fn join_each(bootstrap: &str, rounds: usize) -> Result<f64, String> {
 
 /// What a rebalance takes once all members know of it: every one of a hundred joins again, because one more came,
 /// until the last has its assignment. The second figure is Apache Kafka's.
-pub fn rebalance(bench: &Bench) -> Measured {
-    // A group begins with all of them at once; the rebalance that is measured waits for nobody.
+pub fn rebalance(bench: &BenchConfig) -> BenchResult {
+    // A group starts with all its members at once; the measured rebalance has no initial delay.
     let (delay, ms) = ("group.initial.rebalance.delay.ms", "500");
     let mut taken = (Vec::new(), Vec::new());
-    let server = Server::start_fresh(KLAR, &bench.dir.join("server")).map_err(text)?;
+    let server = BenchServer::start_fresh(KLAR, &bench.dir.join("server")).map_err(error_text)?;
     let apache = Apache::start(
         &bench.dir.join("apache"),
         1,
         &["-Xmx1g"],
         &[&format!("{delay}={ms}"), OFFSETS],
     );
-    let apache = apache.map_err(text)?;
+    let apache = apache.map_err(error_text)?;
     let rounds = bench.rounds.max(5);
     for (bootstrap, taken) in [
         (&server.bootstrap, &mut taken.0),
         (&apache.bootstrap, &mut taken.1),
     ] {
-        let mut first = Connection::open(bootstrap).map_err(text)?;
+        let mut first = RawConnection::open(bootstrap).map_err(error_text)?;
         first
             .create_topic(TOPIC, MANY_MEMBERS as i32, 1)
-            .map_err(text)?;
-        // Apache Kafka makes the topic of offsets now, and says so until it has.
+            .map_err(error_text)?;
+        // Apache Kafka creates `__consumer_offsets` now, and returns errors until it is done.
         let asked = Instant::now();
         while let Err(error) = first.find_coordinator("group-0") {
-            if asked.elapsed() > PATIENCE {
-                return Err(text(error));
+            if asked.elapsed() > COORDINATOR_TIMEOUT {
+                return Err(error_text(error));
             }
             std::thread::sleep(Duration::from_millis(100));
         }
         if *bootstrap == server.bootstrap {
-            first.set_for_all_brokers(delay, ms).map_err(text)?;
+            first.set_for_all_brokers(delay, ms).map_err(error_text)?;
         }
         for round in 0..rounds + WARM_UP {
-            let one = rebalance_once(bootstrap, round).map_err(text)?;
+            let one = rebalance_once(bootstrap, round).map_err(error_text)?;
             if round >= WARM_UP {
                 taken.push(one.as_secs_f64() * 1000.0);
             }
@@ -114,7 +114,7 @@ pub fn rebalance(bench: &Bench) -> Measured {
     server.discard();
     let (klar, apache) = (median(taken.0), median(taken.1));
     let name = "rebalance of 100 (Apache Kafka)";
-    print_pair(name, "ms", klar, Some(apache), Wanted::Nothing);
+    print_pair(name, "ms", klar, Some(apache), BenchGoal::Nothing);
     Ok(())
 }
 
@@ -122,55 +122,55 @@ pub fn rebalance(bench: &Bench) -> Measured {
 fn rebalance_once(bootstrap: &str, round: usize) -> io::Result<Duration> {
     let mut members = Vec::with_capacity(MANY_MEMBERS + 1);
     for _ in 0..MANY_MEMBERS {
-        members.push(Member::new(Connection::open(bootstrap)?, round));
+        members.push(RawGroupMember::new(RawConnection::open(bootstrap)?, round));
     }
     join_all(&mut members)?;
     sync_all(&mut members)?;
-    let mut more = Member::new(Connection::open(bootstrap)?, round);
+    let mut more = RawGroupMember::new(RawConnection::open(bootstrap)?, round);
     let begun = Instant::now();
     more.send_join()?;
-    // Who joins again before the new member has come is told the generation that is.
-    while members[0].hear()? != REBALANCE_IN_PROGRESS {}
+    // A member that rejoins before the new member has arrived just gets the current generation.
+    while members[0].heartbeat_error_code()? != REBALANCE_IN_PROGRESS {}
     for member in &mut members[1..] {
         member.send_heartbeat()?;
     }
     for member in &mut members[1..] {
-        member.take_heard()?;
+        member.receive_heartbeat()?;
     }
     join_all(&mut members)?;
-    more.take_joined()?;
+    more.receive_join()?;
     members.push(more);
     sync_all(&mut members)?;
     Ok(begun.elapsed())
 }
 
 /// Has members join, or join again.
-fn join_all(members: &mut [Member]) -> io::Result<()> {
+fn join_all(members: &mut [RawGroupMember]) -> io::Result<()> {
     for member in &mut *members {
         member.send_join()?;
     }
     for member in members {
-        member.take_joined()?;
+        member.receive_join()?;
     }
     Ok(())
 }
 
 /// Has members fetch their assignments; the leader brings one for each.
-fn sync_all(members: &mut [Member]) -> io::Result<()> {
+fn sync_all(members: &mut [RawGroupMember]) -> io::Result<()> {
     let ids: Vec<String> = members.iter().map(|member| member.id.clone()).collect();
     for member in &mut *members {
-        member.send_sync_of(&ids)?;
+        member.send_sync_for(&ids)?;
     }
     for member in members {
-        member.take_synced()?;
+        member.receive_sync()?;
     }
     Ok(())
 }
 
 /// Memory and processor time of ten thousand members in a thousand groups that only send heartbeats.
-pub fn idle(bench: &Bench) -> Measured {
-    let server = Server::start_fresh(KLAR, &bench.dir.join("server")).map_err(text)?;
-    let measured = idle_on(&server).map_err(text);
+pub fn idle(bench: &BenchConfig) -> BenchResult {
+    let server = BenchServer::start_fresh(KLAR, &bench.dir.join("server")).map_err(error_text)?;
+    let measured = idle_on(&server).map_err(error_text);
     server.discard();
     let (each, cpu) = measured?;
     print_pair(
@@ -178,36 +178,36 @@ pub fn idle(bench: &Bench) -> Measured {
         "KiB",
         each,
         None,
-        Wanted::Nothing,
+        BenchGoal::Nothing,
     );
     let name = "10,000 idle members, of a core";
-    print_pair(name, "%", cpu, None, Wanted::Nothing);
+    print_pair(name, "%", cpu, None, BenchGoal::Nothing);
     Ok(())
 }
 
-fn idle_on(server: &Server) -> io::Result<(f64, f64)> {
-    let mut first = Connection::open(&server.bootstrap)?;
+fn idle_on(server: &BenchServer) -> io::Result<(f64, f64)> {
+    let mut first = RawConnection::open(&server.bootstrap)?;
     first.create_topic(TOPIC, 1, 1)?;
     first.find_coordinator("group-0")?;
     // All members of a group come at once, so that each has one rebalance.
     first.set_for_all_brokers("group.initial.rebalance.delay.ms", "3000")?;
     let mut members = Vec::with_capacity(GROUPS * MEMBERS);
     for number in 0..GROUPS * MEMBERS {
-        let connection = Connection::open(&server.bootstrap)?;
-        members.push(Member::new(connection, number / MEMBERS));
+        let connection = RawConnection::open(&server.bootstrap)?;
+        members.push(RawGroupMember::new(connection, number / MEMBERS));
     }
     let before = server.resident()?;
     for member in &mut members {
         member.send_join()?;
     }
     for member in &mut members {
-        member.take_joined()?;
+        member.receive_join()?;
     }
     for member in &mut members {
         member.send_sync()?;
     }
     for member in &mut members {
-        member.take_synced()?;
+        member.receive_sync()?;
     }
     let after = server.resident()?;
     let (begun, cpu) = (Instant::now(), server.cpu()?);
@@ -223,26 +223,26 @@ fn idle_on(server: &Server) -> io::Result<(f64, f64)> {
     Ok((each, used * 100.0))
 }
 
-struct Member {
-    connection: Connection,
+struct RawGroupMember {
+    connection: RawConnection,
     group: String,
     id: String,
     generation: i32,
-    leads: bool,
+    is_leader: bool,
 }
 
-impl Member {
-    fn new(connection: Connection, group: usize) -> Member {
-        Member {
+impl RawGroupMember {
+    fn new(connection: RawConnection, group: usize) -> RawGroupMember {
+        RawGroupMember {
             connection,
             group: format!("group-{group}"),
             id: String::new(),
             generation: -1,
-            leads: false,
+            is_leader: false,
         }
     }
 
-    /// JoinGroup v3, in which members are taken without an id.
+    /// JoinGroup v3, which accepts members without an id.
     fn send_join(&mut self) -> io::Result<()> {
         let mut body = Vec::new();
         put_str(&mut body, &self.group);
@@ -261,27 +261,27 @@ impl Member {
         self.connection.send(11, 3, &body)
     }
 
-    fn take_joined(&mut self) -> io::Result<()> {
+    fn receive_join(&mut self) -> io::Result<()> {
         let response = self.connection.receive()?;
-        let mut fields = Fields::new(&response);
+        let mut fields = FieldReader::new(&response);
         fields.i32()?;
         expect(fields.i16()?, "JoinGroup")?;
         self.generation = fields.i32()?;
         fields.string()?;
         let leader = fields.string()?.unwrap_or_default();
         self.id = fields.string()?.unwrap_or_default();
-        self.leads = leader == self.id;
+        self.is_leader = leader == self.id;
         Ok(())
     }
 
     /// SyncGroup v2; the leader assigns nothing to anybody.
     fn send_sync(&mut self) -> io::Result<()> {
-        self.send_sync_of(&[])
+        self.send_sync_for(&[])
     }
 
     /// SyncGroup v2; the leader assigns a partition to each of these.
-    fn send_sync_of(&mut self, ids: &[String]) -> io::Result<()> {
-        let ids = if self.leads { ids } else { &[] };
+    fn send_sync_for(&mut self, ids: &[String]) -> io::Result<()> {
+        let ids = if self.is_leader { ids } else { &[] };
         let mut body = self.header();
         body.extend((ids.len() as i32).to_be_bytes());
         for (partition, id) in (0i32..).zip(ids) {
@@ -298,9 +298,9 @@ impl Member {
         self.connection.send(14, 2, &body)
     }
 
-    fn take_synced(&mut self) -> io::Result<()> {
+    fn receive_sync(&mut self) -> io::Result<()> {
         let response = self.connection.receive()?;
-        let mut fields = Fields::new(&response);
+        let mut fields = FieldReader::new(&response);
         fields.i32()?;
         expect(fields.i16()?, "SyncGroup")
     }
@@ -311,23 +311,23 @@ impl Member {
         self.connection.send(12, 2, &body)
     }
 
-    fn take_heard(&mut self) -> io::Result<i16> {
+    fn receive_heartbeat(&mut self) -> io::Result<i16> {
         let response = self.connection.receive()?;
-        let mut fields = Fields::new(&response);
+        let mut fields = FieldReader::new(&response);
         fields.i32()?;
         fields.i16()
     }
 
-    fn hear(&mut self) -> io::Result<i16> {
+    fn heartbeat_error_code(&mut self) -> io::Result<i16> {
         self.send_heartbeat()?;
-        self.take_heard()
+        self.receive_heartbeat()
     }
 
     fn heartbeat(&mut self) -> io::Result<()> {
-        expect(self.hear()?, "Heartbeat")
+        expect(self.heartbeat_error_code()?, "Heartbeat")
     }
 
-    /// Group, generation and member: what both begin with.
+    /// The group, generation and member id with which SyncGroup and Heartbeat both begin.
     fn header(&self) -> Vec<u8> {
         let mut body = Vec::new();
         put_str(&mut body, &self.group);

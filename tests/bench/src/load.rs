@@ -1,4 +1,4 @@
-//! librdkafka as the load, through its C interface: the same library most clients of other languages wrap.
+//! Generates load with librdkafka through its C interface: the library that most clients in other languages wrap.
 
 use std::ffi::{CStr, CString, c_char, c_void};
 use std::ptr;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use rdkafka_sys as c;
 
-/// Messages whose delivery was acknowledged, and those that failed, of the producer that runs.
+/// The running producer's acknowledged messages; `FAILED` counts its failed ones.
 static ACKED: AtomicU64 = AtomicU64::new(0);
 static FAILED: AtomicU64 = AtomicU64::new(0);
 
@@ -17,24 +17,24 @@ const CONSUME_BATCH: usize = 10_000;
 /// Longest a load may take.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 
-pub struct Client {
+pub struct RdKafkaClient {
     pub handle: *mut c::rd_kafka_t,
 }
 
 type DeliveryCallback =
     unsafe extern "C" fn(*mut c::rd_kafka_t, *const c::rd_kafka_message_t, *mut c_void);
 
-impl Client {
+impl RdKafkaClient {
     /// A producer whose deliveries `wait_acked` waits for.
     pub fn producer(settings: &[(&str, &str)]) -> Result<Self, String> {
         ACKED.store(0, Ordering::Relaxed);
         FAILED.store(0, Ordering::Relaxed);
         let kind = c::rd_kafka_type_t::RD_KAFKA_PRODUCER;
-        Client::new(kind, settings, Some((count_delivery, ptr::null_mut())))
+        RdKafkaClient::new(kind, settings, Some((count_delivery, ptr::null_mut())))
     }
 
     pub fn consumer(settings: &[(&str, &str)]) -> Result<Self, String> {
-        Client::new(c::rd_kafka_type_t::RD_KAFKA_CONSUMER, settings, None)
+        RdKafkaClient::new(c::rd_kafka_type_t::RD_KAFKA_CONSUMER, settings, None)
     }
 
     fn new(
@@ -72,7 +72,7 @@ impl Client {
     }
 }
 
-impl Drop for Client {
+impl Drop for RdKafkaClient {
     fn drop(&mut self) {
         unsafe { c::rd_kafka_destroy(self.handle) }
     }
@@ -90,27 +90,27 @@ unsafe extern "C" fn count_delivery(
     counter.fetch_add(1, Ordering::Relaxed);
 }
 
-/// Where records go and when they count as stored.
-pub struct Target<'a> {
+/// Where records go, and with which `acks`.
+pub struct LoadTarget<'a> {
     pub bootstrap: &'a str,
     pub topic: &'a str,
     pub partitions: i32,
     pub acks: &'a str,
 }
 
-/// Sends `count` records of `size` bytes without keys to all partitions in turn, uncompressed;
-/// answers how long it took until all were acknowledged.
-pub fn produce(target: &Target, count: u64, size: usize) -> Result<Duration, String> {
+/// Sends `count` uncompressed records of `size` bytes without keys to all partitions in turn. Returns how long it took
+/// until all were acknowledged.
+pub fn produce(target: &LoadTarget, count: u64, size: usize) -> Result<Duration, String> {
     let settings = [
         ("bootstrap.servers", target.bootstrap),
         ("acks", target.acks),
         ("queue.buffering.max.messages", "500000"),
         ("message.timeout.ms", "60000"),
     ];
-    let client = Client::producer(&settings)?;
+    let client = RdKafkaClient::producer(&settings)?;
     let topic = client.topic(target.topic);
     let payload = payload(size);
-    // The first acknowledgement stands before the clock: connecting is not throughput.
+    // The clock starts after the first acknowledgement, so that connecting is not measured.
     send(&client, topic, 0, &[], &payload, ptr::null_mut())?;
     wait_acked(&client, 1)?;
     let start = Instant::now();
@@ -127,7 +127,7 @@ pub fn produce(target: &Target, count: u64, size: usize) -> Result<Duration, Str
 
 /// Hands over one record. Without a key (an empty one) its payload is not copied and has to outlive the producer.
 pub fn send(
-    client: &Client,
+    client: &RdKafkaClient,
     topic: *mut c::rd_kafka_topic_t,
     partition: i32,
     key: &[u8],
@@ -164,7 +164,7 @@ pub fn send(
     }
 }
 
-pub fn wait_acked(client: &Client, wanted: u64) -> Result<(), String> {
+pub fn wait_acked(client: &RdKafkaClient, wanted: u64) -> Result<(), String> {
     let start = Instant::now();
     loop {
         let failed = FAILED.load(Ordering::Relaxed);
@@ -190,16 +190,15 @@ pub fn payload(size: usize) -> Vec<u8> {
         .collect()
 }
 
-/// Reads `count` records from the beginning of all partitions; answers how long it took from the first
-/// record on.
-pub fn consume(target: &Target, count: u64) -> Result<Duration, String> {
+/// Reads `count` records from the beginning of all partitions. Returns how long it took from the first record on.
+pub fn consume(target: &LoadTarget, count: u64) -> Result<Duration, String> {
     let settings = [
         ("bootstrap.servers", target.bootstrap),
         ("group.id", "not-used"),
         ("enable.auto.commit", "false"),
         ("fetch.wait.max.ms", "50"),
     ];
-    let client = Client::consumer(&settings)?;
+    let client = RdKafkaClient::consumer(&settings)?;
     let topic = client.topic(target.topic);
     let queue = unsafe { c::rd_kafka_queue_new(client.handle) };
     for partition in 0..target.partitions {
@@ -240,16 +239,15 @@ pub fn consume(target: &Target, count: u64) -> Result<Duration, String> {
     Ok(elapsed)
 }
 
-/// Has a new member of a group subscribe and read; answers how long it took from before subscribing to its first
-/// record.
-pub fn join(target: &Target, group: &str) -> Result<Duration, String> {
+/// Subscribes a new group member. Returns the time from just before subscribing to its first record.
+pub fn join(target: &LoadTarget, group: &str) -> Result<Duration, String> {
     let settings = [
         ("bootstrap.servers", target.bootstrap),
         ("group.id", group),
         ("auto.offset.reset", "earliest"),
         ("enable.auto.commit", "false"),
     ];
-    let client = Client::consumer(&settings)?;
+    let client = RdKafkaClient::consumer(&settings)?;
     let topic = CString::new(target.topic).expect("no zero byte");
     let begun = Instant::now();
     let subscribed = unsafe {
@@ -280,7 +278,7 @@ pub fn join(target: &Target, group: &str) -> Result<Duration, String> {
 }
 
 /// What the latency load keeps: when it began, and each acknowledged record's latency in µs.
-struct Latencies {
+struct LatencyLog {
     begun: Instant,
     micros: Vec<u64>,
     failed: u64,
@@ -291,8 +289,8 @@ unsafe extern "C" fn time_delivery(
     message: *const c::rd_kafka_message_t,
     opaque: *mut c_void,
 ) {
-    // `opaque` is the Latencies of `ack_latencies`, used only by the thread that polls.
-    let latencies = unsafe { &mut *opaque.cast::<Latencies>() };
+    // `opaque` is the `LatencyLog` of `ack_latencies`, used only by the thread that polls.
+    let latencies = unsafe { &mut *opaque.cast::<LatencyLog>() };
     if unsafe { (*message).err } == c::rd_kafka_resp_err_t::RD_KAFKA_RESP_ERR_NO_ERROR {
         let sent = unsafe { (*message)._private } as u64;
         latencies
@@ -303,10 +301,10 @@ unsafe extern "C" fn time_delivery(
     }
 }
 
-/// Sends 1 KiB records at `per_second` with linger.ms=0 for `how_long`; answers each one's time from
-/// `rd_kafka_produce` to its delivery report, µs, sorted.
+/// Sends 1 KiB records at `per_second` with linger.ms=0 for `how_long`. Returns each one's time from `rd_kafka_produce`
+/// to its delivery report, in µs, sorted.
 pub fn ack_latencies(
-    target: &Target,
+    target: &LoadTarget,
     per_second: u64,
     how_long: Duration,
 ) -> Result<Vec<u64>, String> {
@@ -315,14 +313,14 @@ pub fn ack_latencies(
         ("acks", target.acks),
         ("linger.ms", "0"),
     ];
-    let mut latencies = Latencies {
+    let mut latencies = LatencyLog {
         begun: Instant::now(),
         micros: Vec::new(),
         failed: 0,
     };
     let opaque = ptr::from_mut(&mut latencies).cast::<c_void>();
     let kind = c::rd_kafka_type_t::RD_KAFKA_PRODUCER;
-    let client = Client::new(kind, &settings, Some((time_delivery, opaque)))?;
+    let client = RdKafkaClient::new(kind, &settings, Some((time_delivery, opaque)))?;
     let topic = client.topic(target.topic);
     let payload = payload(1024);
     // Connect and warm up first; those latencies are thrown away.

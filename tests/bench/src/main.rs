@@ -10,10 +10,10 @@
 
 #[path = "../../apache/mod.rs"]
 mod apache;
+mod benchmarks;
 mod compaction;
 mod groups;
 mod load;
-mod measures;
 mod raw;
 mod replicated;
 mod server;
@@ -51,7 +51,7 @@ fn main() {
     }
     raise_file_limit();
     let dir = std::env::var_os("KLAR_BENCH_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
-    let bench = measures::Bench {
+    let bench = benchmarks::BenchConfig {
         rounds,
         updates,
         dir: dir.join(format!("klar-bench-{}", std::process::id())),
@@ -66,7 +66,7 @@ fn main() {
         "{:<34}{:>12}{:>12}{:>9}   wanted",
         "", "klar", "ideal", "ratio"
     );
-    let failed = measures::run(&bench, &only);
+    let failed = benchmarks::run(&bench, &only);
     let _ = std::fs::remove_dir_all(&bench.dir);
     if failed > 0 {
         eprintln!("{failed} measures could not be taken");

@@ -8,12 +8,12 @@ use std::time::Duration;
 /// Longest wait for a response.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-pub struct Fields<'a> {
+pub struct FieldReader<'a> {
     bytes: &'a [u8],
     at: usize,
 }
 
-impl<'a> Fields<'a> {
+impl<'a> FieldReader<'a> {
     pub fn new(bytes: &'a [u8]) -> Self {
         Self { bytes, at: 0 }
     }
@@ -67,12 +67,12 @@ pub fn put_str(out: &mut Vec<u8>, text: &str) {
     out.extend(text.as_bytes());
 }
 
-pub struct Connection {
+pub struct RawConnection {
     stream: TcpStream,
 }
 
-impl Connection {
-    /// To the first of the brokers `bootstrap` names.
+impl RawConnection {
+    /// Connects to the first broker in `bootstrap`.
     pub fn open(bootstrap: &str) -> io::Result<Self> {
         let first = bootstrap.split(',').next().unwrap_or_default();
         let stream = TcpStream::connect(first)?;
@@ -81,8 +81,8 @@ impl Connection {
         Ok(Self { stream })
     }
 
-    /// Sends one request (header version 1) and answers the response after its correlation id.
-    pub fn ask(&mut self, key: i16, version: i16, body: &[u8]) -> io::Result<Vec<u8>> {
+    /// Sends one request (header version 1) and returns the response after its correlation id.
+    pub fn request(&mut self, key: i16, version: i16, body: &[u8]) -> io::Result<Vec<u8>> {
         self.send(key, version, body)?;
         self.receive()
     }
@@ -115,8 +115,8 @@ impl Connection {
     }
 
     pub fn api_versions(&mut self) -> io::Result<()> {
-        let response = self.ask(18, 0, &[])?;
-        expect_none(Fields::new(&response).i16()?, "ApiVersions")
+        let response = self.request(18, 0, &[])?;
+        expect_none(FieldReader::new(&response).i16()?, "ApiVersions")
     }
 
     /// CreateTopics v2.
@@ -128,20 +128,20 @@ impl Connection {
         body.extend([0; 8]);
         body.extend(60_000i32.to_be_bytes());
         body.push(0);
-        let response = self.ask(19, 2, &body)?;
-        let mut fields = Fields::new(&response);
+        let response = self.request(19, 2, &body)?;
+        let mut fields = FieldReader::new(&response);
         fields.skip(8)?;
         fields.string()?;
         expect_none(fields.i16()?, "CreateTopics")
     }
 
-    /// Metadata v4 for one topic, made when it is missing; answers the topic's error code.
+    /// Metadata v4 for one topic, which is created if it is missing. Returns the topic's error code.
     pub fn metadata(&mut self, topic: &str) -> io::Result<i16> {
         let mut body = 1i32.to_be_bytes().to_vec();
         put_str(&mut body, topic);
         body.push(1);
-        let response = self.ask(3, 4, &body)?;
-        let mut fields = Fields::new(&response);
+        let response = self.request(3, 4, &body)?;
+        let mut fields = FieldReader::new(&response);
         fields.i32()?;
         for _ in 0..fields.i32()? {
             fields.i32()?;
@@ -159,8 +159,8 @@ impl Connection {
     pub fn find_coordinator(&mut self, group: &str) -> io::Result<()> {
         let mut body = Vec::new();
         put_str(&mut body, group);
-        let response = self.ask(10, 0, &body)?;
-        expect_none(Fields::new(&response).i16()?, "FindCoordinator")
+        let response = self.request(10, 0, &body)?;
+        expect_none(FieldReader::new(&response).i16()?, "FindCoordinator")
     }
 
     /// Sets one configuration of all brokers.
@@ -183,8 +183,8 @@ impl Connection {
         body.push(0);
         put_str(&mut body, value);
         body.push(0);
-        let response = self.ask(44, 0, &body)?;
-        let mut fields = Fields::new(&response);
+        let response = self.request(44, 0, &body)?;
+        let mut fields = FieldReader::new(&response);
         fields.skip(8)?;
         expect_none(fields.i16()?, "IncrementalAlterConfigs")
     }
@@ -201,8 +201,8 @@ impl Connection {
         body.extend(0i32.to_be_bytes());
         body.extend((batch.len() as i32).to_be_bytes());
         body.extend(batch);
-        let response = self.ask(0, 3, &body)?;
-        let mut fields = Fields::new(&response);
+        let response = self.request(0, 3, &body)?;
+        let mut fields = FieldReader::new(&response);
         fields.i32()?;
         fields.string()?;
         fields.skip(8)?;

@@ -1,31 +1,32 @@
-//! Three brokers, held against an ideal chain of three sinks: every record is stored three times before it is
+//! Benchmarks three brokers against an ideal chain of three sinks: every record is stored three times before it is
 //! acknowledged.
 
 use std::time::{Duration, Instant};
 
+use crate::benchmarks::{
+    BenchConfig, BenchGoal, BenchResult, RecordLoad, TOPIC, ThroughputRounds, ack_latency,
+    error_text, median, print_pair, produce,
+};
 use crate::load;
-use crate::measures::{
-    Bench, Measured, Rates, Records, TOPIC, Wanted, ack_latency, median, print_pair, produce, text,
-};
-use crate::server::{Kind, Server, Shape};
+use crate::server::{BenchServer, ServerKind, ServerSpec};
 
-const KLAR: Shape = Shape {
-    kind: Kind::Klar,
+const KLAR: ServerSpec = ServerSpec {
+    kind: ServerKind::Klar,
     brokers: 3,
 };
-const CHAIN: Shape = Shape {
-    kind: Kind::Ideal,
+const CHAIN: ServerSpec = ServerSpec {
+    kind: ServerKind::Ideal,
     brokers: 3,
 };
 
-/// Until a cluster that just became ready has nothing left to do.
+/// How long a cluster that has just become ready needs to go idle.
 const SETTLING: Duration = Duration::from_secs(2);
-/// How long it is watched doing nothing.
+/// How long the idle cluster is measured.
 const IDLE_ROUND: Duration = Duration::from_secs(10);
 
 /// Produces with acks=all.
-pub fn throughput(bench: &Bench, name: &str, records: Records) -> Measured {
-    let (mut klar, mut ideal) = (Rates::default(), Rates::default());
+pub fn throughput(bench: &BenchConfig, name: &str, records: RecordLoad) -> BenchResult {
+    let (mut klar, mut ideal) = (ThroughputRounds::default(), ThroughputRounds::default());
     for round in 0..=bench.rounds {
         // The first round warms the machine up.
         if round == 1 {
@@ -33,7 +34,7 @@ pub fn throughput(bench: &Bench, name: &str, records: Records) -> Measured {
         }
         for (shape, rates) in [(KLAR, &mut klar), (CHAIN, &mut ideal)] {
             let server = bench.fresh(shape)?;
-            rates.take(&server, records, |records| produce(&server, records))?;
+            rates.measure_round(&server, records, |records| produce(&server, records))?;
             server.discard();
         }
     }
@@ -41,34 +42,35 @@ pub fn throughput(bench: &Bench, name: &str, records: Records) -> Measured {
     Ok(())
 }
 
-pub fn latency(bench: &Bench) -> Measured {
+pub fn latency(bench: &BenchConfig) -> BenchResult {
     ack_latency(bench, [KLAR, CHAIN], "3 replicas: ack")
 }
 
 /// How soon three brokers serve, and what they cost with a topic nobody uses.
-pub fn start_and_idle(bench: &Bench) -> Measured {
+pub fn start_and_idle(bench: &BenchConfig) -> BenchResult {
     let (mut ready, mut acked) = (Vec::new(), Vec::new());
     let (mut resident, mut cpu) = (Vec::new(), Vec::new());
     for _ in 0..bench.rounds {
         let begun = Instant::now();
-        let server = Server::start_fresh(KLAR, &bench.dir.join("server")).map_err(text)?;
+        let server =
+            BenchServer::start_fresh(KLAR, &bench.dir.join("server")).map_err(error_text)?;
         ready.push(server.ready_after.as_secs_f64() * 1000.0);
-        server.make_topic(TOPIC).map_err(text)?;
+        server.make_topic(TOPIC).map_err(error_text)?;
         load::produce(&server.target(TOPIC), 1, 1)?;
         acked.push(begun.elapsed().as_secs_f64() * 1000.0);
         std::thread::sleep(SETTLING);
-        let before = server.cpu().map_err(text)?;
+        let before = server.cpu().map_err(error_text)?;
         std::thread::sleep(IDLE_ROUND);
-        let used = server.cpu().map_err(text)? - before;
+        let used = server.cpu().map_err(error_text)? - before;
         cpu.push(used.as_secs_f64() / IDLE_ROUND.as_secs_f64() * 100.0);
-        resident.push(server.resident_all().map_err(text)? as f64 / (1 << 20) as f64);
+        resident.push(server.resident_all().map_err(error_text)? as f64 / (1 << 20) as f64);
         server.discard();
     }
     let rows = [
-        ("start to ready line", "ms", ready, Wanted::AtMost(250.0)),
-        ("start to first acks=all", "ms", acked, Wanted::Nothing),
-        ("resident, idle", "MiB", resident, Wanted::AtMost(60.0)),
-        ("idle", "% of a core", cpu, Wanted::AtMost(1.0)),
+        ("start to ready line", "ms", ready, BenchGoal::AtMost(250.0)),
+        ("start to first acks=all", "ms", acked, BenchGoal::Nothing),
+        ("resident, idle", "MiB", resident, BenchGoal::AtMost(60.0)),
+        ("idle", "% of a core", cpu, BenchGoal::AtMost(1.0)),
     ];
     for (name, unit, taken, wanted) in rows {
         print_pair(

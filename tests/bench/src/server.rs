@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::load::Target;
-use crate::raw::Connection;
+use crate::load::LoadTarget;
+use crate::raw::RawConnection;
 use crate::sink;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum ServerKind {
     Klar,
     Ideal,
 }
@@ -35,15 +35,15 @@ fn status(pid: u32, field: &str) -> io::Result<u64> {
     Ok(kib * 1024)
 }
 
-/// What runs in one process; every topic gets as many replicas.
+/// What runs in one process. Every topic's replication factor equals `brokers`.
 #[derive(Debug, Clone, Copy)]
-pub struct Shape {
-    pub kind: Kind,
+pub struct ServerSpec {
+    pub kind: ServerKind,
     pub brokers: u32,
 }
 
-pub struct Server {
-    shape: Shape,
+pub struct BenchServer {
+    shape: ServerSpec,
     pub bootstrap: String,
     /// From starting the process to its ready line.
     pub ready_after: Duration,
@@ -51,10 +51,10 @@ pub struct Server {
     child: Child,
 }
 
-impl Server {
+impl BenchServer {
     /// Starts it on `dir`, which may hold what an earlier one left.
-    pub fn start(shape: Shape, dir: &Path) -> io::Result<Server> {
-        Server::start_at(shape, dir, "0")
+    pub fn start(shape: ServerSpec, dir: &Path) -> io::Result<BenchServer> {
+        BenchServer::start_at(shape, dir, "0")
     }
 
     /// SIGKILL, then a new klar on the same directory and port.
@@ -63,17 +63,17 @@ impl Server {
         self.child.wait()?;
         let first = self.bootstrap.split(',').next().unwrap_or_default();
         let port = first.rsplit(':').next().unwrap_or_default();
-        *self = Server::start_at(self.shape, &self.dir, port)?;
+        *self = BenchServer::start_at(self.shape, &self.dir, port)?;
         Ok(())
     }
 
-    fn start_at(shape: Shape, dir: &Path, port: &str) -> io::Result<Server> {
+    fn start_at(shape: ServerSpec, dir: &Path, port: &str) -> io::Result<BenchServer> {
         fs::create_dir_all(dir)?;
         let begun = Instant::now();
         let kind = shape.kind;
         let brokers = shape.brokers.to_string();
         let mut command = match kind {
-            Kind::Klar => {
+            ServerKind::Klar => {
                 let klar = std::env::var_os("KLAR_BIN")
                     .ok_or_else(|| io::Error::other("KLAR_BIN is not set"))?;
                 let mut command = Command::new(klar);
@@ -84,7 +84,7 @@ impl Server {
                 command.args(["--set", &partitions]);
                 command
             }
-            Kind::Ideal => {
+            ServerKind::Ideal => {
                 let mut command = Command::new(std::env::current_exe()?);
                 command.arg("sink").arg(dir).arg(&brokers);
                 command
@@ -107,7 +107,7 @@ impl Server {
             io::Error::other(format!("{kind:?} printed no ready line: {error}: {line:?}"))
         })?;
         let bootstrap = ready["bootstrap"].as_str().unwrap_or_default().to_string();
-        Ok(Server {
+        Ok(BenchServer {
             shape,
             bootstrap,
             ready_after,
@@ -117,24 +117,24 @@ impl Server {
     }
 
     /// Starts it on an empty directory.
-    pub fn start_fresh(shape: Shape, dir: &Path) -> io::Result<Server> {
+    pub fn start_fresh(shape: ServerSpec, dir: &Path) -> io::Result<BenchServer> {
         let _ = fs::remove_dir_all(dir);
-        Server::start(shape, dir)
+        BenchServer::start(shape, dir)
     }
 
     /// Makes sure the topic is there with the partitions every load uses.
     pub fn make_topic(&self, topic: &str) -> io::Result<()> {
-        let mut connection = Connection::open(&self.bootstrap)?;
-        if self.shape.kind == Kind::Klar {
-            let Shape { brokers, .. } = self.shape;
+        let mut connection = RawConnection::open(&self.bootstrap)?;
+        if self.shape.kind == ServerKind::Klar {
+            let ServerSpec { brokers, .. } = self.shape;
             connection.create_topic(topic, sink::partitions(brokers), brokers as i16)?;
         }
         Ok(())
     }
 
-    /// Its topic for a load, stored when all its replicas have it.
-    pub fn target<'a>(&'a self, topic: &'a str) -> Target<'a> {
-        Target {
+    /// A load target on this server, acknowledged once all replicas have a record.
+    pub fn target<'a>(&'a self, topic: &'a str) -> LoadTarget<'a> {
+        LoadTarget {
             bootstrap: &self.bootstrap,
             topic,
             partitions: sink::partitions(self.shape.brokers),
@@ -195,14 +195,14 @@ impl Server {
     }
 }
 
-impl Drop for Server {
+impl Drop for BenchServer {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-fn log_file(kind: Kind) -> io::Result<fs::File> {
+fn log_file(kind: ServerKind) -> io::Result<fs::File> {
     let path = std::env::temp_dir().join(format!("klar-bench-{kind:?}.log").to_lowercase());
     fs::File::create(path)
 }

@@ -1,12 +1,12 @@
-//! The ideal sink: the least a server can do and still be one. It reads the same frames as a broker, checks
-//! each batch's CRC-32C, gives it its offsets, appends it to a file and answers; it serves reads from a map of
-//! that file. It has no retention, no recovery, no sessions, no idempotence, no sync and no picture of itself:
-//! what a broker costs beyond it is the price of being a broker.
+//! The ideal sink: the minimal server that serves as the benchmarks' baseline. It reads the same frames as a broker,
+//! checks each batch's CRC-32C, assigns its offsets, appends it to a file and responds; it serves reads from a memory
+//! map of that file. It has no retention, recovery, sessions, idempotence, sync or introspection, so what a broker
+//! costs beyond it is the price of being a broker.
 //!
-//! Every topic exists, with [`partitions`] partitions. One thread per connection, blocking.
+//! Every topic exists, with [`partitions`] partitions. It uses one blocking thread per connection.
 //!
-//! Several of them in one process are an ideal chain: the leaders are spread, each sends every frame of records on
-//! to all others over loopback as it came, appends it, and answers once they have appended it, too.
+//! Several sinks in one process form an ideal chain: the leaders are spread, and each forwards every frame of records
+//! unchanged to all others over loopback, appends it, and responds once they have appended it too.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 
 use memmap2::{Mmap, MmapOptions};
 
-use crate::raw::{Fields, put_str};
+use crate::raw::{FieldReader, put_str};
 
 /// Partitions of each topic: every broker leads as many.
 pub const fn partitions(brokers: u32) -> i32 {
@@ -31,7 +31,7 @@ pub const fn partitions(brokers: u32) -> i32 {
 /// Address space mapped for each partition's file, bytes: more than any round writes.
 const MAPPED_BYTES: usize = 16 << 30;
 
-/// Key, lowest and highest version of what it answers. All but ApiVersions have no tagged fields.
+/// The key and the lowest and highest version of each supported API. Only ApiVersions has tagged fields.
 const APIS: &[(i16, i16, i16)] = &[
     (0, 3, 7),
     (1, 4, 11),
@@ -45,7 +45,7 @@ const NO_COORDINATOR: i16 = 15;
 /// Bytes of the length in front of each frame.
 const PREFIX_BYTES: usize = 4;
 
-struct Log {
+struct SinkLog {
     file: File,
     map: Mmap,
     size: usize,
@@ -55,13 +55,13 @@ struct Log {
 }
 
 #[derive(Clone)]
-struct Sink {
+struct IdealSink {
     dir: PathBuf,
     /// Where clients reach this one and all others.
     ports: Vec<u16>,
     /// Where the others take frames that were appended here.
     followers: Vec<u16>,
-    logs: Arc<Mutex<BTreeMap<(String, i32), Arc<Mutex<Log>>>>>,
+    logs: Arc<Mutex<BTreeMap<(String, i32), Arc<Mutex<SinkLog>>>>>,
 }
 
 /// Serves as `count` sinks until killed; prints the first one's port when clients can connect.
@@ -76,13 +76,13 @@ pub fn run(dir: &Path, count: usize) -> io::Result<()> {
         std::fs::create_dir_all(&dir)?;
         let mut others = follower_ports.clone();
         others.remove(n);
-        let leader = Sink {
+        let leader = IdealSink {
             dir,
             ports: ports.clone(),
             followers: others,
             logs: Arc::default(),
         };
-        let follower = Sink {
+        let follower = IdealSink {
             followers: Vec::new(),
             ..leader.clone()
         };
@@ -104,22 +104,22 @@ fn ports_of(listeners: &[TcpListener]) -> io::Result<Vec<u16>> {
 }
 
 /// The connections over which one client's frames go on to the other sinks of a chain.
-struct Chain {
+struct FollowerChain {
     followers: Vec<TcpStream>,
-    answer: Vec<u8>,
+    response: Vec<u8>,
 }
 
-impl Chain {
-    fn connect(ports: &[u16]) -> io::Result<Chain> {
+impl FollowerChain {
+    fn connect(ports: &[u16]) -> io::Result<FollowerChain> {
         let connect = |port: &u16| {
             let stream = TcpStream::connect(("127.0.0.1", *port))?;
             stream.set_nodelay(true)?;
             Ok(stream)
         };
         let followers = ports.iter().map(connect).collect::<io::Result<_>>()?;
-        Ok(Chain {
+        Ok(FollowerChain {
             followers,
-            answer: Vec::new(),
+            response: Vec::new(),
         })
     }
 
@@ -131,13 +131,13 @@ impl Chain {
     /// Waits until every follower has appended what was sent.
     fn wait(&mut self) -> io::Result<()> {
         for stream in &mut self.followers {
-            read_frame(stream, &mut self.answer)?;
+            read_frame(stream, &mut self.response)?;
         }
         Ok(())
     }
 }
 
-impl Sink {
+impl IdealSink {
     fn accept(&self, listener: &TcpListener) {
         for stream in listener.incoming().flatten() {
             let sink = self.clone();
@@ -147,18 +147,18 @@ impl Sink {
 
     fn serve(&self, mut stream: TcpStream) {
         let _ = stream.set_nodelay(true);
-        let Ok(mut chain) = Chain::connect(&self.followers) else {
+        let Ok(mut chain) = FollowerChain::connect(&self.followers) else {
             return;
         };
         let mut frame = Vec::new();
         while read_frame(&mut stream, &mut frame).is_ok() {
-            if self.answer(&mut stream, &mut frame, &mut chain).is_err() {
+            if self.handle(&mut stream, &mut frame, &mut chain).is_err() {
                 break;
             }
         }
     }
 
-    fn log(&self, topic: &str, partition: i32) -> io::Result<Arc<Mutex<Log>>> {
+    fn log(&self, topic: &str, partition: i32) -> io::Result<Arc<Mutex<SinkLog>>> {
         let mut logs = self.logs.lock().expect("no thread panics with it");
         let key = (topic.to_string(), partition);
         if let Some(log) = logs.get(&key) {
@@ -173,7 +173,7 @@ impl Sink {
             .open(path)?;
         // Sound here: nothing shortens the file, and only bytes already written are read.
         let map = unsafe { MmapOptions::new().len(MAPPED_BYTES).map(&file)? };
-        let log = Arc::new(Mutex::new(Log {
+        let log = Arc::new(Mutex::new(SinkLog {
             file,
             map,
             size: 0,
@@ -184,13 +184,13 @@ impl Sink {
         Ok(log)
     }
 
-    fn answer(
+    fn handle(
         &self,
         stream: &mut TcpStream,
         frame: &mut [u8],
-        chain: &mut Chain,
+        chain: &mut FollowerChain,
     ) -> io::Result<()> {
-        let mut fields = Fields::new(frame);
+        let mut fields = FieldReader::new(frame);
         fields.skip(PREFIX_BYTES)?;
         let (key, version, correlation) = (fields.i16()?, fields.i16()?, fields.i32()?);
         fields.string()?;
@@ -223,7 +223,7 @@ impl Sink {
 
     fn produce(&self, body: &mut [u8], version: i16, out: &mut Vec<u8>) -> io::Result<i16> {
         let mut places = Vec::new();
-        let mut fields = Fields::new(body);
+        let mut fields = FieldReader::new(body);
         fields.string()?;
         let acks = fields.i16()?;
         fields.i32()?;
@@ -281,7 +281,7 @@ impl Sink {
         version: i16,
         mut out: Vec<u8>,
     ) -> io::Result<()> {
-        let mut fields = Fields::new(body);
+        let mut fields = FieldReader::new(body);
         fields.skip(4)?;
         let max_wait_ms = fields.i32()?;
         fields.skip(if version >= 7 {
@@ -293,7 +293,7 @@ impl Sink {
         if version >= 7 {
             out.extend([0; 6]);
         }
-        let mut parts = Parts {
+        let mut parts = FetchResponseParts {
             pieces: vec![],
             head: out,
         };
@@ -324,7 +324,7 @@ impl Sink {
     }
 
     fn list_offsets(&self, body: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
-        let mut fields = Fields::new(body);
+        let mut fields = FieldReader::new(body);
         fields.i32()?;
         let topics = fields.i32()?;
         out.extend(topics.to_be_bytes());
@@ -347,7 +347,7 @@ impl Sink {
     }
 
     fn metadata(&self, body: &[u8], version: i16, out: &mut Vec<u8>) -> io::Result<()> {
-        let mut fields = Fields::new(body);
+        let mut fields = FieldReader::new(body);
         let mut topics = Vec::new();
         for _ in 0..fields.i32()?.max(0) {
             topics.extend(fields.string()?);
@@ -388,16 +388,16 @@ impl Sink {
 }
 
 /// A fetch response: bytes of its own and ranges of the mapped files between them.
-struct Parts {
+struct FetchResponseParts {
     /// Bytes before the range, then the range.
-    pieces: Vec<(Vec<u8>, Arc<Mutex<Log>>, usize, usize)>,
+    pieces: Vec<(Vec<u8>, Arc<Mutex<SinkLog>>, usize, usize)>,
     head: Vec<u8>,
 }
 
-impl Parts {
+impl FetchResponseParts {
     fn add(
         &mut self,
-        log: Arc<Mutex<Log>>,
+        log: Arc<Mutex<SinkLog>>,
         partition: i32,
         offset: i64,
         max: usize,

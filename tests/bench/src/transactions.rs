@@ -1,4 +1,4 @@
-//! Transactions: what one producer gets through, and what a commit takes, beside Apache Kafka.
+//! Benchmarks transactions against Apache Kafka: one producer's throughput and the latency of a commit.
 
 use std::ptr;
 use std::time::{Duration, Instant};
@@ -6,13 +6,15 @@ use std::time::{Duration, Instant};
 use rdkafka_sys as c;
 
 use crate::apache::Apache;
-use crate::load::{Client, TIMEOUT, payload, send, wait_acked};
-use crate::measures::{Bench, Measured, TOPIC, Wanted, median, percentile, print_pair, text};
-use crate::raw::Connection;
-use crate::server::{Kind, Server, Shape};
+use crate::benchmarks::{
+    BenchConfig, BenchGoal, BenchResult, TOPIC, error_text, median, percentile, print_pair,
+};
+use crate::load::{RdKafkaClient, TIMEOUT, payload, send, wait_acked};
+use crate::raw::RawConnection;
+use crate::server::{BenchServer, ServerKind, ServerSpec};
 
-const KLAR: Shape = Shape {
-    kind: Kind::Klar,
+const KLAR: ServerSpec = ServerSpec {
+    kind: ServerKind::Klar,
     brokers: 1,
 };
 const PARTITIONS: i32 = 6;
@@ -20,34 +22,40 @@ const RECORD_BYTES: usize = 1024;
 /// How long records are written before they are committed.
 const INTERVALS: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(100)];
 const ROUND: Duration = Duration::from_secs(5);
-/// Records that librdkafka may have waiting: what a transaction has left when its time is over must not take long.
-const WAITING: &str = "10000";
+/// librdkafka's queue limit. It is small so that flushing at the end of a transaction is quick.
+const MAX_QUEUED_RECORDS: &str = "10000";
 /// What a lone broker of Apache Kafka needs to make its internal topics.
-pub const ALONE: &[&str] = &[
+pub const SINGLE_BROKER_SETTINGS: &[&str] = &[
     "offsets.topic.replication.factor=1",
     "transaction.state.log.replication.factor=1",
     "transaction.state.log.min.isr=1",
 ];
 
-/// What the rounds of one server give.
+/// The results of one server's rounds.
 #[derive(Default)]
-struct Taken {
+struct TransactionRounds {
     megabytes_per_second: Vec<f64>,
     p50_ms: Vec<f64>,
     p99_ms: Vec<f64>,
 }
 
-/// The second figure is Apache Kafka's. Both run all the time and are asked in turn.
-pub fn commits(bench: &Bench) -> Measured {
-    let server = Server::start_fresh(KLAR, &bench.dir.join("server")).map_err(text)?;
-    let apache = Apache::start(&bench.dir.join("apache"), 1, &["-Xmx1g"], ALONE).map_err(text)?;
+/// The second figure is Apache Kafka's. Both servers run all the time and are measured in turn.
+pub fn commits(bench: &BenchConfig) -> BenchResult {
+    let server = BenchServer::start_fresh(KLAR, &bench.dir.join("server")).map_err(error_text)?;
+    let apache = Apache::start(
+        &bench.dir.join("apache"),
+        1,
+        &["-Xmx1g"],
+        SINGLE_BROKER_SETTINGS,
+    )
+    .map_err(error_text)?;
     for bootstrap in [&server.bootstrap, &apache.bootstrap] {
         let made =
-            Connection::open(bootstrap).and_then(|mut c| c.create_topic(TOPIC, PARTITIONS, 1));
-        made.map_err(text)?;
+            RawConnection::open(bootstrap).and_then(|mut c| c.create_topic(TOPIC, PARTITIONS, 1));
+        made.map_err(error_text)?;
     }
     for interval in INTERVALS {
-        let mut taken = [Taken::default(), Taken::default()];
+        let mut taken = [TransactionRounds::default(), TransactionRounds::default()];
         for round in 0..=bench.rounds {
             for (bootstrap, taken) in [&server.bootstrap, &apache.bootstrap]
                 .iter()
@@ -55,7 +63,7 @@ pub fn commits(bench: &Bench) -> Measured {
             {
                 // The first round warms both up.
                 if round == 1 {
-                    *taken = Taken::default();
+                    *taken = TransactionRounds::default();
                 }
                 transact(bootstrap, interval, taken)?;
             }
@@ -78,7 +86,7 @@ pub fn commits(bench: &Bench) -> Measured {
                 unit,
                 median(klar),
                 Some(median(apache)),
-                Wanted::Nothing,
+                BenchGoal::Nothing,
             );
         }
     }
@@ -86,8 +94,8 @@ pub fn commits(bench: &Bench) -> Measured {
     Ok(())
 }
 
-/// Turns what a transactional call answers into a result.
-fn succeeded(error: *mut c::rd_kafka_error_t) -> Result<(), String> {
+/// Converts the error of a transactional call into a `Result`.
+fn to_result(error: *mut c::rd_kafka_error_t) -> Result<(), String> {
     if error.is_null() {
         return Ok(());
     }
@@ -99,21 +107,21 @@ fn succeeded(error: *mut c::rd_kafka_error_t) -> Result<(), String> {
 
 /// Writes to all partitions for a round, in transactions that commit every `interval`. A commit is timed from when all its
 /// records are acknowledged.
-fn transact(bootstrap: &str, interval: Duration, taken: &mut Taken) -> Measured {
-    let client = Client::producer(&[
+fn transact(bootstrap: &str, interval: Duration, taken: &mut TransactionRounds) -> BenchResult {
+    let client = RdKafkaClient::producer(&[
         ("bootstrap.servers", bootstrap),
         ("transactional.id", "bench"),
-        ("queue.buffering.max.messages", WAITING),
+        ("queue.buffering.max.messages", MAX_QUEUED_RECORDS),
     ])?;
     let timeout = TIMEOUT.as_millis() as i32;
-    succeeded(unsafe { c::rd_kafka_init_transactions(client.handle, timeout) })?;
+    to_result(unsafe { c::rd_kafka_init_transactions(client.handle, timeout) })?;
     let topic = client.topic(TOPIC);
     let payload = payload(RECORD_BYTES);
     let (mut records, mut micros) = (0, Vec::new());
     let begun = Instant::now();
     while begun.elapsed() < ROUND {
         let until = Instant::now() + interval;
-        succeeded(unsafe { c::rd_kafka_begin_transaction(client.handle) })?;
+        to_result(unsafe { c::rd_kafka_begin_transaction(client.handle) })?;
         while Instant::now() < until {
             let partition = (records / 256) as i32 % PARTITIONS;
             send(&client, topic, partition, &[], &payload, ptr::null_mut())?;
@@ -122,7 +130,7 @@ fn transact(bootstrap: &str, interval: Duration, taken: &mut Taken) -> Measured 
         unsafe { c::rd_kafka_flush(client.handle, timeout) };
         wait_acked(&client, records)?;
         let asked = Instant::now();
-        succeeded(unsafe { c::rd_kafka_commit_transaction(client.handle, timeout) })?;
+        to_result(unsafe { c::rd_kafka_commit_transaction(client.handle, timeout) })?;
         micros.push(asked.elapsed().as_micros() as u64);
     }
     let megabytes = (records * RECORD_BYTES as u64) as f64 / 1e6;

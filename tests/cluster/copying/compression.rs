@@ -10,10 +10,10 @@ use super::*;
 use crate::client::fetch_request;
 
 /// The codecs of the batches in partition 0 of a topic on the target.
-fn codecs(pair: &Pair, topic: &str) -> BTreeSet<String> {
+fn codecs(pair: &ClusterPair, topic: &str) -> BTreeSet<String> {
     let request = fetch_request(topic, 0, 0);
     let mut client = Client::connect(pair.target.bootstrap()).unwrap();
-    let answer = client.ask(ApiKey::Fetch, 12, |w| request.encode(w, 12).unwrap());
+    let answer = client.call(ApiKey::Fetch, 12, |w| request.encode(w, 12).unwrap());
     let answer = FetchResponse::decode(&mut answer.unwrap(), 12).unwrap();
     let bytes = answer.responses[0].partitions[0]
         .records
@@ -26,7 +26,7 @@ fn codecs(pair: &Pair, topic: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_command_writes_batches_in_the_chosen_codec() {
-    let pair = Pair::new(1, &[]);
+    let pair = ClusterPair::new(1, &[]);
     pair.write(0, numbered(0..50));
     let copy = |name: &str, more: &[&str]| {
         let mut copy = command();
@@ -52,12 +52,12 @@ fn the_command_writes_batches_in_the_chosen_codec() {
     }
     let refused = copy("rar", &["--compression", "rar"]);
     assert_eq!(refused.status.code(), Some(2));
-    assert_says(&String::from_utf8_lossy(&refused.stderr), "snappy");
+    assert_contains(&String::from_utf8_lossy(&refused.stderr), "snappy");
 }
 
 #[test]
 fn a_record_above_the_limit_gets_zstd_unless_the_chosen_codec_is_enough() {
-    let pair = Pair::new(1, &[("max.message.bytes", "2000")]);
+    let pair = ClusterPair::new(1, &[("max.message.bytes", "2000")]);
     pair.write(0, [(0, "long".into(), "x".repeat(100_000))]);
     // Snappy leaves at least a 22nd of its input, here more than 4,000 bytes.
     for (name, compression, codec) in [
@@ -66,7 +66,7 @@ fn a_record_above_the_limit_gets_zstd_unless_the_chosen_codec_is_enough() {
         ("none", Some(Compression::None), "zstd"),
         ("snappy", Some(Compression::Snappy), "zstd"),
     ] {
-        let mut order = pair.order(|plan| plan.topics[0].to = name.into());
+        let mut order = pair.request(|plan| plan.topics[0].to = name.into());
         order.compression = compression;
         complete(&order);
         assert_eq!(codecs(&pair, name), [codec.to_owned()].into(), "{name}");

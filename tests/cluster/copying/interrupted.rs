@@ -1,4 +1,4 @@
-//! Copies that are cancelled, killed or refused on the way, and then resumed.
+//! Tests copies that are cancelled, killed or rejected midway, and then resumed.
 
 use std::num::NonZeroU32;
 use std::process::Stdio;
@@ -6,41 +6,41 @@ use std::process::Stdio;
 use super::*;
 
 /// One record a second, so that a test can interrupt it.
-fn begin_slowly(order: &CopyOrder) -> Copying {
-    begin(&CopyOrder {
+fn begin_slowly(request: &CopyRequest) -> CopyHandle {
+    begin(&CopyRequest {
         max_records_per_s: NonZeroU32::new(1),
-        ..order.clone()
+        ..request.clone()
     })
 }
 
-fn cancel(copying: &Copying) {
-    copying.cancel();
-    assert_eq!(*end_of(copying), CopyState::Cancelled);
+fn cancel(handle: &CopyHandle) {
+    handle.cancel();
+    assert_eq!(*wait_for_end(handle), CopyState::Cancelled);
 }
 
 /// Waits until the target's leader has appended more than `before` records.
-fn await_more(pair: &Pair, before: i64) -> i64 {
+fn await_more(pair: &ClusterPair, before: i64) -> i64 {
     eventually("records arrive", || {
-        let picture = pair.target.snapshot().unwrap();
-        let end = picture.partition("orders", PartitionIndex(0))?.log_end.0;
+        let snapshot = pair.target.snapshot().unwrap();
+        let end = snapshot.partition("orders", PartitionIndex(0))?.log_end.0;
         (end > before).then_some(end)
     })
 }
 
-fn interrupted() -> (Pair, CopyOrder) {
-    let pair = Pair::new(1, &[]);
+fn interrupted() -> (ClusterPair, CopyRequest) {
+    let pair = ClusterPair::new(1, &[]);
     pair.write(0, numbered(0..300));
-    let order = pair.order(|_| {});
-    let copying = begin_slowly(&order);
+    let request = pair.request(|_| {});
+    let handle = begin_slowly(&request);
     await_more(&pair, 0);
-    assert_fails(&order, "COPY_RUNS");
-    cancel(&copying);
-    (pair, order)
+    assert_fails(&request, "COPY_RUNS");
+    cancel(&handle);
+    (pair, request)
 }
 
 #[test]
 fn a_killed_copy_resumes_among_the_records_of_other_writers() {
-    let pair = Pair::new(1, &[]);
+    let pair = ClusterPair::new(1, &[]);
     pair.write(0, numbered(0..2_000));
     commit(&pair.source, "early", 3);
     commit(&pair.source, "late", 1_500);
@@ -62,9 +62,9 @@ fn a_killed_copy_resumes_among_the_records_of_other_writers() {
         pair.target.produce("orders", "k", "foreign").unwrap();
         end = await_more(&pair, end);
     }
-    let order = pair.order(|plan| plan.groups = CopyGroups::All);
-    assert_eq!(unfinished_copies(pair.dir.path())[0].plan, order.plan);
-    assert_eq!(complete(&order).records(), 2_000);
+    let request = pair.request(|plan| plan.groups = CopyGroups::All);
+    assert_eq!(unfinished_copies(pair.dir.path())[0].plan, request.plan);
+    assert_eq!(complete(&request).records(), 2_000);
     let mut arrived = values(&pair.target, "orders");
     assert_eq!(arrived[committed(&pair.target, "early") as usize], "v3");
     assert_eq!(arrived[committed(&pair.target, "late") as usize], "v1500");
@@ -74,37 +74,37 @@ fn a_killed_copy_resumes_among_the_records_of_other_writers() {
 
 #[test]
 fn a_batch_that_is_stored_but_not_yet_readable_is_not_doubled() {
-    let pair = Pair::with_target_of(2, 1, &[]);
+    let pair = ClusterPair::with_target_of(2, 1, &[]);
     pair.write(0, numbered(0..300));
-    let order = pair.order(|plan| plan.replication_factor = Some(2));
-    let first = begin_slowly(&order);
+    let request = pair.request(|plan| plan.replication_factor = Some(2));
+    let first = begin_slowly(&request);
     await_more(&pair, 0);
     pair.target.run(Command::FreezeReplication).unwrap();
     eventually("a batch waits for its replica", || {
-        let picture = pair.target.snapshot().unwrap();
-        let partition = picture.partition("orders", PartitionIndex(0))?;
+        let snapshot = pair.target.snapshot().unwrap();
+        let partition = snapshot.partition("orders", PartitionIndex(0))?;
         (partition.log_end > partition.high_watermark).then_some(())
     });
     cancel(&first);
     let saved = || journal(&pair).metadata().unwrap().modified().unwrap();
-    let (before, second) = (saved(), begin(&order));
+    let (before, second) = (saved(), begin(&request));
     eventually("the copy resumes", || (saved() != before).then_some(()));
     // Time to repeat the batch. A slow machine finds it replicated instead, with the same result.
     std::thread::sleep(std::time::Duration::from_millis(300));
     pair.target.run(Command::ThawReplication).unwrap();
-    let ended = end_of(&second);
+    let ended = wait_for_end(&second);
     assert!(matches!(*ended, CopyState::Complete(_)), "{ended:?}");
     pair.assert_equal();
 }
 
-fn journal(pair: &Pair) -> std::path::PathBuf {
+fn journal(pair: &ClusterPair) -> std::path::PathBuf {
     let any = pair.dir.path().join("copies").read_dir().unwrap().next();
     any.unwrap().unwrap().path().with_extension("journal")
 }
 
 #[test]
 fn a_refused_record_leaves_no_hole() {
-    let pair = Pair::new(1, &[]);
+    let pair = ClusterPair::new(1, &[]);
     let noise: String = (0..3_000_u64)
         .map(|n| (n.pow(5) % 9_973).to_string())
         .collect();
@@ -115,13 +115,13 @@ fn a_refused_record_leaves_no_hole() {
             .chain(numbered(6..9)),
     );
     create(&pair.target, 1, &[("max.message.bytes", "1000")]);
-    let order = pair.order(|_| {});
+    let request = pair.request(|_| {});
     assert_fails(
-        &order,
+        &request,
         "MESSAGE_TOO_LARGE (10): writing source offset 5 to orders-0",
     );
     assert_fails(
-        &order,
+        &request,
         ". Raise max.message.bytes of the topic on the target.",
     );
     assert_eq!(values(&pair.target, "orders").len(), 5);
@@ -132,66 +132,66 @@ fn a_refused_record_leaves_no_hole() {
             configs,
         })
         .unwrap();
-    complete(&order);
+    complete(&request);
     pair.assert_equal();
 }
 
 #[test]
 fn the_check_notices_lost_records_and_the_copy_can_start_over() {
-    let (pair, mut order) = interrupted();
+    let (pair, mut request) = interrupted();
     pair.target
         .run(Command::EmptyTopic {
             name: "orders".into(),
         })
         .unwrap();
-    assert_fails(&order, "CHECK_FAILED: orders-0 on target has");
+    assert_fails(&request, "CHECK_FAILED: orders-0 on target has");
     pair.target.delete_topic("orders").unwrap();
-    assert_fails(&order, "orders was deleted on target");
-    order.start_over = true;
-    complete(&order);
+    assert_fails(&request, "orders was deleted on target");
+    request.start_over = true;
+    complete(&request);
     pair.assert_equal();
 }
 
 #[test]
 fn records_that_the_source_deleted_meanwhile_are_reported() {
-    let (pair, order) = interrupted();
+    let (pair, request) = interrupted();
     pair.source
         .run(Command::EmptyTopic {
             name: "orders".into(),
         })
         .unwrap();
-    assert_says(
-        &forecast(&order).topics[0].warnings.join(" "),
+    assert_contains(
+        &forecast(&request).topics[0].warnings.join(" "),
         "The source has deleted",
     );
-    assert_says(&complete(&order).sentence(), "before they were copied");
+    assert_contains(&complete(&request).sentence(), "before they were copied");
 }
 
 #[test]
 fn changed_options_resume_the_copy_or_are_refused() {
-    let (pair, mut order) = interrupted();
+    let (pair, mut request) = interrupted();
     assert_fails(
-        &pair.order(|plan| plan.append = true),
+        &pair.request(|plan| plan.append = true),
         "An unfinished copy with other options",
     );
-    order.plan.skip_unreadable = true;
-    order.compression = Some(klar::inspect::Compression::Gzip);
-    complete(&order);
+    request.plan.skip_unreadable = true;
+    request.compression = Some(klar::inspect::Compression::Gzip);
+    complete(&request);
     pair.assert_equal();
 }
 
 #[test]
 fn a_copy_stops_by_itself_at_its_deadline() {
-    let (_pair, order) = interrupted();
-    let copying = begin_slowly(&order);
-    copying.cancel_at(std::time::Instant::now() + std::time::Duration::from_millis(200));
-    assert_eq!(*end_of(&copying), CopyState::Cancelled);
+    let (_pair, request) = interrupted();
+    let handle = begin_slowly(&request);
+    handle.cancel_at(std::time::Instant::now() + std::time::Duration::from_millis(200));
+    assert_eq!(*wait_for_end(&handle), CopyState::Cancelled);
 }
 
 #[test]
 fn a_damaged_journal_is_refused() {
-    let (pair, order) = interrupted();
+    let (pair, request) = interrupted();
     let text = std::fs::read_to_string(journal(&pair)).unwrap();
     std::fs::write(journal(&pair), text.replace("[0,300]", "[0,200]")).unwrap();
-    assert_fails(&order, "it is damaged");
+    assert_fails(&request, "it is damaged");
 }

@@ -1,8 +1,8 @@
-//! Copies between two clusters: what arrives, what the plan says, and what interruptions leave.
+//! Tests copies between two clusters: what arrives, what the plan reports, and what interruptions leave behind.
 
 mod compression;
 mod interrupted;
-mod refusals;
+mod preflight;
 mod slices;
 
 use std::net::SocketAddr;
@@ -13,11 +13,11 @@ use klar::ids::{Offset, PartitionIndex};
 use klar::inspect::{
     Command, CopyForecast, CopyGroups, CopyPlan, CopyReport, CopyState, CopyTopic,
 };
-use klar_access::Access;
-use klar_cluster::copying::{CopyEnd, CopyOrder, Copying, plan_copy, unfinished_copies};
+use klar_access::ClusterAccess;
+use klar_cluster::copying::{CopyEndpoint, CopyHandle, CopyRequest, plan_copy, unfinished_copies};
 use klar_wire::ApiKey;
 use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::records::{BatchBuilder, Codec};
+use klar_wire::records::{BatchBuilder, CompressionCodec};
 use tempfile::TempDir;
 
 use crate::client::{Client, produce_request};
@@ -27,34 +27,34 @@ use crate::program::{Klar, command, eventually, fresh_dir};
 const OLD_MS: i64 = 1_700_000_000_000;
 
 /// A source with the topic `orders`, a target, and a directory for the journal.
-struct Pair {
+struct ClusterPair {
     source: Cluster,
     target: Cluster,
     dir: TempDir,
 }
 
-impl Pair {
-    fn new(partitions: i32, settings: &[(&str, &str)]) -> Pair {
-        Pair::with_target_of(1, partitions, settings)
+impl ClusterPair {
+    fn new(partitions: i32, settings: &[(&str, &str)]) -> ClusterPair {
+        ClusterPair::with_target_of(1, partitions, settings)
     }
 
-    fn with_target_of(brokers: u32, partitions: i32, settings: &[(&str, &str)]) -> Pair {
+    fn with_target_of(brokers: u32, partitions: i32, settings: &[(&str, &str)]) -> ClusterPair {
         let [source, target] = [1, brokers].map(|count| Cluster::with_brokers(count).unwrap());
         create(&source, partitions, settings);
-        Pair {
+        ClusterPair {
             source,
             target,
             dir: fresh_dir(),
         }
     }
 
-    fn order(&self, change: impl FnOnce(&mut CopyPlan)) -> CopyOrder {
+    fn request(&self, change: impl FnOnce(&mut CopyPlan)) -> CopyRequest {
         let end = |name: &str, cluster: &Cluster| {
             let servers = cluster.bootstrap().split(',');
             let servers = servers.map(|one| one.parse::<SocketAddr>().unwrap().into());
-            CopyEnd {
+            CopyEndpoint {
                 name: name.into(),
-                access: Access::plain(servers.collect()),
+                access: ClusterAccess::plain(servers.collect()),
             }
         };
         let mut plan = CopyPlan {
@@ -62,7 +62,7 @@ impl Pair {
             ..CopyPlan::default()
         };
         change(&mut plan);
-        CopyOrder {
+        CopyRequest {
             from: end("source", &self.source),
             to: end("target", &self.target),
             plan,
@@ -75,7 +75,7 @@ impl Pair {
 
     /// Writes one batch of timestamps (after [`OLD_MS`]), keys and values.
     fn write(&self, partition: i32, records: impl IntoIterator<Item = (i64, String, String)>) {
-        let mut batch = BatchBuilder::new().codec(Codec::Zstd);
+        let mut batch = BatchBuilder::new().codec(CompressionCodec::Zstd);
         for (ms, key, value) in records {
             let key = Some(key.as_bytes());
             batch.push(OLD_MS + ms, key, Some(value.as_bytes()), &[(b"user", key)]);
@@ -88,7 +88,7 @@ impl Pair {
         let part = &mut request.topic_data[0].partition_data[0];
         (part.index, part.records) = (partition, Some(batch.build().unwrap().into()));
         let mut client = Client::connect(self.source.bootstrap()).unwrap();
-        let answer = client.ask(ApiKey::Produce, 9, |w| request.encode(w, 9).unwrap());
+        let answer = client.call(ApiKey::Produce, 9, |w| request.encode(w, 9).unwrap());
         let answer = ProduceResponse::decode(&mut answer.unwrap(), 9).unwrap();
         assert_eq!(answer.responses[0].partition_responses[0].error_code, 0);
     }
@@ -119,8 +119,8 @@ fn create(cluster: &Cluster, partitions: i32, settings: &[(&str, &str)]) {
     };
     cluster.run(create).unwrap();
     cluster
-        .wait_until("the topic is there", |picture| {
-            picture.topic("orders").is_some()
+        .wait_until("the topic is there", |snapshot| {
+            snapshot.topic("orders").is_some()
         })
         .unwrap();
     cluster.wait_until_led().unwrap();
@@ -138,9 +138,9 @@ fn commit(cluster: &Cluster, group: &str, offset: i64) {
 
 fn committed(cluster: &Cluster, group: &str) -> i64 {
     eventually("the group has an offset", || {
-        let picture = cluster.snapshot().unwrap();
+        let snapshot = cluster.snapshot().unwrap();
         Some(
-            picture
+            snapshot
                 .group(group)?
                 .offset("orders", PartitionIndex(0))?
                 .committed
@@ -158,53 +158,53 @@ fn values(cluster: &Cluster, topic: &str) -> Vec<String> {
         .collect()
 }
 
-fn forecast(order: &CopyOrder) -> CopyForecast {
-    let copying = plan_copy(order.clone(), Box::new(|| {}));
-    eventually("the plan is made", || match &*copying.state() {
+fn forecast(request: &CopyRequest) -> CopyForecast {
+    let handle = plan_copy(request.clone(), Box::new(|| {}));
+    eventually("the plan is made", || match &*handle.state() {
         CopyState::Planning { .. } => None,
         CopyState::Planned(forecast) => Some(forecast.clone()),
         other => panic!("{other:?}"),
     })
 }
 
-fn begin(order: &CopyOrder) -> Copying {
-    let copying = plan_copy(order.clone(), Box::new(|| {}));
-    copying.confirm();
-    copying
+fn begin(request: &CopyRequest) -> CopyHandle {
+    let handle = plan_copy(request.clone(), Box::new(|| {}));
+    handle.confirm();
+    handle
 }
 
-fn end_of(copying: &Copying) -> Arc<CopyState> {
+fn wait_for_end(handle: &CopyHandle) -> Arc<CopyState> {
     eventually("the copy ends", || {
-        Some(copying.state()).filter(|state| state.has_ended())
+        Some(handle.state()).filter(|state| state.has_ended())
     })
 }
 
 #[track_caller]
-fn complete(order: &CopyOrder) -> CopyReport {
-    match &*end_of(&begin(order)) {
+fn complete(request: &CopyRequest) -> CopyReport {
+    match &*wait_for_end(&begin(request)) {
         CopyState::Complete(report) => report.clone(),
         other => panic!("{other:?}"),
     }
 }
 
 #[track_caller]
-fn assert_fails(order: &CopyOrder, words: &str) {
-    match &*end_of(&begin(order)) {
+fn assert_fails(request: &CopyRequest, words: &str) {
+    match &*wait_for_end(&begin(request)) {
         CopyState::Failed(failure) => {
-            assert_says(&format!("{}: {}", failure.name, failure.sentence()), words)
+            assert_contains(&format!("{}: {}", failure.name, failure.sentence()), words)
         }
         other => panic!("{other:?}"),
     }
 }
 
 #[track_caller]
-fn assert_says(text: &str, words: &str) {
+fn assert_contains(text: &str, words: &str) {
     assert!(text.contains(words), "{text}");
 }
 
 #[test]
-fn records_arrive_with_everything_they_have_in_batches_that_fit() {
-    let pair = Pair::new(3, &[("max.message.bytes", "2000")]);
+fn records_arrive_unchanged_in_batches_that_fit() {
+    let pair = ClusterPair::new(3, &[("max.message.bytes", "2000")]);
     pair.write(0, numbered(0..100));
     // This one fits only when it is compressed.
     pair.write(0, [(0, "long".into(), "x".repeat(20_000))]);
@@ -217,24 +217,30 @@ fn records_arrive_with_everything_they_have_in_batches_that_fit() {
     );
     odd.push(-1, Some(b""), None, &[]);
     pair.write_batch(2, odd);
-    let report = complete(&pair.order(|plan| plan.topics.clear()));
+    let report = complete(&pair.request(|plan| plan.topics.clear()));
     assert_eq!(
         report.sentence(),
         "Copied 103 records. Count and digest match in 3 of 3 partitions."
     );
     pair.assert_equal();
-    let picture = pair.target.snapshot().unwrap();
-    let limit = picture.topic("orders").unwrap().config("max.message.bytes");
+    let snapshot = pair.target.snapshot().unwrap();
+    let limit = snapshot
+        .topic("orders")
+        .unwrap()
+        .config("max.message.bytes");
     assert_eq!(limit.unwrap().value, "2000");
     assert!(unfinished_copies(pair.dir.path()).is_empty());
-    assert_fails(&pair.order(|_| {}), "orders on target already has records");
+    assert_fails(
+        &pair.request(|_| {}),
+        "orders on target already has records",
+    );
 }
 
 #[test]
 fn a_plan_says_what_does_not_fit_and_writes_nothing_anywhere() {
-    let pair = Pair::new(2, &[("min.insync.replicas", "2")]);
+    let pair = ClusterPair::new(2, &[("min.insync.replicas", "2")]);
     pair.write(1, numbered(0..5));
-    let planned = forecast(&pair.order(|plan| {
+    let planned = forecast(&pair.request(|plan| {
         plan.topics.push(CopyTopic::named("misspelt"));
         plan.groups = CopyGroups::Named(vec!["nobody".into()]);
         plan.settings.insert("retention.ms".into(), "60000".into());
@@ -244,30 +250,30 @@ fn a_plan_says_what_does_not_fit_and_writes_nothing_anywhere() {
         "Group nobody has no committed offset in these topics.",
     ];
     assert_eq!(planned.obstacles, obstacles);
-    assert_says(
+    assert_contains(
         &planned.topics[0].summary(),
         "2 partitions, 1 replica; up to 5 records, ≈",
     );
     let warnings = planned.topics[0].warnings.join(" ");
-    assert_says(&warnings, "min.insync.replicas is lowered to 1");
-    assert_says(&warnings, "may delete up to 5 records on arrival");
+    assert_contains(&warnings, "min.insync.replicas is lowered to 1");
+    assert_contains(&warnings, "may delete up to 5 records on arrival");
     assert_fails(
-        &pair.order(|plan| plan.replication_factor = Some(3)),
+        &pair.request(|plan| plan.replication_factor = Some(3)),
         "target refuses to create orders",
     );
-    let mut circle = pair.order(|plan| plan.append = true);
+    let mut circle = pair.request(|plan| plan.append = true);
     circle.to = circle.from.clone();
     assert_fails(&circle, "both source and target");
     assert_eq!(pair.source.snapshot().unwrap().topics.len(), 1);
     assert!(pair.target.snapshot().unwrap().topics.is_empty());
     assert_eq!(pair.dir.path().read_dir().unwrap().count(), 0);
     create(&pair.target, 1, &[]);
-    assert_fails(&pair.order(|_| {}), "has 1 of 2 partitions");
+    assert_fails(&pair.request(|_| {}), "has 1 of 2 partitions");
 }
 
 #[test]
 fn log_append_time_takes_effect_after_the_copy() {
-    let pair = Pair::new(1, &[]);
+    let pair = ClusterPair::new(1, &[]);
     pair.write(0, numbered(0..3));
     let (name, value) = ("message.timestamp.type", "LogAppendTime");
     let configs = vec![(name.into(), Some(value.into()))];
@@ -277,17 +283,17 @@ fn log_append_time_takes_effect_after_the_copy() {
             configs,
         })
         .unwrap();
-    complete(&pair.order(|_| {}));
+    complete(&pair.request(|_| {}));
     pair.assert_equal();
     eventually("the setting is in force", || {
-        let picture = pair.target.snapshot().unwrap();
-        (picture.topic("orders")?.config(name)?.value == value).then_some(())
+        let snapshot = pair.target.snapshot().unwrap();
+        (snapshot.topic("orders")?.config(name)?.value == value).then_some(())
     });
 }
 
 #[test]
 fn offsets_are_translated_across_the_gaps_of_compaction() {
-    let pair = Pair::new(1, &[("cleanup.policy", "compact")]);
+    let pair = ClusterPair::new(1, &[("cleanup.policy", "compact")]);
     let keys = ["a", "b", "b", "b", "c", "c"];
     pair.write(
         0,
@@ -308,7 +314,7 @@ fn offsets_are_translated_across_the_gaps_of_compaction() {
         commit(&pair.source, group, offset);
     }
     assert_eq!(
-        complete(&pair.order(|plan| plan.groups = CopyGroups::All)).offsets,
+        complete(&pair.request(|plan| plan.groups = CopyGroups::All)).offsets,
         4
     );
     for (group, _, expected) in groups {
@@ -372,7 +378,7 @@ fn the_command_copies_committed_records_once_it_is_confirmed() {
         (&["--drop", "email"], 2, "value.customer.email"),
     ] {
         let (status, printed) = copy(more);
-        assert_says(&printed, words);
+        assert_contains(&printed, words);
         assert_eq!(status, Some(code));
     }
     assert!(target.snapshot().unwrap().topics.is_empty());
@@ -386,27 +392,27 @@ fn the_command_copies_committed_records_once_it_is_confirmed() {
 
 #[test]
 fn a_group_is_never_moved_past_records_that_it_has_not_read() {
-    let pair = Pair::new(1, &[]);
+    let pair = ClusterPair::new(1, &[]);
     pair.write(0, numbered(0..5));
     commit(&pair.source, "billing", 2);
-    complete(&pair.order(|_| {}));
-    let again = pair.order(|plan| (plan.groups, plan.append) = (CopyGroups::All, true));
+    complete(&pair.request(|_| {}));
+    let again = pair.request(|plan| (plan.groups, plan.append) = (CopyGroups::All, true));
     assert_fails(
         &again,
         "Group billing has not read 5 earlier records of orders-0 on target",
     );
 
     commit(&pair.target, "billing", 5);
-    let copying = plan_copy(again, Box::new(|| {}));
+    let handle = plan_copy(again, Box::new(|| {}));
     eventually("the plan is made", || {
-        matches!(*copying.state(), CopyState::Planned(_)).then_some(())
+        matches!(*handle.state(), CopyState::Planned(_)).then_some(())
     });
     commit(&pair.target, "billing", 4);
-    copying.confirm();
-    let CopyState::Complete(report) = &*end_of(&copying) else {
-        panic!("{:?}", copying.state());
+    handle.confirm();
+    let CopyState::Complete(report) = &*wait_for_end(&handle) else {
+        panic!("{:?}", handle.state());
     };
-    assert_says(
+    assert_contains(
         &report.warnings.join(" "),
         "its offsets there are unchanged",
     );
@@ -415,7 +421,7 @@ fn a_group_is_never_moved_past_records_that_it_has_not_read() {
 
 #[test]
 fn an_internal_topic_is_no_target_even_before_it_exists() {
-    let pair = Pair::new(1, &[]);
-    let order = pair.order(|plan| plan.topics[0].to = "__transaction_state".into());
-    assert_fails(&order, "internal topics cannot be copied");
+    let pair = ClusterPair::new(1, &[]);
+    let request = pair.request(|plan| plan.topics[0].to = "__transaction_state".into());
+    assert_fails(&request, "internal topics cannot be copied");
 }

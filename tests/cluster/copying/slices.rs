@@ -14,7 +14,7 @@ fn rule(field: &str, change: FieldChange) -> FieldRule {
 
 #[test]
 fn a_slice_has_the_newest_of_what_its_times_and_text_select() {
-    let pair = Pair::new(3, &[]);
+    let pair = ClusterPair::new(3, &[]);
     pair.write(0, numbered(10..60));
     pair.write(1, numbered([1, 2, 57, 70]));
     let cases = [
@@ -27,7 +27,7 @@ fn a_slice_has_the_newest_of_what_its_times_and_text_select() {
     for (nth, (from, until, find, last, expected)) in cases.into_iter().enumerate() {
         let name = format!("slice-{nth}");
         let [from_ms, until_ms] = [from, until].map(|ms: Option<i64>| Some(OLD_MS + ms?));
-        complete(&pair.order(|plan| {
+        complete(&pair.request(|plan| {
             plan.topics[0].to.clone_from(&name);
             plan.slice = CopySlice {
                 from_ms,
@@ -42,16 +42,16 @@ fn a_slice_has_the_newest_of_what_its_times_and_text_select() {
 
 #[test]
 fn rules_remove_personal_data_and_pseudonyms_still_join() {
-    let pair = Pair::new(1, &[]);
+    let pair = ClusterPair::new(1, &[]);
     let order = |who: &str| {
         let value = json!({"who": who, "to": [{"street": who, "zip": who}]});
         (0, who.to_owned(), value.to_string())
     };
     pair.write(0, ["alice", "bob", "alice"].map(order));
-    let misspelt = pair.order(|plan| plan.rules = vec![rule("value.woh", FieldChange::Drop)]);
+    let misspelt = pair.request(|plan| plan.rules = vec![rule("value.woh", FieldChange::Drop)]);
     assert_fails(&misspelt, "No record of the slice has value.woh");
     assert_eq!(forecast(&misspelt).topics[0].example, None);
-    complete(&pair.order(|plan| {
+    complete(&pair.request(|plan| {
         plan.rules = vec![
             rule("key", FieldChange::Pseudonym),
             rule("value.who", FieldChange::Pseudonym),
@@ -72,14 +72,14 @@ fn rules_remove_personal_data_and_pseudonyms_still_join() {
 
 #[test]
 fn a_record_that_a_rule_cannot_read_never_arrives() {
-    let pair = Pair::new(1, &[]);
+    let pair = ClusterPair::new(1, &[]);
     let record = |value: &str| (0, "k".to_owned(), value.to_owned());
-    // More than the plan looks at.
+    // More records than planning samples.
     pair.write(0, vec![record(r#"{"name":"alice"}"#); 1_001]);
     pair.write(0, [record("name=alice"), record("{}")]);
-    let mut order = pair.order(|plan| plan.rules = vec![rule("value.name", FieldChange::Drop)]);
+    let mut order = pair.request(|plan| plan.rules = vec![rule("value.name", FieldChange::Drop)]);
     assert_fails(&order, "RULE_NOT_APPLIED: orders-0, offset 1001");
     order.plan.skip_unreadable = true;
-    assert_says(&complete(&order).sentence(), "Left out 1 record of orders");
+    assert_contains(&complete(&order).sentence(), "Left out 1 record of orders");
     assert_eq!(values(&pair.target, "orders"), ["{}"; 1_002]);
 }

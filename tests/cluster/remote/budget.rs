@@ -1,55 +1,62 @@
-//! A survey must not overload a remote cluster: what it asks, and how often.
+//! A survey must not overload a remote cluster: tests what it requests, and how often.
 
 use std::sync::Arc;
 
-use klar::inspect::{ClusterSnapshot, Fact, RemoteState, Reported};
+use klar::inspect::{ClusterSnapshot, DetailLevel, FactKind, RemoteState};
 use klar_survey::{MAX_BYTES_PER_S, MAX_REQUESTS_PER_S};
 use klar_wire::{ApiKey, ErrorCode};
 
+use super::harness::{SurveyHarness, groups, lanes, rows};
 use super::mock::{COMMITTED, RECORDS, topic_name};
-use super::stage::{Stage, groups, lanes, rows};
 
-fn with_offsets(picture: &ClusterSnapshot) -> Vec<String> {
-    let topics = picture.topics.iter().filter(|topic| {
+fn with_offsets(snapshot: &ClusterSnapshot) -> Vec<String> {
+    let topics = snapshot.topics.iter().filter(|topic| {
         topic
             .partitions
             .iter()
-            .all(|one| one.reported >= Reported::Offsets)
+            .all(|one| one.reported >= DetailLevel::Offsets)
     });
     topics.map(|topic| topic.name.clone()).collect()
 }
 
-fn assert_within_budget(stage: &Stage) {
-    for run in stage.asked.windows(MAX_REQUESTS_PER_S as usize + 1) {
+fn assert_within_budget(harness: &SurveyHarness) {
+    for run in harness.requests.windows(MAX_REQUESTS_PER_S as usize + 1) {
         assert!(run[0].0.plus_ms(1_000) <= run.last().unwrap().0, "{run:?}");
     }
-    // Three answers may be under way, and a second's worth is allowed ahead.
-    let sizes = stage.asked.iter().map(|asked| asked.2 as u64);
-    let span_ms = stage.asked.last().unwrap().0.since_us(stage.asked[0].0) / 1_000 + 1_000;
+    // Three responses may be in flight, and one second's budget may be used in advance.
+    let sizes = harness.requests.iter().map(|asked| asked.2 as u64);
+    let span_ms = harness
+        .requests
+        .last()
+        .unwrap()
+        .0
+        .since_us(harness.requests[0].0)
+        / 1_000
+        + 1_000;
     let allowed = span_ms * MAX_BYTES_PER_S / 1_000 + 3 * sizes.clone().max().unwrap();
     assert!(sizes.sum::<u64>() <= allowed);
 }
 
 #[test]
 fn of_ten_thousand_topics_only_the_rows_in_view_are_asked_for() {
-    let mut stage = Stage::new(10_000);
-    let (names, remote) = stage.run(200);
+    let mut harness = SurveyHarness::new(10_000);
+    let (names, remote) = harness.run(200);
     assert_eq!(remote.state, RemoteState::Connected);
     assert_eq!(
         (names.topics.len(), names.partitions().count()),
         (10_000, 100_000)
     );
-    assert_eq!(stage.count(ApiKey::ListOffsets), 0);
+    assert_eq!(harness.count(ApiKey::ListOffsets), 0);
 
-    stage.list(rows(5_000..5_030));
-    let (picture, _) = stage.run(4_000);
-    assert_eq!(with_offsets(&picture), rows(5_000..5_030).topics);
-    let mut ports: Vec<u16> = stage.open.values().copied().collect();
+    harness.set_visible_rows(rows(5_000..5_030));
+    let (snapshot, _) = harness.run(4_000);
+    assert_eq!(with_offsets(&snapshot), rows(5_000..5_030).topics);
+    let mut ports: Vec<u16> = harness.open.values().copied().collect();
     ports.sort_unstable();
     assert_eq!(ports, [1, 2, 3], "one connection a broker");
 
-    let before = stage.run(10_000).1.spent;
-    let (later, remote) = stage.run(60_000);
+    let before = harness.run(10_000).1.spent;
+    let (later, remote) = harness.run(60_000);
     let (requests, bytes) = (
         remote.spent.requests - before.requests,
         remote.spent.bytes - before.bytes,
@@ -58,78 +65,78 @@ fn of_ten_thousand_topics_only_the_rows_in_view_are_asked_for() {
     assert!(requests < 120 && bytes < 60 * MAX_BYTES_PER_S / 10);
     assert_eq!(
         remote.spent.requests as usize,
-        stage.asked.len() + stage.dials
+        harness.requests.len() + harness.dials
     );
     assert!(
-        picture
+        snapshot
             .topics
             .iter()
             .zip(&later.topics)
             .all(|(a, b)| Arc::ptr_eq(a, b)),
         "nothing is copied"
     );
-    assert_within_budget(&stage);
+    assert_within_budget(&harness);
 }
 
 #[test]
 fn scrolling_stays_within_the_budget_and_leaves_no_old_offsets() {
-    let mut stage = Stage::new(1_000);
+    let mut harness = SurveyHarness::new(1_000);
     for first in 0..300 {
-        stage.list(rows(first * 3..first * 3 + 30));
-        stage.run(16);
+        harness.set_visible_rows(rows(first * 3..first * 3 + 30));
+        harness.run(16);
     }
-    assert!(with_offsets(&stage.run(2_000).0).ends_with(&rows(897..927).topics));
-    assert_eq!(with_offsets(&stage.run(61_000).0), rows(897..927).topics);
-    assert_within_budget(&stage);
+    assert!(with_offsets(&harness.run(2_000).0).ends_with(&rows(897..927).topics));
+    assert_eq!(with_offsets(&harness.run(61_000).0), rows(897..927).topics);
+    assert_within_budget(&harness);
 }
 
 #[test]
 fn lanes_of_large_batches_fill_within_the_budget_and_are_read_once() {
-    let mut stage = Stage::new(1);
-    stage.mock.value_bytes = 100_000;
-    stage.look_at(lanes(975, 100));
-    let (picture, _) = stage.run(20_000);
-    assert_eq!(picture.lanes.len(), 10);
-    for lane in &picture.lanes {
+    let mut harness = SurveyHarness::new(1);
+    harness.mock.value_bytes = 100_000;
+    harness.set_focus(lanes(975, 100));
+    let (snapshot, _) = harness.run(20_000);
+    assert_eq!(snapshot.lanes.len(), 10);
+    for lane in &snapshot.lanes {
         assert!(lane.cells.iter().map(|cell| cell.offset.0).eq(975..RECORDS));
     }
-    stage.asked.retain(|asked| asked.1 == ApiKey::Fetch);
-    assert_within_budget(&stage);
-    stage.run(60_000);
-    assert_eq!(stage.count(ApiKey::Fetch), 30);
+    harness.requests.retain(|asked| asked.1 == ApiKey::Fetch);
+    assert_within_budget(&harness);
+    harness.run(60_000);
+    assert_eq!(harness.count(ApiKey::Fetch), 30);
 }
 
 #[test]
 fn a_cluster_that_throttles_gets_its_pause() {
-    let mut stage = Stage::new(3);
-    stage.mock.throttle_ms = 10_000;
-    stage.list(rows(0..3));
-    assert!(stage.run(9_900).1.spent.throttled_until.is_some());
-    assert_eq!(stage.asked.len(), 2, "ApiVersions and Metadata");
-    stage.mock.throttle_ms = 0;
-    let (picture, remote) = stage.run(3_000);
+    let mut harness = SurveyHarness::new(3);
+    harness.mock.throttle_ms = 10_000;
+    harness.set_visible_rows(rows(0..3));
+    assert!(harness.run(9_900).1.spent.throttled_until.is_some());
+    assert_eq!(harness.requests.len(), 2, "ApiVersions and Metadata");
+    harness.mock.throttle_ms = 0;
+    let (snapshot, remote) = harness.run(3_000);
     assert_eq!(
-        (with_offsets(&picture).len(), remote.spent.throttled_until),
+        (with_offsets(&snapshot).len(), remote.spent.throttled_until),
         (3, None)
     );
 }
 
 #[test]
-fn a_cluster_that_nobody_looks_at_gets_no_requests() {
-    let mut stage = Stage::new(3);
-    let before = stage.run(2_000).1.spent.requests;
-    stage.survey.rest(true);
-    assert_eq!(stage.run(600_000).1.spent.requests, before);
-    stage.mock.topics = 4;
-    stage.survey.rest(false);
-    assert_eq!(stage.run(1_000).0.topics.len(), 4);
+fn suspended_survey_sends_no_requests() {
+    let mut harness = SurveyHarness::new(3);
+    let before = harness.run(2_000).1.spent.requests;
+    harness.survey.set_suspended(true);
+    assert_eq!(harness.run(600_000).1.spent.requests, before);
+    harness.mock.topics = 4;
+    harness.survey.set_suspended(false);
+    assert_eq!(harness.run(1_000).0.topics.len(), 4);
 }
 
 #[test]
-fn what_is_refused_is_absent_with_its_reason_and_seldom_asked_again() {
-    let mut stage = Stage::new(3);
-    stage.mock.groups_error = ErrorCode::ClusterAuthorizationFailed;
-    let (picture, remote) = stage.run(59_000);
+fn denied_facts_are_reported_with_their_reason_and_rarely_retried() {
+    let mut harness = SurveyHarness::new(3);
+    harness.mock.groups_error = ErrorCode::ClusterAuthorizationFailed;
+    let (snapshot, remote) = harness.run(59_000);
     let why = |fact| {
         &remote
             .absent
@@ -138,25 +145,25 @@ fn what_is_refused_is_absent_with_its_reason_and_seldom_asked_again() {
             .unwrap()
             .why
     };
-    assert!(why(Fact::Groups).starts_with("CLUSTER_AUTHORIZATION_FAILED (31): "));
-    assert!(why(Fact::Quorum).contains("does not answer DescribeQuorum"));
+    assert!(why(FactKind::Groups).starts_with("CLUSTER_AUTHORIZATION_FAILED (31): "));
+    assert!(why(FactKind::Quorum).contains("does not answer DescribeQuorum"));
     assert_eq!(
-        (picture.groups.len(), stage.count(ApiKey::ListGroups)),
+        (snapshot.groups.len(), harness.count(ApiKey::ListGroups)),
         (0, 6)
     );
-    stage.mock.groups_error = ErrorCode::None;
-    let (picture, remote) = stage.run(30_000);
-    assert_eq!(picture.groups.len(), 6);
+    harness.mock.groups_error = ErrorCode::None;
+    let (snapshot, remote) = harness.run(30_000);
+    assert_eq!(snapshot.groups.len(), 6);
     assert!(
         remote
             .absent
             .iter()
-            .all(|absent| absent.what != Fact::Groups)
+            .all(|absent| absent.what != FactKind::Groups)
     );
 }
 
 #[test]
-fn groups_in_view_bring_their_topics_along_also_in_the_versions_of_kafka_1() {
+fn visible_groups_follow_their_topics_even_with_kafka_1_versions() {
     use ApiKey::*;
     let old = [
         (Metadata, 5),
@@ -167,23 +174,23 @@ fn groups_in_view_bring_their_topics_along_also_in_the_versions_of_kafka_1() {
         (OffsetFetch, 3),
     ];
     for versions in [&[][..], &old] {
-        let mut stage = Stage::new(3);
-        stage.mock.versions.extend(versions.iter().copied());
-        stage.list(groups(&["a1", "b1", "b3"]));
-        let (picture, remote) = stage.run(4_000);
+        let mut harness = SurveyHarness::new(3);
+        harness.mock.versions.extend(versions.iter().copied());
+        harness.set_visible_rows(groups(&["a1", "b1", "b3"]));
+        let (snapshot, remote) = harness.run(4_000);
         assert_eq!(remote.described, ["a1", "b1", "b3"]);
-        assert_eq!(with_offsets(&picture), [topic_name(0)]);
+        assert_eq!(with_offsets(&snapshot), [topic_name(0)]);
         for name in &remote.described {
             assert_eq!(
-                picture.group(name).unwrap().lags(&picture)[0].lag(),
+                snapshot.group(name).unwrap().lags(&snapshot)[0].lag(),
                 Some(RECORDS - COMMITTED)
             );
         }
-        stage.list(groups(&[]));
-        stage.look_at(lanes(0, 5));
-        let (picture, remote) = stage.run(62_000);
+        harness.set_visible_rows(groups(&[]));
+        harness.set_focus(lanes(0, 5));
+        let (snapshot, remote) = harness.run(62_000);
         assert_eq!(
-            (remote.described.len(), picture.lanes[0].cells.len()),
+            (remote.described.len(), snapshot.lanes[0].cells.len()),
             (0, 5)
         );
     }

@@ -8,7 +8,7 @@ use klar_wire::messages::{
     describe_groups::*, fetch::*, list_groups::*, list_offsets::*, metadata::*, offset_fetch::*,
 };
 use klar_wire::records::BatchBuilder;
-use klar_wire::{ApiKey, ErrorCode, Reader, Writer, apis, request, response};
+use klar_wire::{ApiKey, ErrorCode, WireReader, WireWriter, apis, request, response};
 
 pub const PARTITIONS: i32 = 10;
 pub const RECORDS: i64 = 1_000;
@@ -54,12 +54,12 @@ impl Mock {
         }
     }
 
-    /// The request's API and the answer of one broker. Neither frame has its length.
-    pub fn answer(&self, broker: i32, frame: Bytes) -> (ApiKey, Bytes) {
-        let reader = &mut Reader::new(frame);
+    /// Returns the request's API and one broker's response. Neither frame has a length prefix.
+    pub fn respond(&self, broker: i32, frame: Bytes) -> (ApiKey, Bytes) {
+        let reader = &mut WireReader::new(frame);
         let header = request::decode_header(reader).unwrap();
         let (key, version) = (header.api_key, header.api_version);
-        let mut writer = Writer::new();
+        let mut writer = WireWriter::new();
         let out = &mut writer;
         response::encode_header(out, key, version, header.correlation_id);
         let written = match key {

@@ -1,8 +1,8 @@
 //! Clusters that klar does not run: a mock of any size on virtual time, and klar's own brokers seen from outside.
 
 mod budget;
+mod failures;
+mod harness;
 pub mod mock;
 mod outside;
-mod stage;
-mod troubles;
 mod watcher;

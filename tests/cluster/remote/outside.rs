@@ -6,8 +6,8 @@ use std::net::{SocketAddr, TcpListener};
 use klar::Cluster;
 use klar::ids::{Offset, PartitionIndex};
 use klar::inspect::*;
-use klar::source::{Abilities, Source as _};
-use klar_access::Access;
+use klar::source::{SnapshotSource as _, SourceCapabilities};
+use klar_access::ClusterAccess;
 
 use super::watcher::Watcher;
 
@@ -17,7 +17,7 @@ fn open(bootstrap: &str) -> Watcher {
     let servers = bootstrap
         .split(',')
         .map(|address| address.parse::<SocketAddr>().unwrap().into());
-    Watcher::open(Access::plain(servers.collect()))
+    Watcher::open(ClusterAccess::plain(servers.collect()))
 }
 
 fn record() -> ProduceOne {
@@ -32,17 +32,17 @@ fn record() -> ProduceOne {
     }
 }
 
-fn lane(from: i64, cells: u32) -> Focus {
-    Focus {
+fn lane(from: i64, cells: u32) -> SnapshotFocus {
+    SnapshotFocus {
         lanes: vec![LaneFocus {
             topic: "t".into(),
             ranges: vec![(FIRST, Offset(from), cells)],
         }],
-        ..Focus::default()
+        ..SnapshotFocus::default()
     }
 }
 
-/// Waits until both sides say the same, and it is not nothing.
+/// Waits until both sides report the same value, and it is not `None`.
 fn agree<T: PartialEq>(
     what: &str,
     cluster: &Cluster,
@@ -54,7 +54,7 @@ fn agree<T: PartialEq>(
     });
 }
 
-fn partitions(picture: &ClusterSnapshot) -> Option<impl PartialEq + use<>> {
+fn partitions(snapshot: &ClusterSnapshot) -> Option<impl PartialEq + use<>> {
     let facts = |one: &PartitionSnapshot| {
         (
             one.leader,
@@ -64,7 +64,7 @@ fn partitions(picture: &ClusterSnapshot) -> Option<impl PartialEq + use<>> {
         )
     };
     Some(
-        picture
+        snapshot
             .topic("t")?
             .partitions
             .iter()
@@ -74,7 +74,7 @@ fn partitions(picture: &ClusterSnapshot) -> Option<impl PartialEq + use<>> {
 }
 
 #[test]
-fn the_picture_equals_the_brokers_own_and_follows_a_kill() {
+fn snapshot_equals_the_brokers_own_and_follows_a_kill() {
     let cluster = Cluster::with_brokers(3).unwrap();
     cluster.create_topic("t", 3).unwrap();
     for n in 0..20 {
@@ -87,47 +87,47 @@ fn the_picture_equals_the_brokers_own_and_follows_a_kill() {
         partition: FIRST,
         offset: Offset(1),
     });
-    watcher.0.set_sight(Sight {
+    watcher.0.set_sight(VisibleRows {
         settings: true,
         sizes: true,
         quorum: true,
-        ..Sight::default()
+        ..VisibleRows::default()
     });
     watcher.0.set_focus(focus.clone());
     cluster.link.set_focus(focus);
     agree("partitions", &cluster, &watcher, partitions);
-    agree("cells", &cluster, &watcher, |picture| {
-        picture.lane("t", FIRST).cloned()
+    agree("cells", &cluster, &watcher, |snapshot| {
+        snapshot.lane("t", FIRST).cloned()
     });
-    agree("controller", &cluster, &watcher, |picture| {
-        picture.controller
+    agree("controller", &cluster, &watcher, |snapshot| {
+        snapshot.controller
     });
-    agree("topic settings", &cluster, &watcher, |picture| {
-        picture.topic("t")?.config("retention.ms").cloned()
+    agree("topic settings", &cluster, &watcher, |snapshot| {
+        snapshot.topic("t")?.config("retention.ms").cloned()
     });
-    agree("broker settings", &cluster, &watcher, |picture| {
-        picture.brokers[0]
+    agree("broker settings", &cluster, &watcher, |snapshot| {
+        snapshot.brokers[0]
             .setting("num.partitions")
             .map(String::from)
     });
-    agree("record", &cluster, &watcher, |picture| {
-        match picture.record.as_deref()? {
-            RecordAnswer::Found(found) => {
+    agree("record", &cluster, &watcher, |snapshot| {
+        match snapshot.record.as_deref()? {
+            RecordLookup::Found(found) => {
                 Some((found.key.clone(), found.timestamp_ms, found.batch.crc))
             }
-            RecordAnswer::Absent { .. } => None,
+            RecordLookup::Absent { .. } => None,
         }
     });
 
     let leader = cluster.leader("t", 0).unwrap();
     cluster.kill(leader).unwrap();
-    watcher.until("the broker is offline", |picture| {
-        !picture.broker(leader).unwrap().is_in_use()
+    watcher.until("the broker is offline", |snapshot| {
+        !snapshot.broker(leader).unwrap().is_in_use()
     });
     agree("partitions after the kill", &cluster, &watcher, partitions);
     cluster.restart(leader).unwrap();
-    watcher.until("all are in sync", |picture| {
-        picture.partitions().all(|one| one.isr.len() == 3)
+    watcher.until("all are in sync", |snapshot| {
+        snapshot.partitions().all(|one| one.isr.len() == 3)
     });
 }
 
@@ -147,8 +147,8 @@ fn lanes_know_how_transactions_end_beyond_them() {
             .run(Command::ProduceTransaction(Box::new(one)))
             .unwrap();
         cluster
-            .wait_until("it is written", |picture| {
-                picture.partition("t", FIRST).unwrap().high_watermark == Offset(log_end)
+            .wait_until("it is written", |snapshot| {
+                snapshot.partition("t", FIRST).unwrap().high_watermark == Offset(log_end)
             })
             .unwrap();
     };
@@ -157,8 +157,8 @@ fn lanes_know_how_transactions_end_beyond_them() {
     write("stays", None, 8);
     let watcher = open(cluster.bootstrap());
     let shows = |outcomes: &[TransactionOutcome]| {
-        watcher.until(&format!("{outcomes:?}"), |picture| {
-            picture.lane("t", FIRST).is_some_and(|lane| {
+        watcher.until(&format!("{outcomes:?}"), |snapshot| {
+            snapshot.lane("t", FIRST).is_some_and(|lane| {
                 lane.transactions
                     .iter()
                     .map(|span| &span.outcome)
@@ -174,9 +174,9 @@ fn lanes_know_how_transactions_end_beyond_them() {
         watcher.0.set_focus(lane(0, cells));
         shows(outcomes);
     }
-    agree("who holds readers back", &cluster, &watcher, |picture| {
-        let open = picture.partition("t", FIRST)?.open_transactions.first()?;
-        let known = picture.transaction("stays")?;
+    agree("who holds readers back", &cluster, &watcher, |snapshot| {
+        let open = snapshot.partition("t", FIRST)?.open_transactions.first()?;
+        let known = snapshot.transaction("stays")?;
         Some((
             open.first,
             open.producer_id,
@@ -190,8 +190,11 @@ fn lanes_know_how_transactions_end_beyond_them() {
             transactional_id: "stays".into(),
         })
         .unwrap();
-    let picture = shows(&[Committed, Aborted, Aborted]);
-    assert_eq!(picture.partition("t", FIRST).unwrap().open_transactions, []);
+    let snapshot = shows(&[Committed, Aborted, Aborted]);
+    assert_eq!(
+        snapshot.partition("t", FIRST).unwrap().open_transactions,
+        []
+    );
 }
 
 #[test]
@@ -207,7 +210,7 @@ fn nothing_is_written_unless_it_is_unlocked_and_locking_stops_producers() {
     assert_eq!(refusal(Command::Produce(record())), "LOCKED");
     assert_eq!(refusal(delete.clone()), "LOCKED");
     assert_eq!(cluster.records("t").unwrap().len(), 0);
-    assert_eq!(watcher.0.abilities(), Abilities::NONE);
+    assert_eq!(watcher.0.abilities(), SourceCapabilities::NONE);
 
     watcher.run(Command::Unlock { minutes: 30 }).unwrap();
     assert!(watcher.0.abilities().produce);
@@ -223,9 +226,9 @@ fn nothing_is_written_unless_it_is_unlocked_and_locking_stops_producers() {
         count: None,
     };
     watcher.run(Command::StartProducer(plan)).unwrap();
-    watcher.until("it writes", |picture| picture.producers[0].acked > 0);
+    watcher.until("it writes", |snapshot| snapshot.producers[0].acked > 0);
     watcher.run(Command::Unlock { minutes: 0 }).unwrap();
-    watcher.until("it has stopped", |picture| !picture.producers[0].running);
+    watcher.until("it has stopped", |snapshot| !snapshot.producers[0].running);
     assert_eq!(refusal(delete.clone()), "LOCKED");
 
     watcher
@@ -235,26 +238,26 @@ fn nothing_is_written_unless_it_is_unlocked_and_locking_stops_producers() {
             ..Default::default()
         }))
         .unwrap();
-    watcher.until("reading needs no unlocking", |picture| {
-        picture
+    watcher.until("reading needs no unlocking", |snapshot| {
+        snapshot
             .browse
             .as_ref()
             .is_some_and(|browse| !browse.rows.is_empty())
     });
     watcher.run(Command::Unlock { minutes: 30 }).unwrap();
     assert_eq!(watcher.run(delete).unwrap().sentence, "Topic t is deleted.");
-    watcher.until("it is gone", |picture| picture.topic("t").is_none());
+    watcher.until("it is gone", |snapshot| snapshot.topic("t").is_none());
 }
 
 #[test]
-fn the_lock_shows_as_shut_although_nobody_reads_pictures() {
+fn relocking_is_published_even_if_snapshots_are_unread() {
     let cluster = Cluster::with_brokers(1).unwrap();
     let watcher = open(cluster.bootstrap());
     let until = |unlocked| {
         let turned = |_: &ClusterSnapshot| watcher.0.abilities().produce == unlocked;
         cluster.wait_until("the lock has turned", turned).unwrap();
     };
-    // The one picture that is asked for has the open lock, and stays unread.
+    // The only requested snapshot shows the cluster unlocked, and is never read.
     watcher.0.send(Command::Unlock { minutes: 30 });
     watcher.0.latest();
     until(true);
@@ -277,8 +280,8 @@ fn a_port_with_another_protocol_is_named() {
                     .and_then(|_| stream.write_all(answer));
             }
         });
-        watcher.until(expected, |picture| {
-            matches!(&picture.remote.as_ref().unwrap().state, RemoteState::Connecting { trouble: Some(trouble), .. } if trouble.what.ends_with(expected))
+        watcher.until(expected, |snapshot| {
+            matches!(&snapshot.remote.as_ref().unwrap().state, RemoteState::Connecting { trouble: Some(trouble), .. } if trouble.what.ends_with(expected))
         });
     }
 }

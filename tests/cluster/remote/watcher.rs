@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use klar::inspect::{ClusterSnapshot, Command, Done, Failure};
-use klar::source::Source as _;
-use klar_access::Access;
-use klar_cluster::sources::{Remote, RemoteSource};
+use klar::inspect::{ClusterSnapshot, Command, CommandSuccess, Failure};
+use klar::source::SnapshotSource as _;
+use klar_access::ClusterAccess;
+use klar_cluster::sources::{RemoteClusterConfig, RemoteSource};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub struct Watcher(pub RemoteSource);
 
 impl Watcher {
-    pub fn open(access: Access) -> Watcher {
-        let remote = Remote {
+    pub fn open(access: ClusterAccess) -> Watcher {
+        let remote = RemoteClusterConfig {
             name: "there".into(),
             marked: false,
             access,
@@ -29,22 +29,24 @@ impl Watcher {
     ) -> Arc<ClusterSnapshot> {
         let begun = Instant::now();
         loop {
-            let picture = self.0.latest();
-            if holds(&picture) {
-                return picture;
+            let snapshot = self.0.latest();
+            if holds(&snapshot) {
+                return snapshot;
             }
             assert!(
-                begun.elapsed() < PATIENCE,
+                begun.elapsed() < TIMEOUT,
                 "never: {what}\n{:?}",
-                picture.remote
+                snapshot.remote
             );
             std::thread::sleep(Duration::from_millis(20));
         }
     }
 
-    pub fn run(&self, command: Command) -> Result<Done, Failure> {
+    pub fn run(&self, command: Command) -> Result<CommandSuccess, Failure> {
         let id = self.0.send(command).unwrap();
-        let picture = self.until("the command ends", |picture| picture.outcome(id).is_some());
-        picture.outcome(id).unwrap().result.clone()
+        let snapshot = self.until("the command ends", |snapshot| {
+            snapshot.outcome(id).is_some()
+        });
+        snapshot.outcome(id).unwrap().result.clone()
     }
 }

@@ -1,14 +1,14 @@
-//! A broker on a memory disk, driven by hand: requests in, effects carried out, time as the target says.
+//! Drives a broker on a memory disk: sends requests, executes its effects, and advances time as the fuzz target says.
 
 use std::path::PathBuf;
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_broker::effect::Effect;
-use klar_broker::{Broker, BrokerConfig, ConnectionFacts, Listener, OpenError};
+use klar_broker::{Broker, BrokerConfig, BrokerOpenError, ConnectionInfo, Listener};
 use klar_inspect::Durability;
 use klar_storage::MemoryDisk;
-use klar_wire::fields::Side;
+use klar_wire::fields::FrameDirection;
 use klar_wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
@@ -32,7 +32,7 @@ pub struct Drive {
 
 impl Drive {
     /// Opens a broker on the disk.
-    pub fn open(disk: MemoryDisk, now: Time) -> Result<Drive, OpenError> {
+    pub fn open(disk: MemoryDisk, now: Time) -> Result<Drive, BrokerOpenError> {
         let config = BrokerConfig {
             id: BrokerId(1),
             voters: vec![BrokerId(1)],
@@ -59,7 +59,7 @@ impl Drive {
         let id = ConnectionId(self.next);
         self.next += 1;
         self.connections[slot] = id;
-        let facts = ConnectionFacts {
+        let facts = ConnectionInfo {
             peer: ([127, 0, 0, 1], 50_000).into(),
             local: ([127, 0, 0, 1], 9092).into(),
             own: false,
@@ -68,7 +68,7 @@ impl Drive {
         self.settle();
     }
 
-    /// Carries out effects until there are none; a closed connection is made anew.
+    /// Executes effects until there are none, reopening any closed connection.
     pub fn settle(&mut self) {
         loop {
             let effects = self.broker.effects();
@@ -89,7 +89,7 @@ impl Drive {
                         self.broker.on_cleaned(self.now, cleaning);
                     }
                     // There is no other broker, so what is sent to one is lost.
-                    Effect::Send { .. } | Effect::Hangup { .. } => {}
+                    Effect::Send { .. } | Effect::Disconnect { .. } => {}
                     Effect::Reply { .. }
                     | Effect::NoReply { .. }
                     | Effect::Compacted { .. }
@@ -101,7 +101,7 @@ impl Drive {
 
     /// Sends the request an input stands for, if it is long enough for one.
     pub fn request(&mut self, slot: usize, input: &[u8]) {
-        let Some((message, version, body)) = crate::pick(Side::Request, input) else {
+        let Some((message, version, body)) = crate::pick(FrameDirection::Request, input) else {
             return;
         };
         let key = ApiKey::from_code(message.key).expect("a key of the table");
@@ -109,7 +109,7 @@ impl Drive {
         self.send(slot, key, version, |writer| writer.piece(&body));
     }
 
-    /// Produces a batch, made right where a checksum would give it away.
+    /// Produces a batch after fixing its length, format version and checksum.
     pub fn produce(&mut self, batch: &[u8], acks: i16) {
         let mut batch = batch.to_vec();
         crate::seal(&mut batch);
@@ -157,7 +157,7 @@ impl Drive {
     }
 
     /// Lets time pass.
-    pub fn wait_ms(&mut self, ms: i64) {
+    pub fn backoff_ms(&mut self, ms: i64) {
         self.now = self.now.plus_ms(ms);
         self.broker.on_tick(self.now);
         self.settle();
@@ -188,7 +188,7 @@ pub fn disk_after(life: impl FnOnce(&mut Drive), clean: bool) -> MemoryDisk {
     });
     life(&mut drive);
     if clean {
-        drive.broker.stop_clean(drive.now);
+        drive.broker.shut_down_cleanly(drive.now);
         drive.settle();
     }
     disk

@@ -9,7 +9,7 @@ pub mod heap;
 
 use bytes::Bytes;
 use klar_wire::apis;
-use klar_wire::fields::Side;
+use klar_wire::fields::FrameDirection;
 use klar_wire::records::BatchHeader;
 use klar_wire::{DecodeError, Reader, Writer};
 
@@ -20,7 +20,7 @@ const SLACK_BYTES: usize = 512;
 pub struct Message {
     pub name: &'static str,
     pub key: i16,
-    pub side: Side,
+    pub side: FrameDirection,
     /// Decodes a body and drops it.
     pub decode: fn(Bytes, i16) -> Result<(), DecodeError>,
     /// Decodes, encodes, decodes and encodes again: both encodings must be the same bytes.
@@ -29,10 +29,10 @@ pub struct Message {
 
 macro_rules! side {
     (request) => {
-        Side::Request
+        FrameDirection::Request
     };
     (response) => {
-        Side::Response
+        FrameDirection::Response
     };
 }
 
@@ -68,7 +68,7 @@ macro_rules! rows {
 klar_wire::every_message!(rows);
 
 /// The message, version and body an input stands for; `None` if it is too short.
-pub fn pick(side: Side, input: &[u8]) -> Option<(&'static Message, i16, &[u8])> {
+pub fn pick(side: FrameDirection, input: &[u8]) -> Option<(&'static Message, i16, &[u8])> {
     let [api, version, body @ ..] = input else {
         return None;
     };
@@ -80,7 +80,7 @@ pub fn pick(side: Side, input: &[u8]) -> Option<(&'static Message, i16, &[u8])> 
 }
 
 /// Decodes one message within its budget, and settles it if it could be decoded.
-pub fn message(side: Side, input: &[u8]) {
+pub fn message(side: FrameDirection, input: &[u8]) {
     let Some((message, version, body)) = pick(side, input) else {
         return;
     };

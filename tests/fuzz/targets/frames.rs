@@ -14,8 +14,8 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
             return;
         };
         let body = whole.slice(reader.position()..);
-        if header.api_key == ApiKey::ApiVersions && !header.version_known() {
-            assert_eq!(apis::api_versions_answer_version(header.api_version), 0);
+        if header.api_key == ApiKey::ApiVersions && !header.is_version_supported() {
+            assert_eq!(apis::api_versions_response_version(header.api_version), 0);
             return;
         }
         let key = header.api_key as i16;

@@ -3,9 +3,9 @@
 //! Reading may fail, but it may not panic. The passwords are those of the seeds in `tests/access/keys`.
 #![no_main]
 
-use base64::Engine as _;
+use base64::ContainerEngine as _;
 use base64::prelude::BASE64_STANDARD;
-use klar_access::parsers::{Certificate, Identities, Store, Unlock, common_name};
+use klar_access::parsers::{ClientIdentities, ParsedX509, Store, Unlock, common_name};
 
 const STORE_PASSWORD: Option<&str> = Some("store-secret");
 const KEY_PASSWORD: Option<&str> = Some("key-secret");
@@ -34,11 +34,11 @@ fn read_store(bytes: &[u8], store_password: Option<&str>) {
         return;
     };
     for der in &store.certificates {
-        if let Ok(certificate) = Certificate::parse(der) {
+        if let Ok(certificate) = ParsedX509::parse(der) {
             certificate.rsa_bits();
             common_name(certificate.subject);
             common_name(certificate.issuer);
         }
     }
-    let _ = Identities::of(&store);
+    let _ = ClientIdentities::of(&store);
 }

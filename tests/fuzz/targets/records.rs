@@ -3,7 +3,7 @@
 
 use klar_base::ids::{LeaderEpoch, Offset};
 use klar_wire::records::{
-    BatchView, ProducedRules, batches, set_base, set_log_append_time, validate_produced,
+    BatchView, ValidationRules, batches, set_base, set_log_append_time, validate_produced,
 };
 
 /// How far a batch may expand here: far beyond any input, far below what hurts.
@@ -16,7 +16,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let mut sealed = input.to_vec();
     klar_fuzz::seal(&mut sealed);
     for keys_required in [false, true] {
-        let rules = ProducedRules {
+        let rules = ValidationRules {
             max_batch_bytes: LIMIT_BYTES,
             keys_required,
             timestamps_ms: None,

@@ -3,10 +3,10 @@
 
 use bytes::Bytes;
 use klar_wire::ApiKey;
-use klar_wire::fields::{MAX_NODES, Node, Side, describe};
+use klar_wire::fields::{FrameDirection, MAX_NODES, Node, describe};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
-    for side in [Side::Request, Side::Response] {
+    for side in [FrameDirection::Request, FrameDirection::Response] {
         let Some((message, version, frame)) = klar_fuzz::pick(side, input) else {
             return;
         };

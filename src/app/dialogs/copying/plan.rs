@@ -3,30 +3,30 @@
 use egui::{Button, Label, RichText, ScrollArea, Ui, vec2};
 use klar_inspect::{CopyForecast, CopyState, one_line};
 
-use super::say;
+use super::colored_line;
 use crate::dialogs::show_failure;
-use crate::scene::Scene;
-use crate::state::{ClusterWish, CopyLine, Dialog, MAX_COPIES};
-use crate::theme::{self, Theme, size, space};
+use crate::state::{ClusterListRequest, CopyStatusLine, DialogKind, MAX_COPIES};
+use crate::theme::{self, ColorTheme, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// The plan has this height from the start, so no button moves when it arrives, points.
+/// The plan's height in points. It is reserved from the start, so that no button moves when the plan arrives.
 const HEIGHT: f32 = 240.0;
 
-pub struct Planned {
-    pub line: CopyLine,
-    /// The target's name, where the copy needs it typed.
-    pub typed: String,
+pub struct CopyPlanReview {
+    pub line: CopyStatusLine,
+    /// The target's name as typed by the user, if the copy needs that confirmation.
+    pub typed_name: String,
 }
 
-pub enum Asked {
+pub enum PlanReviewAction {
     Back,
     StartOver,
-    Begin,
+    Start,
 }
 
-impl Planned {
-    pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) -> Option<Asked> {
+impl CopyPlanReview {
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) -> Option<PlanReviewAction> {
         let (order, state) = (&self.line.order, self.line.copying.state());
         let title = format!("Plan: from {} to {}", order.from.name, order.to.name);
         widgets::title(ui, &one_line(&title));
@@ -34,12 +34,12 @@ impl Planned {
         let area = ScrollArea::vertical().id_salt("plan").auto_shrink(false);
         let area = area.max_height(HEIGHT).min_scrolled_height(HEIGHT);
         area.show(ui, |ui| match &*state {
-            CopyState::Planned(planned) => forecast(ui, planned),
+            CopyState::Planned(planned) => draw_forecast(ui, planned),
             CopyState::Failed(failure) => show_failure(ui, failure),
             CopyState::Planning {
                 looked_at: read @ 1..,
             } => {
-                let read = format::counted(*read, "record");
+                let read = format::pluralize(*read, "record");
                 widgets::paragraph(ui, &format!("Looking for the slice: {read} read…"));
             }
             _ => _ = widgets::paragraph(ui, "Asking both clusters…"),
@@ -49,52 +49,56 @@ impl Planned {
             CopyState::Planned(forecast) => Some(forecast),
             _ => None,
         };
-        ui.horizontal(|ui| self.buttons(ui, scene, forecast)).inner
+        ui.horizontal(|ui| self.draw_buttons(ui, view, forecast))
+            .inner
     }
 
-    fn buttons(
+    fn draw_buttons(
         &mut self,
         ui: &mut Ui,
-        scene: &mut Scene<'_>,
+        view: &mut ViewContext<'_>,
         forecast: Option<&CopyForecast>,
-    ) -> Option<Asked> {
+    ) -> Option<PlanReviewAction> {
         let target = &self.line.order.to.name;
-        let may_write = self.line.may_write(&scene.state.clusters);
-        let has_room = scene.state.copies.has_room();
-        let clear = forecast.filter(|forecast| forecast.obstacles.is_empty());
-        let needs_name = clear.is_some_and(|forecast| needs_name(scene, target, forecast));
-        let can =
-            clear.is_some() && may_write && has_room && (!needs_name || self.typed == *target);
-        let mut asked = None;
+        let may_write = self.line.may_write(&view.state.clusters);
+        let has_room = view.state.copies.has_capacity();
+        let unobstructed = forecast.filter(|forecast| forecast.obstacles.is_empty());
+        let needs_name =
+            unobstructed.is_some_and(|forecast| needs_typed_name(view, target, forecast));
+        let can_start = unobstructed.is_some()
+            && may_write
+            && has_room
+            && (!needs_name || self.typed_name == *target);
+        let mut action = None;
         // As wide as the form's main button, so that a double click on that one cannot start the copy.
         let back = Button::new("Back").min_size(vec2(size::FIELD_NUMBER, size::CONTROL));
         if ui.add(back).clicked() {
-            asked = Some(Asked::Back);
+            action = Some(PlanReviewAction::Back);
         }
-        if widgets::primary_button_if(ui, can, "Start the copy").clicked() && can {
-            asked = Some(Asked::Begin);
+        if widgets::primary_button_if(ui, can_start, "Start the copy").clicked() && can_start {
+            action = Some(PlanReviewAction::Start);
         }
         if forecast.is_some_and(|one| one.resumes_after.is_some() || one.meets_unfinished)
             && widgets::button(ui, "Start over").clicked()
         {
-            asked = Some(Asked::StartOver);
+            action = Some(PlanReviewAction::StartOver);
         }
-        let warning = Theme::of(ui).warning;
+        let warning = ColorTheme::of(ui).warning;
         if !may_write {
             if widgets::button(ui, "Go there").clicked() {
-                scene.state.cluster_wish = Some(ClusterWish::Show(target.clone()));
-                if scene
+                view.state.cluster_request = Some(ClusterListRequest::Show(target.clone()));
+                if view
                     .state
                     .clusters
                     .iter()
                     .any(|one| one.shown && one.name == *target)
                 {
-                    scene.state.dialog = Some(Dialog::Unlock);
+                    view.state.dialog = Some(DialogKind::Unlock);
                 }
             }
-            say(ui, &format!("Unlock {target} first."), warning);
+            colored_line(ui, &format!("Unlock {target} first."), warning);
         } else if !has_room {
-            say(
+            colored_line(
                 ui,
                 &format!("{MAX_COPIES} copies are running. Wait for one."),
                 warning,
@@ -102,33 +106,33 @@ impl Planned {
         } else if needs_name {
             widgets::text_field(
                 ui,
-                &mut self.typed,
+                &mut self.typed_name,
                 "Name of the target",
                 size::FIELD_NUMBER,
             );
-            say(ui, &format!("Type {target} to confirm."), warning);
+            colored_line(ui, &format!("Type {target} to confirm."), warning);
         }
-        asked
+        action
     }
 }
 
 /// Writing to production needs the cluster's name typed, and so does replacing a remote group's offsets.
-fn needs_name(scene: &Scene<'_>, target: &str, forecast: &CopyForecast) -> bool {
+fn needs_typed_name(view: &ViewContext<'_>, target: &str, forecast: &CopyForecast) -> bool {
     let replaces = forecast.groups.iter().any(|group| group.replaced > 0);
-    let mut remote = scene.state.clusters.iter().filter(|one| !one.own);
-    remote.any(|one| one.name == target && (one.marked || replaces))
+    let mut remote = view.state.clusters.iter().filter(|one| !one.is_local);
+    remote.any(|one| one.name == target && (one.is_production || replaces))
 }
 
-fn forecast(ui: &mut Ui, forecast: &CopyForecast) {
-    let theme = Theme::of(ui);
+fn draw_forecast(ui: &mut Ui, forecast: &CopyForecast) {
+    let theme = ColorTheme::of(ui);
     for obstacle in &forecast.obstacles {
-        say(ui, &format::without_options(obstacle), theme.bad);
+        colored_line(ui, &format::without_options(obstacle), theme.bad);
     }
     if let Some(sentence) = forecast.resume_sentence() {
-        say(ui, &sentence, theme.text);
+        colored_line(ui, &sentence, theme.text);
     }
     for topic in &forecast.topics {
-        entry(
+        draw_entry(
             ui,
             &topic.topic.to_string(),
             &topic.summary(),
@@ -143,8 +147,8 @@ fn forecast(ui: &mut Ui, forecast: &CopyForecast) {
         }
     }
     for group in &forecast.groups {
-        let offsets = format::counted(group.offsets, "committed offset");
-        entry(
+        let offsets = format::pluralize(group.offsets, "committed offset");
+        draw_entry(
             ui,
             &format!("Group {}", group.group),
             &offsets,
@@ -153,12 +157,12 @@ fn forecast(ui: &mut Ui, forecast: &CopyForecast) {
     }
 }
 
-fn entry(ui: &mut Ui, name: &str, summary: &str, warnings: &[String]) {
+fn draw_entry(ui: &mut Ui, name: &str, summary: &str, warnings: &[String]) {
     ui.horizontal_wrapped(|ui| {
         widgets::heading(ui, &one_line(name));
         widgets::muted(ui, summary);
     });
     for warning in warnings {
-        say(ui, warning, Theme::of(ui).warning);
+        colored_line(ui, warning, ColorTheme::of(ui).warning);
     }
 }

@@ -1,15 +1,16 @@
-//! The first rows of a file, and above each column what it becomes.
+//! The preview of a file's first rows, with a drop-down above each column that says which part of the record it
+//! becomes.
 
 use egui::{Align, ComboBox, Layout, Rect, Role, ScrollArea, Ui, UiBuilder, WidgetInfo, vec2};
-use klar_formats::Sample;
-use klar_inspect::{Column, ColumnUse};
+use klar_formats::FormatSample;
+use klar_inspect::{ColumnUse, ImportColumn};
 
 use crate::forms::import::ImportForm;
-use crate::theme::{self, Theme, size, space};
+use crate::theme::{self, ColorTheme, size, space};
 use crate::widgets;
 
-/// What a column can become, with what that means.
-const USES: [(ColumnUse, &str, &str); 8] = [
+/// What a column can become, with its label and tooltip.
+const COLUMN_USES: [(ColumnUse, &str, &str); 8] = [
     (
         ColumnUse::Key,
         "Key",
@@ -36,20 +37,19 @@ const USES: [(ColumnUse, &str, &str); 8] = [
     (ColumnUse::Ignored, "Left out", "It is not in the record"),
 ];
 
-/// Rows that are shown.
-const ROWS: usize = 4;
-/// Height of a row, and the least and most a column is wide, points.
-const ROW: f32 = 17.0;
-const WIDTH: [f32; 2] = [128.0, 240.0];
+const PREVIEW_ROWS: usize = 4;
+/// The height of a row, and a column's minimum and maximum width, in points.
+const ROW_HEIGHT: f32 = 17.0;
+const COLUMN_WIDTH_RANGE: [f32; 2] = [128.0, 240.0];
 
-/// Draws the columns that are in sight, however many the file has.
-pub fn draw(ui: &mut Ui, form: &mut ImportForm, sample: &Sample) {
-    let columns = form.wished.columns.as_ref();
+/// Draws only the visible columns, however many the file has.
+pub fn draw(ui: &mut Ui, form: &mut ImportForm, sample: &FormatSample) {
+    let columns = form.overrides.columns.as_ref();
     let columns = columns.or(sample.reading.columns.as_ref());
     let columns = columns.cloned().unwrap_or_default();
     let rows = sample.examples.iter().map(Vec::len).max().unwrap_or(0);
-    let height = size::CONTROL + space::XS + ROW * (1 + rows.min(ROWS)) as f32;
-    let [least, most] = WIDTH;
+    let height = size::CONTROL + space::XS + ROW_HEIGHT * (1 + rows.min(PREVIEW_ROWS)) as f32;
+    let [least, most] = COLUMN_WIDTH_RANGE;
     let share = ui.available_width() / columns.len().max(1) as f32;
     let width = share.clamp(least, most);
     let mut chosen = None;
@@ -71,33 +71,35 @@ pub fn draw(ui: &mut Ui, form: &mut ImportForm, sample: &Sample) {
                     .max_rect(rect)
                     .layout(top_down);
                 let examples = sample.examples.get(index).map_or(&[][..], Vec::as_slice);
-                let picked = ui.scope_builder(place, |ui| column(ui, shown, examples));
-                chosen = chosen.or(picked.inner.map(|is| (index, is)));
+                let picked = ui.scope_builder(place, |ui| draw_column(ui, shown, examples));
+                chosen = chosen.or(picked.inner.map(|column_use| (index, column_use)));
             }
         });
-    if let Some((index, is)) = chosen {
-        form.use_column(&columns, index, is);
+    if let Some((index, column_use)) = chosen {
+        form.set_column_use(&columns, index, column_use);
     }
 }
 
-/// One column; what it is to become, if that was changed.
-fn column(ui: &mut Ui, column: &Column, examples: &[String]) -> Option<ColumnUse> {
-    let theme = Theme::of(ui);
+/// Draws one column. Returns its new use if the user changed it.
+fn draw_column(ui: &mut Ui, column: &ImportColumn, examples: &[String]) -> Option<ColumnUse> {
+    let theme = ColorTheme::of(ui);
     let width = ui.available_width();
     ui.spacing_mut().item_spacing.y = 0.0;
     let mut chosen = None;
-    let uses = USES.iter();
-    let current = uses.clone().find(|(is, ..)| *is == column.is);
+    let uses = COLUMN_USES.iter();
+    let current = uses
+        .clone()
+        .find(|(column_use, ..)| *column_use == column.is);
     let text = current.map_or("", |(_, text, _)| text);
     let list = ComboBox::from_id_salt("use")
         .selected_text(text)
         .width(width)
         .height(size::MENU)
         .show_ui(ui, |ui| {
-            for (is, text, means) in uses {
-                let response = ui.selectable_label(*is == column.is, *text);
-                if response.on_hover_text(*means).clicked() && *is != column.is {
-                    chosen = Some(*is);
+            for (column_use, text, tooltip) in uses {
+                let response = ui.selectable_label(*column_use == column.is, *text);
+                if response.on_hover_text(*tooltip).clicked() && *column_use != column.is {
+                    chosen = Some(*column_use);
                 }
             }
         });
@@ -105,14 +107,14 @@ fn column(ui: &mut Ui, column: &Column, examples: &[String]) -> Option<ColumnUse
     list.response
         .widget_info(|| WidgetInfo::labeled(Role::ComboBox, true, &name));
     ui.add_space(space::XS);
-    let ink = match column.is {
+    let color = match column.is {
         ColumnUse::Ignored => theme.muted,
         _ => theme.text,
     };
-    let cell = vec2(width, ROW);
-    widgets::name_cell(ui, &column.name, theme::small_heading(), ink, cell);
-    for example in examples.iter().take(ROWS) {
-        widgets::name_cell(ui, example, theme::mono_small(), ink, cell);
+    let cell = vec2(width, ROW_HEIGHT);
+    widgets::name_cell(ui, &column.name, theme::small_heading(), color, cell);
+    for example in examples.iter().take(PREVIEW_ROWS) {
+        widgets::name_cell(ui, example, theme::mono_small(), color, cell);
     }
     chosen
 }

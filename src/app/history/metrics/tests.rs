@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex};
-use klar_inspect::{BrokerSnapshot, PartitionSnapshot, TopicSnapshot, Totals};
+use klar_inspect::{BrokerSnapshot, ClusterTotals, PartitionSnapshot, TopicSnapshot};
 
 use super::*;
 
@@ -37,8 +37,8 @@ fn elected() -> EventKind {
     }
 }
 
-/// At a moment, with so many of three replicas in sync, so many failed produces, and these events of broker 2.
-fn picture(
+/// A snapshot with the given time, ISR size (of three replicas), failed produces and events of broker 2.
+fn snapshot(
     s: i64,
     in_sync: usize,
     failed_produces: u64,
@@ -58,7 +58,7 @@ fn picture(
         ..TopicSnapshot::default()
     };
     let event = |(at, (s, kind)): (usize, &(i64, EventKind))| {
-        Arc::new(Event {
+        Arc::new(ClusterEvent {
             number: at as u64 + 1,
             time: Time::from_ms(s * 1_000),
             broker: Some(BrokerId(2)),
@@ -69,28 +69,28 @@ fn picture(
         time: Time::from_ms(s * 1_000),
         brokers: vec![BrokerSnapshot::running(BrokerId(2))],
         topics: vec![Arc::new(topic)],
-        totals: Totals {
+        totals: ClusterTotals {
             failed_produces,
-            ..Totals::default()
+            ..ClusterTotals::default()
         },
         events: events.iter().enumerate().map(event).collect(),
         ..ClusterSnapshot::default()
     })
 }
 
-/// What is said once these pictures were seen, at the moment of the last one.
-fn told(seen: &[Arc<ClusterSnapshot>]) -> (String, Vec<String>) {
-    let mut history = History::default();
-    for picture in seen {
-        history.see(picture.time, picture.time, picture);
+/// The report after observing these snapshots, at the time of the last one.
+fn report_after(seen: &[Arc<ClusterSnapshot>]) -> (String, Vec<String>) {
+    let mut history = MetricsHistory::default();
+    for snapshot in seen {
+        history.observe(snapshot.time, snapshot.time, snapshot);
     }
     let last = seen.last().expect("there is one");
-    let metrics = Metrics::of(last, &history, last.time);
+    let metrics = HealthReport::new(last, &history, last.time);
     let words = metrics
         .all
         .iter()
-        .filter(|metric| metric.was.is_none_or(|was| was != metric.now));
-    let words = words.map(|metric| format!("{} {}", metric.name, metric.words()));
+        .filter(|metric| metric.before.is_none_or(|was| was != metric.now));
+    let words = words.map(|metric| format!("{} {}", metric.name, metric.label()));
     (metrics.since, words.collect())
 }
 
@@ -101,11 +101,11 @@ fn without_a_fault_the_last_minute_counts() {
         (70, isr(&[1, 2], &[1, 2, 3])),
     ];
     let seen = [
-        picture(0, 3, 0, &[]),
-        picture(5, 2, 4, &events[..1]),
-        picture(80, 3, 5, &events),
+        snapshot(0, 3, 0, &[]),
+        snapshot(5, 2, 4, &events[..1]),
+        snapshot(80, 3, 5, &events),
     ];
-    let (since, words) = told(&seen);
+    let (since, words) = report_after(&seen);
     assert_eq!(since, "in the last minute");
     assert_eq!(
         words,
@@ -126,11 +126,11 @@ fn after_a_fault_numbers_are_compared_with_those_before_it() {
         (101, elected()),
     ];
     let seen = [
-        picture(10, 3, 7, &[]),
-        picture(100, 3, 7, &events[..1]),
-        picture(102, 2, 19, &events),
+        snapshot(10, 3, 7, &[]),
+        snapshot(100, 3, 7, &events[..1]),
+        snapshot(102, 2, 19, &events),
     ];
-    let (since, words) = told(&seen);
+    let (since, words) = report_after(&seen);
     assert_eq!(since, "since broker 2 was killed");
     assert_eq!(
         words,
@@ -143,13 +143,13 @@ fn after_a_fault_numbers_are_compared_with_those_before_it() {
     );
     let mut later = (*seen[2]).clone();
     later.time = Time::from_ms(1_000_000);
-    let (since, _) = told(&[Arc::clone(&seen[0]), Arc::new(later)]);
+    let (since, _) = report_after(&[Arc::clone(&seen[0]), Arc::new(later)]);
     assert_eq!(since, "in the last minute", "that was long ago");
 }
 
 #[test]
-fn what_nobody_saw_before_is_not_made_up() {
-    let (_, words) = told(&[picture(100, 0, 3, &[(100, killed())])]);
+fn unknown_earlier_values_are_left_out() {
+    let (_, words) = report_after(&[snapshot(100, 0, 3, &[(100, killed())])]);
     let words = words.join(", ");
     assert_eq!(
         words,

@@ -1,11 +1,11 @@
-//! Which transactions are open, in trouble or over, on pictures of one topic.
+//! Tests of which transactions count as open, hanging or completed, on snapshots of one topic.
 
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, LeaderEpoch};
 use klar_inspect::{
-    Cell, CellKind, ConsumerPlan, ConsumerReads, ConsumerSnapshot, ConsumerState, GroupMember,
-    GroupOffset, GroupSnapshot, GroupType, PendingOffset, ReadFrom, TopicSnapshot,
+    CellKind, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState, GroupMember,
+    GroupOffset, GroupSnapshot, GroupType, PendingOffset, ReadFrom, RecordCell, TopicSnapshot,
 };
 
 use super::*;
@@ -61,7 +61,10 @@ fn shop(id: i64, state: TransactionState, open_s: i64, partitions: &[i32]) -> Tr
     }
 }
 
-fn picture(partitions: Vec<PartitionSnapshot>, known: Vec<TransactionSnapshot>) -> ClusterSnapshot {
+fn snapshot(
+    partitions: Vec<PartitionSnapshot>,
+    known: Vec<TransactionSnapshot>,
+) -> ClusterSnapshot {
     ClusterSnapshot {
         time: NOW,
         topics: vec![topic("payments", partitions)],
@@ -75,16 +78,16 @@ fn ago(seconds: i64) -> Time {
 }
 
 /// What each open transaction is called, where it writes, and what is wrong with it.
-fn listed(picture: &ClusterSnapshot) -> Vec<(String, String, Option<Trouble>)> {
-    let all = open(picture, NOW).into_iter();
-    all.map(|one| (one.name(), one.writes_to(), one.trouble))
+fn listed(snapshot: &ClusterSnapshot) -> Vec<(String, String, Option<TransactionProblem>)> {
+    let all = open_transactions(snapshot, NOW).into_iter();
+    all.map(|one| (one.name(), one.partitions_text(), one.problem))
         .collect()
 }
 
 #[test]
 fn an_open_transaction_has_the_name_of_its_id_and_all_its_partitions() {
     use TransactionState::{CompleteCommit, Ongoing};
-    let picture = picture(
+    let picture = snapshot(
         vec![partition(0, &[(4_003, 1_141, ago(1))]), partition(1, &[])],
         vec![
             shop(4_001, CompleteCommit, 20, &[]),
@@ -93,13 +96,13 @@ fn an_open_transaction_has_the_name_of_its_id_and_all_its_partitions() {
     );
     let expected = ("shop-3".to_owned(), "payments 0, 1".to_owned(), None);
     assert_eq!(listed(&picture), [expected]);
-    let producers = Producers::of(&picture);
+    let producers = TransactionsByProducer::new(&picture);
     assert_eq!(producers.name(ProducerId(4_001)), "shop-1");
     assert_eq!(producers.name(ProducerId(9)), "producer 9");
 }
 
 #[test]
-fn what_no_coordinator_will_end_hangs_and_comes_first() {
+fn a_transaction_without_a_coordinator_hangs_and_is_listed_first() {
     use TransactionState::{CompleteAbort, Ongoing};
     let partitions = vec![
         partition(0, &[(9, 700, ago(300)), (4_003, 1_141, ago(1))]),
@@ -112,37 +115,39 @@ fn what_no_coordinator_will_end_hangs_and_comes_first() {
         shop(4_002, CompleteAbort, 40, &[]),
         shop(4_003, Ongoing, 200, &[0]),
     ];
-    let mut picture = picture(partitions, known);
-    let hangs = Some(Trouble::Hangs);
+    let mut picture = snapshot(partitions, known);
+    let hangs = Some(TransactionProblem::Hanging);
     let all = [
         ("producer 9", "payments 0", hangs),
-        ("shop-3", "payments 0", Some(Trouble::Overdue)),
+        ("shop-3", "payments 0", Some(TransactionProblem::Overdue)),
         ("shop-2", "payments 1", hangs),
     ];
     let all = all.map(|(name, to, trouble)| (name.to_owned(), to.to_owned(), trouble));
     assert_eq!(listed(&picture), all);
-    // While coordinators are missing, nobody can say that.
+    // While coordinators are missing, it is unknown whether it hangs.
     let mut kept = partition(0, &[]);
     kept.leader = None;
-    picture.topics.insert(0, topic(STATE_TOPIC, vec![kept]));
-    assert_eq!(listed(&picture)[0].2, Some(Trouble::Unknown));
+    picture
+        .topics
+        .insert(0, topic(TRANSACTION_STATE_TOPIC, vec![kept]));
+    assert_eq!(listed(&picture)[0].2, Some(TransactionProblem::Unknown));
 }
 
 #[test]
 fn a_transaction_that_has_just_ended_does_not_hang() {
-    let picture = picture(
+    let picture = snapshot(
         vec![partition(0, &[(4_002, 1_100, ago(30))])],
         vec![shop(4_002, TransactionState::CompleteCommit, 1, &[])],
     );
     assert!(listed(&picture).is_empty());
 }
 
-fn reader(isolation: Isolation) -> ConsumerSnapshot {
+fn consumer(isolation: Isolation) -> ConsumerSnapshot {
     ConsumerSnapshot {
         id: 1,
         client_id: "ledger-1".into(),
         plan: ConsumerPlan {
-            reads: ConsumerReads::Standalone {
+            reads: ConsumerMode::Standalone {
                 topic: "payments".into(),
                 partition: None,
                 from: ReadFrom::Earliest,
@@ -214,24 +219,24 @@ fn a_group_waits_once_it_has_read_up_to_the_transaction() {
         (1_100, Isolation::ReadCommitted, None),
         (1_141, Isolation::ReadUncommitted, None),
     ] {
-        let mut picture = picture(
+        let mut picture = snapshot(
             vec![partition(0, &[(4_003, 1_141, ago(1))])],
             vec![shop(4_003, TransactionState::Ongoing, 8, &[0])],
         );
         picture.groups = vec![Arc::new(ledger(committed))];
-        picture.consumers = vec![reader(isolation)];
-        let open = open(&picture, NOW).remove(0);
-        let waiting = who_waits(&picture, &open);
-        let behind = waiting.first().map(|one| one.behind);
+        picture.consumers = vec![consumer(isolation)];
+        let open = open_transactions(&picture, NOW).remove(0);
+        let waiting = blocked_groups(&picture, &open);
+        let behind = waiting.first().map(|one| one.lag);
         assert_eq!(behind, waits, "{committed} {isolation:?}");
-        let offsets = will_commit(&picture, ProducerId(4_003));
+        let offsets = pending_offsets_text(&picture, ProducerId(4_003));
         assert_eq!(offsets, ["ledger: orders-2 @ 881"]);
     }
 }
 
 #[test]
-fn markers_before_a_transaction_are_nothing_to_read() {
-    let mut picture = picture(
+fn markers_before_a_transaction_do_not_count_as_unread() {
+    let mut picture = snapshot(
         vec![partition(
             0,
             &[(4_003, 1_141, ago(1)), (4_004, 1_150, ago(1))],
@@ -242,10 +247,10 @@ fn markers_before_a_transaction_are_nothing_to_read() {
         ],
     );
     picture.groups = vec![Arc::new(ledger(1_140))];
-    picture.consumers = vec![reader(Isolation::ReadCommitted)];
+    picture.consumers = vec![consumer(Isolation::ReadCommitted)];
     let behind = |picture: &ClusterSnapshot, nth: usize| {
-        let open = open(picture, NOW).remove(nth);
-        who_waits(picture, &open).first().map(|one| one.behind)
+        let open = open_transactions(picture, NOW).remove(nth);
+        blocked_groups(picture, &open).first().map(|one| one.lag)
     };
     assert_eq!(behind(&picture, 0), None, "there may be a record");
     picture.lanes = vec![lane(0, &[])];
@@ -256,19 +261,19 @@ fn markers_before_a_transaction_are_nothing_to_read() {
 }
 
 #[test]
-fn only_what_nobody_has_decided_can_be_aborted() {
+fn only_an_undecided_transaction_can_be_aborted() {
     use TransactionState::{Ongoing, PrepareCommit};
     for (state, can) in [(Ongoing, true), (PrepareCommit, false)] {
         let partitions = vec![partition(0, &[(4_003, 1_141, ago(1))])];
-        let picture = picture(partitions, vec![shop(4_003, state, 200, &[0])]);
-        let open = open(&picture, NOW).remove(0);
-        let trouble = can.then_some(Trouble::Overdue);
-        assert_eq!((open.can_abort(), open.trouble), (can, trouble));
+        let picture = snapshot(partitions, vec![shop(4_003, state, 200, &[0])]);
+        let open = open_transactions(&picture, NOW).remove(0);
+        let trouble = can.then_some(TransactionProblem::Overdue);
+        assert_eq!((open.can_abort(), open.problem), (can, trouble));
     }
 }
 
-fn lane(index: i32, spans: &[(i16, i64, i64)]) -> Arc<Lane> {
-    let cell = |offset: i64| Cell {
+fn lane(index: i32, spans: &[(i16, i64, i64)]) -> Arc<RecordLane> {
+    let cell = |offset: i64| RecordCell {
         offset: Offset(offset),
         key_hash: None,
         bytes: 1,
@@ -281,7 +286,7 @@ fn lane(index: i32, spans: &[(i16, i64, i64)]) -> Arc<Lane> {
         batches: vec![(Offset(*first), Offset(*marker))],
         marker: Some(Offset(*marker)),
     };
-    Arc::new(Lane {
+    Arc::new(RecordLane {
         topic: "payments".into(),
         partition: PartitionIndex(index),
         from: Offset(1_100),
@@ -294,15 +299,15 @@ fn lane(index: i32, spans: &[(i16, i64, i64)]) -> Arc<Lane> {
 }
 
 #[test]
-fn what_ended_in_several_partitions_is_one_transaction() {
-    let mut picture = picture(vec![partition(0, &[]), partition(1, &[])], Vec::new());
+fn spans_with_the_same_epoch_are_one_transaction() {
+    let mut picture = snapshot(vec![partition(0, &[]), partition(1, &[])], Vec::new());
     picture.lanes = vec![
         lane(0, &[(1, 1_100, 1_105), (2, 1_150, 1_160)]),
         lane(1, &[(2, 1_170, 1_173)]),
     ];
     let listed = |picture: &ClusterSnapshot| -> Vec<(usize, u64)> {
-        let all = ended(picture, "payments", 9).into_iter();
-        all.map(|one| (one.places.len(), one.records)).collect()
+        let all = completed_transactions(picture, "payments", 9).into_iter();
+        all.map(|one| (one.partitions.len(), one.records)).collect()
     };
     assert_eq!(listed(&picture), [(2, 13), (1, 5)]);
     // An older client keeps its epoch: which belong together is unknown.

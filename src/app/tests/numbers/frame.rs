@@ -1,4 +1,4 @@
-//! What one frame says: the texts that were painted with their places, and the names of its controls.
+//! The content of one frame: the painted texts with their positions, and the accessible names of its controls.
 
 use std::collections::BTreeMap;
 
@@ -6,28 +6,27 @@ use egui::epaint::Shape;
 use egui::{Pos2, Rangef, Rect};
 use egui_kittest::kittest::NodeT as _;
 
-use crate::rig::Window;
+use crate::harness::Window;
 
-/// A text and where it stands.
+/// A text and its position.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Said {
+pub struct PlacedText {
     pub text: String,
     pub at: Rect,
 }
 
-/// Everything a frame says.
 #[derive(Debug, Default)]
-pub struct Frame {
-    /// What is to be seen, word for word.
-    pub painted: Vec<Said>,
-    /// What is told to those who cannot see it.
-    pub names: Vec<Said>,
+pub struct FrameContent {
+    /// The visible texts, word for word.
+    pub painted: Vec<PlacedText>,
+    /// The accessible names.
+    pub names: Vec<PlacedText>,
 }
 
-impl Frame {
+impl FrameContent {
     /// Reads the frame the window drew last.
-    pub fn of(window: &Window) -> Frame {
-        let mut frame = Frame::default();
+    pub fn read(window: &Window) -> FrameContent {
+        let mut frame = FrameContent::default();
         for one in &window.output().shapes {
             gather(&one.shape, one.clip_rect, &mut frame.painted);
         }
@@ -39,13 +38,13 @@ impl Frame {
             };
             let corner = |x: f64, y: f64| Pos2::new(x as f32, y as f32);
             let at = Rect::from_min_max(corner(bounds.x0, bounds.y0), corner(bounds.x1, bounds.y1));
-            frame.names.push(Said { text, at });
+            frame.names.push(PlacedText { text, at });
         }
         frame
     }
 }
 
-fn gather(shape: &Shape, clip: Rect, into: &mut Vec<Said>) {
+fn gather(shape: &Shape, clip: Rect, into: &mut Vec<PlacedText>) {
     match shape {
         Shape::Vec(shapes) => {
             for shape in shapes {
@@ -54,9 +53,9 @@ fn gather(shape: &Shape, clip: Rect, into: &mut Vec<Said>) {
         }
         Shape::Text(text) => {
             let at = text.galley.rect.translate(text.pos.to_vec2());
-            // What lies outside is cut off by the part of the window it is in.
+            // Text outside the clip rectangle is not visible.
             if clip.intersects(at) {
-                into.push(Said {
+                into.push(PlacedText {
                     text: text.galley.text().to_owned(),
                     at,
                 });
@@ -66,65 +65,75 @@ fn gather(shape: &Shape, clip: Rect, into: &mut Vec<Said>) {
     }
 }
 
-/// A row of a table: what stands under each column's name.
-pub type Cells = BTreeMap<&'static str, String>;
+/// A table row: the text under each column's name.
+pub type CellsByColumn = BTreeMap<&'static str, String>;
 
-/// Points by which what stands in one line or one column may be off.
-const OFF: f32 = 4.0;
+/// How many points texts in the same line or column may be misaligned.
+const ALIGNMENT_TOLERANCE: f32 = 4.0;
 
-impl Frame {
-    /// What stands right of a label, in this part of the window across.
+impl FrameContent {
+    /// The text right of a label, within this horizontal range.
     pub fn fact(&self, label: &str, part: Rangef) -> Option<String> {
         let mut labels = self.painted.iter();
-        let label = labels.find(|said| said.text == label && part.contains(said.at.left()))?;
-        let beside = self.painted.iter().filter(|said| {
-            let gap = said.at.left() - label.at.right();
-            gap > 0.0 && gap < 140.0 && (said.at.top() - label.at.top()).abs() < OFF
+        let label =
+            labels.find(|placed| placed.text == label && part.contains(placed.at.left()))?;
+        let beside = self.painted.iter().filter(|placed| {
+            let gap = placed.at.left() - label.at.right();
+            gap > 0.0
+                && gap < 140.0
+                && (placed.at.top() - label.at.top()).abs() < ALIGNMENT_TOLERANCE
         });
         let nearest = beside.min_by(|a, b| a.at.left().total_cmp(&b.at.left()))?;
         Some(nearest.text.clone())
     }
 
-    /// What stands below a label and begins where it does, in this part of the window across.
+    /// The text below a label and left-aligned with it, within this horizontal range.
     pub fn below(&self, label: &str, part: Rangef) -> Option<String> {
         let mut labels = self.painted.iter();
-        let label = labels.find(|said| said.text == label && part.contains(said.at.left()))?;
-        let under = self.painted.iter().filter(|said| {
-            let gap = said.at.top() - label.at.bottom();
-            gap > -OFF && gap < 12.0 && (said.at.left() - label.at.left()).abs() < 1.5
+        let label =
+            labels.find(|placed| placed.text == label && part.contains(placed.at.left()))?;
+        let under = self.painted.iter().filter(|placed| {
+            let gap = placed.at.top() - label.at.bottom();
+            gap > -ALIGNMENT_TOLERANCE
+                && gap < 12.0
+                && (placed.at.left() - label.at.left()).abs() < 1.5
         });
         let nearest = under.min_by(|a, b| a.at.top().total_cmp(&b.at.top()))?;
         Some(nearest.text.clone())
     }
 
     /// The rows of the table with these columns.
-    pub fn table(&self, columns: &[&'static str]) -> Vec<Cells> {
+    pub fn table(&self, columns: &[&'static str]) -> Vec<CellsByColumn> {
         let Some(header) = self.header(columns) else {
             return Vec::new();
         };
         let edges: Vec<(&'static str, Rect)> = columns.iter().copied().zip(header).collect();
         let (left, right) = (edges[0].1.left(), edges[edges.len() - 1].1.right());
-        let mut rows: Vec<(f32, Cells)> = Vec::new();
-        for said in &self.painted {
-            let below = said.at.top() > edges[0].1.bottom();
-            if !below || said.at.left() < left - OFF || said.at.left() > right {
+        let mut rows: Vec<(f32, CellsByColumn)> = Vec::new();
+        for placed in &self.painted {
+            let below = placed.at.top() > edges[0].1.bottom();
+            if !below || placed.at.left() < left - ALIGNMENT_TOLERANCE || placed.at.left() > right {
                 continue;
             }
             let aligned = |place: &&(&str, Rect)| {
                 let (starts, ends) = (
-                    said.at.left() - place.1.left(),
-                    said.at.right() - place.1.right(),
+                    placed.at.left() - place.1.left(),
+                    placed.at.right() - place.1.right(),
                 );
                 starts.abs() < 1.5 || ends.abs() < 1.5
             };
             let Some((column, _)) = edges.iter().find(aligned) else {
                 continue;
             };
-            let middle = said.at.center().y;
-            let same = |row: &&mut (f32, Cells)| (row.0 - middle).abs() < OFF;
+            let middle = placed.at.center().y;
+            let same =
+                |row: &&mut (f32, CellsByColumn)| (row.0 - middle).abs() < ALIGNMENT_TOLERANCE;
             match rows.iter_mut().find(same) {
-                Some((_, cells)) => drop(cells.insert(column, said.text.clone())),
-                None => rows.push((middle, Cells::from([(*column, said.text.clone())]))),
+                Some((_, cells)) => drop(cells.insert(column, placed.text.clone())),
+                None => rows.push((
+                    middle,
+                    CellsByColumn::from([(*column, placed.text.clone())]),
+                )),
             }
         }
         let whole = rows.into_iter().map(|(_, cells)| cells);
@@ -133,18 +142,22 @@ impl Frame {
             .collect()
     }
 
-    /// Where the names of the columns stand, all in one line.
+    /// The positions of the column names, which are all in one line.
     fn header(&self, columns: &[&str]) -> Option<Vec<Rect>> {
-        let name = |said: &Said| said.text.trim_end_matches([' ', '↓', '↑']).to_owned();
-        let firsts = self.painted.iter().filter(|said| name(said) == columns[0]);
+        let name = |placed: &PlacedText| placed.text.trim_end_matches([' ', '↓', '↑']).to_owned();
+        let firsts = self
+            .painted
+            .iter()
+            .filter(|placed| name(placed) == columns[0]);
         for first in firsts {
             let line = columns.iter().map(|column| {
                 let mut all = self.painted.iter();
-                let found = all.find(|said| {
-                    let same_line = (said.at.center().y - first.at.center().y).abs() < OFF;
-                    name(said) == *column && same_line && said.at.left() >= first.at.left()
+                let found = all.find(|placed| {
+                    let same_line =
+                        (placed.at.center().y - first.at.center().y).abs() < ALIGNMENT_TOLERANCE;
+                    name(placed) == *column && same_line && placed.at.left() >= first.at.left()
                 });
-                found.map(|said| said.at)
+                found.map(|placed| placed.at)
             });
             if let Some(line) = line.collect() {
                 return Some(line);
@@ -154,8 +167,8 @@ impl Frame {
     }
 
     /// What is painted within a part of the window.
-    pub fn within(&self, part: Rect) -> impl Iterator<Item = &Said> {
-        let inside = move |said: &&Said| part.expand(1.0).contains(said.at.center());
+    pub fn within(&self, part: Rect) -> impl Iterator<Item = &PlacedText> {
+        let inside = move |placed: &&PlacedText| part.expand(1.0).contains(placed.at.center());
         self.painted.iter().filter(inside)
     }
 }

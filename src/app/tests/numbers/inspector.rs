@@ -1,17 +1,22 @@
-//! What the inspector says of a partition and of a broker.
+//! Checks the inspector's numbers for a partition and for a broker.
 
 use egui::Rangef;
 use klar_app::format::signed;
 use serde_json::Value;
 
-use super::frame::Frame;
-use super::rules::{INSPECTOR, TOPIC, Verdict, plural, size};
-use super::told::{self, Told, array, int};
+use super::frame::FrameContent;
+use super::printed_snapshot::{self, PrintedSnapshot, array, int};
+use super::rules::{ComparisonReport, INSPECTOR, TOPIC, plural, size};
 
 /// A partition in the inspector.
-pub fn partition_facts(verdict: &mut Verdict, frame: &Frame, told: &Told, index: i64) {
-    // Before there is such a partition nothing is said of it.
-    let Some((topic, p)) = told.partition(TOPIC, index) else {
+pub fn partition_facts(
+    report: &mut ComparisonReport,
+    frame: &FrameContent,
+    json: &PrintedSnapshot,
+    index: i64,
+) {
+    // Nothing is shown until the partition exists.
+    let Some((topic, p)) = json.partition(TOPIC, index) else {
         return;
     };
     let list = |field: &str| {
@@ -26,7 +31,7 @@ pub fn partition_facts(verdict: &mut Verdict, frame: &Frame, told: &Told, index:
         none if none.is_empty() => "none".to_owned(),
         some => some,
     };
-    let (isr, factor) = (told::isr(p), told::factor(p));
+    let (isr, factor) = (printed_snapshot::isr(p), printed_snapshot::factor(p));
     let thin = isr < factor;
     let leader = p["leader"].as_i64();
     let number = |field: &str| signed(int(&p[field]));
@@ -54,53 +59,53 @@ pub fn partition_facts(verdict: &mut Verdict, frame: &Frame, told: &Told, index:
         (
             "min.insync.replicas",
             "min.insync",
-            told::min_in_sync(topic).to_string(),
+            printed_snapshot::min_in_sync(topic).to_string(),
         ),
         ("log start", "Log start", number("log_start")),
         ("high watermark", "High watermark", number("high_watermark")),
         ("log end", "Log end", number("log_end")),
     ];
-    for (what, label, told) in facts {
-        verdict.there(what, frame.fact(label, INSPECTOR), told);
+    for (what, label, json) in facts {
+        report.expect_drawn(what, frame.fact(label, INSPECTOR), json);
     }
-    log_facts(verdict, frame, p);
+    log_facts(report, frame, p);
     for r in array(&p["replicas"]) {
-        let (lag, end) = told::lag(p, r);
+        let (lag, end) = printed_snapshot::lag(p, r);
         let name = format!(
             "Broker {}, {}, log end {end}, behind {lag}",
             r["broker"],
-            told::role(p, r)
+            printed_snapshot::role(p, r)
         );
         let beginning = format!("Broker {}, ", r["broker"]);
         let mut rows = frame.names.iter().map(|said| &said.text);
         let said = rows.find(|text| text.starts_with(&beginning) && text.contains(", log end "));
-        verdict.there("lag", said.cloned(), name);
+        report.expect_drawn("lag", said.cloned(), name);
     }
-    lag_cells(verdict, frame, p);
+    lag_cells(report, frame, p);
 }
 
-/// The replicas of a partition as they stand in the inspector's table, as far as they are in sight.
-fn lag_cells(verdict: &mut Verdict, frame: &Frame, p: &Value) {
+/// Checks the visible rows of the inspector's replica table.
+fn lag_cells(report: &mut ComparisonReport, frame: &FrameContent, p: &Value) {
     for row in frame.table(&["broker", "log end", "behind", "state"]) {
-        // What stands below the table is no row of it.
+        // Text below the table is not one of its rows.
         let Ok(id) = row["broker"].parse::<i64>() else {
             continue;
         };
         let mut replicas = array(&p["replicas"]).iter();
         let replica = replicas.find(|r| r["broker"] == id);
         let Some(r) = replica else { continue };
-        verdict.same("broker", row["broker"].clone(), r["broker"].to_string());
-        let (lag, end) = told::lag(p, r);
-        for (what, column, told) in [("log end", "log end", end), ("lag", "behind", lag)] {
+        report.expect_eq("broker", row["broker"].clone(), r["broker"].to_string());
+        let (lag, end) = printed_snapshot::lag(p, r);
+        for (what, column, json) in [("log end", "log end", end), ("lag", "behind", lag)] {
             if let Some(drawn) = row.get(column) {
-                verdict.same(what, drawn.clone(), told);
+                report.expect_eq(what, drawn.clone(), json);
             }
         }
     }
 }
 
-/// What else is known of its log, as far as it is in sight.
-fn log_facts(verdict: &mut Verdict, frame: &Frame, p: &Value) {
+/// Checks the visible facts about the partition's log.
+fn log_facts(report: &mut ComparisonReport, frame: &FrameContent, p: &Value) {
     let number = |field: &str| signed(int(&p[field]));
     let segments = array(&p["segments"]).len().to_string();
     let producers = usize::try_from(int(&p["producers"])).unwrap();
@@ -114,18 +119,24 @@ fn log_facts(verdict: &mut Verdict, frame: &Frame, p: &Value) {
         let from = format!("from offset {}", signed(int(&began[1])));
         (format!("Epoch {}", began[0]), from)
     });
-    let log = log.into_iter().map(|(w, l, told)| (w, l.to_owned(), told));
-    for (what, label, told) in log.chain(epochs.map(|(l, told)| ("epochs", l, told))) {
+    let log = log.into_iter().map(|(w, l, json)| (w, l.to_owned(), json));
+    for (what, label, json) in log.chain(epochs.map(|(l, json)| ("epochs", l, json))) {
         if let Some(said) = frame.fact(&label, INSPECTOR) {
-            verdict.same(what, said, told);
+            report.expect_eq(what, said, json);
         }
     }
 }
 
-/// What a broker is to the others, wherever that stands.
-pub fn broker_facts(verdict: &mut Verdict, frame: &Frame, told: &Told, id: i64, part: Rangef) {
-    let broker = told.broker(id).unwrap();
-    verdict.there("broker state", frame.fact("State", part), told.state(id));
+/// Checks a broker's role in the cluster, in the given part of the window.
+pub fn broker_facts(
+    report: &mut ComparisonReport,
+    frame: &FrameContent,
+    json: &PrintedSnapshot,
+    id: i64,
+    part: Rangef,
+) {
+    let broker = json.broker(id).unwrap();
+    report.expect_drawn("broker state", frame.fact("State", part), json.state(id));
     let registration = &broker["registration"];
     let to_others = match registration {
         Value::Null => "not registered",
@@ -134,23 +145,23 @@ pub fn broker_facts(verdict: &mut Verdict, frame: &Frame, told: &Told, id: i64, 
         _ => "in use",
     };
     let said = frame.fact("To the others", part);
-    verdict.there("registration", said, to_others.to_owned());
+    report.expect_drawn("registration", said, to_others.to_owned());
     if let Some(epoch) = registration["epoch"].as_i64() {
         let said = frame.fact("Broker epoch", part);
-        verdict.there("broker epoch", said, signed(epoch));
+        report.expect_drawn("broker epoch", said, signed(epoch));
     }
-    let (leads, holds) = told.held(id, false);
+    let (leads, holds) = json.leader_and_replica_counts(id, false);
     let said = frame.fact("Leads", part);
-    verdict.there("leads", said, format!("{leads} of {holds}"));
-    let (all_leads, all_holds) = told.held(id, true);
+    report.expect_drawn("leads", said, format!("{leads} of {holds}"));
+    let (all_leads, all_holds) = json.leader_and_replica_counts(id, true);
     let internal =
         (all_holds > holds).then(|| format!("{} of {}", all_leads - leads, all_holds - holds));
-    verdict.same(
+    report.expect_eq(
         "leads internal",
         frame.fact("Leads internal", part),
         internal,
     );
-    let quorum = &told.0["quorum"];
+    let quorum = &json.0["quorum"];
     let mut voters = array(&quorum["replicas"]).iter();
     let place = voters.find(|one| one["broker"] == id);
     let role = match place {
@@ -159,20 +170,25 @@ pub fn broker_facts(verdict: &mut Verdict, frame: &Frame, told: &Told, id: i64, 
         _ => "observer".to_owned(),
     };
     let said = frame.fact("In the quorum", part);
-    verdict.there("controller", said, role);
+    report.expect_drawn("controller", said, role);
     let lag = place.and_then(|one| one["lag"].as_u64());
     let lag = lag.filter(|lag| *lag > 0).map(|lag| {
         let records = plural(usize::try_from(lag).unwrap(), "record");
         format!("{records} behind")
     });
-    verdict.same("metadata lag", frame.fact("Metadata", part), lag);
+    report.expect_eq("metadata lag", frame.fact("Metadata", part), lag);
 }
 
-/// What the inspector says of a broker by itself.
-pub fn process_facts(verdict: &mut Verdict, frame: &Frame, told: &Told, id: i64) {
-    let broker = told.broker(id).unwrap();
+/// Checks the broker's local facts in the inspector.
+pub fn process_facts(
+    report: &mut ComparisonReport,
+    frame: &FrameContent,
+    json: &PrintedSnapshot,
+    id: i64,
+) {
+    let broker = json.broker(id).unwrap();
     let address = format!("{}:{}", broker["host"].as_str().unwrap(), broker["port"]);
-    // What just happened may push them out of sight.
+    // The list of recent events may push them out of view.
     for (what, label, value) in [
         ("port", "Listens on", address),
         (
@@ -183,13 +199,13 @@ pub fn process_facts(verdict: &mut Verdict, frame: &Frame, told: &Told, id: i64)
         ("log size", "Log size", size(&broker["log_bytes"])),
     ] {
         if let Some(said) = frame.fact(label, INSPECTOR) {
-            verdict.same(what, said, value);
+            report.expect_eq(what, said, value);
         }
     }
     for setting in array(&broker["settings"]) {
         let (name, value) = (setting[0].as_str().unwrap(), setting[1].as_str().unwrap());
         if let Some(said) = frame.below(name, INSPECTOR) {
-            verdict.same("setting", said, value.to_owned());
+            report.expect_eq("setting", said, value.to_owned());
         }
     }
 }

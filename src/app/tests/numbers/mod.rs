@@ -1,17 +1,18 @@
-//! V1: each frame is one immutable picture, and every number in it is the one `klar ctl snapshot` prints of that picture.
+//! V1: each frame shows one immutable snapshot, and every number in it is the one that `klar ctl snapshot` prints for
+//! that snapshot.
 //!
-//! Not compared are rates, curves, flights and how long steps took, which several pictures tell together, and the
-//! sentences of events, which `klar ctl events` prints word for word. Any other number that stands for itself in a view
-//! this draws or in the inspector fails the test until it is compared.
+//! Rates, curves, request animations and step durations are not compared, because they are derived from several
+//! snapshots. Neither are event sentences, which `klar ctl events` prints word for word. Any other standalone number in
+//! a view drawn here or in the inspector fails the test until it is compared.
 //!
-//! A frame is read as its user does: what is painted, where it stands, and what is told to those who cannot see it.
-//! It is held against the printed JSON of the picture it was drawn from, through every fault there is.
+//! A frame is read as a user would read it: what is painted, where it is, and its accessibility text. It is compared
+//! with the printed JSON of the snapshot it was drawn from, under every kind of fault.
 
 pub mod frame;
 mod inspector;
+pub mod printed_snapshot;
 mod rules;
 mod tables;
-pub mod told;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,42 +24,41 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use frame::Frame;
+use frame::FrameContent;
 use klar_app::App;
-use klar_app::state::{Selection, TopicChoices, TopicTab, UiState, ViewKey};
+use klar_app::state::{SelectedItem, TopicTab, TopicViewOptions, UiState, ViewKey};
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
-use klar_cluster::control::{Ask, socket_of};
+use klar_cluster::control::{ControlRequest, socket_path};
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig, ClusterEnd};
 use klar_inspect::*;
-use klar_source::{Abilities, Source};
-pub use rules::{Shown, TOPIC};
-use rules::{judge, legend};
-use told::Told;
+use klar_source::{SnapshotSource, SourceCapabilities};
+use printed_snapshot::PrintedSnapshot;
+pub use rules::{TOPIC, TestScreen};
+use rules::{compare_frame, legend};
 
-use crate::fixture::made;
-use crate::rig::{SIZES, Window, window_on};
-use crate::story::Still;
+use crate::failover_story::FixedSnapshotSource;
+use crate::fixture::fake_topic;
+use crate::harness::{SIZES, Window, window_on};
 
-/// The longest anything awaited may take.
-const PATIENCE: Duration = Duration::from_secs(90);
-/// Frames drawn at each stage of the faulty run after what it waits for has come.
-const LINGER: usize = ROUND.len();
+const TIMEOUT: Duration = Duration::from_secs(90);
+/// The number of frames drawn at each stage of the faulty run after its condition holds.
+const EXTRA_FRAMES: usize = SCREENS.len();
 
-/// The live cluster, with a note of the picture that was read last: the one the frame is drawn from.
-struct Noted {
+/// The live source, which also remembers the snapshot that was read last: the one the frame is drawn from.
+struct SnapshotSpySource {
     live: LiveSource,
     drawn: Rc<RefCell<Arc<ClusterSnapshot>>>,
 }
 
-impl Source for Noted {
+impl SnapshotSource for SnapshotSpySource {
     fn latest(&self) -> Arc<ClusterSnapshot> {
-        let picture = self.live.latest();
-        *self.drawn.borrow_mut() = Arc::clone(&picture);
-        picture
+        let snapshot = self.live.latest();
+        *self.drawn.borrow_mut() = Arc::clone(&snapshot);
+        snapshot
     }
 
-    fn set_focus(&self, focus: Focus) {
+    fn set_focus(&self, focus: SnapshotFocus) {
         self.live.set_focus(focus);
     }
 
@@ -66,7 +66,7 @@ impl Source for Noted {
         self.live.send(command)
     }
 
-    fn abilities(&self) -> Abilities {
+    fn abilities(&self) -> SourceCapabilities {
         self.live.abilities()
     }
 
@@ -75,73 +75,73 @@ impl Source for Noted {
     }
 }
 
-/// Has a window show something.
-fn show(state: &mut UiState, shown: Shown) {
+/// Makes the window show a screen.
+fn show(state: &mut UiState, screen: TestScreen) {
     state.open_broker = None;
     state.open_topic = None;
-    let partition = |index| Selection::Partition(TOPIC.into(), PartitionIndex(index));
+    let partition = |index| SelectedItem::Partition(TOPIC.into(), PartitionIndex(index));
     let id = |number: i64| i32::try_from(number).unwrap();
-    let broker = |number| Selection::Broker(BrokerId(id(number)));
-    match shown {
-        Shown::Cluster(index) => {
+    let broker = |number| SelectedItem::Broker(BrokerId(id(number)));
+    match screen {
+        TestScreen::Cluster(index) => {
             state.go_to(ViewKey::Cluster);
             state.select(partition(id(index)));
         }
-        Shown::Broker(number) => {
+        TestScreen::Broker(number) => {
             state.go_to(ViewKey::Cluster);
             state.select(broker(number));
         }
-        Shown::Page(number) => state.open_broker(BrokerId(id(number))),
-        Shown::Topics(number) => {
+        TestScreen::Page(number) => state.open_broker(BrokerId(id(number))),
+        TestScreen::Topics(number) => {
             state.go_to(ViewKey::Topics);
             state.select(broker(number));
         }
-        Shown::Log(index) => {
+        TestScreen::Log(index) => {
             state.open_topic(TOPIC);
-            let choices = TopicChoices {
+            let choices = TopicViewOptions {
                 tab: TopicTab::Log,
-                ..TopicChoices::default()
+                ..TopicViewOptions::default()
             };
-            state.set_choices(TOPIC, choices);
+            state.set_topic_options(TOPIC, choices);
             state.select(partition(id(index)));
         }
-        Shown::Storage(index) => {
+        TestScreen::Storage(index) => {
             state.go_to(ViewKey::Storage);
             state.select(partition(id(index)));
         }
     }
 }
 
-/// Everything that is shown in turn.
-const ROUND: [Shown; 12] = [
-    Shown::Cluster(0),
-    Shown::Page(1),
-    Shown::Log(1),
-    Shown::Broker(2),
-    Shown::Topics(2),
-    Shown::Cluster(1),
-    Shown::Page(2),
-    Shown::Storage(0),
-    Shown::Broker(3),
-    Shown::Log(2),
-    Shown::Page(3),
-    Shown::Cluster(2),
+/// The screens that are shown in turn.
+const SCREENS: [TestScreen; 12] = [
+    TestScreen::Cluster(0),
+    TestScreen::Page(1),
+    TestScreen::Log(1),
+    TestScreen::Broker(2),
+    TestScreen::Topics(2),
+    TestScreen::Cluster(1),
+    TestScreen::Page(2),
+    TestScreen::Storage(0),
+    TestScreen::Broker(3),
+    TestScreen::Log(2),
+    TestScreen::Page(3),
+    TestScreen::Cluster(2),
 ];
 
-/// A window on a cluster that runs, whose every frame is judged.
-pub struct Watched {
+/// A window on a running cluster, whose every frame is checked.
+pub struct CheckedWindow {
     cluster: Cluster,
     pub source: LiveSource,
     pub window: Window,
     drawn: Rc<RefCell<Arc<ClusterSnapshot>>>,
     frames: usize,
-    /// Event numbers and times of the pictures that were judged.
+    /// The event numbers and times of the snapshots that were checked.
     moments: BTreeSet<(u64, i64)>,
     compared: BTreeMap<&'static str, usize>,
 }
 
-impl Watched {
-    pub fn open(dir: &Path) -> Watched {
+impl CheckedWindow {
+    pub fn open(dir: &Path) -> CheckedWindow {
         let cluster = Cluster::start(ClusterConfig {
             data_dir: Some(dir.to_path_buf()),
             listen: Ipv4Addr::LOCALHOST.into(),
@@ -154,13 +154,13 @@ impl Watched {
         .unwrap();
         let source = LiveSource::new(cluster.link.clone());
         let drawn = Rc::new(RefCell::new(source.latest()));
-        let noted = Noted {
+        let noted = SnapshotSpySource {
             live: source.clone(),
             drawn: Rc::clone(&drawn),
         };
-        // What changes by time alone stands at the picture's time, so it can be compared, too.
-        let app = App::new(Box::new(noted), None).with_still_clock();
-        Watched {
+        // Values that depend only on the time use the snapshot's time, so that they can be compared too.
+        let app = App::new(Box::new(noted), None).with_frozen_clock();
+        CheckedWindow {
             cluster,
             source,
             window: window_on(app, SIZES[0], true),
@@ -175,86 +175,88 @@ impl Watched {
         self.source.send(command).unwrap();
     }
 
-    /// Draws the next of the round and reads the frame.
-    pub fn draw(&mut self) -> (Shown, Frame) {
-        let shown = ROUND[self.frames % ROUND.len()];
+    /// Draws the next screen and reads the frame.
+    pub fn draw(&mut self) -> (TestScreen, FrameContent) {
+        let screen = SCREENS[self.frames % SCREENS.len()];
         self.frames += 1;
-        show(self.window.state_mut().state_mut(), shown);
-        // A view knows how much room it has from its second frame on.
+        show(self.window.state_mut().state_mut(), screen);
+        // A view knows its available space only from its second frame on.
         self.window.step();
         self.window.step();
-        (shown, Frame::of(&self.window))
+        (screen, FrameContent::read(&self.window))
     }
 
-    /// Draws a frame and holds it against the print of its picture.
-    pub fn look(&mut self) -> Arc<ClusterSnapshot> {
-        let (shown, frame) = self.draw();
-        let picture = Arc::clone(&self.drawn.borrow());
-        let told = Told::of(&picture);
-        let mut verdict = judge(&frame, &told, shown);
-        legend(&mut verdict, &frame, &told);
+    /// Draws a frame and compares it with the JSON of its snapshot.
+    pub fn check_frame(&mut self) -> Arc<ClusterSnapshot> {
+        let (screen, frame) = self.draw();
+        let snapshot = Arc::clone(&self.drawn.borrow());
+        let json = PrintedSnapshot::from_snapshot(&snapshot);
+        let mut verdict = compare_frame(&frame, &json, screen);
+        legend(&mut verdict, &frame, &json);
         assert!(
-            verdict.faults.is_empty(),
-            "{shown:?} at event {}:\n{}",
-            picture.event_number,
-            verdict.faults.join("\n")
+            verdict.mismatches.is_empty(),
+            "{screen:?} at event {}:\n{}",
+            snapshot.event_number,
+            verdict.mismatches.join("\n")
         );
-        self.moments.insert((picture.event_number, picture.time.0));
+        self.moments
+            .insert((snapshot.event_number, snapshot.time.0));
         for (what, times) in verdict.compared {
             *self.compared.entry(what).or_default() += times;
         }
-        picture
+        snapshot
     }
 
-    /// Judges frame after frame until a picture is as it should be, and some more.
-    pub fn until(&mut self, what: &str, test: impl Fn(&ClusterSnapshot) -> bool) {
+    /// Checks frame after frame until a snapshot passes the test, and then some more.
+    pub fn check_until(&mut self, what: &str, test: impl Fn(&ClusterSnapshot) -> bool) {
         let begun = Instant::now();
-        while !test(&self.look()) {
-            assert!(begun.elapsed() < PATIENCE, "{what} did not happen");
+        while !test(&self.check_frame()) {
+            assert!(begun.elapsed() < TIMEOUT, "{what} did not happen");
         }
-        for _ in 0..LINGER {
-            self.look();
+        for _ in 0..EXTRA_FRAMES {
+            self.check_frame();
         }
     }
 
-    /// Holds frames against what the socket of `klar ctl` prints until one is the same: at rest, that is the next.
-    fn rests_as_ctl_tells(&mut self) {
+    /// Compares frames with what the `klar ctl` socket returns until one matches. On an idle cluster, the next one
+    /// does.
+    fn check_against_ctl(&mut self) {
         let begun = Instant::now();
         let mut same = BTreeSet::new();
-        while same.len() < ROUND.len() {
-            let told = self.asked();
-            let (shown, frame) = self.draw();
+        while same.len() < SCREENS.len() {
+            let json = self.ctl_snapshot();
+            let (screen, frame) = self.draw();
             let number = self.drawn.borrow().event_number;
-            let verdict = judge(&frame, &told, shown);
-            if verdict.faults.is_empty() && told.number("event_number") == number as i64 {
-                same.insert((self.frames - 1) % ROUND.len());
+            let verdict = compare_frame(&frame, &json, screen);
+            if verdict.mismatches.is_empty() && json.number("event_number") == number as i64 {
+                same.insert((self.frames - 1) % SCREENS.len());
             }
-            let faults = verdict.faults.join("\n");
-            assert!(begun.elapsed() < PATIENCE, "{shown:?}:\n{faults}");
+            let faults = verdict.mismatches.join("\n");
+            assert!(begun.elapsed() < TIMEOUT, "{screen:?}:\n{faults}");
         }
     }
 
-    /// Draws what is open until it says something.
-    pub fn says(&mut self, words: &str) {
+    /// Draws the current screen until it shows this text.
+    pub fn wait_for_text(&mut self, words: &str) {
         let begun = Instant::now();
         loop {
             self.window.step();
-            let frame = Frame::of(&self.window);
+            let frame = FrameContent::read(&self.window);
             if frame.names.iter().any(|said| said.text.contains(words)) {
                 return;
             }
-            assert!(begun.elapsed() < PATIENCE, "{words:?} was never said");
+            assert!(begun.elapsed() < TIMEOUT, "{words:?} was never said");
         }
     }
 
-    /// What `klar ctl snapshot` is answered.
-    pub fn asked(&self) -> Told {
-        Told(ask(&self.cluster, &Ask::Snapshot)["snapshot"].take())
+    /// The response to `klar ctl snapshot`.
+    pub fn ctl_snapshot(&self) -> PrintedSnapshot {
+        PrintedSnapshot(ctl_request(&self.cluster, &ControlRequest::Snapshot)["snapshot"].take())
     }
 
-    /// Has a command run as `klar ctl` does, and waits for its end.
+    /// Runs a command as `klar ctl` does, and waits for it to finish.
     pub fn run(&self, command: Command) {
-        let answer = ask(&self.cluster, &Ask::Run { command });
+        let answer = ctl_request(&self.cluster, &ControlRequest::Run { command });
         assert!(answer["done"].is_object(), "{answer}");
     }
 
@@ -264,9 +266,9 @@ impl Watched {
     }
 }
 
-/// What a running cluster answers over the socket of `klar ctl`.
-pub fn ask(cluster: &Cluster, ask: &Ask) -> serde_json::Value {
-    let socket = socket_of(&cluster.facts.dir);
+/// Sends a request to a running cluster over the `klar ctl` socket, and returns the response.
+pub fn ctl_request(cluster: &Cluster, ask: &ControlRequest) -> serde_json::Value {
+    let socket = socket_path(&cluster.facts.dir);
     let mut stream = UnixStream::connect(socket).unwrap();
     let line = serde_json::to_string(ask).unwrap();
     stream.write_all(format!("{line}\n").as_bytes()).unwrap();
@@ -301,79 +303,79 @@ pub fn producer(name: &str, topic: &str, rate: f64) -> Command {
     })
 }
 
-pub fn partitions(picture: &ClusterSnapshot) -> impl Iterator<Item = &PartitionSnapshot> {
-    let topics = picture.topics.iter();
+pub fn partitions(snapshot: &ClusterSnapshot) -> impl Iterator<Item = &PartitionSnapshot> {
+    let topics = snapshot.topics.iter();
     topics.flat_map(|topic| &topic.partitions)
 }
 
-pub fn all_in_sync(picture: &ClusterSnapshot) -> bool {
+pub fn all_in_sync(snapshot: &ClusterSnapshot) -> bool {
     let whole = |p: &PartitionSnapshot| p.leader.is_some() && p.isr.len() == p.replicas.len();
-    picture.topics.len() == 2 && partitions(picture).all(whole)
+    snapshot.topics.len() == 2 && partitions(snapshot).all(whole)
 }
 
-fn end(picture: &ClusterSnapshot) -> i64 {
-    partitions(picture).map(|p| p.high_watermark.0).sum()
+fn end(snapshot: &ClusterSnapshot) -> i64 {
+    partitions(snapshot).map(|p| p.high_watermark.0).sum()
 }
 
 #[test]
-fn every_number_in_a_frame_is_the_snapshots() {
+fn every_number_in_a_frame_matches_the_snapshot() {
     let dir = tempfile::tempdir().unwrap();
-    let mut watched = Watched::open(dir.path());
-    watched.send(topic(TOPIC, 3, 3));
-    watched.send(topic("payments", 2, 2));
-    watched.until("the topics", all_in_sync);
-    watched.send(producer("orders-gen", TOPIC, 900.0));
-    watched.send(producer("payments-gen", "payments", 150.0));
-    watched.until("records", |p| end(p) > 1_000);
+    let mut checked = CheckedWindow::open(dir.path());
+    checked.send(topic(TOPIC, 3, 3));
+    checked.send(topic("payments", 2, 2));
+    checked.check_until("the topics", all_in_sync);
+    checked.send(producer("orders-gen", TOPIC, 900.0));
+    checked.send(producer("payments-gen", "payments", 150.0));
+    checked.check_until("records", |p| end(p) > 1_000);
 
     let [one, two, three] = [1, 2, 3].map(BrokerId);
     let (a, b) = (one, three);
-    watched.send(Command::SlowLink { a, b, delay_ms: 40 });
-    watched.until("a slow link", |p| p.links.len() == 2);
-    watched.send(Command::KillBroker { broker: two });
+    checked.send(Command::SlowLink { a, b, delay_ms: 40 });
+    checked.check_until("a slow link", |p| p.links.len() == 2);
+    checked.send(Command::KillBroker { broker: two });
     let leads = |p: &ClusterSnapshot, id| partitions(p).any(|one| one.leader == Some(id));
-    watched.until("a failover", |p| !leads(p, two));
+    checked.check_until("a failover", |p| !leads(p, two));
     let buried = |p: &ClusterSnapshot| {
         let mut replicas = partitions(p).flat_map(|one| &one.replicas);
         replicas.any(|replica| replica.from_files)
     };
-    watched.until("what its files hold", buried);
-    watched.send(Command::HealLinks);
-    watched.send(Command::RestartBroker { broker: two });
-    watched.until("it to be back", all_in_sync);
+    checked.check_until("what its files hold", buried);
+    checked.send(Command::HealLinks);
+    checked.send(Command::RestartBroker { broker: two });
+    checked.check_until("it to be back", all_in_sync);
 
-    watched.send(Command::CutLink {
+    checked.send(Command::CutLink {
         from: three,
         to: one,
         both_ways: true,
     });
-    watched.until("a cut link", |p| p.links.iter().any(|link| link.cut));
-    watched.send(Command::KillBroker { broker: one });
-    watched.until("another one's end", |p| !leads(p, one));
-    watched.send(Command::HealLinks);
-    watched.send(Command::RestartBroker { broker: one });
-    watched.until("all to be well", all_in_sync);
+    checked.check_until("a cut link", |p| p.links.iter().any(|link| link.cut));
+    checked.send(Command::KillBroker { broker: one });
+    checked.check_until("another one's end", |p| !leads(p, one));
+    checked.send(Command::HealLinks);
+    checked.send(Command::RestartBroker { broker: one });
+    checked.check_until("all to be well", all_in_sync);
 
-    for producer in watched.source.latest().producers.clone() {
-        watched.send(Command::StopProducer { id: producer.id });
+    for producer in checked.source.latest().producers.clone() {
+        checked.send(Command::StopProducer { id: producer.id });
     }
-    watched.until("rest", |p| p.producers.iter().all(|one| !one.running));
-    watched.rests_as_ctl_tells();
-    saw_everything(&watched);
-    watched.close();
+    checked.check_until("rest", |p| p.producers.iter().all(|one| !one.running));
+    checked.check_against_ctl();
+    assert_full_coverage(&checked);
+    checked.close();
 }
 
-/// It was no blind run: many pictures and events, and every kind of number among them.
-fn saw_everything(watched: &Watched) {
-    let events: BTreeSet<u64> = watched.moments.iter().map(|(event, _)| *event).collect();
+/// Checks that the run covered many snapshots and events, and every kind of number.
+fn assert_full_coverage(checked: &CheckedWindow) {
+    let events: BTreeSet<u64> = checked.moments.iter().map(|(event, _)| *event).collect();
     println!(
         "{} frames of {} pictures at {} event numbers: {:?}",
-        watched.frames,
-        watched.moments.len(),
+        checked.frames,
+        checked.moments.len(),
         events.len(),
-        watched.compared
+        checked.compared
     );
-    assert!(watched.moments.len() > 5 * ROUND.len() && events.len() > 10);
+    assert!(checked.moments.len() > 5 * SCREENS.len() && events.len() > 10);
     for kind in [
         "health",
         "event number",
@@ -398,22 +400,22 @@ fn saw_everything(watched: &Watched) {
         "key",
         "other keys",
     ] {
-        let times = watched.compared.get(kind).copied().unwrap_or(0);
+        let times = checked.compared.get(kind).copied().unwrap_or(0);
         assert!(times > 0, "no frame said anything of {kind}");
     }
 }
 
-/// What is noticed first in the frames of a window that draws one picture while another one is printed.
-fn noticed(drawn: &ClusterSnapshot, printed: &ClusterSnapshot) -> Vec<String> {
-    let still = Still(Arc::new(drawn.clone()));
-    let app = App::new(Box::new(still), None).with_still_clock();
+/// The first mismatches found when the window draws one snapshot and another one is printed.
+fn first_mismatches(drawn: &ClusterSnapshot, printed: &ClusterSnapshot) -> Vec<String> {
+    let still = FixedSnapshotSource(Arc::new(drawn.clone()));
+    let app = App::new(Box::new(still), None).with_frozen_clock();
     let mut window = window_on(app, SIZES[0], true);
-    let told = Told::of(printed);
-    for shown in ROUND {
-        show(window.state_mut().state_mut(), shown);
+    let json = PrintedSnapshot::from_snapshot(printed);
+    for screen in SCREENS {
+        show(window.state_mut().state_mut(), screen);
         window.step();
         window.step();
-        let faults = judge(&Frame::of(&window), &told, shown).faults;
+        let faults = compare_frame(&FrameContent::read(&window), &json, screen).mismatches;
         if !faults.is_empty() {
             return faults;
         }
@@ -421,17 +423,17 @@ fn noticed(drawn: &ClusterSnapshot, printed: &ClusterSnapshot) -> Vec<String> {
     Vec::new()
 }
 
-/// The first partition of the topic, to be changed.
-fn first(picture: &mut ClusterSnapshot) -> &mut PartitionSnapshot {
-    let mut topics = picture.topics.iter_mut();
+/// The topic's first partition, for modification.
+fn first(snapshot: &mut ClusterSnapshot) -> &mut PartitionSnapshot {
+    let mut topics = snapshot.topics.iter_mut();
     let topic = topics.find(|topic| topic.name == TOPIC).unwrap();
     &mut Arc::make_mut(topic).partitions[0]
 }
 
 type Tamper = fn(&mut ClusterSnapshot);
 
-/// One number each.
-const WRONG: &[(&str, Tamper)] = &[
+/// Each entry changes one number.
+const TAMPERINGS: &[(&str, Tamper)] = &[
     ("log end", |p| first(p).log_end += 1),
     ("log start", |p| first(p).log_start += 1),
     ("high watermark", |p| first(p).high_watermark += -1),
@@ -480,17 +482,20 @@ const WRONG: &[(&str, Tamper)] = &[
 
 #[test]
 fn a_wrong_number_in_a_frame_is_noticed() {
-    let topics = vec![made(TOPIC, 3, 4_711, 10.0), made("payments", 2, 900, 1.0)];
+    let topics = vec![
+        fake_topic(TOPIC, 3, 4_711, 10.0),
+        fake_topic("payments", 2, 900, 1.0),
+    ];
     let fixture = crate::cluster::healthy(topics, 3, 3);
     let printed = fixture.latest();
-    let faults = noticed(&printed, &printed);
+    let faults = first_mismatches(&printed, &printed);
     assert!(faults.is_empty(), "nothing is wrong: {faults:#?}");
     assert!(first(&mut printed.as_ref().clone()).log_end > Offset(10));
-    for (what, tamper) in WRONG {
+    for (what, tamper) in TAMPERINGS {
         let mut drawn = printed.as_ref().clone();
         tamper(&mut drawn);
         assert!(drawn != *printed, "{what} was changed");
-        let faults = noticed(&drawn, &printed);
+        let faults = first_mismatches(&drawn, &printed);
         assert!(!faults.is_empty(), "{what} was wrong and nobody noticed");
     }
 }

@@ -1,4 +1,4 @@
-//! Compares what a frame says with what the snapshot tells, sentence by sentence and cell by cell.
+//! Compares a frame with the printed snapshot, sentence by sentence and cell by cell.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,51 +6,56 @@ use egui::Rangef;
 use klar_app::format::{bytes, count, signed};
 use serde_json::Value;
 
-use super::frame::{Frame, Said};
+use super::frame::{FrameContent, PlacedText};
 use super::inspector::{broker_facts, partition_facts, process_facts};
+use super::printed_snapshot::{self, PrintedSnapshot, array, int};
 use super::tables::{lanes, page, storage, topics};
-use super::told::{self, Told, array, int};
 
-/// Where the inspector lies in a window of 1440 points, across.
+/// The inspector's horizontal range in a window that is 1440 points wide.
 pub const INSPECTOR: Rangef = Rangef {
     min: 1_140.0,
     max: 1_440.0,
 };
-/// Where the view in the middle lies.
+/// The central area's horizontal range.
 pub const MIDDLE: Rangef = Rangef {
     min: 180.0,
     max: 1_140.0,
 };
-/// Where the timeline begins, down.
+/// The y coordinate at which the timeline begins.
 const TIMELINE: f32 = 770.0;
 
-/// What was compared, and what was not as it should be.
+/// What was compared, and what did not match.
 #[derive(Debug, Default)]
-pub struct Verdict {
-    pub faults: Vec<String>,
+pub struct ComparisonReport {
+    pub mismatches: Vec<String>,
     /// How often each kind of number was compared.
     pub compared: BTreeMap<&'static str, usize>,
-    /// What was drawn of it, as it was read.
-    pub said: Vec<String>,
+    /// The drawn texts that were compared.
+    pub compared_texts: Vec<String>,
 }
 
-impl Verdict {
-    /// Something drawn, beside what was told.
-    pub fn same<T: PartialEq + std::fmt::Debug>(&mut self, what: &'static str, drawn: T, told: T) {
+impl ComparisonReport {
+    /// Compares a drawn value with the expected one.
+    pub fn expect_eq<T: PartialEq + std::fmt::Debug>(
+        &mut self,
+        what: &'static str,
+        drawn: T,
+        printed: T,
+    ) {
         *self.compared.entry(what).or_default() += 1;
-        self.said.push(format!("{drawn:?}"));
-        if drawn != told {
-            let fault = format!("{what}: the window says {drawn:?}, the snapshot {told:?}");
-            self.faults.push(fault);
+        self.compared_texts.push(format!("{drawn:?}"));
+        if drawn != printed {
+            let fault = format!("{what}: the window says {drawn:?}, the snapshot {printed:?}");
+            self.mismatches.push(fault);
         }
     }
 
-    /// Finds numbers that stand for themselves in the view or the inspector and were compared with nothing.
-    fn leaves_none_out(&mut self, frame: &Frame, shown: Shown) {
+    /// Reports standalone numbers in the view or the inspector that were not compared with anything.
+    fn check_all_numbers_compared(&mut self, frame: &FrameContent, screen: TestScreen) {
         for painted in &frame.painted {
             let (text, x) = (painted.text.as_str(), painted.at.left());
-            // The scale above lanes says where offsets lie; the lanes' own numbers are in their text alternative.
-            let scale = matches!(shown, Shown::Log(_)) && MIDDLE.contains(x);
+            // The scale above the lanes only marks offsets; the lanes' own numbers are in their accessibility text.
+            let scale = matches!(screen, TestScreen::Log(_)) && MIDDLE.contains(x);
             let below = painted.at.top() > TIMELINE;
             let number = text.trim_start_matches(['\u{2212}', '+']);
             let number = number.trim_end_matches(|c: char| c.is_ascii_alphabetic() || c == ' ');
@@ -59,36 +64,40 @@ impl Verdict {
                     .bytes()
                     .all(|b| b.is_ascii_digit() || b",.".contains(&b));
             let in_sight = MIDDLE.contains(x) || INSPECTOR.contains(x);
-            if !is_number || scale || below || !in_sight || is_of_time(text) {
+            if !is_number || scale || below || !in_sight || is_rate_or_duration(text) {
                 continue;
             }
             let quoted = format!("\"{text}\"");
-            if !self.said.iter().any(|said| said.contains(&quoted)) {
+            if !self
+                .compared_texts
+                .iter()
+                .any(|said| said.contains(&quoted))
+            {
                 let fault = format!(
-                    "nobody compares {text:?}, at {:?} of {shown:?}",
+                    "nobody compares {text:?}, at {:?} of {screen:?}",
                     painted.at.min
                 );
-                self.faults.push(fault);
+                self.mismatches.push(fault);
             }
         }
     }
 
-    /// Something that must be drawn.
-    pub fn there(&mut self, what: &'static str, drawn: Option<String>, told: String) {
-        self.same(what, drawn, Some(told));
+    /// Compares a value that must be drawn.
+    pub fn expect_drawn(&mut self, what: &'static str, drawn: Option<String>, printed: String) {
+        self.expect_eq(what, drawn, Some(printed));
     }
 }
 
-/// It says how much happened in a time, or how long something took: what several pictures tell together.
-fn is_of_time(text: &str) -> bool {
+/// Whether a text is a rate or a duration, which are derived from several snapshots.
+fn is_rate_or_duration(text: &str) -> bool {
     [" ms", " s", " min", "/s"]
         .iter()
         .any(|end| text.ends_with(end))
 }
 
-/// What a frame shows in its middle and at its right.
+/// What a frame shows in its central area and in the inspector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shown {
+pub enum TestScreen {
     /// All brokers, and a partition of `orders`.
     Cluster(i64),
     /// All brokers, and one of them.
@@ -105,48 +114,55 @@ pub enum Shown {
 
 pub const TOPIC: &str = "orders";
 
-/// Everything a frame says of `told`, whatever it shows, and what it must say because it shows that.
-pub fn judge(frame: &Frame, told: &Told, shown: Shown) -> Verdict {
-    let mut verdict = Verdict::default();
-    everywhere(&mut verdict, frame, told);
-    match shown {
-        Shown::Cluster(index) => {
-            cluster(&mut verdict, frame, told);
-            partition_facts(&mut verdict, frame, told, index);
+/// Compares everything in a frame with the snapshot, and checks that the frame has all that its screen must show.
+pub fn compare_frame(
+    frame: &FrameContent,
+    printed: &PrintedSnapshot,
+    screen: TestScreen,
+) -> ComparisonReport {
+    let mut report = ComparisonReport::default();
+    everywhere(&mut report, frame, printed);
+    match screen {
+        TestScreen::Cluster(index) => {
+            cluster(&mut report, frame, printed);
+            partition_facts(&mut report, frame, printed, index);
         }
-        Shown::Broker(id) => {
-            cluster(&mut verdict, frame, told);
-            broker_facts(&mut verdict, frame, told, id, INSPECTOR);
-            process_facts(&mut verdict, frame, told, id);
+        TestScreen::Broker(id) => {
+            cluster(&mut report, frame, printed);
+            broker_facts(&mut report, frame, printed, id, INSPECTOR);
+            process_facts(&mut report, frame, printed, id);
         }
-        Shown::Page(id) => {
-            broker_facts(&mut verdict, frame, told, id, MIDDLE);
-            page(&mut verdict, frame, told, id);
+        TestScreen::Page(id) => {
+            broker_facts(&mut report, frame, printed, id, MIDDLE);
+            page(&mut report, frame, printed, id);
         }
-        Shown::Topics(id) => {
-            topics(&mut verdict, frame, told);
-            broker_facts(&mut verdict, frame, told, id, INSPECTOR);
-            process_facts(&mut verdict, frame, told, id);
+        TestScreen::Topics(id) => {
+            topics(&mut report, frame, printed);
+            broker_facts(&mut report, frame, printed, id, INSPECTOR);
+            process_facts(&mut report, frame, printed, id);
         }
-        Shown::Log(index) => {
-            lanes(&mut verdict, frame, told);
-            partition_facts(&mut verdict, frame, told, index);
+        TestScreen::Log(index) => {
+            lanes(&mut report, frame, printed);
+            partition_facts(&mut report, frame, printed, index);
         }
-        Shown::Storage(index) => {
-            storage(&mut verdict, frame, told);
-            partition_facts(&mut verdict, frame, told, index);
+        TestScreen::Storage(index) => {
+            storage(&mut report, frame, printed);
+            partition_facts(&mut report, frame, printed, index);
         }
     }
-    // The legend is compared with the lanes of its own picture alone: what is printed later has those of another view.
+    // The legend is compared only with the lanes of its own snapshot, because a snapshot printed later has those of
+    // another view.
     let keys = names_of_keys(frame).chain(after(frame, "Keys: "));
-    verdict.said.extend(keys.map(|said| format!("{said:?}")));
-    verdict.leaves_none_out(frame, shown);
-    verdict
+    report
+        .compared_texts
+        .extend(keys.map(|said| format!("{said:?}")));
+    report.check_all_numbers_compared(frame, screen);
+    report
 }
 
 /// The legend of keys: each name belongs to a record in the lanes, and the rest is counted.
-pub fn legend(verdict: &mut Verdict, frame: &Frame, told: &Told) {
-    let cells = told
+pub fn legend(report: &mut ComparisonReport, frame: &FrameContent, printed: &PrintedSnapshot) {
+    let cells = printed
         .list("lanes")
         .iter()
         .flat_map(|lane| array(&lane["cells"]));
@@ -154,78 +170,81 @@ pub fn legend(verdict: &mut Verdict, frame: &Frame, told: &Told) {
     let mut named = 0;
     for name in names_of_keys(frame) {
         let hash = i64::from(klar_base::ids::murmur2(name.as_bytes()));
-        verdict.same("key", hashes.contains(&hash).then_some(name), Some(name));
+        report.expect_eq("key", hashes.contains(&hash).then_some(name), Some(name));
         named += 1;
     }
     let rest = hashes.len().saturating_sub(named);
     if let Some(said) = after(frame, "Keys: ") {
-        let told = match named {
+        let printed = match named {
             0 => plural(rest, "key"),
             _ => format!("{} more", count(rest as u64)),
         };
-        verdict.same("other keys", said.to_owned(), told);
+        report.expect_eq("other keys", said.to_owned(), printed);
     }
 }
 
-fn names_of_keys(frame: &Frame) -> impl Iterator<Item = &str> {
+fn names_of_keys(frame: &FrameContent) -> impl Iterator<Item = &str> {
     let names = frame.names.iter();
     names.filter_map(|said| said.text.strip_prefix("Follow key "))
 }
 
 /// The top bar, the navigation and the timeline.
-fn everywhere(verdict: &mut Verdict, frame: &Frame, told: &Told) {
+fn everywhere(report: &mut ComparisonReport, frame: &FrameContent, printed: &PrintedSnapshot) {
     let health = after(frame, "Health: ").map(str::to_owned);
-    verdict.there("health", health, told_health(told));
-    let total = told.list("brokers").iter().map(|b| int(&b["log_bytes"]));
+    report.expect_drawn("health", health, expected_health(printed));
+    let total = printed.list("brokers").iter().map(|b| int(&b["log_bytes"]));
     let total = bytes(u64::try_from(total.sum::<i64>()).unwrap());
-    let own_topics = told.list("topics").iter();
+    let own_topics = printed.list("topics").iter();
     let own_topics = own_topics.filter(|topic| topic["internal"] == false);
     let numbers = [
         (
             "brokers",
             "Cluster, ",
-            told.list("brokers").len().to_string(),
+            printed.list("brokers").len().to_string(),
         ),
         ("topics", "Topics, ", own_topics.count().to_string()),
         ("log size of all", "Storage, ", total),
         (
             "event number",
             "Timeline, ",
-            signed(told.number("event_number")),
+            signed(printed.number("event_number")),
         ),
     ];
     for (what, name, number) in numbers {
-        verdict.there(what, after(frame, name).map(str::to_owned), number);
+        report.expect_drawn(what, after(frame, name).map(str::to_owned), number);
     }
-    for broker in told.list("brokers") {
+    for broker in printed.list("brokers") {
         let id = int(&broker["id"]);
-        let word = match told.state(id).as_str() {
-            "running" if told.is_controller(id) => "controller".to_owned(),
-            "running" if told.is_fenced(id) => "fenced".to_owned(),
+        let word = match printed.state(id).as_str() {
+            "running" if printed.is_controller(id) => "controller".to_owned(),
+            "running" if printed.is_fenced(id) => "fenced".to_owned(),
             "running" => format!(":{}", broker["port"]),
             state => state.to_owned(),
         };
         let name = format!("Broker {id}, {word}");
         let said = frame.names.iter().any(|said| said.text == name);
-        verdict.same("broker state", said.then_some(name.clone()), Some(name));
+        report.expect_eq("broker state", said.then_some(name.clone()), Some(name));
     }
-    let events = format!("{} events", told.list("events").len());
+    let events = format!("{} events", printed.list("events").len());
     let said = after(frame, "Timeline: ").and_then(|rest| rest.split(", ").next());
-    verdict.there("events", said.map(str::to_owned), events);
+    report.expect_drawn("events", said.map(str::to_owned), events);
 }
 
-fn told_health(told: &Told) -> String {
-    let brokers = told.list("brokers");
-    let up = brokers.iter().filter(|b| told.is_up(int(&b["id"]))).count();
+fn expected_health(printed: &PrintedSnapshot) -> String {
+    let brokers = printed.list("brokers");
+    let up = brokers
+        .iter()
+        .filter(|b| printed.is_up(int(&b["id"])))
+        .count();
     let mut words = vec![format!("{up} of {} brokers", brokers.len())];
-    words.push(match told.0["controller"].as_i64() {
+    words.push(match printed.0["controller"].as_i64() {
         Some(id) => format!("controller {id}"),
         None => "no controller".to_owned(),
     });
     for (internal, sign) in [(false, ""), (true, " (internal)")] {
-        let all = told.partitions(true).into_iter();
+        let all = printed.partitions(true).into_iter();
         let all = all.filter(|(topic, _)| topic["internal"] == internal);
-        let ills = told.ills(all.map(|(_, p)| p));
+        let ills = printed.problem_counts(all.map(|(_, p)| p));
         let names = ["without leader", "under-replicated", "in trouble"];
         let ills = ills.into_iter().zip(names).filter(|(n, _)| *n > 0);
         words.extend(ills.map(|(number, name)| format!("{number} {name}{sign}")));
@@ -233,16 +252,16 @@ fn told_health(told: &Told) -> String {
     words.join(" · ")
 }
 
-/// What follows the beginning of the first name that begins so.
-pub fn after<'a>(frame: &'a Frame, beginning: &str) -> Option<&'a str> {
+/// The rest of the first accessible name that starts with `beginning`.
+pub fn after<'a>(frame: &'a FrameContent, beginning: &str) -> Option<&'a str> {
     let mut names = frame.names.iter();
     names.find_map(|said| said.text.strip_prefix(beginning))
 }
 
 /// All brokers with their replicas and links.
-fn cluster(verdict: &mut Verdict, frame: &Frame, told: &Told) {
-    let partitions = told.partitions(false).len();
-    let users = told.list("topics").iter();
+fn cluster(report: &mut ComparisonReport, frame: &FrameContent, printed: &PrintedSnapshot) {
+    let partitions = printed.partitions(false).len();
+    let users = printed.list("topics").iter();
     let users = users.filter(|topic| topic["internal"] == false);
     let (topics, partitions) = (
         plural(users.count(), "topic"),
@@ -250,27 +269,27 @@ fn cluster(verdict: &mut Verdict, frame: &Frame, told: &Told) {
     );
     let head = format!("{topics} · {partitions}");
     let said = frame.painted.iter().any(|said| said.text == head);
-    verdict.same("topics", said.then_some(&head), Some(&head));
-    for broker in told.list("brokers") {
+    report.expect_eq("topics", said.then_some(&head), Some(&head));
+    for broker in printed.list("brokers") {
         let id = int(&broker["id"]);
         let beginning = format!("Broker {id} in the cluster: ");
         let said = after(frame, &beginning).map(str::to_owned);
-        verdict.there("broker head", said, told_head(told, id));
+        report.expect_drawn("broker head", said, expected_card_header(printed, id));
     }
-    if let Some(epoch) = told.0["quorum"]["epoch"].as_i64()
-        && told.0["controller"].is_i64()
+    if let Some(epoch) = printed.0["quorum"]["epoch"].as_i64()
+        && printed.0["controller"].is_i64()
     {
         let badge = format!("Controller · epoch {epoch}");
         let said = frame.painted.iter().any(|said| said.text == badge);
-        verdict.same("controller", said.then_some(&badge), Some(&badge));
+        report.expect_eq("controller", said.then_some(&badge), Some(&badge));
     }
-    for (topic, p) in told.partitions(false) {
+    for (topic, p) in printed.partitions(false) {
         for r in array(&p["replicas"]) {
-            replica(verdict, frame, topic, p, r);
+            replica(report, frame, topic, p, r);
         }
     }
-    links(verdict, frame, told);
-    gauges(verdict, frame, told);
+    links(report, frame, printed);
+    gauges(report, frame, printed);
 }
 
 pub fn plural(number: usize, noun: &str) -> String {
@@ -278,21 +297,21 @@ pub fn plural(number: usize, noun: &str) -> String {
     format!("{} {noun}{s}", count(number as u64))
 }
 
-fn told_head(told: &Told, id: i64) -> String {
-    let mut parts = vec![told.state(id)];
-    if !told.is_up(id) {
-        parts.extend(told.ended(id));
+fn expected_card_header(printed: &PrintedSnapshot, id: i64) -> String {
+    let mut parts = vec![printed.state(id)];
+    if !printed.is_up(id) {
+        parts.extend(printed.stopped_ago(id));
     }
-    if told.is_fenced(id) {
+    if printed.is_fenced(id) {
         parts.push("fenced".to_owned());
     }
-    if told.is_controller(id) {
+    if printed.is_controller(id) {
         parts.push("controller".to_owned());
     }
     let mut rows = Vec::new();
-    for (_, p) in told.partitions(false) {
+    for (_, p) in printed.partitions(false) {
         let held = array(&p["replicas"]).iter().filter(|r| r["broker"] == id);
-        rows.extend(held.map(|r| told::role(p, r)));
+        rows.extend(held.map(|r| printed_snapshot::role(p, r)));
     }
     let leads = rows.iter().filter(|role| **role == "leader").count();
     let replicas = plural(rows.len(), "replica");
@@ -301,33 +320,45 @@ fn told_head(told: &Told, id: i64) -> String {
 }
 
 /// A replica's sentence, and what is painted in its row.
-fn replica(verdict: &mut Verdict, frame: &Frame, topic: &Value, p: &Value, r: &Value) {
+fn replica(
+    report: &mut ComparisonReport,
+    frame: &FrameContent,
+    topic: &Value,
+    p: &Value,
+    r: &Value,
+) {
     let name = format!("{}-{}", topic["name"].as_str().unwrap(), p["index"]);
     let beginning = format!("{name} on broker {}: ", r["broker"]);
     let mut names = frame.names.iter();
     let said = names.find(|said| said.text.starts_with(&beginning));
     let parts = said.map(|said| said.text[beginning.len()..].to_owned());
-    let expected = told::replica_parts(topic, p, r);
-    verdict.there("replica", parts, expected.join(", "));
+    let expected = printed_snapshot::replica_parts(topic, p, r);
+    report.expect_drawn("replica", parts, expected.join(", "));
     for (kind, sign) in [
         ("log end", "log end "),
         ("high watermark", "high watermark "),
         ("leader epoch", "leader epoch "),
         ("behind", " behind its leader"),
     ] {
-        let told = expected.iter().any(|part| part.contains(sign));
-        *verdict.compared.entry(kind).or_default() += usize::from(told);
+        let printed = expected.iter().any(|part| part.contains(sign));
+        *report.compared.entry(kind).or_default() += usize::from(printed);
     }
     if let Some(said) = said {
-        painted_row(verdict, frame, said, p, r);
+        painted_row(report, frame, said, p, r);
     }
 }
 
 /// The numbers painted in a replica's row are its log end and what its note counts.
-fn painted_row(verdict: &mut Verdict, frame: &Frame, said: &Said, p: &Value, r: &Value) {
-    let end = told::known(p, r, "log_end");
+fn painted_row(
+    report: &mut ComparisonReport,
+    frame: &FrameContent,
+    said: &PlacedText,
+    p: &Value,
+    r: &Value,
+) {
+    let end = printed_snapshot::known(p, r, "log_end");
     let waiting = int(&p["log_end"]) - int(&p["high_watermark"]);
-    let lacks = told::behind(p, r).unwrap_or(0);
+    let lacks = printed_snapshot::behind(p, r).unwrap_or(0);
     let by = if lacks > 0 {
         format!("\u{2212}{}", signed(lacks))
     } else {
@@ -337,41 +368,49 @@ fn painted_row(verdict: &mut Verdict, frame: &Frame, said: &Said, p: &Value, r: 
         let text = painted.text.as_str();
         let number = text.trim_start_matches(['\u{2212}', '+']);
         if !number.is_empty() && number.bytes().all(|b| b.is_ascii_digit() || b == b',') {
-            let told = if text == number {
+            let printed = if text == number {
                 signed(end)
             } else {
                 by.clone()
             };
-            verdict.same("painted offset", text.to_owned(), told);
+            report.expect_eq("painted offset", text.to_owned(), printed);
         } else if text.ends_with(" waiting") {
-            let told = format!("{} waiting", signed(waiting));
-            verdict.same("waiting", text.to_owned(), told);
+            let printed = format!("{} waiting", signed(waiting));
+            report.expect_eq("waiting", text.to_owned(), printed);
         } else if text.starts_with("ISR ") && text.contains('/') {
-            let told = format!("ISR {}/{}", told::isr(p), told::factor(p));
-            verdict.same("ISR", text.to_owned(), told);
+            let printed = format!(
+                "ISR {}/{}",
+                printed_snapshot::isr(p),
+                printed_snapshot::factor(p)
+            );
+            report.expect_eq("ISR", text.to_owned(), printed);
         }
     }
 }
 
-fn links(verdict: &mut Verdict, frame: &Frame, told: &Told) {
-    let ids: Vec<i64> = told.list("brokers").iter().map(|b| int(&b["id"])).collect();
+fn links(report: &mut ComparisonReport, frame: &FrameContent, printed: &PrintedSnapshot) {
+    let ids: Vec<i64> = printed
+        .list("brokers")
+        .iter()
+        .map(|b| int(&b["id"]))
+        .collect();
     for (nth, a) in ids.iter().enumerate() {
         for b in &ids[nth + 1..] {
             let beginning = format!("Link between broker {a} and broker {b}: ");
-            // Behind the first sentence stand the requests under way.
+            // The pending requests follow the first sentence.
             let said = after(frame, &beginning).map(|rest| match rest.split_once(". ") {
                 Some((first, _)) => first.to_owned(),
                 None => rest.to_owned(),
             });
-            verdict.there("link", said, told_link(told, *a, *b));
+            report.expect_drawn("link", said, expected_link(printed, *a, *b));
         }
     }
 }
 
-fn told_link(told: &Told, a: i64, b: i64) -> String {
+fn expected_link(printed: &PrintedSnapshot, a: i64, b: i64) -> String {
     let mut said = Vec::new();
     for (from, to) in [(a, b), (b, a)] {
-        let mut links = told.list("links").iter();
+        let mut links = printed.list("links").iter();
         let link = links.find(|link| link["from"] == from && link["to"] == to);
         match link.map(|link| (&link["cut"], int(&link["delay_ms"]))) {
             Some((Value::Bool(true), _)) => {
@@ -382,8 +421,8 @@ fn told_link(told: &Told, a: i64, b: i64) -> String {
         }
     }
     let mut ends = [a, b].into_iter();
-    let down = ends.find(|id| !told.is_up(*id) && told.state(*id) != "starting");
-    said.extend(down.map(|id| format!("broker {id} is {}", told.state(id))));
+    let down = ends.find(|id| !printed.is_up(*id) && printed.state(*id) != "starting");
+    said.extend(down.map(|id| format!("broker {id} is {}", printed.state(id))));
     if said.is_empty() {
         "as good as new".to_owned()
     } else {
@@ -391,23 +430,23 @@ fn told_link(told: &Told, a: i64, b: i64) -> String {
     }
 }
 
-/// What the strip above the picture counts in the picture itself: the number behind the arrow, or the only one.
-fn gauges(verdict: &mut Verdict, frame: &Frame, told: &Told) {
-    let all = told.partitions(false);
-    let [leaderless, thin, _] = told.ills(all.into_iter().map(|(_, p)| p));
-    let ids = told.list("brokers").iter().map(|b| int(&b["id"]));
-    let fenced = ids.filter(|id| told.is_fenced(*id)).count();
+/// Checks the metrics strip above the diagram. The current value is the number after the arrow, or the only one.
+fn gauges(report: &mut ComparisonReport, frame: &FrameContent, printed: &PrintedSnapshot) {
+    let all = printed.partitions(false);
+    let [leaderless, thin, _] = printed.problem_counts(all.into_iter().map(|(_, p)| p));
+    let ids = printed.list("brokers").iter().map(|b| int(&b["id"]));
+    let fenced = ids.filter(|id| printed.is_fenced(*id)).count();
     for (name, number) in [
         ("Under-replicated ", thin),
         ("Offline ", leaderless),
         ("Fenced ", fenced),
     ] {
-        // Where there is little room, what is 0 and was 0 is left out.
+        // If space is short, metrics that are and were 0 are left out.
         let now = after(frame, name).and_then(|value| value.rsplit(" → ").next());
         let now = now.map_or("0".to_owned(), str::to_owned);
-        verdict.same("gauge", now, number.to_string());
+        report.expect_eq("gauge", now, number.to_string());
         let drawn = after(frame, name);
-        verdict.said.push(format!("{drawn:?}"));
+        report.compared_texts.push(format!("{drawn:?}"));
     }
     // These count what happened since the last fault.
     for name in [
@@ -417,7 +456,7 @@ fn gauges(verdict: &mut Verdict, frame: &Frame, told: &Told) {
         "Failed produces ",
     ] {
         let drawn = after(frame, name);
-        verdict.said.push(format!("{drawn:?}"));
+        report.compared_texts.push(format!("{drawn:?}"));
     }
 }
 

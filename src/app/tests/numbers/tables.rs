@@ -1,19 +1,19 @@
-//! What the tables of the views say, and the text alternative of the lanes.
+//! Checks the numbers in the views' tables and in the lanes' accessibility text.
 
 use klar_app::format::{bytes, count, signed};
 use serde_json::Value;
 
-use super::frame::{Cells, Frame};
-use super::rules::{MIDDLE, TOPIC, Verdict, after, plural, size};
-use super::told::{self, Told, array, int};
+use super::frame::{CellsByColumn, FrameContent};
+use super::printed_snapshot::{self, PrintedSnapshot, array, int};
+use super::rules::{ComparisonReport, MIDDLE, TOPIC, after, plural, size};
 
 /// A broker's page: its numbers and the replicas it holds.
-pub fn page(verdict: &mut Verdict, frame: &Frame, told: &Told, id: i64) {
-    let broker = told.broker(id).unwrap();
+pub fn page(report: &mut ComparisonReport, frame: &FrameContent, json: &PrintedSnapshot, id: i64) {
+    let broker = json.broker(id).unwrap();
     let said = frame.fact("Log size", MIDDLE);
-    verdict.there("log size", said, size(&broker["log_bytes"]));
-    let (_, holds) = told.held(id, true);
-    let connections = told.list("connections").iter();
+    report.expect_drawn("log size", said, size(&broker["log_bytes"]));
+    let (_, holds) = json.leader_and_replica_counts(id, true);
+    let connections = json.list("connections").iter();
     let connections = connections.filter(|one| one["broker"] == id).count();
     let tabs = [
         format!("Replicas {holds}"),
@@ -21,7 +21,7 @@ pub fn page(verdict: &mut Verdict, frame: &Frame, told: &Told, id: i64) {
     ];
     for tab in tabs {
         let said = frame.painted.iter().any(|said| said.text == tab);
-        verdict.same("tab", said.then_some(&tab), Some(&tab));
+        report.expect_eq("tab", said.then_some(&tab), Some(&tab));
     }
     let columns = [
         "partition",
@@ -34,22 +34,28 @@ pub fn page(verdict: &mut Verdict, frame: &Frame, told: &Told, id: i64) {
         "in sync",
     ];
     let rows = frame.table(&columns);
-    for (topic, p) in told.partitions(true) {
+    for (topic, p) in json.partitions(true) {
         let name = format!("{}-{}", topic["name"].as_str().unwrap(), p["index"]);
         for r in array(&p["replicas"]).iter().filter(|r| r["broker"] == id) {
             let row = rows.iter().find(|row| row["partition"] == name);
-            held(verdict, row, topic, p, r);
+            replica_row(report, row, topic, p, r);
         }
     }
 }
 
-/// One row of a page: what the broker's own log has.
-fn held(verdict: &mut Verdict, row: Option<&Cells>, topic: &Value, p: &Value, r: &Value) {
-    let offset = |field: &str| match told::known(p, r, field) {
+/// Checks one row of a broker's page against the broker's own log.
+fn replica_row(
+    report: &mut ComparisonReport,
+    row: Option<&CellsByColumn>,
+    topic: &Value,
+    p: &Value,
+    r: &Value,
+) {
+    let offset = |field: &str| match printed_snapshot::known(p, r, field) {
         known if known >= 0 => signed(known),
         _ => "\u{2013}".to_owned(),
     };
-    let role = told::role(p, r);
+    let role = printed_snapshot::role(p, r);
     let leads = role == "leader";
     let own = &r["size"];
     let (taken, segments) = match own {
@@ -58,7 +64,7 @@ fn held(verdict: &mut Verdict, row: Option<&Cells>, topic: &Value, p: &Value, r:
         own => (size(&own["bytes"]), own["segments"].to_string()),
     };
     let in_isr = array(&p["isr"]).contains(&r["broker"]);
-    let told = [
+    let json = [
         ("role", "role", role.to_owned()),
         ("log start", "log start", offset("log_start")),
         ("log end", "log end", offset("log_end")),
@@ -71,15 +77,15 @@ fn held(verdict: &mut Verdict, row: Option<&Cells>, topic: &Value, p: &Value, r:
             if in_isr { "yes" } else { "no" }.to_owned(),
         ),
     ];
-    for (what, column, told) in told {
+    for (what, column, json) in json {
         let drawn = row.and_then(|row| row.get(column)).cloned();
-        verdict.there(what, drawn, told);
+        report.expect_drawn(what, drawn, json);
     }
     debug_assert!(topic["name"].is_string());
 }
 
 /// The list of topics.
-pub fn topics(verdict: &mut Verdict, frame: &Frame, told: &Told) {
+pub fn topics(report: &mut ComparisonReport, frame: &FrameContent, json: &PrintedSnapshot) {
     let columns = [
         "topic",
         "partitions",
@@ -91,17 +97,17 @@ pub fn topics(verdict: &mut Verdict, frame: &Frame, told: &Told) {
         "replicas",
     ];
     let rows = frame.table(&columns);
-    let users = told.list("topics").iter();
+    let users = json.list("topics").iter();
     let users = users.filter(|topic| topic["internal"] == false);
     let topics = plural(users.count(), "topic");
     let said = frame.painted.iter().any(|said| said.text == topics);
-    verdict.same("topics", said.then_some(&topics), Some(&topics));
-    let shown = told.list("topics").iter();
+    report.expect_eq("topics", said.then_some(&topics), Some(&topics));
+    let shown = json.list("topics").iter();
     for topic in shown.filter(|topic| topic["internal"] == false) {
         let partitions = array(&topic["partitions"]);
         let sum = |field: &str| partitions.iter().map(|p| int(&p[field])).sum::<i64>();
         let taken = u64::try_from(sum("bytes")).unwrap();
-        let [leaderless, thin, hurt] = told.ills(partitions.iter());
+        let [leaderless, thin, hurt] = json.problem_counts(partitions.iter());
         let replicas = match (leaderless, thin, hurt) {
             (0, 0, 0) => "all in sync".to_owned(),
             (0, 0, hurt) => format!("{hurt} in trouble"),
@@ -109,7 +115,7 @@ pub fn topics(verdict: &mut Verdict, frame: &Frame, told: &Told) {
             (leaderless, ..) => format!("{leaderless} without leader"),
         };
         let row = rows.iter().find(|row| topic["name"] == row["topic"]);
-        for (what, column, told) in [
+        for (what, column, json) in [
             ("partitions", "partitions", partitions.len().to_string()),
             (
                 "records",
@@ -120,23 +126,23 @@ pub fn topics(verdict: &mut Verdict, frame: &Frame, told: &Told) {
             ("ISR", "replicas", replicas),
         ] {
             let drawn = row.and_then(|row| row.get(column)).cloned();
-            verdict.there(what, drawn, told);
+            report.expect_drawn(what, drawn, json);
         }
         for rate in ["records in", "bytes in"] {
             let drawn = row.and_then(|row| row.get(rate)).cloned();
-            verdict.said.push(format!("{drawn:?}"));
+            report.compared_texts.push(format!("{drawn:?}"));
         }
     }
 }
 
 /// The text alternative of a topic's lanes.
-pub fn lanes(verdict: &mut Verdict, frame: &Frame, told: &Told) {
-    let mut topics = told.list("topics").iter();
+pub fn lanes(report: &mut ComparisonReport, frame: &FrameContent, json: &PrintedSnapshot) {
+    let mut topics = json.list("topics").iter();
     let Some(topic) = topics.find(|topic| topic["name"] == TOPIC) else {
         return;
     };
     let partitions = array(&topic["partitions"]);
-    // Lanes without a record are one sentence.
+    // Lanes without records are described in a single sentence.
     if partitions.iter().all(|p| int(&p["log_end"]) <= 0) {
         return;
     }
@@ -151,7 +157,7 @@ pub fn lanes(verdict: &mut Verdict, frame: &Frame, told: &Told) {
             plural(array(&p["segments"]).len(), "segment")
         ));
         let replicas = array(&p["replicas"]).iter().map(|r| {
-            let (broker, role) = (&r["broker"], told::role(p, r));
+            let (broker, role) = (&r["broker"], printed_snapshot::role(p, r));
             match int(&r["log_end"]) {
                 end if end >= 0 => format!("broker {broker} {role} to {}", signed(end)),
                 _ => format!("broker {broker} {role}"),
@@ -162,11 +168,11 @@ pub fn lanes(verdict: &mut Verdict, frame: &Frame, told: &Told) {
     }
     let beginning = format!("Log lanes of {TOPIC}, ");
     let said = after(frame, &beginning).map(str::to_owned);
-    verdict.there("lanes", said, text);
+    report.expect_drawn("lanes", said, text);
 }
 
 /// What logs take on disk.
-pub fn storage(verdict: &mut Verdict, frame: &Frame, told: &Told) {
+pub fn storage(report: &mut ComparisonReport, frame: &FrameContent, json: &PrintedSnapshot) {
     let rows = frame.table(&[
         "partition",
         "segments by size",
@@ -174,18 +180,18 @@ pub fn storage(verdict: &mut Verdict, frame: &Frame, told: &Told) {
         "records",
         "segments",
     ]);
-    for (topic, p) in told.partitions(false) {
+    for (topic, p) in json.partitions(false) {
         let name = format!("{}-{}", topic["name"].as_str().unwrap(), p["index"]);
         let row = rows.iter().find(|row| row["partition"] == name);
         let records = int(&p["log_end"]) - int(&p["log_start"]);
         let segments = array(&p["segments"]).len().to_string();
-        for (what, column, told) in [
+        for (what, column, json) in [
             ("size", "size", size(&p["bytes"])),
             ("records", "records", signed(records)),
             ("segments", "segments", segments),
         ] {
             let drawn = row.and_then(|row| row.get(column)).cloned();
-            verdict.there(what, drawn, told);
+            report.expect_drawn(what, drawn, json);
         }
     }
 }

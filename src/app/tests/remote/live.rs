@@ -3,17 +3,17 @@
 use std::time::{Duration, Instant};
 
 use egui_kittest::kittest::Queryable;
-use klar_access::Access;
+use klar_access::ClusterAccess;
 use klar_app::App;
 use klar_app::state::ViewKey;
 use klar_cluster::Cluster;
-use klar_cluster::sources::{Remote, RemoteSource};
+use klar_cluster::sources::{RemoteClusterConfig, RemoteSource};
 
 use super::painted;
-use crate::rig::{SIZES, Window, a_second_later, window_on};
+use crate::harness::{SIZES, Window, a_second_later, window_on};
 
 /// Only a broken window waits this long.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[allow(
     clippy::disallowed_types,
@@ -24,7 +24,7 @@ fn wait_for(window: &mut Window, label: &str) {
     let began = Instant::now();
     while window.query_all_by_label_contains(label).next().is_none() {
         assert!(
-            began.elapsed() < PATIENCE,
+            began.elapsed() < TIMEOUT,
             "no {label:?} in:\n{}",
             painted(window)
         );
@@ -47,14 +47,14 @@ fn a_user_reads_unlocks_and_deletes_a_topic() {
     for key in ["a", "b", "c"] {
         cluster.produce("orders", key, "paid").unwrap();
     }
-    let access = Access::open(Some(cluster.bootstrap()), None).unwrap();
-    let source = RemoteSource::open(Remote {
+    let access = ClusterAccess::open(Some(cluster.bootstrap()), None).unwrap();
+    let source = RemoteSource::open(RemoteClusterConfig {
         name: "staging".into(),
         marked: false,
         access,
     })
     .unwrap();
-    let mut app = App::new(Box::new(source), None).with_still_clock();
+    let mut app = App::new(Box::new(source), None).with_frozen_clock();
     app.state_mut().go_to(ViewKey::Topics);
     let mut window = window_on(app, SIZES[0], true);
     for label in ["orders, 2, ≈ 3,", "Read-only Unlock", "Unlock for 60 min"] {

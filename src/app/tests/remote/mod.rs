@@ -1,25 +1,25 @@
-//! The window on a remote cluster: it shows only what is reported, and asks only for the rows in view.
+//! Tests of the window on a remote cluster: it shows only what is reported, and requests only the visible rows.
 
-mod gate;
+mod confirmation;
+pub mod fake;
 mod live;
-pub mod made_up;
 
 use std::sync::Arc;
 
 use egui::{Shape, Vec2};
 use egui_kittest::kittest::Queryable;
 use klar_app::App;
-use klar_app::history::History;
-use klar_app::query::census::Census;
-use klar_app::query::words::{self, Here};
+use klar_app::history::MetricsHistory;
+use klar_app::query::glossary::{self, ExampleContext};
+use klar_app::query::partition_stats::PartitionStats;
 use klar_app::state::*;
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_inspect::{Absent, ClusterSnapshot, Fact, RemoteState, Reported, Sight};
-use klar_source::Source;
+use klar_inspect::{ClusterSnapshot, DetailLevel, FactKind, MissingFact, RemoteState, VisibleRows};
+use klar_source::SnapshotSource;
 
-use self::made_up::{FIRST, blank, failure, large, shop};
+use self::fake::{FIRST, blank, failure, large, shop};
 use crate::fixture::{Fixture, NOW_MS};
-use crate::rig::{SIZES, Window, pictures_are_wanted, save, window_on};
+use crate::harness::{SIZES, Window, save_screenshot, screenshots_are_wanted, window_on};
 
 type Show = fn(&mut UiState);
 
@@ -36,7 +36,7 @@ pub const PAGES: [(&str, Show); 23] = [
     ("directories", |state| broker(state, BrokerTab::Files)),
     ("topics", |state| {
         state.go_to(ViewKey::Topics);
-        state.select(Selection::Topic("orders".into()));
+        state.select(SelectedItem::Topic("orders".into()));
     }),
     ("log", |state| topic(state, TopicTab::Log)),
     ("records", |state| topic(state, TopicTab::Records)),
@@ -59,7 +59,7 @@ pub const PAGES: [(&str, Show); 23] = [
 fn cluster(state: &mut UiState, tab: ClusterTab) {
     state.go_to(ViewKey::Cluster);
     state.cluster_tab = Some(tab);
-    state.select(Selection::Broker(BrokerId(FIRST + 1)));
+    state.select(SelectedItem::Broker(BrokerId(FIRST + 1)));
 }
 
 fn broker(state: &mut UiState, tab: BrokerTab) {
@@ -68,7 +68,7 @@ fn broker(state: &mut UiState, tab: BrokerTab) {
 }
 
 fn topic(state: &mut UiState, tab: TopicTab) {
-    state.select(Selection::Partition("orders".into(), PartitionIndex(1)));
+    state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
     state.open_tab("orders", tab);
 }
 
@@ -78,8 +78,8 @@ fn group(state: &mut UiState, tab: GroupTab) {
 }
 
 fn open_as(fixture: &Fixture, size: Vec2, dark: bool, show: Show) -> Window {
-    let mut app = App::new(Box::new(fixture.clone()), None).with_still_clock();
-    app.state_mut().remembered.theme = if dark {
+    let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
+    app.state_mut().preferences.theme = if dark {
         ThemeChoice::Dark
     } else {
         ThemeChoice::Light
@@ -95,10 +95,10 @@ fn open(fixture: &Fixture, page: &str) -> Window {
     open_as(fixture, SIZES[0], true, show)
 }
 
-fn pictures(name: &str, fixture: &Fixture, show: Show) {
-    for size in SIZES.into_iter().filter(|_| pictures_are_wanted()) {
+fn screenshots(name: &str, fixture: &Fixture, show: Show) {
+    for size in SIZES.into_iter().filter(|_| screenshots_are_wanted()) {
         for dark in [true, false] {
-            save(
+            save_screenshot(
                 &mut open_as(fixture, size, dark, show),
                 &format!("remote-{name}"),
                 dark,
@@ -138,10 +138,13 @@ fn leaks() -> regex::Regex {
 #[test]
 fn no_page_shows_an_unknown_number_or_a_kill_switch() {
     let leaks = leaks();
-    for (name, reported) in [("bare", Reported::Placement), ("full", Reported::Sizes)] {
+    for (name, reported) in [
+        ("bare", DetailLevel::Placement),
+        ("full", DetailLevel::Sizes),
+    ] {
         let fixture = shop(reported, |_| {});
         for (page, show) in PAGES {
-            pictures(&format!("{name}-{page}"), &fixture, show);
+            screenshots(&format!("{name}-{page}"), &fixture, show);
             let text = painted(&open(&fixture, page));
             assert!(text.contains("Broker 1002 offline"), "{page}:\n{text}");
             // −1 is a real value of some settings.
@@ -149,60 +152,65 @@ fn no_page_shows_an_unknown_number_or_a_kill_switch() {
                 assert_eq!(leaks.find(&text), None, "{name} {page}:\n{text}");
             }
         }
-        let picture = fixture.latest();
-        for example in words::all().filter_map(|word| word.here(&Here::new(&picture, picture.time)))
-        {
+        let snapshot = fixture.latest();
+        for example in glossary::all().filter_map(|word| {
+            word.example_sentence(&ExampleContext::new(&snapshot, snapshot.time))
+        }) {
             assert_eq!(leaks.find(&example), None, "{example}");
         }
     }
 }
 
 #[test]
-fn each_page_asks_for_its_facts_and_says_why_they_are_withheld() {
-    type Asks = fn(&Sight) -> bool;
-    let cases: [(&str, Fact, Asks); 8] = [
-        ("quorum", Fact::Quorum, |sight| sight.quorum),
-        ("settings", Fact::BrokerSettings, |sight| sight.settings),
-        ("storage", Fact::LogSizes, |sight| sight.sizes),
-        ("transactions", Fact::Transactions, |sight| {
+fn each_page_requests_its_facts_and_says_why_they_are_missing() {
+    type RequestCheck = fn(&VisibleRows) -> bool;
+    let cases: [(&str, FactKind, RequestCheck); 8] = [
+        ("quorum", FactKind::Quorum, |sight| sight.quorum),
+        ("settings", FactKind::BrokerSettings, |sight| sight.settings),
+        ("storage", FactKind::LogSizes, |sight| sight.sizes),
+        ("transactions", FactKind::Transactions, |sight| {
             sight.transactions
         }),
-        ("log", Fact::Offsets, |sight| sight.topics[0] == "orders"),
-        ("config", Fact::TopicSettings, |sight| {
+        ("log", FactKind::Offsets, |sight| {
             sight.topics[0] == "orders"
         }),
-        ("offsets", Fact::Groups, |sight| sight.groups == ["billing"]),
-        ("connection", Fact::Producers, |sight| {
+        ("config", FactKind::TopicSettings, |sight| {
+            sight.topics[0] == "orders"
+        }),
+        ("offsets", FactKind::Groups, |sight| {
+            sight.groups == ["billing"]
+        }),
+        ("connection", FactKind::Producers, |sight| {
             !sight.sizes && sight.groups.is_empty()
         }),
     ];
     for (page, what, asks) in cases {
         let why = "CLUSTER_AUTHORIZATION_FAILED (31)";
-        let fixture = shop(Reported::Placement, move |remote| {
-            remote.absent.push(Absent {
+        let fixture = shop(DetailLevel::Placement, move |remote| {
+            remote.absent.push(MissingFact {
                 what,
                 why: why.into(),
             })
         });
         assert_shows(&open(&fixture, page), why);
-        assert!(asks(&fixture.sight()), "{page}");
+        assert!(asks(&fixture.visible_rows()), "{page}");
     }
 }
 
 #[test]
 fn a_large_cluster_opens_on_its_brokers_and_only_rows_in_view_are_asked_for() {
     let fixture = large(400);
-    pictures("large", &fixture, |state| state.go_to(ViewKey::Cluster));
+    screenshots("large", &fixture, |state| state.go_to(ViewKey::Cluster));
     let window = open_as(&fixture, SIZES[0], true, |state| {
         state.go_to(ViewKey::Cluster)
     });
     window.get_by_label_contains("broker 1010, address b-1010.");
     let mut window = open(&fixture, "topics");
     let last = "team.events-00399".to_owned();
-    let asked = fixture.sight().topics;
+    let asked = fixture.visible_rows().topics;
     assert!(asked.len() < 40 && !asked.contains(&last), "{asked:?}");
-    crate::rig::type_over(&mut window, "Filter topics", "00399");
-    assert_eq!(fixture.sight().topics[1], last);
+    crate::harness::type_over(&mut window, "Filter topics", "00399");
+    assert_eq!(fixture.visible_rows().topics[1], last);
     window.get_by_label_contains("team.events-00399, 10, –, –, –");
 }
 
@@ -221,24 +229,24 @@ fn a_cluster_that_does_not_answer_says_why() {
     );
 
     let refused = blank(RemoteState::Refused(failure()));
-    pictures("refused", &refused, |_| {});
+    screenshots("refused", &refused, |_| {});
     let mut window = open(&refused, "topics");
     assert_shows(&window, &failure().sentence());
     window.get_by_label("Try again").click();
     window.step();
     assert_eq!(
-        window.state_mut().state_mut().cluster_wish,
-        Some(ClusterWish::Reconnect)
+        window.state_mut().state_mut().cluster_request,
+        Some(ClusterListRequest::Reconnect)
     );
 
-    let lost = shop(Reported::Sizes, move |remote| {
+    let lost = shop(DetailLevel::Sizes, move |remote| {
         remote.state = RemoteState::Lost {
             since,
             why: failure(),
         };
         remote.spent.throttled_until = Some(since.plus_ms(20_000));
     });
-    pictures("lost", &lost, |state| state.go_to(ViewKey::Topics));
+    screenshots("lost", &lost, |state| state.go_to(ViewKey::Topics));
     let window = open(&lost, "topics");
     window.get_by_label("Health: connection lost");
     assert_shows(&window, "The views show the last answers.");
@@ -247,16 +255,16 @@ fn a_cluster_that_does_not_answer_says_why() {
 
 #[test]
 fn a_rate_from_offsets_read_every_two_seconds_is_steady_and_fades() {
-    let mut picture = shop(Reported::Sizes, |_| {}).latest();
-    let mut history = History::default();
+    let mut snapshot = shop(DetailLevel::Sizes, |_| {}).latest();
+    let mut history = MetricsHistory::default();
     for ms in (0..45_000).step_by(250) {
         if ms % 2_000 == 0 && ms <= 30_000 {
-            Arc::make_mut(&mut Arc::make_mut(&mut picture).topics[1]).partitions[0].records_in +=
+            Arc::make_mut(&mut Arc::make_mut(&mut snapshot).topics[1]).partitions[0].records_in +=
                 200;
         }
         let now = Time::from_ms(NOW_MS + ms);
-        history.see(now, now, &picture);
-        let rate = history.inferred_rate(now, &picture.topics[1]);
+        history.observe(now, now, &snapshot);
+        let rate = history.inferred_rate(now, &snapshot.topics[1]);
         match ms {
             ..2_000 => assert_eq!(rate, None),
             2_000..=35_000 => assert_eq!(rate, Some(100.0), "{ms}"),
@@ -267,22 +275,25 @@ fn a_rate_from_offsets_read_every_two_seconds_is_steady_and_fades() {
 }
 
 #[test]
-fn sums_kept_across_pictures_equal_sums_counted_afresh() {
+fn totals_cached_across_snapshots_equal_recomputed_totals() {
     let whole = large(60).latest();
-    let mut kept = Census::default();
+    let mut kept = PartitionStats::default();
     for round in 2..12 {
-        let mut picture = ClusterSnapshot::clone(&whole);
+        let mut snapshot = ClusterSnapshot::clone(&whole);
         let mut nth = 0..;
-        picture.topics.retain(|_| nth.next().unwrap() % round != 0);
-        Arc::make_mut(&mut picture.topics[round]).partitions[0].leader = None;
-        let (picture, mut fresh) = (Arc::new(picture), Census::default());
-        assert!(kept.see(&picture) && fresh.see(&picture) && !kept.see(&picture));
-        let sums = |one: &Census| (one.ailing, one.partitions, one.moving, one.placement);
+        snapshot.topics.retain(|_| nth.next().unwrap() % round != 0);
+        Arc::make_mut(&mut snapshot.topics[round]).partitions[0].leader = None;
+        let (snapshot, mut fresh) = (Arc::new(snapshot), PartitionStats::default());
+        assert!(kept.observe(&snapshot) && fresh.observe(&snapshot) && !kept.observe(&snapshot));
+        let sums =
+            |one: &PartitionStats| (one.problems, one.partitions, one.moving, one.placement_hash);
         assert_eq!(sums(&kept), sums(&fresh));
-        for broker in &picture.brokers {
-            let leads = picture.partitions().filter(|p| p.leader == Some(broker.id));
-            assert_eq!(kept.held(broker.id).leads, leads.count() as i64);
-            assert_eq!(kept.held(broker.id), fresh.held(broker.id));
+        for broker in &snapshot.brokers {
+            let leads = snapshot
+                .partitions()
+                .filter(|p| p.leader == Some(broker.id));
+            assert_eq!(kept.replicas_on(broker.id).leaders, leads.count() as i64);
+            assert_eq!(kept.replicas_on(broker.id), fresh.replicas_on(broker.id));
         }
     }
 }

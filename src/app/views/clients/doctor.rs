@@ -1,46 +1,51 @@
-//! The connection doctor: for each client where it dialed, what Metadata returned, whether it arrived there, and what that
-//! means.
+//! The connection doctor tab. For each client it shows the address it first connected to, the addresses that Metadata
+//! advertised, whether it connected to those, and a diagnosis.
 
 use std::time::Duration;
 
 use egui::{Align, Layout as Place, ScrollArea, Ui};
 use klar_base::ids::Time;
-use klar_inspect::{Arrival, AskedApi, Checkup, Finding};
+use klar_inspect::{AddressContact, ApiUsage, ClientDiagnosis, ClientFinding};
 
 use crate::format;
-use crate::query::nothing::filtered;
-use crate::scene::Scene;
-use crate::theme::{Theme, space};
-use crate::widgets::{self, Facts};
+use crate::query::empty_state::no_filter_match;
+use crate::theme::{ColorTheme, space};
+use crate::view_context::ViewContext;
+use crate::widgets::{self, PropertyList};
 
-/// Clients that are drawn; the filter finds the others.
-const SHOWN_MOST: usize = 64;
-/// How soon a client that may yet dial is looked at again.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+/// The user finds further clients with the filter.
+const MAX_SHOWN_CLIENTS: usize = 64;
+/// The repaint interval while a client may still connect to an advertised address.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Every client that is connected or was lately, the worst off first. True when the filter is to be cleared.
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, wanted: &str) -> bool {
-    scene.focus.counters = true;
-    let mut checkups = scene.picture.checkups(scene.now);
+/// Draws every current or recent client, the most serious problems first. Returns true if the filter should be cleared.
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
+    view.focus.counters = true;
+    let mut checkups = view.snapshot.client_diagnoses(view.now);
     let all = checkups.len();
-    checkups.retain(|checkup| matches(checkup, wanted));
+    checkups.retain(|checkup| matches_filter(checkup, wanted));
     if checkups.is_empty() && all > 0 {
-        let reason = filtered("client", wanted, "its name, address or software");
-        return widgets::nothing(ui, &reason, true);
+        let reason = no_filter_match("client", wanted, "its name, address or software");
+        return widgets::empty_state(ui, &reason, true);
     }
     if checkups.is_empty() {
-        super::nobody_came(ui, scene);
+        super::draw_no_clients(ui, view);
         return false;
     }
-    let waits = |checkup: &Checkup| matches!(checkup.finding, Finding::Looking | Finding::NotTold);
+    let waits = |checkup: &ClientDiagnosis| {
+        matches!(
+            checkup.finding,
+            ClientFinding::Looking | ClientFinding::NotTold
+        )
+    };
     if checkups.iter().any(|c| c.open > 0 && waits(c)) {
-        ui.ctx().request_repaint_after(LOOK_AGAIN);
+        ui.ctx().request_repaint_after(RECHECK_INTERVAL);
     }
-    let more = checkups.len().saturating_sub(SHOWN_MOST);
+    let more = checkups.len().saturating_sub(MAX_SHOWN_CLIENTS);
     ScrollArea::vertical().auto_shrink(false).show(ui, |ui| {
         ui.spacing_mut().item_spacing.y = space::S;
-        for checkup in checkups.iter().take(SHOWN_MOST) {
-            client(ui, scene.now, checkup);
+        for checkup in checkups.iter().take(MAX_SHOWN_CLIENTS) {
+            draw_client_card(ui, view.now, checkup);
         }
         if more > 0 {
             widgets::small(ui, &format!("{more} more: narrow the filter to see them."));
@@ -49,20 +54,20 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, wanted: &str) -> bool {
     false
 }
 
-/// How many clients something is to be mended for.
-pub fn troubled(scene: &Scene<'_>) -> usize {
-    let checkups = scene.picture.checkups(scene.now);
+/// The number of clients with a problem that needs fixing.
+pub fn problem_count(view: &ViewContext<'_>) -> usize {
+    let checkups = view.snapshot.client_diagnoses(view.now);
     checkups.iter().filter(|c| c.finding.is_trouble()).count()
 }
 
-fn matches(checkup: &Checkup, wanted: &str) -> bool {
+fn matches_filter(checkup: &ClientDiagnosis, wanted: &str) -> bool {
     let texts = [&checkup.client_id, &checkup.host, &checkup.software];
     let mut texts = texts.iter().map(|text| text.to_lowercase());
     wanted.is_empty() || texts.any(|text| text.contains(wanted))
 }
 
-fn client(ui: &mut Ui, now: Time, checkup: &Checkup) {
-    let theme = Theme::of(ui);
+fn draw_client_card(ui: &mut Ui, now: Time, checkup: &ClientDiagnosis) {
+    let theme = ColorTheme::of(ui);
     widgets::card(ui, |ui| {
         ui.set_width(ui.available_width());
         ui.horizontal(|ui| {
@@ -75,20 +80,20 @@ fn client(ui: &mut Ui, now: Time, checkup: &Checkup) {
             ui.with_layout(Place::right_to_left(Align::Center), |ui| {
                 let color = match checkup.finding {
                     finding if finding.is_trouble() => theme.bad,
-                    Finding::Errors => theme.warning,
-                    Finding::Fine => theme.ok,
+                    ClientFinding::Errors => theme.warning,
+                    ClientFinding::Fine => theme.ok,
                     _ => theme.muted,
                 };
-                widgets::badge(ui, checkup.finding.words(), color);
+                widgets::badge(ui, checkup.finding.label(), color);
             });
         });
         widgets::paragraph(ui, &checkup.means);
         ui.add_space(space::XS);
-        widgets::facts(ui, |facts| found(facts, now, checkup));
+        widgets::property_list(ui, |facts| add_diagnosis_facts(facts, now, checkup));
     });
 }
 
-fn found(facts: &mut Facts<'_>, now: Time, checkup: &Checkup) {
+fn add_diagnosis_facts(facts: &mut PropertyList<'_>, now: Time, checkup: &ClientDiagnosis) {
     if !checkup.remedy.is_empty() {
         facts.text("What to do", &checkup.remedy);
     }
@@ -102,7 +107,7 @@ fn found(facts: &mut Facts<'_>, now: Time, checkup: &Checkup) {
         "First dial",
         &format!("{address}{through}, broker {broker}, {ago}"),
     );
-    let asked: Vec<String> = checkup.asked.iter().map(asked).collect();
+    let asked: Vec<String> = checkup.asked.iter().map(format_api_usage).collect();
     if asked.is_empty() {
         facts.text("Asked", "nothing")
     } else {
@@ -114,8 +119,8 @@ fn found(facts: &mut Facts<'_>, now: Time, checkup: &Checkup) {
         if checkup.told.is_empty() {
             widgets::muted(ui, "nothing: it did not ask");
         }
-        for told in &checkup.told {
-            second_dial(ui, now, checkup.finding, told);
+        for advertised in &checkup.told {
+            draw_advertised_address(ui, now, checkup.finding, advertised);
         }
     });
     for (why, times) in &checkup.closed {
@@ -125,41 +130,50 @@ fn found(facts: &mut Facts<'_>, now: Time, checkup: &Checkup) {
         };
         facts.text("Closed by broker", &format!("{why}{often}"));
     }
-    let (open, gone) = (checkup.open as u64, checkup.gone as u64);
+    let (open, closed) = (checkup.open as u64, checkup.gone as u64);
     let counts = format!(
         "{} open, {} ended",
         format::count(open),
-        format::count(gone)
+        format::count(closed)
     );
     facts.text("Connections", &counts);
 }
 
-/// `Metadata v12 ×4`, with its errors.
-fn asked(asked: &AskedApi) -> String {
+/// Formats an API's usage, such as `Metadata v12 ×4`, followed by its errors.
+fn format_api_usage(asked: &ApiUsage) -> String {
     let times = format::count(asked.requests);
-    let said = format!("{} v{} ×{times}", asked.api, asked.version);
+    let text = format!("{} v{} ×{times}", asked.api, asked.version);
     match (&asked.last_error, asked.errors) {
-        (_, 0) => said,
-        (Some(name), errors) => format!("{said} ({errors} with errors, last {name})"),
-        (None, errors) => format!("{said} ({errors} with errors)"),
+        (_, 0) => text,
+        (Some(name), errors) => format!("{text} ({errors} with errors, last {name})"),
+        (None, errors) => format!("{text} ({errors} with errors)"),
     }
 }
 
-fn second_dial(ui: &mut Ui, now: Time, finding: Finding, told: &Arrival) {
-    let theme = Theme::of(ui);
-    let open = if told.open { "" } else { ", since closed" };
-    let (words, color) = match told.since {
+fn draw_advertised_address(
+    ui: &mut Ui,
+    now: Time,
+    finding: ClientFinding,
+    advertised: &AddressContact,
+) {
+    let theme = ColorTheme::of(ui);
+    let open = if advertised.open {
+        ""
+    } else {
+        ", since closed"
+    };
+    let (words, color) = match advertised.since {
         Some(since) => {
             let ago = format::ago(now, since);
             (format!("arrived {ago}{open}"), theme.ok)
         }
-        None if told.by_first_dial => (format!("works by its first dial{open}"), theme.ok),
-        None if finding == Finding::NeverArrived => ("no second dial".to_owned(), theme.bad),
+        None if advertised.by_first_dial => (format!("works by its first dial{open}"), theme.ok),
+        None if finding == ClientFinding::NeverArrived => ("no second dial".to_owned(), theme.bad),
         None => ("not dialed since".to_owned(), theme.muted),
     };
     ui.horizontal(|ui| {
-        widgets::mono(ui, &told.address);
-        widgets::muted(ui, &format!("broker {}", told.broker));
+        widgets::mono(ui, &advertised.address);
+        widgets::muted(ui, &format!("broker {}", advertised.broker));
         ui.add(egui::Label::new(
             egui::RichText::new(words)
                 .font(crate::theme::body())

@@ -1,54 +1,61 @@
 //! The transactions of the whole cluster, as their coordinators and the partitions report them.
 
 use egui::Ui;
-use klar_inspect::Fact;
+use klar_inspect::FactKind;
 
-use crate::actions::help;
-use crate::query::nothing::{filtered, no_transactions};
+use crate::actions::remedies;
+use crate::query::empty_state::{no_filter_match, no_transactions};
 use crate::query::reported;
-use crate::query::transactions::Trouble;
-use crate::scene::Scene;
-use crate::views::transactions::{Line, table};
+use crate::query::transactions::TransactionProblem;
+use crate::view_context::ViewContext;
+use crate::views::transactions::{TransactionTableRow, draw_table};
 use crate::widgets;
 
-/// How many nobody will end.
-pub fn hanging(scene: &Scene<'_>) -> usize {
-    let open = scene.open_transactions().into_iter();
-    open.filter(|one| one.trouble == Some(Trouble::Hangs))
+/// The number of hanging transactions: those that nobody will ever end.
+pub fn hanging_count(view: &ViewContext<'_>) -> usize {
+    let open = view.open_transactions().into_iter();
+    open.filter(|one| one.problem == Some(TransactionProblem::Hanging))
         .count()
 }
 
-/// Draws those that have a text in what is known of them; true when the filter is to be cleared.
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, wanted: &str) -> bool {
-    scene.sight(|sight| sight.transactions = true);
-    let picture = std::sync::Arc::clone(scene.picture);
-    let under_way = scene.open_transactions().into_iter().map(Line::Open);
-    let others = picture.transactions.iter().map(AsRef::as_ref);
+/// Draws the transactions that match the filter. Returns true if the filter should be cleared.
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
+    view.mark_visible(|sight| sight.transactions = true);
+    let snapshot = std::sync::Arc::clone(view.snapshot);
+    let ongoing = view
+        .open_transactions()
+        .into_iter()
+        .map(TransactionTableRow::Open);
+    let others = snapshot.transactions.iter().map(AsRef::as_ref);
     let idle = others
         .filter(|one| !one.state.is_under_way())
-        .map(Line::Idle);
-    let mut lines: Vec<Line<'_>> = under_way.chain(idle).collect();
-    if lines.is_empty() && scene.is_remote() {
-        return widgets::empty(
+        .map(TransactionTableRow::Idle);
+    let mut lines: Vec<TransactionTableRow<'_>> = ongoing.chain(idle).collect();
+    if lines.is_empty() && view.is_remote() {
+        return widgets::placeholder(
             ui,
-            &reported::none_visible(&picture, Fact::Transactions),
+            &reported::none_visible(&snapshot, FactKind::Transactions),
             None,
         );
     }
     if lines.is_empty() {
-        let none = no_transactions(&picture, None);
-        let can = help::can(scene, &none.helps);
-        if widgets::nothing(ui, &none, can) {
-            help::give(scene, &none.helps);
+        let none = no_transactions(&snapshot, None);
+        let can = remedies::is_available(view, &none.remedy);
+        if widgets::empty_state(ui, &none, can) {
+            remedies::apply(view, &none.remedy);
         }
         return false;
     }
-    lines.retain(|line| line.matches(wanted));
+    lines.retain(|line| line.matches_filter(wanted));
     if lines.is_empty() {
-        let wherein = "its transactional id, client or topics";
-        return widgets::nothing(ui, &filtered("transaction", wanted, wherein), true);
+        let searched_fields = "its transactional id, client or topics";
+        return widgets::empty_state(
+            ui,
+            &no_filter_match("transaction", wanted, searched_fields),
+            true,
+        );
     }
-    lines.sort_by_cached_key(Line::place);
-    table(ui, scene, &picture, &lines);
+    lines.sort_by_cached_key(TransactionTableRow::sort_key);
+    draw_table(ui, view, &snapshot, &lines);
     false
 }

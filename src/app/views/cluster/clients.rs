@@ -9,18 +9,20 @@ use egui::{Rect, Ui};
 use klar_base::ids::BrokerId;
 use klar_inspect::{ClusterSnapshot, ConnectionSnapshot, ProducerSnapshot};
 
-use super::ends::{Cards, End, Line, Wire, asked_on};
+use super::client_boxes::{
+    BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, pending_requests,
+};
 use crate::format;
-use crate::query::links::waits_for;
-use crate::query::replicas::{brokers, is_peer};
-use crate::scene::Scene;
-use crate::state::Selection;
-use crate::theme::{Theme, cluster as measure};
+use crate::query::links::wait_reason_text;
+use crate::query::replicas::{brokers_text, is_inter_broker};
+use crate::state::SelectedItem;
+use crate::theme::{ColorTheme, cluster as measure};
+use crate::view_context::ViewContext;
 
-/// Somebody on the left.
-enum Client<'a> {
+/// A client drawn left of the brokers.
+enum LeftSideClient<'a> {
     Producer(&'a ProducerSnapshot, Vec<&'a ConnectionSnapshot>),
-    /// A program, or the produce panel, by all its connections.
+    /// An external client or the produce panel, with all its connections.
     Other {
         name: &'a str,
         software: &'a str,
@@ -28,31 +30,35 @@ enum Client<'a> {
     },
 }
 
-/// Whether it has written records.
-pub fn has_written(connection: &ConnectionSnapshot) -> bool {
-    let mut asked = connection.contact.asked.iter();
-    connection.last_api.starts_with("Produce") || asked.any(|asked| asked.api == "Produce")
+/// Whether the connection has sent a Produce request.
+pub fn has_produced(connection: &ConnectionSnapshot) -> bool {
+    let mut requests_sent = connection.contact.asked.iter();
+    connection.last_api.starts_with("Produce")
+        || requests_sent.any(|requests_sent| requests_sent.api == "Produce")
 }
 
-/// The producers and the clients by name, without those that stand among the groups. Of klar's own panels only those
-/// that write: the others look on.
-fn clients<'a>(picture: &'a ClusterSnapshot, readers: &BTreeSet<&str>) -> Vec<Client<'a>> {
-    let running = picture.producers.iter().filter(|one| one.running);
+/// The producers and the other clients by name, except those drawn with the groups. Of klar's own panels only those
+/// that produce are included; the others only observe.
+fn left_side_clients<'a>(
+    snapshot: &'a ClusterSnapshot,
+    consumer_ids: &BTreeSet<&str>,
+) -> Vec<LeftSideClient<'a>> {
+    let running = snapshot.producers.iter().filter(|one| one.running);
     let mut own: BTreeMap<String, (&ProducerSnapshot, Vec<&ConnectionSnapshot>)> = running
         .map(|one| (one.client_id(), (one, Vec::new())))
         .collect();
     let mut found: BTreeMap<(&str, &str), Vec<&ConnectionSnapshot>> = BTreeMap::new();
-    for connection in &picture.connections {
+    for connection in &snapshot.connections {
         let name = connection.client_id.as_str();
         let producer = own.get_mut(name).filter(|_| connection.own);
         if let Some((_, connections)) = producer {
             connections.push(connection);
             continue;
         }
-        let writes = has_written(connection);
-        let looks_on = connection.own && !connection.last_api.starts_with("Produce");
-        let reads = !writes && readers.contains(name);
-        if !looks_on && !reads && !is_peer(picture, connection) {
+        let writes = has_produced(connection);
+        let only_observes = connection.own && !connection.last_api.starts_with("Produce");
+        let reads = !writes && consumer_ids.contains(name);
+        if !only_observes && !reads && !is_inter_broker(snapshot, connection) {
             let key = (name, connection.software.as_str());
             found.entry(key).or_default().push(connection);
         }
@@ -60,9 +66,9 @@ fn clients<'a>(picture: &'a ClusterSnapshot, readers: &BTreeSet<&str>) -> Vec<Cl
     let mut all: Vec<_> = own.into_values().collect();
     all.sort_by_key(|(one, _)| one.id);
     let all = all.into_iter();
-    let all = all.map(|(one, connections)| Client::Producer(one, connections));
+    let all = all.map(|(one, connections)| LeftSideClient::Producer(one, connections));
     let others = found.into_iter();
-    let others = others.map(|((name, software), connections)| Client::Other {
+    let others = others.map(|((name, software), connections)| LeftSideClient::Other {
         name,
         software,
         connections,
@@ -70,47 +76,45 @@ fn clients<'a>(picture: &'a ClusterSnapshot, readers: &BTreeSet<&str>) -> Vec<Cl
     all.chain(others).collect()
 }
 
-/// Whether there is anybody to show while `readers` stand on the right.
-pub fn are_there(picture: &ClusterSnapshot, readers: &BTreeSet<&str>) -> bool {
-    !clients(picture, readers).is_empty()
+/// Whether there is any client to show on the left when `consumer_ids` are shown on the right.
+pub fn has_any(snapshot: &ClusterSnapshot, consumer_ids: &BTreeSet<&str>) -> bool {
+    !left_side_clients(snapshot, consumer_ids).is_empty()
 }
 
-/// Draws them into `side`, left of the cards; `readers` are the client ids of those who stand on the right.
+/// Draws the clients into `side`, left of the cards. `consumer_ids` are the client ids that are shown on the right.
 pub fn draw(
     ui: &Ui,
-    scene: &mut Scene<'_>,
+    view: &mut ViewContext<'_>,
     side: Rect,
-    cards: &Cards<'_, '_>,
-    readers: &BTreeSet<&str>,
+    cards: &BrokerCards<'_, '_>,
+    consumer_ids: &BTreeSet<&str>,
 ) {
-    let picture = scene.picture.clone();
-    let all = clients(&picture, readers);
-    let places = cards.layout.beside(side, measure::CLIENT, all.len());
-    let theme = Theme::of(ui);
+    let snapshot = view.snapshot.clone();
+    let all = left_side_clients(&snapshot, consumer_ids);
+    let places = cards.layout.side_boxes(side, measure::CLIENT, all.len());
+    let theme = ColorTheme::of(ui);
     let shown = all.iter().take(places.len());
-    let ends: Vec<End<'_>> = shown
+    let boxes: Vec<ClientBox<'_>> = shown
         .map(|client| match client {
-            Client::Producer(producer, connections) => {
-                writer(scene, &picture, producer, connections, theme)
+            LeftSideClient::Producer(producer, connections) => {
+                producer_box(view, &snapshot, producer, connections, theme)
             }
-            Client::Other {
+            LeftSideClient::Other {
                 name,
                 software,
                 connections,
-            } => other(&picture, name, software, connections, theme),
+            } => client_box(&snapshot, name, software, connections, theme),
         })
         .collect();
-    cards.connect(ui, scene, &ends, &places, all.len());
+    cards.draw_boxes(ui, view, &boxes, &places, all.len());
 }
 
-/// Brokers these connections lead to.
-fn connected(connections: &[&ConnectionSnapshot]) -> Vec<BrokerId> {
+fn connected_brokers(connections: &[&ConnectionSnapshot]) -> Vec<BrokerId> {
     let ids: BTreeSet<BrokerId> = connections.iter().map(|one| one.broker).collect();
     ids.into_iter().collect()
 }
 
-/// The connections to one broker.
-pub fn to_broker<'a>(
+pub fn connections_to_broker<'a>(
     connections: &[&'a ConnectionSnapshot],
     broker: BrokerId,
 ) -> Vec<&'a ConnectionSnapshot> {
@@ -118,104 +122,110 @@ pub fn to_broker<'a>(
     there.copied().collect()
 }
 
-/// One of klar's own producers: it writes to the leaders of its topic.
-fn writer<'a>(
-    scene: &Scene<'_>,
-    picture: &'a ClusterSnapshot,
+/// The box of one of klar's own producers, connected to the leaders of its topic.
+fn producer_box<'a>(
+    view: &ViewContext<'_>,
+    snapshot: &'a ClusterSnapshot,
     producer: &ProducerSnapshot,
     connections: &[&'a ConnectionSnapshot],
-    theme: &Theme,
-) -> End<'a> {
+    theme: &ColorTheme,
+) -> ClientBox<'a> {
     let plan = &producer.plan;
     let name = match plan.name.trim() {
         "" => format!("Producer {}", producer.id),
         name => name.to_owned(),
     };
-    let does = format!("writes {}", format::rate(scene.producer_rate(producer)));
-    let ids = connected(connections);
-    let topic = picture.topic(&plan.topic);
-    let wire = |broker: &BrokerId| {
+    let activity = format!("writes {}", format::rate(view.producer_rate(producer)));
+    let ids = connected_brokers(connections);
+    let topic = snapshot.topic(&plan.topic);
+    let connector = |broker: &BrokerId| {
         let topic = topic?;
         let led = topic
             .partitions
             .iter()
             .filter(|p| p.leader == Some(*broker));
         let led: Vec<_> = led.map(|p| (topic.name.as_str(), p.index)).collect();
-        (!led.is_empty()).then(|| Wire {
+        (!led.is_empty()).then(|| BrokerConnector {
             broker: *broker,
-            about: Some(led),
-            connections: to_broker(connections, *broker),
+            partitions: Some(led),
+            connections: connections_to_broker(connections, *broker),
         })
     };
-    let mut words = format!("Producer {name}, {does} to {}", plan.topic);
-    words.push_str(&format!(", connected to {}", brokers(&ids)));
-    words.push_str(&unanswered(picture, connections));
-    End {
+    let mut description = format!("Producer {name}, {activity} to {}", plan.topic);
+    description.push_str(&format!(", connected to {}", brokers_text(&ids)));
+    description.push_str(&describe_pending_requests(snapshot, connections));
+    ClientBox {
         id: format!("producer {}", producer.id),
         name,
-        lines: vec![Line {
-            ways: vec![does],
-            ink: theme.muted,
+        lines: vec![ClientBoxLine {
+            variants: vec![activity],
+            color: theme.muted,
         }],
-        words,
-        selection: Selection::Producer(producer.id),
-        wires: ids.iter().filter_map(wire).collect(),
+        description,
+        selection: SelectedItem::Producer(producer.id),
+        connectors: ids.iter().filter_map(connector).collect(),
     }
 }
 
-fn other<'a>(
-    picture: &'a ClusterSnapshot,
+fn client_box<'a>(
+    snapshot: &'a ClusterSnapshot,
     name: &str,
     software: &str,
     connections: &[&'a ConnectionSnapshot],
-    theme: &Theme,
-) -> End<'a> {
+    theme: &ColorTheme,
+) -> ClientBox<'a> {
     let busiest = connections.iter().max_by_key(|one| one.requests);
     let last = busiest.map_or("", |one| one.last_api.as_str());
-    let does = if software.is_empty() {
+    let activity = if software.is_empty() {
         last.to_owned()
     } else {
         format!("{last} · {software}")
     };
-    let ids = connected(connections);
+    let ids = connected_brokers(connections);
     let requests: u64 = connections.iter().map(|one| one.requests).sum();
-    let mut words = format!(
-        "Client {name}, connected to {}, last {does}, {}",
-        brokers(&ids),
-        format::counted(requests, "request")
+    let mut description = format!(
+        "Client {name}, connected to {}, last {activity}, {}",
+        brokers_text(&ids),
+        format::pluralize(requests, "request")
     );
-    words.push_str(&unanswered(picture, connections));
-    let wire = |broker: &BrokerId| Wire {
+    description.push_str(&describe_pending_requests(snapshot, connections));
+    let connector = |broker: &BrokerId| BrokerConnector {
         broker: *broker,
-        about: None,
-        connections: to_broker(connections, *broker),
+        partitions: None,
+        connections: connections_to_broker(connections, *broker),
     };
-    End {
+    ClientBox {
         id: format!("client {name} {software}"),
         name: match name {
             "" => "no client id".to_owned(),
             name => name.to_owned(),
         },
-        lines: vec![Line {
-            ways: vec![does],
-            ink: theme.muted,
+        lines: vec![ClientBoxLine {
+            variants: vec![activity],
+            color: theme.muted,
         }],
-        words,
+        description,
         selection: match connections.first() {
-            Some(first) => Selection::Connection(first.broker, first.id),
-            None => Selection::Nothing,
+            Some(first) => SelectedItem::Connection(first.broker, first.id),
+            None => SelectedItem::Nothing,
         },
-        wires: ids.iter().map(wire).collect(),
+        connectors: ids.iter().map(connector).collect(),
     }
 }
 
-/// What is waited for on these connections, as sentences.
-pub fn unanswered(picture: &ClusterSnapshot, connections: &[&ConnectionSnapshot]) -> String {
-    let asked = connections.iter();
-    let asked = asked.flat_map(|connection| asked_on(picture, connection));
-    let told = asked.map(|asked| {
-        let waits = waits_for(asked.waits_for);
-        format!(". {} to broker {}, {waits}", asked.api, asked.to)
+/// Describes the requests on these connections that await a response, as sentences.
+pub fn describe_pending_requests(
+    snapshot: &ClusterSnapshot,
+    connections: &[&ConnectionSnapshot],
+) -> String {
+    let requests_sent = connections.iter();
+    let requests_sent = requests_sent.flat_map(|connection| pending_requests(snapshot, connection));
+    let sentences = requests_sent.map(|requests_sent| {
+        let waits = wait_reason_text(requests_sent.waits_for);
+        format!(
+            ". {} to broker {}, {waits}",
+            requests_sent.api, requests_sent.to
+        )
     });
-    told.collect()
+    sentences.collect()
 }

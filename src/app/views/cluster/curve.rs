@@ -1,22 +1,22 @@
-//! Where the link between two brokers runs.
+//! The Bézier curves along which links between brokers are drawn.
 
 use egui::{Pos2, Rect, pos2, vec2};
 
-use super::layout::Layout;
+use super::layout::CardsLayout;
 use crate::theme::cluster as measure;
 
-/// Points a curve is drawn and hit with.
+/// The number of segments used to draw and hit-test a curve.
 const STEPS: usize = 24;
 
-/// The curve of a link between the cards at these two places.
+/// The curve of a link between two cards.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Curve {
+pub struct LinkCurve {
     pub points: Vec<Pos2>,
 }
 
-impl Curve {
+impl LinkCurve {
     /// Between the `i`th and the `j`th card, `i < j`.
-    pub fn new(layout: &Layout, i: usize, j: usize) -> Curve {
+    pub fn new(layout: &CardsLayout, i: usize, j: usize) -> LinkCurve {
         let (from, to) = (layout.cards[i], layout.cards[j]);
         let inner = layout.gutter;
         let leaves_right = |card: Rect| card.left() < inner.left();
@@ -35,7 +35,7 @@ impl Curve {
         let start = pos2(edge(from), y(from, i, j));
         let end = pos2(edge(to), y(to, j, i));
         let swing = |card: Rect| {
-            let apart = (i.abs_diff(j) as f32).sqrt() * measure::SWING * 1.6;
+            let apart = (i.abs_diff(j) as f32).sqrt() * measure::LINK_CURVE * 1.6;
             let most = inner.width() * if from.left() == to.left() { 1.1 } else { 0.6 };
             let out = if from.left() == to.left() {
                 apart
@@ -46,37 +46,37 @@ impl Curve {
             vec2(if leaves_right(card) { out } else { -out }, 0.0)
         };
         let (near_start, near_end) = (start + swing(from), end + swing(to));
-        Curve::bent(start, near_start, near_end, end)
+        LinkCurve::cubic_bezier(start, near_start, near_end, end)
     }
 
-    /// From `start` to `end`, leaving and arriving in the direction of the points beside them.
-    pub fn bent(start: Pos2, near_start: Pos2, near_end: Pos2, end: Pos2) -> Curve {
+    /// A cubic Bézier curve from `start` to `end`, with `near_start` and `near_end` as control points.
+    pub fn cubic_bezier(start: Pos2, near_start: Pos2, near_end: Pos2, end: Pos2) -> LinkCurve {
         let [p0, p1, p2, p3] = [start, near_start, near_end, end].map(Pos2::to_vec2);
         let at = |t: f32| {
             let u = 1.0 - t;
             (p0 * u * u * u + p1 * 3.0 * u * u * t + p2 * 3.0 * u * t * t + p3 * t * t * t)
                 .to_pos2()
         };
-        Curve {
+        LinkCurve {
             points: (0..=STEPS)
                 .map(|step| at(step as f32 / STEPS as f32))
                 .collect(),
         }
     }
 
-    /// The point a share of the way along.
-    pub fn at(&self, share: f32) -> Pos2 {
+    /// The point at the given fraction of the curve.
+    pub fn point_at(&self, share: f32) -> Pos2 {
         let place = share.clamp(0.0, 1.0) * STEPS as f32;
         let nth = (place.floor() as usize).min(STEPS - 1);
         self.points[nth] + (self.points[nth + 1] - self.points[nth]) * (place - nth as f32)
     }
 
-    /// The direction of travel there.
+    /// The direction of the curve at the given fraction.
     pub fn direction(&self, share: f32) -> egui::Vec2 {
-        (self.at(share + 0.02) - self.at(share - 0.02)).normalized()
+        (self.point_at(share + 0.02) - self.point_at(share - 0.02)).normalized()
     }
 
-    /// How far a point is from it.
+    /// The distance from a point to the curve.
     pub fn distance(&self, to: Pos2) -> f32 {
         let each = self.points.windows(2).map(|pair| {
             let (start, along) = (pair[0], pair[1] - pair[0]);
@@ -96,11 +96,11 @@ mod tests {
     fn curves_stay_in_the_gutter() {
         let area = Rect::from_min_size(pos2(0.0, 0.0), vec2(916.0, 620.0));
         for brokers in 2..=10 {
-            let layout = Layout::new(area, &vec![vec![9]; brokers]);
+            let layout = CardsLayout::new(area, &vec![vec![9]; brokers]);
             let gutter = layout.gutter.expand(1.0);
             for i in 0..brokers {
                 for j in i + 1..brokers {
-                    for point in Curve::new(&layout, i, j).points {
+                    for point in LinkCurve::new(&layout, i, j).points {
                         assert!(gutter.contains(point), "{brokers}: {i}-{j} {point:?}");
                     }
                 }

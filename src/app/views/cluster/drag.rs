@@ -9,41 +9,44 @@ use egui::{
     Color32, CornerRadius, CursorIcon, DragAndDrop, Pos2, Rect, Shape, Stroke, StrokeKind, Ui, vec2,
 };
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{ClusterSnapshot, Severity};
+use klar_inspect::{ClusterSnapshot, EventSeverity};
 
-use super::layout::Layout;
+use super::layout::CardsLayout;
 use crate::actions::faults::perform;
-use crate::query::moves::{self, Dropped, Preview};
-use crate::scene::Scene;
-use crate::state::Dialog;
-use crate::state::notices::Notice;
-use crate::theme::{self, Theme, radius, size, space};
+use crate::query::reassignment::{self, ReassignmentPreview, ReplicaDropEffect};
+use crate::state::DialogKind;
+use crate::state::notices::CornerNotice;
+use crate::theme::{self, ColorTheme, radius, size, space};
+use crate::view_context::ViewContext;
 
-/// A replica that is being dragged.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Dragged {
+pub struct DraggedReplica {
     topic: String,
     partition: PartitionIndex,
     from: BrokerId,
 }
 
-impl Dragged {
-    pub fn new(topic: &str, partition: PartitionIndex, from: BrokerId) -> Dragged {
-        Dragged {
+impl DraggedReplica {
+    pub fn new(topic: &str, partition: PartitionIndex, from: BrokerId) -> DraggedReplica {
+        DraggedReplica {
             topic: topic.to_owned(),
             partition,
             from,
         }
     }
 
-    fn on(&self, picture: &ClusterSnapshot, to: BrokerId) -> Result<Dropped, String> {
+    fn drop_outcome(
+        &self,
+        snapshot: &ClusterSnapshot,
+        to: BrokerId,
+    ) -> Result<ReplicaDropEffect, String> {
         let place = (self.topic.as_str(), self.partition);
-        moves::on_drop(picture, place, self.from, to)
+        reassignment::drop_effect(snapshot, place, self.from, to)
     }
 
-    /// What is dragged, in words.
-    fn name(&self, picture: &ClusterSnapshot) -> String {
-        let found = picture.partition(&self.topic, self.partition);
+    /// Describes what is being dragged.
+    fn label(&self, snapshot: &ClusterSnapshot) -> String {
+        let found = snapshot.partition(&self.topic, self.partition);
         let leads = found.is_some_and(|p| p.leader == Some(self.from));
         let what = if leads { "leader" } else { "replica" };
         format!(
@@ -52,42 +55,47 @@ impl Dragged {
         )
     }
 
-    /// What dropping it would do, in words.
-    fn words(&self, picture: &ClusterSnapshot, to: BrokerId, dropped: &Dropped) -> String {
-        let then = match dropped {
-            Dropped::Lead(_) => {
+    /// Describes what dropping it would do.
+    fn describe_drop(
+        &self,
+        snapshot: &ClusterSnapshot,
+        to: BrokerId,
+        dropped: &ReplicaDropEffect,
+    ) -> String {
+        let target = match dropped {
+            ReplicaDropEffect::ElectLeader(_) => {
                 return format!("Broker {to} leads from then on; nothing is copied");
             }
-            Dropped::Move(then) => then,
+            ReplicaDropEffect::Reassign(target) => target,
         };
         let preview = || {
-            let topic = picture.topic(&self.topic)?;
+            let topic = snapshot.topic(&self.topic)?;
             let partition = topic.partition(self.partition)?;
-            Some(Preview::of(topic, partition, then))
+            Some(ReassignmentPreview::new(topic, partition, target))
         };
         preview().map_or_else(String::new, |preview| {
-            format!("Copies {}", preview.copied())
+            format!("Copies {}", preview.copy_text())
         })
     }
 }
 
-/// Draws where the dragged replica may go, if one is, and takes it when it is dropped.
-pub fn draw(ui: &Ui, scene: &mut Scene<'_>, layout: &Layout) {
-    let Some(dragged) = DragAndDrop::payload::<Dragged>(ui.ctx()) else {
+/// During a drag, highlights the cards that accept the replica, and handles the drop.
+pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, layout: &CardsLayout) {
+    let Some(dragged) = DragAndDrop::payload::<DraggedReplica>(ui.ctx()) else {
         return;
     };
     let Some(pointer) = ui.ctx().pointer_interact_pos() else {
         return;
     };
-    let picture = scene.picture.clone();
+    let snapshot = view.snapshot.clone();
     let mut over = None;
-    for (broker, card) in picture.brokers.iter().zip(&layout.cards) {
+    for (broker, card) in snapshot.brokers.iter().zip(&layout.cards) {
         if broker.id == dragged.from {
             continue;
         }
-        let outcome = dragged.on(&picture, broker.id);
+        let outcome = dragged.drop_outcome(&snapshot, broker.id);
         let hovered = card.contains(pointer);
-        mark(ui, *card, outcome.is_ok(), hovered);
+        highlight_drop_target(ui, *card, outcome.is_ok(), hovered);
         if hovered {
             over = Some((broker.id, outcome));
         }
@@ -96,20 +104,20 @@ pub fn draw(ui: &Ui, scene: &mut Scene<'_>, layout: &Layout) {
         Some((_, Err(_))) => CursorIcon::NotAllowed,
         _ => CursorIcon::Grabbing,
     });
-    say(ui, &picture, &dragged, over.as_ref(), pointer);
+    draw_drag_tooltip(ui, &snapshot, &dragged, over.as_ref(), pointer);
     if ui.input(|input| input.pointer.any_released()) {
         DragAndDrop::clear_payload(ui.ctx());
         if let Some((_, outcome)) = over {
-            drop(scene, &dragged, outcome);
+            apply_drop(view, &dragged, outcome);
         }
     }
 }
 
-/// What can take it has an edge, more so under the pointer; what cannot steps back.
-fn mark(ui: &Ui, card: Rect, can: bool, hovered: bool) {
-    let theme = Theme::of(ui);
+/// Outlines a card that accepts the drop, more strongly under the pointer, and dims one that does not.
+fn highlight_drop_target(ui: &Ui, card: Rect, accepts: bool, hovered: bool) {
+    let theme = ColorTheme::of(ui);
     let corner = CornerRadius::same(radius::CARD);
-    if !can {
+    if !accepts {
         let veil = theme.window.gamma_multiply(0.5);
         ui.painter().rect_filled(card, corner, veil);
         return;
@@ -130,25 +138,25 @@ fn mark(ui: &Ui, card: Rect, can: bool, hovered: bool) {
 }
 
 /// Two lines beside the pointer: what is dragged, and what dropping it here would do.
-fn say(
+fn draw_drag_tooltip(
     ui: &Ui,
-    picture: &ClusterSnapshot,
-    dragged: &Dragged,
-    over: Option<&(BrokerId, Result<Dropped, String>)>,
+    snapshot: &ClusterSnapshot,
+    dragged: &DraggedReplica,
+    over: Option<&(BrokerId, Result<ReplicaDropEffect, String>)>,
     pointer: Pos2,
 ) {
-    let theme = Theme::of(ui);
-    let (words, ink) = match over {
-        Some((to, Ok(dropped))) => (dragged.words(picture, *to, dropped), theme.text),
+    let theme = ColorTheme::of(ui);
+    let (hint, color) = match over {
+        Some((to, Ok(dropped))) => (dragged.describe_drop(snapshot, *to, dropped), theme.text),
         Some((_, Err(why))) => (format!("Not here: {why}"), theme.warning),
         None => ("Drop it on another broker".to_owned(), theme.muted),
     };
-    let lay = |text: String, font, ink| ui.painter().layout_no_wrap(text, font, ink);
-    let name = lay(dragged.name(picture), theme::heading(), theme.text);
-    let words = lay(words, theme::small(), ink);
+    let lay = |text: String, font, color| ui.painter().layout_no_wrap(text, font, color);
+    let name = lay(dragged.label(snapshot), theme::heading(), theme.text);
+    let hint = lay(hint, theme::small(), color);
     let inner = vec2(
-        name.size().x.max(words.size().x),
-        name.size().y + words.size().y,
+        name.size().x.max(hint.size().x),
+        name.size().y + hint.size().y,
     );
     let margin = vec2(space::S, space::XS);
     let room = ui.ctx().content_rect().shrink(space::S);
@@ -173,22 +181,26 @@ fn say(
     let at = rect.min + margin;
     let below = at + vec2(0.0, name.size().y);
     painter.galley(at, Arc::clone(&name), theme.text);
-    painter.galley(below, words, ink);
+    painter.galley(below, hint, color);
 }
 
-/// Does what the drop means; a move asks first.
-fn drop(scene: &mut Scene<'_>, dragged: &Dragged, outcome: Result<Dropped, String>) {
+/// Executes the drop. A reassignment asks for confirmation first.
+fn apply_drop(
+    view: &mut ViewContext<'_>,
+    dragged: &DraggedReplica,
+    outcome: Result<ReplicaDropEffect, String>,
+) {
     match outcome {
-        Ok(Dropped::Lead(offer)) => perform(scene, &offer),
-        Ok(Dropped::Move(then)) => {
+        Ok(ReplicaDropEffect::ElectLeader(offer)) => perform(view, &offer),
+        Ok(ReplicaDropEffect::Reassign(target)) => {
             let topic = dragged.topic.clone();
-            scene.state.dialog = Some(Dialog::Reassign(topic, dragged.partition, then));
+            view.state.dialog = Some(DialogKind::Reassign(topic, dragged.partition, target));
         }
-        Err(why) => scene.notices.show(Notice {
-            severity: Severity::Warning,
-            title: format!("{} stays", dragged.name(scene.picture)),
+        Err(why) => view.notices.show(CornerNotice {
+            severity: EventSeverity::Warning,
+            title: format!("{} stays", dragged.label(view.snapshot)),
             text: format!("It cannot be dropped there: {why}."),
-            since: scene.wall,
+            since: view.wall,
         }),
     }
 }

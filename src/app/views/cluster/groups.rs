@@ -1,5 +1,5 @@
-//! The readers, right of the brokers: consumer groups, and klar's consumers without a group. Wires join them to the leaders
-//! of the partitions they own.
+//! The consumers, drawn right of the brokers: consumer groups, and klar's own consumers without a group. Connector
+//! lines join them to the leaders of the partitions they own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,195 +7,208 @@ use egui::{Rect, Ui};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_inspect::{ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot, GroupSnapshot};
 
-use super::clients::{has_written, to_broker, unanswered};
-use super::ends::{Cards, End, Line, Wire};
+use super::client_boxes::{BrokerCards, BrokerConnector, ClientBox, ClientBoxLine};
+use super::clients::{connections_to_broker, describe_pending_requests, has_produced};
 use crate::format;
 use crate::query::consumers;
-use crate::query::groups::{lag_total, state_words};
-use crate::query::replicas::brokers;
+use crate::query::groups::{state_label, total_lag};
+use crate::query::replicas::brokers_text;
 use crate::query::reported;
-use crate::scene::Scene;
-use crate::state::Selection;
-use crate::theme::{Theme, cluster as measure};
-use crate::views::groups::lag_ink;
+use crate::state::SelectedItem;
+use crate::theme::{ColorTheme, cluster as measure};
+use crate::view_context::ViewContext;
+use crate::views::groups::lag_color;
 
-/// Partitions whose leaders are looked for: the others' are the same few brokers.
-const OWNED: usize = 1_000;
+/// The most partitions whose leaders are looked up. Further partitions are led by the same few brokers.
+const MAX_PARTITIONS_CHECKED: usize = 1_000;
 
-/// Somebody on the right.
-enum Reader<'a> {
+/// A group or a consumer drawn right of the brokers.
+enum RightSideClient<'a> {
     Group(&'a GroupSnapshot),
-    /// One of klar's own that reads alone.
-    Alone(&'a ConsumerSnapshot),
+    /// One of klar's own consumers that has no group.
+    Standalone(&'a ConsumerSnapshot),
 }
 
-impl<'a> Reader<'a> {
-    fn is_reading(&self) -> bool {
+impl<'a> RightSideClient<'a> {
+    fn is_active(&self) -> bool {
         match self {
-            Reader::Group(group) => !group.members.is_empty() || group.state == "Stable",
-            Reader::Alone(_) => true,
+            RightSideClient::Group(group) => !group.members.is_empty() || group.state == "Stable",
+            RightSideClient::Standalone(_) => true,
         }
     }
 
-    /// What its connections call themselves.
     fn client_ids(&self) -> BTreeSet<&'a str> {
         match self {
-            Reader::Group(group) => group.members.iter().map(|m| m.client_id.as_str()).collect(),
-            Reader::Alone(consumer) => BTreeSet::from([consumer.client_id.as_str()]),
+            RightSideClient::Group(group) => {
+                group.members.iter().map(|m| m.client_id.as_str()).collect()
+            }
+            RightSideClient::Standalone(consumer) => BTreeSet::from([consumer.client_id.as_str()]),
         }
     }
 
-    /// The partitions it reads.
-    fn owned(&self) -> Vec<(&'a str, PartitionIndex)> {
+    fn owned_partitions(&self) -> Vec<(&'a str, PartitionIndex)> {
         match self {
-            Reader::Group(group) => {
+            RightSideClient::Group(group) => {
                 let assigned = group.members.iter().flat_map(|member| member.owned());
                 let each = assigned.flat_map(|one| {
                     let partitions = one.partitions.iter();
                     partitions.map(|partition| (one.topic.as_str(), *partition))
                 });
-                each.take(OWNED).collect()
+                each.take(MAX_PARTITIONS_CHECKED).collect()
             }
-            Reader::Alone(consumer) => {
+            RightSideClient::Standalone(consumer) => {
                 let partitions = consumer.partitions.iter();
                 let each = partitions.map(|one| (one.topic.as_str(), one.partition));
-                each.take(OWNED).collect()
+                each.take(MAX_PARTITIONS_CHECKED).collect()
             }
         }
     }
 }
 
-/// All of them by name, the groups first.
-fn readers(picture: &ClusterSnapshot) -> Vec<Reader<'_>> {
-    let groups = picture.groups.iter().map(|group| Reader::Group(group));
-    let alone = picture.consumers.iter();
+/// All groups and standalone consumers by name, the groups first.
+fn right_side_clients(snapshot: &ClusterSnapshot) -> Vec<RightSideClient<'_>> {
+    let groups = snapshot
+        .groups
+        .iter()
+        .map(|group| RightSideClient::Group(group));
+    let alone = snapshot.consumers.iter();
     let alone = alone.filter(|one| one.plan.group().is_none() && one.state.is_alive());
-    groups.chain(alone.map(Reader::Alone)).collect()
+    groups
+        .chain(alone.map(RightSideClient::Standalone))
+        .collect()
 }
 
-/// Whether there is anybody to show.
-pub fn are_there(picture: &ClusterSnapshot) -> bool {
-    !readers(picture).is_empty()
+/// Whether there is any group or consumer to show.
+pub fn has_any(snapshot: &ClusterSnapshot) -> bool {
+    !right_side_clients(snapshot).is_empty()
 }
 
-/// What the connections of all readers call themselves.
-pub fn client_ids(picture: &ClusterSnapshot) -> BTreeSet<&str> {
-    let readers = readers(picture);
-    readers.iter().flat_map(Reader::client_ids).collect()
+/// The client ids of all group members and standalone consumers.
+pub fn client_ids(snapshot: &ClusterSnapshot) -> BTreeSet<&str> {
+    let clients = right_side_clients(snapshot);
+    clients
+        .iter()
+        .flat_map(RightSideClient::client_ids)
+        .collect()
 }
 
-/// Draws them into `side`, right of the cards.
-pub fn draw(ui: &Ui, scene: &mut Scene<'_>, side: Rect, cards: &Cards<'_, '_>) {
-    let picture = scene.picture.clone();
-    let mut all = readers(&picture);
-    let places = cards.layout.beside(side, measure::GROUP, all.len());
+/// Draws the groups and consumers into `side`, right of the cards.
+pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards<'_, '_>) {
+    let snapshot = view.snapshot.clone();
+    let mut all = right_side_clients(&snapshot);
+    let places = cards.layout.side_boxes(side, measure::GROUP, all.len());
     if places.len() < all.len() {
-        // Groups that nobody belongs to give way.
-        all.sort_by_key(|reader| !reader.is_reading());
+        // If not all fit, empty groups are dropped first.
+        all.sort_by_key(|client| !client.is_active());
     }
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let shown = all.iter().take(places.len());
-    for reader in shown.clone() {
-        if let Reader::Group(group) = reader {
-            scene.sight_group(&group.group);
+    for client in shown.clone() {
+        if let RightSideClient::Group(group) = client {
+            view.mark_group_visible(&group.group);
         }
     }
-    let ends = shown.map(|reader| end(scene, &picture, reader, theme));
-    let ends: Vec<End<'_>> = ends.collect();
-    cards.connect(ui, scene, &ends, &places, all.len());
+    let boxes = shown.map(|client| consumer_box(view, &snapshot, client, theme));
+    let boxes: Vec<ClientBox<'_>> = boxes.collect();
+    cards.draw_boxes(ui, view, &boxes, &places, all.len());
 }
 
-fn end<'a>(
-    scene: &Scene<'_>,
-    picture: &'a ClusterSnapshot,
-    reader: &Reader<'a>,
-    theme: &Theme,
-) -> End<'a> {
-    let ids = reader.client_ids();
-    let connections = picture.connections.iter();
+fn consumer_box<'a>(
+    view: &ViewContext<'_>,
+    snapshot: &'a ClusterSnapshot,
+    client: &RightSideClient<'a>,
+    theme: &ColorTheme,
+) -> ClientBox<'a> {
+    let ids = client.client_ids();
+    let connections = snapshot.connections.iter();
     let connections = connections.filter(|one| ids.contains(one.client_id.as_str()));
     let connections: Vec<&ConnectionSnapshot> =
-        connections.filter(|one| !has_written(one)).collect();
-    let wires = wires(picture, reader.owned(), &connections);
-    let (name, selection, does) = match reader {
-        Reader::Group(group) => (
+        connections.filter(|one| !has_produced(one)).collect();
+    let connectors = connectors_to_leaders(snapshot, client.owned_partitions(), &connections);
+    let (name, selection, activity) = match client {
+        RightSideClient::Group(group) => (
             group.group.clone(),
-            Selection::Group(group.group.clone()),
-            group_does(picture, group),
+            SelectedItem::Group(group.group.clone()),
+            describe_group_activity(snapshot, group),
         ),
-        Reader::Alone(consumer) => (
+        RightSideClient::Standalone(consumer) => (
             format!("Consumer {}", consumer.id),
-            Selection::Consumer(consumer.id),
+            SelectedItem::Consumer(consumer.id),
             vec![format!("reads {}", consumer.plan.subject())],
         ),
     };
-    let (id, lag, trend) = match reader {
-        Reader::Group(group) => {
-            let trend = scene.history.groups().trend(&group.group);
+    let (id, lag, trend) = match client {
+        RightSideClient::Group(group) => {
+            let trend = view.history.groups().trend(&group.group);
             (
                 format!("Group {name}"),
-                reported::has_lag(picture, group).then(|| lag_total(group, picture)),
+                reported::has_lag(snapshot, group).then(|| total_lag(group, snapshot)),
                 trend,
             )
         }
-        Reader::Alone(consumer) => (name.clone(), consumers::lag(consumer, picture), None),
+        RightSideClient::Standalone(consumer) => {
+            (name.clone(), consumers::lag(consumer, snapshot), None)
+        }
     };
-    let ink = lag_ink(theme, lag.unwrap_or(0), trend);
+    let color = lag_color(theme, lag.unwrap_or(0), trend);
     let lag = lag.map_or("–".to_owned(), format::signed);
     let lag = format!("lag {lag}");
-    let from: Vec<BrokerId> = wires.iter().map(|wire| wire.broker).collect();
-    let mut words = format!("{id}, {}, {lag}", does[0]);
+    let from: Vec<BrokerId> = connectors
+        .iter()
+        .map(|connector| connector.broker)
+        .collect();
+    let mut description = format!("{id}, {}, {lag}", activity[0]);
     if !from.is_empty() {
-        words.push_str(&format!(", from {}", brokers(&from)));
+        description.push_str(&format!(", from {}", brokers_text(&from)));
     }
-    words.push_str(&unanswered(picture, &connections));
-    End {
+    description.push_str(&describe_pending_requests(snapshot, &connections));
+    ClientBox {
         id,
         name,
         lines: vec![
-            Line {
-                ways: does,
-                ink: theme.muted,
+            ClientBoxLine {
+                variants: activity,
+                color: theme.muted,
             },
-            Line {
-                ways: vec![lag],
-                ink,
+            ClientBoxLine {
+                variants: vec![lag],
+                color,
             },
         ],
-        words,
+        description,
         selection,
-        wires,
+        connectors,
     }
 }
 
-/// One for each broker that leads some of these partitions.
-fn wires<'a>(
-    picture: &ClusterSnapshot,
+/// One connector for each broker that leads some of these partitions.
+fn connectors_to_leaders<'a>(
+    snapshot: &ClusterSnapshot,
     owned: Vec<(&'a str, PartitionIndex)>,
     connections: &[&'a ConnectionSnapshot],
-) -> Vec<Wire<'a>> {
+) -> Vec<BrokerConnector<'a>> {
     let mut led: BTreeMap<BrokerId, Vec<(&str, PartitionIndex)>> = BTreeMap::new();
     for (topic, index) in owned {
-        let partition = picture.partition(topic, index);
+        let partition = snapshot.partition(topic, index);
         if let Some(leader) = partition.and_then(|partition| partition.leader) {
             led.entry(leader).or_default().push((topic, index));
         }
     }
-    let wire = |(broker, mut about): (BrokerId, Vec<_>)| {
-        about.sort_unstable();
-        Wire {
+    let connector = |(broker, mut partitions): (BrokerId, Vec<_>)| {
+        partitions.sort_unstable();
+        BrokerConnector {
             broker,
-            about: Some(about),
-            connections: to_broker(connections, broker),
+            partitions: Some(partitions),
+            connections: connections_to_broker(connections, broker),
         }
     };
-    led.into_iter().map(wire).collect()
+    led.into_iter().map(connector).collect()
 }
 
-/// What a group does, at length and shorter.
-fn group_does(picture: &ClusterSnapshot, group: &GroupSnapshot) -> Vec<String> {
-    if !reported::is_described(picture, group) {
-        return vec![state_words(&group.state)];
+/// Describes what a group is doing, in several wordings, the longest first.
+fn describe_group_activity(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Vec<String> {
+    if !reported::is_described(snapshot, group) {
+        return vec![state_label(&group.state)];
     }
     if group.orphaned {
         return vec!["no coordinator".to_owned()];
@@ -204,15 +217,15 @@ fn group_does(picture: &ClusterSnapshot, group: &GroupSnapshot) -> Vec<String> {
         return vec!["no members".to_owned()];
     }
     if group.state != "Stable" {
-        return vec![state_words(&group.state)];
+        return vec![state_label(&group.state)];
     }
     let subscribed = group.members.iter().flat_map(|member| &member.subscribed);
     let topics: BTreeSet<&String> = subscribed.collect();
     let topics = match topics.first() {
         Some(only) if topics.len() == 1 => (*only).clone(),
-        _ => format::counted(topics.len() as u64, "topic"),
+        _ => format::pluralize(topics.len() as u64, "topic"),
     };
-    let members = format::counted(group.members.len() as u64, "member");
+    let members = format::pluralize(group.members.len() as u64, "member");
     vec![
         format!("reads {topics} · {members}"),
         format!("{topics} · {members}"),

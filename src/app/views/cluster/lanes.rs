@@ -7,29 +7,29 @@ use std::sync::Arc;
 
 use egui::{Rect, pos2, vec2};
 use klar_base::ids::Offset;
-use klar_inspect::{GroupSnapshot, Lane, LaneFocus, PartitionSnapshot};
+use klar_inspect::{GroupSnapshot, LaneFocus, PartitionSnapshot, RecordLane};
 
-use super::rows::Row;
-use crate::query::keys::RecordKeys;
-use crate::query::replicas::ReplicaRole;
+use super::rows::ReplicaRow;
+use crate::query::key_colours::KeyPalette;
+use crate::query::replicas::ReplicaDisplayRole;
 use crate::theme::{cluster as measure, lane as lane_measure, size, space};
-use crate::widgets::lane::{Form, Ink, Metrics, Quad};
-use crate::widgets::lane_cells::{cell_form, cell_ink};
+use crate::widgets::lane::{ColorRole, LaneMetrics, LaneQuad, QuadStyle};
+use crate::widgets::lane_cells::{cell_color_role, cell_style};
 
-/// Groups whose flags are looked for.
-const FLAGS: usize = 12;
-/// The cloth of a flag.
-const FLAG: egui::Vec2 = vec2(5.0, 3.0);
+/// The most groups whose committed offsets are marked with flags.
+const MAX_FLAGGED_GROUPS: usize = 12;
+/// The size of a flag, without its pole.
+const FLAG_SIZE: egui::Vec2 = vec2(5.0, 3.0);
 /// A gap takes at most this part of a lane: one third.
-const GAP_SHARE: i64 = 3;
-/// Offsets behind the furthest replica's end of which records are asked for.
-const BEHIND: i64 = 1_024;
+const MAX_GAP_DIVISOR: i64 = 3;
+/// Records are requested only for replicas at most this many offsets behind the furthest one.
+const MAX_REQUESTED_LAG: i64 = 1_024;
 /// Requested ranges begin at multiples of this, so that a few new records ask for nothing new.
 const REQUEST_STEP: i64 = 64;
 
 /// The parts of one row that shows cells, left to right.
 #[derive(Debug, Clone, Copy)]
-pub struct Parts {
+pub struct ReplicaRowRects {
     pub badge: Rect,
     pub name: Rect,
     pub cells: Rect,
@@ -38,8 +38,8 @@ pub struct Parts {
     pub number: Rect,
 }
 
-impl Parts {
-    pub fn of(row: Rect, notes: bool) -> Parts {
+impl ReplicaRowRects {
+    pub fn new(row: Rect, notes: bool) -> ReplicaRowRects {
         let middle = row.center().y;
         let badge = vec2(measure::BADGE[0], measure::BADGE[1].min(row.height() - 2.0));
         let badge = Rect::from_center_size(pos2(row.left() + badge.x / 2.0, middle), badge);
@@ -60,7 +60,7 @@ impl Parts {
         let left = right - count * lane_measure::CELL;
         let across =
             |from: f32, to: f32| Rect::from_min_max(pos2(from, row.top()), pos2(to, row.bottom()));
-        Parts {
+        ReplicaRowRects {
             badge,
             name: across(name_left, cells_left - space::XS),
             cells: Rect::from_min_max(pos2(left, top), pos2(right, top + tall)),
@@ -69,8 +69,8 @@ impl Parts {
         }
     }
 
-    /// Records that have room.
-    pub fn count(&self) -> i64 {
+    /// The number of records that fit.
+    pub fn cell_count(&self) -> i64 {
         (self.cells.width() / lane_measure::CELL).round() as i64
     }
 }
@@ -81,14 +81,16 @@ fn round(rect: Rect) -> Rect {
 
 /// The records the lanes of a topic need: the newest `count` of each replica and what comes next. Replicas far behind
 /// the furthest are shown without contents.
-pub fn wanted<'a>(
+pub fn lane_request<'a>(
     topic: &str,
     partitions: impl Iterator<Item = (&'a PartitionSnapshot, i64)>,
     count: i64,
 ) -> LaneFocus {
     let ranges = partitions.map(|(p, furthest)| {
         let ends = p.replicas.iter().map(|replica| replica.log_end.0);
-        let least = ends.filter(|end| *end >= furthest - BEHIND).min();
+        let least = ends
+            .filter(|end| *end >= furthest - MAX_REQUESTED_LAG)
+            .min();
         let from = least.unwrap_or(furthest).min(furthest) - count;
         let from = from.div_euclid(REQUEST_STEP) * REQUEST_STEP;
         let from = from.max(p.log_start.0).max(0);
@@ -106,42 +108,44 @@ pub fn wanted<'a>(
 }
 
 /// The shape of a replica's badge; its letter is written upon it.
-pub fn badge(role: ReplicaRole, rect: Rect) -> Quad {
-    Quad {
+pub fn badge(role: ReplicaDisplayRole, rect: Rect) -> LaneQuad {
+    LaneQuad {
         rect,
-        ink: Ink::Replica(role),
-        form: Form::of_replica(role),
+        color_role: ColorRole::Replica(role),
+        style: QuadStyle::for_replica(role),
     }
 }
 
-/// What stands in a badge.
-pub fn letter(role: ReplicaRole) -> &'static str {
+/// The letter shown in a replica's badge.
+pub fn badge_letter(role: ReplicaDisplayRole) -> &'static str {
     match role {
-        ReplicaRole::Leader => "L",
-        ReplicaRole::InSync | ReplicaRole::OutOfSync => "F",
-        ReplicaRole::Adding => "+",
-        ReplicaRole::Offline => "\u{2013}",
-        ReplicaRole::Failed => "!",
-        ReplicaRole::Unknown => "?",
+        ReplicaDisplayRole::Leader => "L",
+        ReplicaDisplayRole::InSync | ReplicaDisplayRole::OutOfSync => "F",
+        ReplicaDisplayRole::Adding => "+",
+        ReplicaDisplayRole::Offline => "\u{2013}",
+        ReplicaDisplayRole::Failed => "!",
+        ReplicaDisplayRole::Unknown => "?",
     }
 }
 
-/// Where the offsets of one replica stand in its lane. The newest of any replica ends at the right edge; what a replica
-/// lacks is a gap there, which takes at most a part of the lane: its own newest records stay in sight.
-struct Span<'a> {
-    parts: &'a Parts,
+/// Maps a replica's offsets to positions in its lane. The newest record of any replica ends at the right edge. What
+/// this replica lacks is a gap there, limited to a part of the lane so that its own newest records stay visible.
+struct ReplicaLaneScale<'a> {
+    parts: &'a ReplicaRowRects,
     first: i64,
     end: i64,
-    /// Points of the gap.
+    /// The width of the gap in points.
     gap: f32,
 }
 
-impl<'a> Span<'a> {
-    fn new(row: &Row<'_>, parts: &'a Parts) -> Span<'a> {
+impl<'a> ReplicaLaneScale<'a> {
+    fn new(row: &ReplicaRow<'_>, parts: &'a ReplicaRowRects) -> ReplicaLaneScale<'a> {
         let end = row.log_end().0.max(0);
-        let gap = (row.furthest() - end).min(parts.count() / GAP_SHARE).max(0);
-        let records = (parts.count() - gap).max(0);
-        Span {
+        let gap = (row.max_log_end() - end)
+            .min(parts.cell_count() / MAX_GAP_DIVISOR)
+            .max(0);
+        let records = (parts.cell_count() - gap).max(0);
+        ReplicaLaneScale {
             parts,
             first: (end - records).max(row.replica.log_start.0).max(0).min(end),
             end,
@@ -163,28 +167,28 @@ impl<'a> Span<'a> {
     }
 }
 
-/// The newest records of one replica as far as they are known, and the gap to what others have.
-pub fn cells(
-    quads: &mut Vec<Quad>,
-    row: &Row<'_>,
-    lane: Option<&Lane>,
-    keys: &RecordKeys,
-    parts: &Parts,
-    metrics: &Metrics,
+/// Adds a replica's newest records, as far as they are known, and the gap to the furthest replica.
+pub fn push_cells(
+    quads: &mut Vec<LaneQuad>,
+    row: &ReplicaRow<'_>,
+    lane: Option<&RecordLane>,
+    keys: &KeyPalette,
+    parts: &ReplicaRowRects,
+    metrics: &LaneMetrics,
 ) {
-    let span = Span::new(row, parts);
-    let known = lane.map_or((span.first, span.first), |lane| {
-        let upto = lane.to.0.min(row.shared_end()).min(span.end);
-        let from = lane.from.0.clamp(span.first, upto.max(span.first));
+    let scale = ReplicaLaneScale::new(row, parts);
+    let known = lane.map_or((scale.first, scale.first), |lane| {
+        let upto = lane.to.0.min(row.common_log_end()).min(scale.end);
+        let from = lane.from.0.clamp(scale.first, upto.max(scale.first));
         (from, upto.max(from))
     });
-    for (from, to) in [(span.first, known.0), (known.1, span.end)] {
+    for (from, to) in [(scale.first, known.0), (known.1, scale.end)] {
         if from < to {
-            let rect = span.rect(from, to).shrink2(vec2(0.0, space::XS));
-            quads.push(Quad {
+            let rect = scale.rect(from, to).shrink2(vec2(0.0, space::XS));
+            quads.push(LaneQuad {
                 rect,
-                ink: Ink::Band,
-                form: Form::Filled,
+                color_role: ColorRole::Band,
+                style: QuadStyle::Filled,
             });
         }
     }
@@ -194,104 +198,110 @@ pub fn cells(
         .iter()
         .filter(|cell| (known.0..known.1).contains(&cell.offset.0))
     {
-        let mut rect = span.rect(cell.offset.0, cell.offset.0 + 1);
+        let mut rect = scale.rect(cell.offset.0, cell.offset.0 + 1);
         rect.max.x -= size::LINE;
-        let form = cell_form(cell.kind, lane_measure::CELL, metrics);
-        quads.push(Quad {
+        let style = cell_style(cell.kind, lane_measure::CELL, metrics);
+        quads.push(LaneQuad {
             rect,
-            ink: cell_ink(keys, cell, cell.offset < hw),
-            form,
+            color_role: cell_color_role(keys, cell, cell.offset < hw),
+            style,
         });
     }
-    if span.gap > 0.0 && row.log_end() >= Offset::ZERO {
-        let left = parts.cells.right() - span.gap;
+    if scale.gap > 0.0 && row.log_end() >= Offset::ZERO {
+        let left = parts.cells.right() - scale.gap;
         let gap = Rect::from_min_max(pos2(left, parts.cells.top()), parts.cells.max);
         let rect = gap.shrink2(vec2(size::LINE, space::XS));
-        quads.push(Quad {
+        quads.push(LaneQuad {
             rect,
-            ink: Ink::Replica(row.role),
-            form: Form::Dashed,
+            color_role: ColorRole::Replica(row.role),
+            style: QuadStyle::Dashed,
         });
     }
-    watermark(quads, &span, hw.0);
+    push_high_watermark(quads, &scale, hw.0);
 }
 
-/// Committed offsets among the cells of a leader: a pole each, with a small cloth above.
-pub fn flags(quads: &mut Vec<Quad>, row: &Row<'_>, groups: &[Arc<GroupSnapshot>], parts: &Parts) {
-    if row.role != ReplicaRole::Leader {
+/// Adds a small flag on a pole for each committed offset among a leader's cells.
+pub fn push_flags(
+    quads: &mut Vec<LaneQuad>,
+    row: &ReplicaRow<'_>,
+    groups: &[Arc<GroupSnapshot>],
+    parts: &ReplicaRowRects,
+) {
+    if row.role != ReplicaDisplayRole::Leader {
         return;
     }
-    let span = Span::new(row, parts);
+    let scale = ReplicaLaneScale::new(row, parts);
     let cells = parts.cells;
-    let committed = groups.iter().take(FLAGS);
+    let committed = groups.iter().take(MAX_FLAGGED_GROUPS);
     let committed = committed.filter_map(|group| group.offset(row.topic, row.partition.index));
     for offset in committed.map(|offset| offset.committed) {
-        if offset.0 < span.first || offset.0 > span.end {
+        if offset.0 < scale.first || offset.0 > scale.end {
             continue;
         }
-        let x = span.x(offset.0);
-        let ink = Ink::Flag {
+        let x = scale.x(offset.0);
+        let color_role = ColorRole::Flag {
             behind: offset < row.high_watermark(),
         };
-        let top = cells.top() - FLAG.y;
+        let top = cells.top() - FLAG_SIZE.y;
         let pole = Rect::from_min_max(pos2(x, top), pos2(x + size::LINE, cells.bottom()));
-        let cloth = Rect::from_min_size(pos2(x, top), FLAG);
-        quads.extend([pole, cloth].map(|rect| Quad {
+        let cloth = Rect::from_min_size(pos2(x, top), FLAG_SIZE);
+        quads.extend([pole, cloth].map(|rect| LaneQuad {
             rect,
-            ink,
-            form: Form::Filled,
+            color_role,
+            style: QuadStyle::Filled,
         }));
     }
 }
 
-fn watermark(quads: &mut Vec<Quad>, span: &Span<'_>, hw: i64) {
-    if hw <= 0 || hw < span.first {
+fn push_high_watermark(quads: &mut Vec<LaneQuad>, scale: &ReplicaLaneScale<'_>, hw: i64) {
+    if hw <= 0 || hw < scale.first {
         return;
     }
-    let (middle, cells) = (span.x(hw), span.parts.cells);
+    let (middle, cells) = (scale.x(hw), scale.parts.cells);
     let tick = Rect::from_min_max(
         pos2(middle - size::LINE, cells.top() - 2.0),
         pos2(middle + size::LINE, cells.bottom() + 2.0),
     );
-    quads.push(Quad {
+    quads.push(LaneQuad {
         rect: tick,
-        ink: Ink::Watermark,
-        form: Form::Filled,
+        color_role: ColorRole::Watermark,
+        style: QuadStyle::Filled,
     });
 }
 
-/// A replica as its role and a bar: filled to its high watermark, hatched to its log end, of what any replica has.
-pub fn bar(quads: &mut Vec<Quad>, row: &Row<'_>, mark: Rect, rect: Rect) {
+/// Adds a replica's badge and bar. The bar is filled up to the high watermark and hatched up to the log end, on the
+/// scale of the furthest replica.
+pub fn push_bar(quads: &mut Vec<LaneQuad>, row: &ReplicaRow<'_>, mark: Rect, rect: Rect) {
     quads.push(badge(row.role, mark));
     let first = row.partition.log_start.0.max(0);
-    let span = (row.furthest() - first).max(1) as f32;
+    let scale = (row.max_log_end() - first).max(1) as f32;
     let x = |offset: i64| {
-        let share = (offset - first).max(0) as f32 / span;
+        let share = (offset - first).max(0) as f32 / scale;
         (rect.left() + rect.width() * share.min(1.0)).round()
     };
     let (hw, end) = (row.high_watermark().0, row.log_end().0);
     let committed = hw.clamp(first, end.max(first));
     let stretch = |from: i64, to: i64| Rect::from_x_y_ranges(x(from)..=x(to), rect.y_range());
     if committed > first {
-        quads.push(Quad {
+        quads.push(LaneQuad {
             rect: stretch(first, committed),
-            ink: Ink::Band,
-            form: Form::Filled,
+            color_role: ColorRole::Band,
+            style: QuadStyle::Filled,
         });
     }
     if end > committed {
-        quads.push(Quad {
+        quads.push(LaneQuad {
             rect: stretch(committed, end),
-            ink: Ink::Waiting,
-            form: Form::Hatched,
+            color_role: ColorRole::Waiting,
+            style: QuadStyle::Hatched,
         });
     }
-    if row.furthest() > end && row.role != ReplicaRole::Leader {
-        let rect = stretch(end.max(first), row.furthest());
-        quads.push(Quad {
+    if row.max_log_end() > end && row.role != ReplicaDisplayRole::Leader {
+        let rect = stretch(end.max(first), row.max_log_end());
+        quads.push(LaneQuad {
             rect,
-            ink: Ink::Replica(row.role),
-            form: Form::Dashed,
+            color_role: ColorRole::Replica(row.role),
+            style: QuadStyle::Dashed,
         });
     }
 }

@@ -1,132 +1,143 @@
-//! What the shapes of the cluster's picture mean.
+//! The legend that explains the shapes of the cluster diagram.
 
 use egui::{Rect, Sense, Ui, UiBuilder, pos2, vec2};
 
-use super::layout::Detail;
-use super::tiles::Grid;
-use super::wires::request_ink;
+use super::layout::ReplicaDetailLevel;
+use super::link_lines::request_style;
+use super::tiles::TileGrid;
 use super::{heatmap, lanes};
 use crate::format;
-use crate::query::replicas::ReplicaRole;
-use crate::theme::{self, Theme, cluster as measure, space};
-use crate::widgets::lane_paint::{self, Mark};
+use crate::query::replicas::ReplicaDisplayRole;
+use crate::theme::{self, ColorTheme, cluster as measure, space};
+use crate::widgets::lane_paint::{self, LegendSymbol};
 use crate::widgets::{small, small_term};
 
-/// What the number in a card's head means.
-const FULL: &str = "+ more than have room: filter by topic";
-const FULL_SHORT: &str = "+ more: use the filter";
-/// The room that [`FULL`] needs, points.
-const FULL_WIDTH: f32 = 230.0;
-/// Steps of brightness shown.
-const HEATS: usize = 5;
+/// Explains the `+N` in a card's header.
+const OVERFLOW_HINT: &str = "+ more than have room: filter by topic";
+const OVERFLOW_HINT_SHORT: &str = "+ more: use the filter";
+/// The width that [`OVERFLOW_HINT`] needs, in points.
+const OVERFLOW_HINT_WIDTH: f32 = 230.0;
+/// The number of brightness steps in the heat scale.
+const HEAT_STEPS: usize = 5;
 
-/// What there is to explain.
-pub struct Legend {
-    pub detail: Detail,
+/// The properties of the diagram that decide which legend entries are needed.
+pub struct DiagramLegend {
+    pub detail: ReplicaDetailLevel,
     /// A remote cluster shows neither requests nor records above the high watermark.
     pub is_remote: bool,
-    /// There are several brokers.
-    pub several: bool,
-    /// A replica is on its way to another broker.
-    pub moving: bool,
-    /// What the largest log in sight takes on disk, bytes.
-    pub largest: u64,
-    /// Some replicas have no room.
-    pub full: bool,
+    pub has_multiple_brokers: bool,
+    pub has_reassignment: bool,
+    /// The size on disk of the largest visible log.
+    pub largest_log_bytes: u64,
+    /// Whether some replicas do not fit on their card.
+    pub has_overflow: bool,
 }
 
-impl Legend {
-    /// Draws it into `rect`, as far as it has room.
+impl DiagramLegend {
+    /// Draws as many entries as fit into `rect`.
     pub fn draw(&self, ui: &mut Ui, rect: Rect) {
         let layout = egui::Layout::left_to_right(egui::Align::Center);
         ui.scope_builder(UiBuilder::new().max_rect(rect).layout(layout), |ui| {
             ui.spacing_mut().item_spacing.x = space::XS;
-            self.roles(ui);
-            if self.full {
-                let has_room = ui.available_width() >= FULL_WIDTH;
-                entry(ui, if has_room { FULL } else { FULL_SHORT });
+            self.draw_roles(ui);
+            if self.has_overflow {
+                let has_room = ui.available_width() >= OVERFLOW_HINT_WIDTH;
+                entry(
+                    ui,
+                    if has_room {
+                        OVERFLOW_HINT
+                    } else {
+                        OVERFLOW_HINT_SHORT
+                    },
+                );
             }
-            self.marks(ui);
+            self.draw_marks(ui);
             let has_room = ui.available_width() > 2.0 * measure::NOTE;
-            if !self.full && self.several && !self.is_remote && has_room {
-                request(ui, false);
+            if !self.has_overflow && self.has_multiple_brokers && !self.is_remote && has_room {
+                draw_request_arrow(ui, false);
                 entry(ui, "request");
-                request(ui, true);
+                draw_request_arrow(ui, true);
                 entry(ui, "waits there");
             }
         });
     }
 
-    fn roles(&self, ui: &mut Ui) {
+    fn draw_roles(&self, ui: &mut Ui) {
         let roles = [
-            (ReplicaRole::Leader, "leader"),
-            (ReplicaRole::InSync, "in-sync follower"),
-            (ReplicaRole::OutOfSync, "out of ISR"),
-            (ReplicaRole::Offline, "offline"),
-            (ReplicaRole::Adding, ReplicaRole::Adding.word()),
+            (ReplicaDisplayRole::Leader, "leader"),
+            (ReplicaDisplayRole::InSync, "in-sync follower"),
+            (ReplicaDisplayRole::OutOfSync, "out of ISR"),
+            (ReplicaDisplayRole::Offline, "offline"),
+            (
+                ReplicaDisplayRole::Adding,
+                ReplicaDisplayRole::Adding.label(),
+            ),
         ];
         for (role, text) in roles {
-            let there = match role {
-                ReplicaRole::Leader => true,
-                ReplicaRole::Adding => self.moving,
-                _ => self.several,
+            let is_present = match role {
+                ReplicaDisplayRole::Leader => true,
+                ReplicaDisplayRole::Adding => self.has_reassignment,
+                _ => self.has_multiple_brokers,
             };
-            if there {
+            if is_present {
                 match self.detail {
-                    Detail::Heatmap(grid) => tile(ui, role, &grid),
-                    Detail::Cells | Detail::Bars => badge(ui, role),
+                    ReplicaDetailLevel::Heatmap(grid) => draw_tile(ui, role, &grid),
+                    ReplicaDetailLevel::Cells | ReplicaDetailLevel::Bars => draw_badge(ui, role),
                 }
-                term(ui, text);
+                term_entry(ui, text);
             }
         }
     }
 
-    fn marks(&self, ui: &mut Ui) {
-        let marks: &[(Mark, &str)] = match self.detail {
-            Detail::Cells => &[
-                (Mark::Watermark, "high watermark"),
-                (Mark::Waiting, "not committed"),
-                (Mark::Keys, "colour = key"),
+    fn draw_marks(&self, ui: &mut Ui) {
+        let marks: &[(LegendSymbol, &str)] = match self.detail {
+            ReplicaDetailLevel::Cells => &[
+                (LegendSymbol::Watermark, "high watermark"),
+                (LegendSymbol::Waiting, "not committed"),
+                (LegendSymbol::Keys, "colour = key"),
             ],
-            Detail::Bars => &[(Mark::Band, "committed"), (Mark::Hatched, "not committed")],
-            Detail::Heatmap(_) => return self.heat(ui),
+            ReplicaDetailLevel::Bars => &[
+                (LegendSymbol::Band, "committed"),
+                (LegendSymbol::Hatched, "not committed"),
+            ],
+            ReplicaDetailLevel::Heatmap(_) => return self.draw_heat_scale(ui),
         };
         for (mark, text) in marks {
-            if self.is_remote && matches!(mark, Mark::Waiting | Mark::Hatched) {
+            if self.is_remote && matches!(mark, LegendSymbol::Waiting | LegendSymbol::Hatched) {
                 continue;
             }
-            if ui.available_width() < measure::NOTE + lane_paint::mark_size(*mark).x {
+            if ui.available_width() < measure::NOTE + lane_paint::symbol_size(*mark).x {
                 return;
             }
-            let (rect, _) = ui.allocate_exact_size(lane_paint::mark_size(*mark), Sense::hover());
-            lane_paint::mark(ui.painter(), rect, *mark, Theme::of(ui));
+            let (rect, _) = ui.allocate_exact_size(lane_paint::symbol_size(*mark), Sense::hover());
+            lane_paint::paint_symbol(ui.painter(), rect, *mark, ColorTheme::of(ui));
             match mark {
-                // Of records, where the term is about what groups commit.
-                Mark::Band => entry(ui, text),
-                _ => term(ui, text),
+                // Here "committed" refers to records, whereas the glossary term is about a group's offsets.
+                LegendSymbol::Band => entry(ui, text),
+                _ => term_entry(ui, text),
             }
         }
     }
 
-    /// From an empty log to the largest.
-    fn heat(&self, ui: &mut Ui) {
-        if ui.available_width() < measure::TILE_LEGEND[0] * HEATS as f32 + measure::NOTE {
+    /// Draws the heat scale, from an empty log to the largest one.
+    fn draw_heat_scale(&self, ui: &mut Ui) {
+        if ui.available_width() < measure::TILE_LEGEND[0] * HEAT_STEPS as f32 + measure::NOTE {
             return;
         }
-        if self.is_remote && self.largest == 0 {
+        if self.is_remote && self.largest_log_bytes == 0 {
             return entry(ui, "no sizes reported");
         }
-        let theme = Theme::of(ui);
+        let theme = ColorTheme::of(ui);
         let [width, height] = measure::TILE_LEGEND;
-        let levels = HEATS as f32;
+        let levels = HEAT_STEPS as f32;
         let (rect, _) = ui.allocate_exact_size(vec2(width * levels, height), Sense::hover());
-        for nth in 0..HEATS {
+        for nth in 0..HEAT_STEPS {
             let left = rect.left() + width * nth as f32;
             let part = Rect::from_min_size(pos2(left, rect.top()), vec2(width, height));
-            let ink = theme.heat(nth as f32 / (levels - 1.0));
-            ui.painter().rect_filled(part, 0.0, ink);
+            let color = theme.heat(nth as f32 / (levels - 1.0));
+            ui.painter().rect_filled(part, 0.0, color);
         }
-        let sizes = format!("0 to {}", format::bytes(self.largest));
+        let sizes = format!("0 to {}", format::bytes(self.largest_log_bytes));
         let text = format!("log on disk, {sizes}");
         let font = theme::small();
         let laid = ui.painter().layout_no_wrap(text.clone(), font, theme.muted);
@@ -135,23 +146,23 @@ impl Legend {
     }
 }
 
-fn tile(ui: &mut Ui, role: ReplicaRole, grid: &Grid) {
+fn draw_tile(ui: &mut Ui, role: ReplicaDisplayRole, grid: &TileGrid) {
     let side = measure::TILE_LEGEND[1];
     let (rect, _) = ui.allocate_exact_size(vec2(side, side), Sense::hover());
     let mut quads = Vec::new();
-    heatmap::mark(
+    heatmap::push_legend_tile(
         &mut quads,
         role,
         grid,
         Rect::from_min_max(rect.min.round(), rect.max.round()),
     );
     let metrics = lane_paint::metrics(ui.ctx().pixels_per_point());
-    let mesh = lane_paint::mesh(&quads, &metrics, Theme::of(ui));
+    let mesh = lane_paint::mesh(&quads, &metrics, ColorTheme::of(ui));
     ui.painter().add(egui::Shape::mesh(mesh));
 }
 
-/// The same for what is a term of Kafka's.
-fn term(ui: &mut Ui, text: &str) {
+/// Draws an entry whose text is a glossary term.
+fn term_entry(ui: &mut Ui, text: &str) {
     small_term(ui, text);
     ui.add_space(space::S);
 }
@@ -161,8 +172,8 @@ fn entry(ui: &mut Ui, text: &str) {
     ui.add_space(space::S);
 }
 
-fn badge(ui: &mut Ui, role: ReplicaRole) {
-    let theme = Theme::of(ui);
+fn draw_badge(ui: &mut Ui, role: ReplicaDisplayRole) {
+    let theme = ColorTheme::of(ui);
     let (rect, _) = ui.allocate_exact_size(measure::BADGE.into(), Sense::hover());
     let metrics = lane_paint::metrics(ui.ctx().pixels_per_point());
     let quad = lanes::badge(role, Rect::from_min_max(rect.min.round(), rect.max.round()));
@@ -171,22 +182,22 @@ fn badge(ui: &mut Ui, role: ReplicaRole) {
         &metrics,
         theme,
     )));
-    let ink = match role {
-        ReplicaRole::Leader => theme.on_leader,
+    let color = match role {
+        ReplicaDisplayRole::Leader => theme.on_leader,
         role => lane_paint::role_color(role, theme),
     };
     let centred = egui::Align2::CENTER_CENTER;
     ui.painter().text(
         rect.center(),
         centred,
-        lanes::letter(role),
+        lanes::badge_letter(role),
         theme::small_heading(),
-        ink,
+        color,
     );
 }
 
-fn request(ui: &mut Ui, arrived: bool) {
-    let theme = Theme::of(ui);
+fn draw_request_arrow(ui: &mut Ui, arrived: bool) {
+    let theme = ColorTheme::of(ui);
     let side = measure::REQUEST * 2.0;
     let (rect, _) = ui.allocate_exact_size(vec2(side, side), Sense::hover());
     let corners = vec![
@@ -194,7 +205,7 @@ fn request(ui: &mut Ui, arrived: bool) {
         pos2(rect.left(), rect.top() + 1.0),
         pos2(rect.left(), rect.bottom() - 1.0),
     ];
-    let (fill, stroke) = request_ink(arrived, theme);
+    let (fill, stroke) = request_style(arrived, theme);
     ui.painter()
         .add(egui::Shape::convex_polygon(corners, fill, stroke));
 }

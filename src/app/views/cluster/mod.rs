@@ -1,7 +1,8 @@
-//! The cluster as one picture: its brokers, the replicas each holds, and the links between them.
+//! The Cluster view: a diagram of the brokers, the replicas each holds, and the links between them.
 //!
-//! Guarantees: everything drawn is in the picture; a frame's cost depends on what fits the screen. The level of detail
-//! depends on the room: lanes of records, then bars, then a heatmap, the same on every card.
+//! Guarantees: everything drawn comes from the snapshot, and the cost of a frame depends only on what fits on the
+//! screen. The level of detail depends on the available space (lanes of records, then bars, then a heatmap) and is the
+//! same on every card.
 
 use std::collections::BTreeMap;
 
@@ -9,57 +10,55 @@ use egui::{Align, Layout as Place, Rect, ScrollArea, Sense, Ui, UiBuilder, vec2}
 use klar_base::ids::BrokerId;
 use klar_inspect::{BrokerSnapshot, Command};
 
-use super::View;
-use super::topics::stepped;
+use super::MainView;
+use super::topics::step_index;
 use crate::format;
-use crate::input::steady;
-use crate::query::nothing::filtered;
-use crate::query::replicas::ReplicaRole;
+use crate::input::click_guard;
+use crate::query::empty_state::no_filter_match;
+use crate::query::replicas::ReplicaDisplayRole;
 use crate::query::reported;
-use crate::scene::Scene;
-use crate::state::{Dialog, Selection, ViewKey};
-use crate::theme::{self, Theme, cluster as measure, size, space};
+use crate::state::{DialogKind, SelectedItem, ViewKey};
+use crate::theme::{self, ColorTheme, cluster as measure, size, space};
+use crate::view_context::ViewContext;
 use crate::widgets::{self, lane_paint};
 
 mod broker_page;
 mod card;
+mod card_header;
+mod client_boxes;
 mod clients;
 pub mod curve;
 mod drag;
-mod ends;
 mod fault_bar;
 mod fault_card;
 mod groups;
-mod head;
 pub mod heatmap;
 pub mod lanes;
 mod layout;
 mod legend;
-mod lost;
-mod marks;
+mod lesson_highlights;
+pub mod link_lines;
+mod lost_records;
 mod metrics;
 mod remote;
 mod rows;
-pub mod state_mark;
+pub mod state_icon;
 mod tiles;
-pub mod wires;
 
-use card::Card;
-use ends::Cards;
-use layout::{Detail, Layout, Sides};
-use rows::Row;
+use card::BrokerCard;
+use client_boxes::BrokerCards;
+use layout::{CardsLayout, DiagramColumns, ReplicaDetailLevel};
+use rows::ReplicaRow;
 
-/// Height of the legend below the picture.
-const LEGEND: f32 = size::CONTROL;
+const LEGEND_HEIGHT: f32 = size::CONTROL;
 
-/// The Cluster view.
 #[derive(Default)]
-pub struct Cluster {
+pub struct ClusterOverview {
     filter: String,
     page: broker_page::BrokerPage,
 }
 
-impl View for Cluster {
+impl MainView for ClusterOverview {
     fn key(&self) -> ViewKey {
         ViewKey::Cluster
     }
@@ -68,264 +67,283 @@ impl View for Cluster {
         "Cluster"
     }
 
-    fn live(&self, scene: &Scene<'_>) -> String {
-        format::count(scene.picture.brokers.len() as u64)
+    fn nav_count(&self, view: &ViewContext<'_>) -> String {
+        format::count(view.snapshot.brokers.len() as u64)
     }
 
-    fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        match open_broker(scene) {
-            Some(broker) => self.page.draw(ui, scene, &broker),
-            None if scene.is_remote() => self.remote(ui, scene),
-            None => self.picture(ui, scene),
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        match open_broker(view) {
+            Some(broker) => self.page.draw(ui, view, &broker),
+            None if view.is_remote() => self.draw_remote(ui, view),
+            None => self.draw_overview(ui, view),
         }
     }
 }
 
 /// The broker whose page is open, as long as it belongs to the cluster.
-fn open_broker(scene: &mut Scene<'_>) -> Option<BrokerSnapshot> {
-    let open = scene.state.open_broker?;
-    let found = scene.picture.broker(open);
-    if found.is_none() && scene.present.is_none() {
-        scene.state.open_broker = None;
+fn open_broker(view: &mut ViewContext<'_>) -> Option<BrokerSnapshot> {
+    let open = view.state.open_broker?;
+    let found = view.snapshot.broker(open);
+    if found.is_none() && view.present.is_none() {
+        view.state.open_broker = None;
     }
     found.cloned()
 }
 
-impl Cluster {
-    /// All brokers at once.
-    fn picture(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        // An audience is shown the picture, not what can be done to it.
-        if !scene.is_remote() {
-            self.above(ui, scene);
+impl ClusterOverview {
+    /// Draws the overview of all brokers.
+    fn draw_overview(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        // Presenter mode shows the diagram without its controls.
+        if !view.is_remote() {
+            self.draw_header_and_metrics(ui, view);
         }
         ui.add_space(space::S);
-        let stepped = step(scene);
-        let picture = scene.picture.clone();
+        let stepped = step_selection(view);
+        let snapshot = view.snapshot.clone();
         let filter = self.filter.trim().to_lowercase();
-        let internal = scene.state.remembered.internal_topics;
-        let rows = rows::rows(&picture.topics, &filter, internal);
-        let held = picture
+        let internal = view.state.preferences.internal_topics;
+        let rows = rows::rows_by_broker(&snapshot.topics, &filter, internal);
+        let replica_counts = snapshot
             .brokers
             .iter()
-            .map(|b| heatmap::by_topic(rows_of(&rows, b.id)));
-        let held: Vec<Vec<usize>> = held.collect();
-        let least = Layout::least_height(held.len()) + LEGEND;
-        let (room, below) = split(ui, scene, &held, least);
+            .map(|b| heatmap::replica_counts_by_topic(rows_of_broker(&rows, b.id)));
+        let replica_counts: Vec<Vec<usize>> = replica_counts.collect();
+        let least = CardsLayout::min_height(replica_counts.len()) + LEGEND_HEIGHT;
+        let (room, below) = split_off_fault_card(ui, view, &replica_counts, least);
         if room.height() >= least {
-            self.diagram(ui, scene, &rows, &held, room);
+            self.draw_diagram(ui, view, &rows, &replica_counts, room);
         } else {
-            // Banners have taken the room: the cards scroll rather than overlap.
+            // Banners leave too little space, so the cards scroll rather than overlap.
             let mut ui = ui.new_child(UiBuilder::new().max_rect(room));
             let scrolled = ScrollArea::vertical().min_scrolled_height(0.0);
             scrolled.show(&mut ui, |ui| {
                 let (_, room) = ui.allocate_space(vec2(ui.available_width(), least));
-                let layout = self.diagram(ui, scene, &rows, &held, room);
+                let layout = self.draw_diagram(ui, view, &rows, &replica_counts, room);
                 if let Some(nth) = stepped {
                     ui.scroll_to_rect(layout.cards[nth], None);
                 }
             });
         }
-        fault_card::draw(ui, scene, below);
+        fault_card::draw(ui, view, below);
         ui.allocate_rect(room.union(below), Sense::hover());
     }
 
-    /// Draws the cards, what stands beside them and the legend into `room`.
-    fn diagram(
+    /// Draws the broker cards, the clients beside them and the legend into `room`.
+    fn draw_diagram(
         &mut self,
         ui: &mut Ui,
-        scene: &mut Scene<'_>,
-        rows: &BTreeMap<BrokerId, Vec<Row<'_>>>,
-        held: &[Vec<usize>],
+        view: &mut ViewContext<'_>,
+        rows: &BTreeMap<BrokerId, Vec<ReplicaRow<'_>>>,
+        replica_counts: &[Vec<usize>],
         room: Rect,
-    ) -> Layout {
-        let picture = scene.picture.clone();
-        let (sides, foot) = parts(scene, room);
+    ) -> CardsLayout {
+        let snapshot = view.snapshot.clone();
+        let (sides, legend_area) = split_off_legend(view, room);
         let area = sides.brokers;
-        let layout = Layout::new(area, held);
+        let layout = CardsLayout::new(area, replica_counts);
         let logs = rows.values().flatten().map(heatmap::log_bytes);
-        let largest = logs.max().unwrap_or(0);
+        let largest_log_bytes = logs.max().unwrap_or(0);
         let metrics = lane_paint::metrics(ui.ctx().pixels_per_point());
-        let passed_ms = scene.now.since_us(picture.time) / 1_000;
-        let counts = wires::Counts::beside(&layout.cards);
-        Cards::new(&layout, rows, &counts).surround(ui, scene, &sides);
-        if !scene.is_remote() {
-            wires::draw(ui, scene, &layout, sides.have_groups(), &counts);
+        let elapsed_ms = view.now.since_us(snapshot.time) / 1_000;
+        let counts = link_lines::OccupiedAreas::new(&layout.cards);
+        BrokerCards::new(&layout, rows, &counts).draw_clients(ui, view, &sides);
+        if !view.is_remote() {
+            link_lines::draw(ui, view, &layout, sides.has_groups(), &counts);
         }
-        for (broker, rect) in picture.brokers.iter().zip(&layout.cards) {
-            let card = Card {
+        for (broker, rect) in snapshot.brokers.iter().zip(&layout.cards) {
+            let card = BrokerCard {
                 broker,
-                rows: rows_of(rows, broker.id),
+                rows: rows_of_broker(rows, broker.id),
                 rect: *rect,
-                fit: &layout.fit,
-                largest,
+                replica_layout: &layout.fit,
+                largest_log_bytes,
                 metrics: &metrics,
-                passed_ms,
+                elapsed_ms,
             };
-            card.draw(ui, scene);
+            card.draw(ui, view);
         }
-        marks::draw(ui, scene, rows, &layout);
-        drag::draw(ui, scene, &layout);
-        look_at(scene, rows, &layout);
+        lesson_highlights::draw(ui, view, rows, &layout);
+        drag::draw(ui, view, &layout);
+        request_visible_data(view, rows, &layout);
         if rows.is_empty() {
             let below = area.with_min_y(layout.gutter.bottom());
             ui.scope_builder(UiBuilder::new().max_rect(below), |ui| {
-                self.nothing_held(ui, scene);
+                self.draw_empty_state(ui, view);
             });
         }
-        let several = picture.brokers.len() > 1;
+        let has_multiple_brokers = snapshot.brokers.len() > 1;
         let mut shown = rows.values().flatten();
-        let moving = shown.any(|row| row.role == ReplicaRole::Adding);
-        let legend = legend::Legend {
+        let has_reassignment = shown.any(|row| row.role == ReplicaDisplayRole::Adding);
+        let legend = legend::DiagramLegend {
             detail: layout.fit.detail,
-            is_remote: scene.is_remote(),
-            several,
-            moving,
-            largest,
-            full: rows.values().any(|rows| rows.len() > layout.fit.room),
+            is_remote: view.is_remote(),
+            has_multiple_brokers,
+            has_reassignment,
+            largest_log_bytes,
+            has_overflow: rows.values().any(|rows| rows.len() > layout.fit.capacity),
         };
-        legend.draw(ui, foot);
+        legend.draw(ui, legend_area);
         layout
     }
 
-    /// The title and the metrics of klar's own cluster.
-    fn above(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        let presents = scene.state.presenting.is_on;
-        if !presents {
-            self.head(ui, scene, "Filter by topic");
+    /// Draws the title and the metrics of klar's own cluster.
+    fn draw_header_and_metrics(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let is_presenting = view.state.presenter.is_on;
+        if !is_presenting {
+            self.draw_header(ui, view, "Filter by topic");
         }
-        steady::height(ui, "above the cluster", |ui| {
+        click_guard::with_stable_height(ui, "above the cluster", |ui| {
             ui.scope(|ui| {
                 ui.spacing_mut().item_spacing.y = space::XS;
-                if !presents {
-                    metrics::draw(ui, scene);
+                if !is_presenting {
+                    metrics::draw(ui, view);
                 }
             });
         });
     }
 }
 
-fn rows_of<'a, 'b>(rows: &'a BTreeMap<BrokerId, Vec<Row<'b>>>, id: BrokerId) -> &'a [Row<'b>] {
+fn rows_of_broker<'a, 'b>(
+    rows: &'a BTreeMap<BrokerId, Vec<ReplicaRow<'b>>>,
+    id: BrokerId,
+) -> &'a [ReplicaRow<'b>] {
     rows.get(&id).map_or(&[], Vec::as_slice)
 }
 
-/// The sides of the picture, and the room of its legend.
-fn parts(scene: &Scene<'_>, room: Rect) -> (Sides, Rect) {
-    let (area, foot) = room.split_top_bottom_at_y(room.bottom() - LEGEND);
-    (ends::sides(scene.picture, area), foot)
+/// Splits the area into the diagram's columns and the legend.
+fn split_off_legend(view: &ViewContext<'_>, room: Rect) -> (DiagramColumns, Rect) {
+    let (area, legend_area) = room.split_top_bottom_at_y(room.bottom() - LEGEND_HEIGHT);
+    (
+        client_boxes::diagram_columns(view.snapshot, area),
+        legend_area,
+    )
 }
 
-/// The room of the picture, and below it that of a fault's card, which costs the picture neither detail nor its `least` height.
-fn split(ui: &Ui, scene: &Scene<'_>, held: &[Vec<usize>], least: f32) -> (Rect, Rect) {
+/// Splits the available space into the diagram and, below it, the fault card. The card never reduces the diagram's
+/// level of detail or shrinks it below the height `least`.
+fn split_off_fault_card(
+    ui: &Ui,
+    view: &ViewContext<'_>,
+    replica_counts: &[Vec<usize>],
+    least: f32,
+) -> (Rect, Rect) {
     let detail = |room: Rect| {
-        let (sides, _) = parts(scene, room);
-        std::mem::discriminant(&Layout::new(sides.brokers, held).fit.detail)
+        let (sides, _) = split_off_legend(view, room);
+        std::mem::discriminant(&CardsLayout::new(sides.brokers, replica_counts).fit.detail)
     };
     let whole = ui.available_rect_before_wrap();
     let fits = |less: Rect| less.height() >= least && detail(less) == detail(whole);
-    fault_card::split(ui, scene, whole, fits)
+    fault_card::split(ui, view, whole, fits)
 }
 
-/// Moves the selection through the brokers as the arrow keys asked. Returns the place of the broker it moved to.
-fn step(scene: &mut Scene<'_>) -> Option<usize> {
-    let by = std::mem::take(&mut scene.state.row_step);
-    let brokers = &scene.picture.brokers;
+/// Moves the selection through the brokers after an arrow key press. Returns the index of the newly selected broker.
+fn step_selection(view: &mut ViewContext<'_>) -> Option<usize> {
+    let by = std::mem::take(&mut view.state.row_step);
+    let brokers = &view.snapshot.brokers;
     if by == 0 || brokers.is_empty() {
         return None;
     }
-    let selected = match scene.state.selection {
-        Selection::Broker(id) => brokers.iter().position(|broker| broker.id == id),
+    let selected = match view.state.selection {
+        SelectedItem::Broker(id) => brokers.iter().position(|broker| broker.id == id),
         _ => None,
     };
-    let next = stepped(selected, by, brokers.len());
-    scene.state.select(Selection::Broker(brokers[next].id));
+    let next = step_index(selected, by, brokers.len());
+    view.state.select(SelectedItem::Broker(brokers[next].id));
     Some(next)
 }
 
-impl Cluster {
-    fn head(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, hint: &str) {
+impl ClusterOverview {
+    fn draw_header(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, hint: &str) {
         ui.horizontal(|ui| {
             widgets::title(ui, "Cluster");
             ui.add_space(space::S);
             let [least, most] = measure::FILTER;
             let width = (ui.available_width() / 5.0).clamp(least, most);
             let field = widgets::search_field(ui, &mut self.filter, hint, width);
-            if std::mem::take(&mut scene.state.focus_filter) {
+            if std::mem::take(&mut view.state.focus_filter) {
                 field.request_focus();
             }
-            let (topics, partitions) = (scene.census().topics, scene.census().partitions);
-            let words = format!(
+            let (topics, partitions) = (
+                view.partition_stats().topics,
+                view.partition_stats().partitions,
+            );
+            let summary = format!(
                 "{} · {}",
-                format::counted(topics as u64, "topic"),
-                format::counted(partitions as u64, "partition")
+                format::pluralize(topics as u64, "topic"),
+                format::pluralize(partitions as u64, "partition")
             );
             ui.with_layout(Place::right_to_left(Align::Center), |ui| {
-                if scene.abilities.break_things {
+                if view.abilities.break_things {
                     if widgets::button(ui, "Add a broker").clicked() {
-                        scene.send(Command::AddBroker);
+                        view.send(Command::AddBroker);
                     }
                     if widgets::button(ui, "Pull the plug").clicked() {
-                        scene.state.dialog = Some(Dialog::PullPlug);
+                        view.state.dialog = Some(DialogKind::PowerLoss);
                     }
                 }
-                keys_and(ui, scene, &words);
+                draw_key_legend_and_summary(ui, view, &summary);
             });
         });
     }
 }
 
-/// The legend of keys, and beside it `words` as long as enough keys can be named.
-fn keys_and(ui: &mut Ui, scene: &mut Scene<'_>, words: &str) {
-    let theme = Theme::of(ui);
+/// Draws the legend of record keys, and the summary text beside it if that leaves enough space for the legend.
+fn draw_key_legend_and_summary(ui: &mut Ui, view: &mut ViewContext<'_>, summary: &str) {
+    let theme = ColorTheme::of(ui);
     let painter = ui.painter();
-    let words = painter.layout_no_wrap(words.to_owned(), theme::small(), theme.muted);
-    let (room, wanted) = (ui.available_width(), words.size().x + space::M);
-    let has_keys = scene
-        .picture
+    let summary = painter.layout_no_wrap(summary.to_owned(), theme::small(), theme.muted);
+    let (room, wanted) = (ui.available_width(), summary.size().x + space::M);
+    let has_keys = view
+        .snapshot
         .lanes
         .iter()
         .any(|lane| !lane.cells.is_empty());
     let both = room >= wanted + if has_keys { measure::LEGEND } else { 0.0 };
     if has_keys {
         let room = room - if both { wanted } else { 0.0 };
-        widgets::key_legend(ui, &mut scene.state.record_keys, room);
+        widgets::key_legend(ui, &mut view.state.key_palette, room);
     }
     if both {
         ui.with_layout(Place::left_to_right(Align::Center), |ui| {
-            ui.add(egui::Label::new(words));
+            ui.add(egui::Label::new(summary));
         });
     }
 }
 
-impl Cluster {
-    /// No broker holds anything to be shown.
-    fn nothing_held(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
+impl ClusterOverview {
+    /// Draws the empty state for when no broker has a replica to show.
+    fn draw_empty_state(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         if !self.filter.trim().is_empty() {
-            let reason = filtered("topic", &self.filter, "its name");
-            if widgets::nothing(ui, &reason, true) {
+            let reason = no_filter_match("topic", &self.filter, "its name");
+            if widgets::empty_state(ui, &reason, true) {
                 self.filter.clear();
             }
             return;
         }
-        let can = scene.abilities.change_topics.then_some("Create topic");
-        if widgets::empty(ui, &reported::no_topics(scene.picture), can) {
-            scene.state.dialog = Some(Dialog::CreateTopic);
+        let can = view.abilities.change_topics.then_some("Create topic");
+        if widgets::placeholder(ui, &reported::no_topics(view.snapshot), can) {
+            view.state.dialog = Some(DialogKind::CreateTopic);
         }
     }
 }
 
-/// Asks the next pictures for the records that are drawn.
-fn look_at(scene: &mut Scene<'_>, rows: &BTreeMap<BrokerId, Vec<Row<'_>>>, layout: &Layout) {
-    if scene.is_remote() {
+/// Requests the records that are drawn, so that the next snapshots contain them.
+fn request_visible_data(
+    view: &mut ViewContext<'_>,
+    rows: &BTreeMap<BrokerId, Vec<ReplicaRow<'_>>>,
+    layout: &CardsLayout,
+) {
+    if view.is_remote() {
         let names = rows
             .values()
             .flat_map(|rows| rows.chunk_by(|a, b| a.topic == b.topic));
         match layout.fit.detail {
             // A heatmap shows sizes and no offsets.
-            Detail::Heatmap(_) => scene.sight(|sight| sight.sizes = true),
-            _ => names.for_each(|rows| scene.sight_topic(rows[0].topic)),
+            ReplicaDetailLevel::Heatmap(_) => view.mark_visible(|sight| sight.sizes = true),
+            _ => names.for_each(|rows| view.mark_topic_visible(rows[0].topic)),
         }
     }
-    if layout.fit.detail != Detail::Cells {
+    if layout.fit.detail != ReplicaDetailLevel::Cells {
         return;
     }
     let Some(card) = layout.cards.first() else {
@@ -337,10 +355,10 @@ fn look_at(scene: &mut Scene<'_>, rows: &BTreeMap<BrokerId, Vec<Row<'_>>>, layou
         let partitions = topics.entry(row.topic).or_default();
         partitions
             .entry(row.partition.index)
-            .or_insert((row.partition, row.furthest()));
+            .or_insert((row.partition, row.max_log_end()));
     }
     let wanted = topics
         .into_iter()
-        .map(|(topic, partitions)| lanes::wanted(topic, partitions.into_values(), count));
-    scene.focus.lanes.extend(wanted);
+        .map(|(topic, partitions)| lanes::lane_request(topic, partitions.into_values(), count));
+    view.focus.lanes.extend(wanted);
 }

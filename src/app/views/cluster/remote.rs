@@ -1,80 +1,80 @@
 //! The Cluster view of a remote cluster: the map of replicas where it fits, and tables for any size.
 
 use egui::Ui;
-use klar_inspect::{BrokerSnapshot, Fact, PartitionSnapshot, QuorumReplica};
+use klar_inspect::{BrokerSnapshot, FactKind, PartitionSnapshot, QuorumReplica};
 
-use super::Cluster;
+use super::ClusterOverview;
 use crate::format;
-use crate::inspector::remote::state_ink;
-use crate::query::census::Tally;
-use crate::query::moves::is_moving;
-use crate::query::nothing::filtered;
-use crate::query::replicas::is_thin;
+use crate::inspector::remote::state_color;
+use crate::query::empty_state::no_filter_match;
+use crate::query::partition_stats::TopicStats;
+use crate::query::reassignment::is_reassigning;
+use crate::query::replicas::is_under_replicated;
 use crate::query::reported::{self, or_dash};
-use crate::scene::Scene;
-use crate::state::{ClusterTab, Selection};
-use crate::theme::{Theme, space};
-use crate::views::partitions::{self, About, Place};
-use crate::widgets::{self, Cell, Column, DataTable};
+use crate::state::{ClusterTab, SelectedItem};
+use crate::theme::{ColorTheme, space};
+use crate::view_context::ViewContext;
+use crate::views::partitions::{self, NamedPartition, PartitionTableKind};
+use crate::widgets::{self, DataTable, TableCell, TableColumn};
 
 /// The map draws at most this many brokers and replicas.
-const MAP_BROKERS: usize = 10;
-const MAP_REPLICAS: usize = 9_000;
-/// Partitions that a table lists; the filter finds the others.
-const LISTED: usize = 2_000;
+const MAX_MAP_BROKERS: usize = 10;
+const MAX_MAP_REPLICAS: usize = 9_000;
+/// The user finds further partitions with the filter.
+const MAX_LISTED_PARTITIONS: usize = 2_000;
 
-const BROKERS: &[Column] = &[
-    Column::fixed("broker", 48.0),
-    Column::text("address"),
-    Column::fixed("rack", 96.0).goes(1),
-    Column::fixed("state", 80.0),
-    Column::number("leads", 56.0),
-    Column::number("replicas", 56.0),
-    Column::number("out of ISR", 64.0).goes(1),
+const BROKER_COLUMNS: &[TableColumn] = &[
+    TableColumn::fixed("broker", 48.0),
+    TableColumn::text("address"),
+    TableColumn::fixed("rack", 96.0).hide_order(1),
+    TableColumn::fixed("state", 80.0),
+    TableColumn::number("leads", 56.0),
+    TableColumn::number("replicas", 56.0),
+    TableColumn::number("out of ISR", 64.0).hide_order(1),
 ];
-const QUORUM: &[Column] = &[
-    Column::fixed("node", 48.0),
-    Column::text("status"),
-    Column::number("log end", 104.0),
-    Column::number("behind", 72.0),
-    Column::number("last fetch", 104.0),
-    Column::number("last caught up", 104.0).goes(1),
+const QUORUM_COLUMNS: &[TableColumn] = &[
+    TableColumn::fixed("node", 48.0),
+    TableColumn::text("status"),
+    TableColumn::number("log end", 104.0),
+    TableColumn::number("behind", 72.0),
+    TableColumn::number("last fetch", 104.0),
+    TableColumn::number("last caught up", 104.0).hide_order(1),
 ];
 
-impl Cluster {
-    pub(super) fn remote(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
+impl ClusterOverview {
+    pub(super) fn draw_remote(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         let first = || {
-            if too_large(scene, "").is_some() {
+            if map_too_large_reason(view, "").is_some() {
                 ClusterTab::Brokers
             } else {
                 ClusterTab::Map
             }
         };
-        let mut tab = scene.state.cluster_tab.unwrap_or_else(first);
+        let mut tab = view.state.cluster_tab.unwrap_or_else(first);
         let hint = match tab {
             ClusterTab::Brokers => "Filter brokers",
             ClusterTab::Quorum => "Filter nodes",
             _ => "Filter by topic",
         };
-        self.head(ui, scene, hint);
-        let is_chosen = tabs(ui, scene, &mut tab);
+        self.draw_header(ui, view, hint);
+        let is_chosen = draw_tabs(ui, view, &mut tab);
         if is_chosen {
             self.filter.clear();
         }
         // The first tab depends on the cluster's size, which is known once its topics are listed.
-        if is_chosen || scene.remote().is_some_and(|remote| remote.listed.is_some()) {
-            scene.state.cluster_tab = Some(tab);
+        if is_chosen || view.remote().is_some_and(|remote| remote.listed.is_some()) {
+            view.state.cluster_tab = Some(tab);
         }
         let wanted = self.filter.trim().to_lowercase();
         let clear = match tab {
-            ClusterTab::Map => match too_large(scene, &wanted) {
-                Some(why) => widgets::empty(ui, &why, None),
-                None => return self.picture(ui, scene),
+            ClusterTab::Map => match map_too_large_reason(view, &wanted) {
+                Some(why) => widgets::placeholder(ui, &why, None),
+                None => return self.draw_overview(ui, view),
             },
-            ClusterTab::Brokers => brokers(ui, scene, &wanted),
-            ClusterTab::Unhealthy => unhealthy(ui, scene, &wanted),
-            ClusterTab::Quorum => quorum(ui, scene, &wanted),
-            ClusterTab::Moves => moves(ui, scene, &wanted),
+            ClusterTab::Brokers => draw_brokers_tab(ui, view, &wanted),
+            ClusterTab::Unhealthy => draw_unhealthy_tab(ui, view, &wanted),
+            ClusterTab::Quorum => draw_quorum_tab(ui, view, &wanted),
+            ClusterTab::Moves => draw_reassignments_tab(ui, view, &wanted),
         };
         if clear {
             self.filter.clear();
@@ -82,8 +82,8 @@ impl Cluster {
     }
 }
 
-fn tabs(ui: &mut Ui, scene: &Scene<'_>, tab: &mut ClusterTab) -> bool {
-    let moves = match scene.census().moving {
+fn draw_tabs(ui: &mut Ui, view: &ViewContext<'_>, tab: &mut ClusterTab) -> bool {
+    let moves = match view.partition_stats().moving {
         0 => "Reassignments".to_owned(),
         some => format!("Reassignments {}", format::count(some as u64)),
     };
@@ -98,15 +98,15 @@ fn tabs(ui: &mut Ui, scene: &Scene<'_>, tab: &mut ClusterTab) -> bool {
 }
 
 /// Why the map cannot show the topics that match.
-fn too_large(scene: &Scene<'_>, wanted: &str) -> Option<String> {
-    if scene.picture.brokers.len() > MAP_BROKERS {
+fn map_too_large_reason(view: &ViewContext<'_>, wanted: &str) -> Option<String> {
+    if view.snapshot.brokers.len() > MAX_MAP_BROKERS {
         return Some(format!(
-            "The map has room for {MAP_BROKERS} brokers. Open one under Brokers to see its replicas."
+            "The map has room for {MAX_MAP_BROKERS} brokers. Open one under Brokers to see its replicas."
         ));
     }
-    let internal = scene.state.remembered.internal_topics;
-    let topics = scene
-        .picture
+    let internal = view.state.preferences.internal_topics;
+    let topics = view
+        .snapshot
         .topics
         .iter()
         .filter(|topic| internal || !topic.internal);
@@ -115,24 +115,24 @@ fn too_large(scene: &Scene<'_>, wanted: &str) -> Option<String> {
     topics
         .flat_map(|topic| &topic.partitions)
         .flat_map(|p| &p.replicas)
-        .nth(MAP_REPLICAS)?;
-    let most = format::count(MAP_REPLICAS as u64);
+        .nth(MAX_MAP_REPLICAS)?;
+    let most = format::count(MAX_MAP_REPLICAS as u64);
     Some(format!(
         "The map has room for {most} replicas. Filter by topic to see a part of the cluster."
     ))
 }
 
-fn brokers(ui: &mut Ui, scene: &mut Scene<'_>, wanted: &str) -> bool {
-    let (picture, theme) = (scene.picture, Theme::of(ui));
+fn draw_brokers_tab(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
+    let (snapshot, theme) = (view.snapshot, ColorTheme::of(ui));
     let rack = |one: &BrokerSnapshot| {
-        or_dash(reported::remote_broker(picture, one.id).and_then(|one| one.rack.clone()))
+        or_dash(reported::remote_broker(snapshot, one.id).and_then(|one| one.rack.clone()))
     };
     let words = |one: &BrokerSnapshot| {
         [
             one.id.to_string(),
             or_dash(reported::address(one)),
             rack(one),
-            reported::broker_word(picture, one).to_owned(),
+            reported::broker_status_label(snapshot, one).to_owned(),
         ]
     };
     let matches = |one: &&BrokerSnapshot| {
@@ -140,91 +140,98 @@ fn brokers(ui: &mut Ui, scene: &mut Scene<'_>, wanted: &str) -> bool {
             .iter()
             .any(|word| word.to_lowercase().contains(wanted))
     };
-    let shown: Vec<&BrokerSnapshot> = picture.brokers.iter().filter(matches).collect();
+    let shown: Vec<&BrokerSnapshot> = snapshot.brokers.iter().filter(matches).collect();
     if shown.is_empty() {
-        return widgets::nothing(
+        return widgets::empty_state(
             ui,
-            &filtered("broker", wanted, "its id, address, rack or state"),
+            &no_filter_match("broker", wanted, "its id, address, rack or state"),
             true,
         );
     }
     let current = shown
         .iter()
-        .position(|one| scene.state.selection == Selection::Broker(one.id));
-    let keyed =
-        DataTable::plain(BROKERS).show_as_list(ui, "brokers", shown.len(), current, |index| {
+        .position(|one| view.state.selection == SelectedItem::Broker(one.id));
+    let keyed = DataTable::plain(BROKER_COLUMNS).show_as_list(
+        ui,
+        "brokers",
+        shown.len(),
+        current,
+        |index| {
             let broker = shown[index];
             let ([id, address, rack, state], held) =
-                (words(broker), scene.census().held(broker.id));
+                (words(broker), view.partition_stats().replicas_on(broker.id));
             let behind = if held.out_of_sync > 0 {
                 theme.warning
             } else {
                 theme.muted
             };
             vec![
-                Cell::mono(id),
-                Cell::text(address),
-                Cell::text(rack),
-                Cell::text(state).color(state_ink(picture, broker, theme)),
-                Cell::mono(format::signed(held.leads)),
-                Cell::mono(format::signed(held.replicas)),
-                Cell::mono(format::signed(held.out_of_sync)).color(behind),
+                TableCell::mono(id),
+                TableCell::text(address),
+                TableCell::text(rack),
+                TableCell::text(state).color(state_color(snapshot, broker, theme)),
+                TableCell::mono(format::signed(held.leaders)),
+                TableCell::mono(format::signed(held.replicas)),
+                TableCell::mono(format::signed(held.out_of_sync)).color(behind),
             ]
-        });
+        },
+    );
     match keyed.chosen(current).map(|index| shown[index].id) {
-        Some(id) if keyed.opened => scene.state.open_broker(id),
-        Some(id) => scene.state.select(Selection::Broker(id)),
+        Some(id) if keyed.opened => view.state.open_broker(id),
+        Some(id) => view.state.select(SelectedItem::Broker(id)),
         None => {}
     }
     false
 }
 
-/// The partitions that pass a test, in the topics that match and whose tally says they have some.
-fn places<'a>(
-    scene: &Scene<'a>,
+/// The partitions that pass `keep_partition`, in the topics that match the filter and whose counts pass `keep_topic`.
+fn find_partitions<'a>(
+    view: &ViewContext<'a>,
     wanted: &str,
-    has: fn(&Tally) -> bool,
-    is: fn(&PartitionSnapshot) -> bool,
-) -> Vec<Place<'a>> {
-    let topics = scene.census().topics_with(has);
+    keep_topic: fn(&TopicStats) -> bool,
+    keep_partition: fn(&PartitionSnapshot) -> bool,
+) -> Vec<NamedPartition<'a>> {
+    let topics = view.partition_stats().topics_with(keep_topic);
     let topics =
         topics.filter(|topic| wanted.is_empty() || topic.name.to_lowercase().contains(wanted));
     let all = topics.flat_map(|topic| topic.partitions.iter().map(|p| (topic.name.as_str(), p)));
-    all.filter(|(_, p)| is(p)).take(LISTED + 1).collect()
+    all.filter(|(_, p)| keep_partition(p))
+        .take(MAX_LISTED_PARTITIONS + 1)
+        .collect()
 }
 
-fn unhealthy(ui: &mut Ui, scene: &mut Scene<'_>, wanted: &str) -> bool {
-    let mut shown = places(
-        scene,
+fn draw_unhealthy_tab(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
+    let mut shown = find_partitions(
+        view,
         wanted,
-        |tally| tally.ills.leaderless > 0,
+        |tally| tally.problems.leaderless > 0,
         |p| p.leader.is_none(),
     );
-    shown.extend(places(
-        scene,
+    shown.extend(find_partitions(
+        view,
         wanted,
-        |tally| tally.ills.thin > 0,
-        |p| p.leader.is_some() && is_thin(p),
+        |tally| tally.problems.under_replicated > 0,
+        |p| p.leader.is_some() && is_under_replicated(p),
     ));
     if shown.is_empty() && wanted.is_empty() {
-        return if scene.picture.topics.is_empty() {
-            widgets::empty(ui, &reported::no_topics(scene.picture), None)
+        return if view.snapshot.topics.is_empty() {
+            widgets::placeholder(ui, &reported::no_topics(view.snapshot), None)
         } else {
-            widgets::empty(
+            widgets::placeholder(
                 ui,
                 "Every partition has a leader and all its replicas in sync.",
                 None,
             )
         };
     }
-    list(ui, scene, About::Health, &shown, wanted)
+    draw_partition_list(ui, view, PartitionTableKind::Health, &shown, wanted)
 }
 
-fn moves(ui: &mut Ui, scene: &mut Scene<'_>, wanted: &str) -> bool {
-    scene.sight(|sight| sight.moves = true);
-    if scene.census().moving == 0 {
-        let absent = reported::absent(scene.picture, Fact::Reassignments);
-        return widgets::empty(
+fn draw_reassignments_tab(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
+    view.mark_visible(|sight| sight.moves = true);
+    if view.partition_stats().moving == 0 {
+        let absent = reported::withheld_reason(view.snapshot, FactKind::Reassignments);
+        return widgets::placeholder(
             ui,
             absent
                 .as_deref()
@@ -232,42 +239,50 @@ fn moves(ui: &mut Ui, scene: &mut Scene<'_>, wanted: &str) -> bool {
             None,
         );
     }
-    let shown = places(scene, wanted, |tally| tally.moving > 0, is_moving);
-    list(ui, scene, About::Moves, &shown, wanted)
+    let shown = find_partitions(view, wanted, |tally| tally.moving > 0, is_reassigning);
+    draw_partition_list(ui, view, PartitionTableKind::Reassignments, &shown, wanted)
 }
 
-fn list(
+fn draw_partition_list(
     ui: &mut Ui,
-    scene: &mut Scene<'_>,
-    about: About,
-    shown: &[Place<'_>],
+    view: &mut ViewContext<'_>,
+    table_kind: PartitionTableKind,
+    shown: &[NamedPartition<'_>],
     wanted: &str,
 ) -> bool {
     if shown.is_empty() {
-        return widgets::nothing(
+        return widgets::empty_state(
             ui,
-            &filtered("topic in this list", wanted, "its name"),
+            &no_filter_match("topic in this list", wanted, "its name"),
             true,
         );
     }
-    if shown.len() > LISTED {
-        let most = format::count(LISTED as u64);
+    if shown.len() > MAX_LISTED_PARTITIONS {
+        let most = format::count(MAX_LISTED_PARTITIONS as u64);
         widgets::small(
             ui,
             &format!("The first {most} are listed. Filter by topic to find the others."),
         );
     }
-    partitions::draw(ui, scene, about, shown.len().min(LISTED), |index| {
-        shown.get(index).copied()
-    });
+    partitions::draw(
+        ui,
+        view,
+        table_kind,
+        shown.len().min(MAX_LISTED_PARTITIONS),
+        |index| shown.get(index).copied(),
+    );
     false
 }
 
-fn quorum(ui: &mut Ui, scene: &mut Scene<'_>, wanted: &str) -> bool {
-    scene.sight(|sight| sight.quorum = true);
-    let picture = scene.picture;
-    let Some(quorum) = &picture.quorum else {
-        return widgets::empty(ui, &reported::missing(picture, Fact::Quorum), None);
+fn draw_quorum_tab(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
+    view.mark_visible(|sight| sight.quorum = true);
+    let snapshot = view.snapshot;
+    let Some(quorum) = &snapshot.quorum else {
+        return widgets::placeholder(
+            ui,
+            &reported::missing_reason(snapshot, FactKind::Quorum),
+            None,
+        );
     };
     let leader = quorum
         .leader
@@ -289,31 +304,40 @@ fn quorum(ui: &mut Ui, scene: &mut Scene<'_>, wanted: &str) -> bool {
     let matches = |one: &&QuorumReplica| format!("{} {}", one.broker, status(one)).contains(wanted);
     let shown: Vec<&QuorumReplica> = quorum.replicas.iter().filter(matches).collect();
     if shown.is_empty() {
-        return widgets::nothing(ui, &filtered("node", wanted, "its id or status"), true);
+        return widgets::empty_state(
+            ui,
+            &no_filter_match("node", wanted, "its id or status"),
+            true,
+        );
     }
     let ago = |ms: Option<u64>| {
         let words = ms.map(format::duration_ms);
-        Cell::mono(or_dash(
+        TableCell::mono(or_dash(
             words.map(|words| format!("≈ {} ago", words.trim_start_matches("≈ "))),
         ))
     };
     let current = shown
         .iter()
-        .position(|one| scene.state.selection == Selection::Broker(one.broker));
-    let keyed =
-        DataTable::plain(QUORUM).show_as_list(ui, "quorum", shown.len(), current, |index| {
+        .position(|one| view.state.selection == SelectedItem::Broker(one.broker));
+    let keyed = DataTable::plain(QUORUM_COLUMNS).show_as_list(
+        ui,
+        "quorum",
+        shown.len(),
+        current,
+        |index| {
             let one = shown[index];
             vec![
-                Cell::mono(one.broker.to_string()),
-                Cell::text(status(one)),
-                Cell::mono(or_dash(reported::number(one.log_end.0))),
-                Cell::mono(or_dash(one.lag.map(format::count))),
+                TableCell::mono(one.broker.to_string()),
+                TableCell::text(status(one)),
+                TableCell::mono(or_dash(reported::number(one.log_end.0))),
+                TableCell::mono(or_dash(one.lag.map(format::count))),
                 ago(one.fetched_ms),
                 ago(one.caught_up_ms),
             ]
-        });
+        },
+    );
     if let Some(index) = keyed.moved {
-        scene.state.select(Selection::Broker(shown[index].broker));
+        view.state.select(SelectedItem::Broker(shown[index].broker));
     }
     false
 }

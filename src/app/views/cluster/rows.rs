@@ -7,46 +7,49 @@ use klar_base::ids::{BrokerId, Offset};
 use klar_inspect::{PartitionSnapshot, ReplicaSnapshot, TopicSnapshot};
 
 use crate::format::{duration_ms, signed};
-use crate::query::moves::Progress;
-use crate::query::replicas::{ReplicaRole, behind, factor, is_thin, min_in_sync};
+use crate::query::reassignment::ReplicaCatchUp;
+use crate::query::replicas::{
+    ReplicaDisplayRole, is_under_replicated, min_isr, replica_lag, replication_factor,
+};
 use crate::query::reported;
 
-/// Milliseconds a follower must have been behind before that is worth a warning: while records arrive, each is behind for a
-/// moment.
-const LAGS_MS: u64 = 1_000;
+/// How long a follower must have been behind before it gets a warning. While records arrive, every follower is briefly
+/// behind.
+const LAG_WARNING_MS: u64 = 1_000;
 
 /// One replica of one partition, on the card of the broker that holds it.
 #[derive(Debug, Clone, Copy)]
-pub struct Row<'a> {
+pub struct ReplicaRow<'a> {
     pub topic: &'a str,
     pub partition: &'a PartitionSnapshot,
     pub replica: &'a ReplicaSnapshot,
-    pub role: ReplicaRole,
+    pub role: ReplicaDisplayRole,
     /// The partition has fewer replicas in sync than acks=all needs.
-    pub refuses: bool,
+    pub is_under_min_isr: bool,
 }
 
-/// The replicas of every broker by topic and partition, as far as `filter` (lower case) and `internal` let them.
-pub fn rows<'a>(
+/// The replicas of every broker, by topic and partition. Only topics that match `filter` (lower case) are included, and
+/// internal ones only if `internal` is set.
+pub fn rows_by_broker<'a>(
     topics: &'a [Arc<TopicSnapshot>],
     filter: &str,
     internal: bool,
-) -> BTreeMap<BrokerId, Vec<Row<'a>>> {
-    let mut rows: BTreeMap<BrokerId, Vec<Row<'a>>> = BTreeMap::new();
+) -> BTreeMap<BrokerId, Vec<ReplicaRow<'a>>> {
+    let mut rows: BTreeMap<BrokerId, Vec<ReplicaRow<'a>>> = BTreeMap::new();
     let shown = topics.iter().filter(|topic| {
         (internal || !topic.internal)
             && (filter.is_empty() || topic.name.to_lowercase().contains(filter))
     });
     for topic in shown {
-        let least = min_in_sync(topic);
+        let least = min_isr(topic);
         for partition in &topic.partitions {
             for replica in &partition.replicas {
-                rows.entry(replica.broker).or_default().push(Row {
+                rows.entry(replica.broker).or_default().push(ReplicaRow {
                     topic: &topic.name,
                     partition,
                     replica,
-                    role: ReplicaRole::of(partition, replica),
-                    refuses: partition.isr.len() < least,
+                    role: ReplicaDisplayRole::of(partition, replica),
+                    is_under_min_isr: partition.isr.len() < least,
                 });
             }
         }
@@ -54,43 +57,42 @@ pub fn rows<'a>(
     rows
 }
 
-/// How urgent a note is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Urgency {
+pub enum NoteUrgency {
     Plain,
     Warning,
     Bad,
 }
 
-impl Row<'_> {
-    /// `orders-1`.
+impl ReplicaRow<'_> {
+    /// The partition's name, such as `orders-1`.
     pub fn name(&self) -> String {
         format!("{}-{}", self.topic, self.partition.index)
     }
 
     pub fn log_start(&self) -> Offset {
-        self.known(self.replica.log_start, self.partition.log_start)
+        self.own_or_partition_offset(self.replica.log_start, self.partition.log_start)
     }
 
-    /// One past its last offset. A leader's numbers for the partition are those of its own log.
+    /// The replica's log end offset. For a leader, the partition's offsets are those of its own log.
     pub fn log_end(&self) -> Offset {
-        self.known(self.replica.log_end, self.partition.log_end)
+        self.own_or_partition_offset(self.replica.log_end, self.partition.log_end)
     }
 
-    /// As this replica knows it.
+    /// The high watermark as this replica knows it.
     pub fn high_watermark(&self) -> Offset {
-        self.known(self.replica.high_watermark, self.partition.high_watermark)
+        self.own_or_partition_offset(self.replica.high_watermark, self.partition.high_watermark)
     }
 
-    fn known(&self, own: Offset, of_partition: Offset) -> Offset {
+    fn own_or_partition_offset(&self, own: Offset, of_partition: Offset) -> Offset {
         match self.role {
-            ReplicaRole::Leader if own < Offset::ZERO => of_partition,
+            ReplicaDisplayRole::Leader if own < Offset::ZERO => of_partition,
             _ => own,
         }
     }
 
-    /// The log end, as far as the broker told.
-    pub fn end(&self) -> String {
+    /// The log end offset as text, or a placeholder if the broker has not reported it.
+    pub fn log_end_text(&self) -> String {
         if !self.partition.reported.is_everything() {
             return reported::or_dash(reported::log_end(self.partition, self.log_end()));
         }
@@ -101,83 +103,88 @@ impl Row<'_> {
         }
     }
 
-    /// One past the last offset that any replica reported: where the lanes of a partition line up.
-    pub fn furthest(&self) -> i64 {
+    /// The highest log end offset that any replica reported. The lanes of a partition are aligned to it.
+    pub fn max_log_end(&self) -> i64 {
         let replicas = self.partition.replicas.iter();
         let furthest = replicas.map(|replica| replica.log_end.0).max();
         furthest.unwrap_or(0).max(self.partition.log_end.0)
     }
 
-    /// Milliseconds until this follower leaves the ISR, `passed_ms` after the picture was made.
-    pub fn leaves_isr_ms(&self, passed_ms: u64) -> Option<u64> {
-        let counts = self.role == ReplicaRole::InSync;
+    /// Milliseconds until this follower leaves the ISR, `elapsed_ms` after the snapshot was taken.
+    pub fn leaves_isr_ms(&self, elapsed_ms: u64) -> Option<u64> {
+        let counts = self.role == ReplicaDisplayRole::InSync;
         let left = self.replica.leaves_isr_ms.filter(|_| counts)?;
-        Some(left.saturating_sub(passed_ms))
+        Some(left.saturating_sub(elapsed_ms))
     }
 
-    /// How far it has come, if a reassignment adds it.
-    pub fn progress(&self) -> Option<Progress> {
-        Progress::of(self.partition, self.replica.broker)
+    /// The replica's catch-up progress, if a reassignment is adding it.
+    pub fn progress(&self) -> Option<ReplicaCatchUp> {
+        ReplicaCatchUp::for_replica(self.partition, self.replica.broker)
     }
 
-    /// A reassignment takes it away once what it adds is in sync.
-    pub fn is_going(&self) -> bool {
+    /// Whether a reassignment will remove this replica once the added ones are in sync.
+    pub fn is_being_removed(&self) -> bool {
         self.partition.removing.contains(&self.replica.broker)
     }
 
-    /// What is wrong, or waited for, in the fewest words.
-    pub fn note(&self, passed_ms: u64) -> Option<(String, Urgency)> {
-        let lags = self.replica.caught_up_ms.is_none_or(|ms| ms >= LAGS_MS);
-        if let Some(ms) = self.leaves_isr_ms(passed_ms).filter(|_| lags) {
-            return Some((format!("ISR {}", duration_ms(ms)), Urgency::Warning));
+    /// A very short note on what is wrong with the replica or what it is waiting for.
+    pub fn note(&self, elapsed_ms: u64) -> Option<(String, NoteUrgency)> {
+        let lags = self
+            .replica
+            .caught_up_ms
+            .is_none_or(|ms| ms >= LAG_WARNING_MS);
+        if let Some(ms) = self.leaves_isr_ms(elapsed_ms).filter(|_| lags) {
+            return Some((format!("ISR {}", duration_ms(ms)), NoteUrgency::Warning));
         }
-        let lacks = behind(self.partition, self.replica).filter(|lacks| *lacks != 0);
-        let going = self
-            .is_going()
-            .then(|| ("leaves".to_owned(), Urgency::Plain));
+        let lag = replica_lag(self.partition, self.replica).filter(|lag| *lag != 0);
+        let removal_note = self
+            .is_being_removed()
+            .then(|| ("leaves".to_owned(), NoteUrgency::Plain));
         match self.role {
-            ReplicaRole::Failed => Some(("failed".to_owned(), Urgency::Bad)),
-            _ if self.partition.leader.is_none() => Some(("no leader".to_owned(), Urgency::Bad)),
-            ReplicaRole::Leader if is_thin(self.partition) => {
-                let urgency = if self.refuses {
-                    Urgency::Bad
+            ReplicaDisplayRole::Failed => Some(("failed".to_owned(), NoteUrgency::Bad)),
+            _ if self.partition.leader.is_none() => {
+                Some(("no leader".to_owned(), NoteUrgency::Bad))
+            }
+            ReplicaDisplayRole::Leader if is_under_replicated(self.partition) => {
+                let urgency = if self.is_under_min_isr {
+                    NoteUrgency::Bad
                 } else {
-                    Urgency::Warning
+                    NoteUrgency::Warning
                 };
-                let (in_sync, all) = (self.partition.isr.len(), factor(self.partition));
+                let (in_sync, all) = (self.partition.isr.len(), replication_factor(self.partition));
                 Some((format!("ISR {in_sync}/{all}"), urgency))
             }
-            ReplicaRole::Leader => {
+            ReplicaDisplayRole::Leader => {
                 let waiting = self.partition.log_end - self.partition.high_watermark;
-                let waits = (format!("{} waiting", signed(waiting)), Urgency::Plain);
-                going.or((waiting > 0).then_some(waits))
+                let waits = (format!("{} waiting", signed(waiting)), NoteUrgency::Plain);
+                removal_note.or((waiting > 0).then_some(waits))
             }
-            ReplicaRole::Adding => {
+            ReplicaDisplayRole::Adding => {
                 let percent = self.progress()?.percent();
-                Some((format!("{percent} %"), Urgency::Plain))
+                Some((format!("{percent} %"), NoteUrgency::Plain))
             }
-            ReplicaRole::OutOfSync => {
-                let lacks = lacks.map_or("behind".to_owned(), by);
-                Some((lacks, Urgency::Warning))
+            ReplicaDisplayRole::OutOfSync => {
+                let lag = lag.map_or("behind".to_owned(), format_offset_delta);
+                Some((lag, NoteUrgency::Warning))
             }
-            ReplicaRole::Offline | ReplicaRole::InSync => {
-                going.or(lacks.map(|lacks| (by(lacks), Urgency::Plain)))
+            ReplicaDisplayRole::Offline | ReplicaDisplayRole::InSync => {
+                removal_note.or(lag.map(|lag| (format_offset_delta(lag), NoteUrgency::Plain)))
             }
-            ReplicaRole::Unknown => None,
+            ReplicaDisplayRole::Unknown => None,
         }
     }
 
-    /// The replica as a sentence: its text alternative, and its tooltip.
-    pub fn sentence(&self, passed_ms: u64) -> String {
+    /// Describes the replica in a sentence, for accessibility and the tooltip.
+    pub fn describe(&self, elapsed_ms: u64) -> String {
         let p = self.partition;
         let mut parts = vec![format!(
             "{} on broker {}: {}",
             self.name(),
             self.replica.broker,
-            self.role.word()
+            self.role.label()
         )];
         if self.log_end() >= Offset::ZERO {
-            parts.push(format!("log end {}", self.end()))
+            parts.push(format!("log end {}", self.log_end_text()))
         } else if p.reported.is_everything() {
             parts.push("it has not told of its log".to_owned())
         }
@@ -188,26 +195,26 @@ impl Row<'_> {
         if p.leader_epoch.0 >= 0 {
             parts.push(format!("leader epoch {}", p.leader_epoch));
         }
-        if self.role != ReplicaRole::Leader
-            && let Some(lacks) = behind(p, self.replica).filter(|lacks| *lacks != 0)
+        if self.role != ReplicaDisplayRole::Leader
+            && let Some(lag) = replica_lag(p, self.replica).filter(|lag| *lag != 0)
         {
-            parts.push(if lacks > 0 {
-                format!("{} behind its leader", signed(lacks))
+            parts.push(if lag > 0 {
+                format!("{} behind its leader", signed(lag))
             } else {
-                format!("{} more than its leader", signed(-lacks))
+                format!("{} more than its leader", signed(-lag))
             });
         }
-        if let Some(ms) = self.leaves_isr_ms(passed_ms) {
+        if let Some(ms) = self.leaves_isr_ms(elapsed_ms) {
             parts.push(format!("leaves the ISR in {}", duration_ms(ms)));
         }
         if let Some(progress) = self.progress() {
-            parts.push(progress.words());
+            parts.push(progress.label());
         }
-        if self.is_going() {
+        if self.is_being_removed() {
             parts.push("leaves once what is added is in sync".to_owned());
         }
-        if self.refuses && self.role == ReplicaRole::Leader {
-            let (in_sync, all) = (p.isr.len(), factor(p));
+        if self.is_under_min_isr && self.role == ReplicaDisplayRole::Leader {
+            let (in_sync, all) = (p.isr.len(), replication_factor(p));
             parts.push(format!(
                 "acks=all is refused with {in_sync} of {all} in sync"
             ));
@@ -221,12 +228,12 @@ impl Row<'_> {
         parts.join(", ")
     }
 
-    /// One past the last offset at which this replica provably has its leader's records: as far as their leader
-    /// epochs are the same. Further on a log that was not cut yet may hold something else.
-    pub fn shared_end(&self) -> i64 {
+    /// The offset up to which this replica provably has the same records as its leader, judging by their leader epochs.
+    /// Beyond it, a log that has not been truncated yet may hold other records.
+    pub fn common_log_end(&self) -> i64 {
         let (own, leaders) = (&self.replica.epochs, &self.partition.epochs);
         let end = self.log_end().min(self.partition.log_end).0;
-        if own.is_empty() || leaders.is_empty() || self.role == ReplicaRole::Leader {
+        if own.is_empty() || leaders.is_empty() || self.role == ReplicaDisplayRole::Leader {
             return end;
         }
         let ends_at = |epochs: &[_], nth: usize, log_end: Offset| -> i64 {
@@ -239,18 +246,18 @@ impl Row<'_> {
                 return own_end.min(ends_at(leaders, same, self.partition.log_end));
             }
         }
-        // No epoch in common: it is older than those that either reports.
+        // With no epoch in common, the logs diverged before the oldest epoch that either reports.
         let oldest = |epochs: &[(_, Offset)]| epochs[0].1.0;
         end.min(oldest(own)).min(oldest(leaders))
     }
 }
 
-/// How far a replica is off: `−47`, or `+3` where it has more.
-fn by(lacks: i64) -> String {
-    if lacks > 0 {
-        format!("\u{2212}{}", signed(lacks))
+/// Formats a replica's distance from its leader: `−47`, or `+3` if it is ahead.
+fn format_offset_delta(lag: i64) -> String {
+    if lag > 0 {
+        format!("\u{2212}{}", signed(lag))
     } else {
-        format!("+{}", signed(-lacks))
+        format!("+{}", signed(-lag))
     }
 }
 
@@ -289,30 +296,30 @@ mod tests {
         }
     }
 
-    fn row<'a>(partition: &'a PartitionSnapshot, replica: &'a ReplicaSnapshot) -> Row<'a> {
-        Row {
+    fn row<'a>(partition: &'a PartitionSnapshot, replica: &'a ReplicaSnapshot) -> ReplicaRow<'a> {
+        ReplicaRow {
             topic: "orders",
             partition,
             replica,
-            role: ReplicaRole::of(partition, replica),
-            refuses: false,
+            role: ReplicaDisplayRole::of(partition, replica),
+            is_under_min_isr: false,
         }
     }
 
     #[test]
-    fn records_are_the_leaders_as_far_as_epochs_agree() {
+    fn a_replica_matches_its_leader_as_far_as_their_epochs_agree() {
         let led = partition(120, &[(0, 0), (4, 50), (5, 100)]);
         for (log_end, epochs, expected) in [
             (90, &[(0, 0), (4, 50)][..], 90),
-            // It wrote on in epoch 4 while its successor began epoch 5 at 100.
+            // The old leader kept writing in epoch 4 while its successor began epoch 5 at offset 100.
             (110, &[(0, 0), (4, 50)], 100),
             (120, &[(0, 0), (4, 50), (5, 100)], 120),
-            // What it has since 60 was led by somebody the leader never heard of.
+            // Its records from offset 60 on belong to an epoch that the leader does not know.
             (80, &[(0, 0), (3, 60)], 50),
             (80, &[], 80),
         ] {
             let held = replica(log_end, epochs);
-            assert_eq!(row(&led, &held).shared_end(), expected, "{log_end}");
+            assert_eq!(row(&led, &held).common_log_end(), expected, "{log_end}");
         }
     }
 
@@ -325,13 +332,13 @@ mod tests {
             ..replica(97, &[])
         };
         let note = |ms| row(&led, &behind_for(ms)).note(0);
-        assert_eq!(note(40), Some(("\u{2212}3".to_owned(), Urgency::Plain)));
-        let counts = Some(("ISR 28.0 s".to_owned(), Urgency::Warning));
+        assert_eq!(note(40), Some(("\u{2212}3".to_owned(), NoteUrgency::Plain)));
+        let counts = Some(("ISR 28.0 s".to_owned(), NoteUrgency::Warning));
         assert_eq!(note(2_000), counts);
     }
 
     #[test]
-    fn a_countdown_runs_on_between_pictures() {
+    fn a_countdown_continues_between_snapshots() {
         let led = partition(100, &[]);
         let held = ReplicaSnapshot {
             leaves_isr_ms: Some(6_100),
@@ -341,10 +348,10 @@ mod tests {
         assert_eq!(row.leaves_isr_ms(100), Some(6_000));
         assert_eq!(row.leaves_isr_ms(9_000), Some(0));
         assert!(
-            row.sentence(0).contains("leaves the ISR in 6.1 s"),
+            row.describe(0).contains("leaves the ISR in 6.1 s"),
             "{}",
-            row.sentence(0)
+            row.describe(0)
         );
-        assert!(row.sentence(0).contains("3 behind its leader"));
+        assert!(row.describe(0).contains("3 behind its leader"));
     }
 }

@@ -7,55 +7,69 @@ use crate::theme::{cluster as measure, space};
 
 /// How tiles are laid out inside every card. Tiles go down the columns.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Grid {
-    /// From one tile to the next.
+pub struct TileGrid {
+    /// The distance from one tile to the next.
     pub pitch: f32,
-    /// Tiles in a column.
+    /// The number of tiles in a column.
     rows: usize,
-    /// Columns that have room.
+    /// The number of columns that fit.
     columns: usize,
-    blocks: Blocks,
+    grouping: TileGrouping,
 }
 
-/// How topics are told apart.
+/// How the tiles of different topics are separated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Blocks {
-    /// Each has its columns, below its name.
-    Named,
-    /// Each has its columns.
-    Apart,
-    /// They follow each other.
+enum TileGrouping {
+    /// Each topic has its own columns, below its name.
+    NamedBlocks,
+    /// Each topic has its own columns, without a name.
+    UnnamedBlocks,
+    /// Topics follow each other without a gap.
     None,
 }
 
-impl Grid {
-    /// The largest tiles with which every card fits `body`; `held` has its replicas by topic. Where even the
-    /// smallest do not fit, some replicas have no room.
-    pub fn new(body: Vec2, held: &[Vec<usize>]) -> Grid {
-        let run = Grid::in_one_run(body, held);
+impl TileGrid {
+    /// The grid with the largest tiles at which every card fits into `body`. `replica_counts` has each card's replicas
+    /// per topic. If even the smallest tiles do not fit, some replicas are left out.
+    pub fn new(body: Vec2, replica_counts: &[Vec<usize>]) -> TileGrid {
+        let run = TileGrid::in_one_run(body, replica_counts);
         let apart = || {
-            let least = (run.pitch - measure::TILE_GIVES).max(measure::TILE);
-            Grid::in_blocks(body, held, Blocks::Apart, least)
+            let least = (run.pitch - measure::TILE_SHRINK_ALLOWANCE).max(measure::TILE);
+            TileGrid::in_blocks(body, replica_counts, TileGrouping::UnnamedBlocks, least)
         };
-        let named = Grid::in_blocks(body, held, Blocks::Named, measure::TILE_NAMED);
+        let named = TileGrid::in_blocks(
+            body,
+            replica_counts,
+            TileGrouping::NamedBlocks,
+            measure::TILE_NAMED,
+        );
         named.or_else(apart).unwrap_or(run)
     }
 
-    fn in_blocks(body: Vec2, held: &[Vec<usize>], blocks: Blocks, least: f32) -> Option<Grid> {
-        let most_topics = held.iter().map(Vec::len).max().unwrap_or(0);
+    fn in_blocks(
+        body: Vec2,
+        replica_counts: &[Vec<usize>],
+        grouping: TileGrouping,
+        least: f32,
+    ) -> Option<TileGrid> {
+        let most_topics = replica_counts.iter().map(Vec::len).max().unwrap_or(0);
         if most_topics as f32 * (least + space::XS) > body.x {
             return None;
         }
-        let room = body.y - name_height(blocks);
-        let mut pitch = measure::TILE_MOST.min(room).floor();
+        let room = body.y - name_height(grouping);
+        let mut pitch = measure::TILE_MAX.min(room).floor();
         while pitch >= least {
-            let grid = |rows| Grid {
+            let grid = |rows| TileGrid {
                 pitch,
                 rows,
                 columns: (body.x / pitch) as usize,
-                blocks,
+                grouping,
             };
-            let fits = |grid: &Grid| held.iter().all(|topics| grid.width(topics) <= body.x);
+            let fits = |grid: &TileGrid| {
+                replica_counts
+                    .iter()
+                    .all(|topics| grid.width(topics) <= body.x)
+            };
             let most = (room / pitch) as usize;
             if fits(&grid(most)) {
                 return (1..=most).map(grid).find(fits);
@@ -65,23 +79,23 @@ impl Grid {
         None
     }
 
-    fn in_one_run(body: Vec2, held: &[Vec<usize>]) -> Grid {
-        let most: usize = held
+    fn in_one_run(body: Vec2, replica_counts: &[Vec<usize>]) -> TileGrid {
+        let most: usize = replica_counts
             .iter()
             .map(|topics| topics.iter().sum())
             .max()
             .unwrap_or(0);
-        let mut pitch = measure::TILE_MOST.min(body.y).max(measure::TILE).floor();
+        let mut pitch = measure::TILE_MAX.min(body.y).max(measure::TILE).floor();
         loop {
             let columns = ((body.x / pitch) as usize).max(1);
             let room = ((body.y / pitch) as usize).max(1);
             let rows = most.div_ceil(columns).max(1);
             if rows <= room || pitch <= measure::TILE {
-                return Grid {
+                return TileGrid {
                     pitch,
                     rows: rows.min(room),
                     columns,
-                    blocks: Blocks::None,
+                    grouping: TileGrouping::None,
                 };
             }
             pitch -= 1.0;
@@ -94,22 +108,22 @@ impl Grid {
         columns as f32 * self.pitch + gaps * space::S
     }
 
-    /// Replicas a card of so many shows.
-    pub fn room(&self, replicas: usize) -> usize {
-        match self.blocks {
-            Blocks::None => replicas.min(self.rows * self.columns),
-            Blocks::Named | Blocks::Apart => replicas,
+    /// How many of `replicas` a card can show.
+    pub fn capacity(&self, replicas: usize) -> usize {
+        match self.grouping {
+            TileGrouping::None => replicas.min(self.rows * self.columns),
+            TileGrouping::NamedBlocks | TileGrouping::UnnamedBlocks => replicas,
         }
     }
 
     /// Height that all columns take.
     pub fn height(&self) -> f32 {
-        name_height(self.blocks) + self.rows as f32 * self.pitch
+        name_height(self.grouping) + self.rows as f32 * self.pitch
     }
 
-    /// The blocks of a card's topics, in order; nothing where they follow each other.
+    /// The rectangles of a card's topic blocks, in order; empty if topics are not grouped.
     pub fn blocks(&self, body: Rect, topics: &[usize]) -> Vec<Rect> {
-        if self.blocks == Blocks::None {
+        if self.grouping == TileGrouping::None {
             return Vec::new();
         }
         let mut left = body.left();
@@ -123,21 +137,21 @@ impl Grid {
     }
 
     /// The height of the names above the blocks; 0 where there are none.
-    pub fn names(&self) -> f32 {
-        name_height(self.blocks)
+    pub fn names_height(&self) -> f32 {
+        name_height(self.grouping)
     }
 
-    /// A card's tiles as far as they have room, in the order of its replicas.
+    /// The tiles of a card that fit, in the order of its replicas.
     pub fn tiles(&self, body: Rect, topics: &[usize]) -> Vec<Rect> {
         let all: usize = topics.iter().sum();
         let blocks = self.blocks(body, topics);
         if blocks.is_empty() {
             let corner = body.min;
-            return (0..self.room(all))
+            return (0..self.capacity(all))
                 .map(|nth| self.tile(corner, nth))
                 .collect();
         }
-        let below = vec2(0.0, self.names());
+        let below = vec2(0.0, self.names_height());
         let each = blocks.iter().zip(topics);
         each.flat_map(|(block, tiles)| {
             (0..*tiles).map(move |nth| self.tile(block.min + below, nth))
@@ -152,20 +166,20 @@ impl Grid {
     }
 }
 
-fn name_height(blocks: Blocks) -> f32 {
+fn name_height(blocks: TileGrouping) -> f32 {
     match blocks {
-        Blocks::Named => measure::TILE_NAME,
-        Blocks::Apart | Blocks::None => 0.0,
+        TileGrouping::NamedBlocks => measure::TILE_NAME,
+        TileGrouping::UnnamedBlocks | TileGrouping::None => 0.0,
     }
 }
 
 /// The tile nearest to `from` that lies in this direction.
-pub fn beside(tiles: &[Rect], from: usize, direction: Vec2) -> Option<usize> {
+pub fn neighbor_tile(tiles: &[Rect], from: usize, direction: Vec2) -> Option<usize> {
     let start = tiles.get(from)?.center();
     let away = |nth: usize| {
         let to = tiles[nth].center() - start;
         let (along, aside) = (to.dot(direction), to.dot(direction.rot90()).abs());
-        // What lies straight ahead comes first.
+        // Prefer tiles that lie straight ahead.
         (along > 0.5).then_some(along + 4.0 * aside)
     };
     let ahead = (0..tiles.len()).filter_map(|nth| Some((nth, away(nth)?)));
@@ -182,32 +196,36 @@ mod tests {
     }
 
     #[test]
-    fn topics_stand_apart_below_their_names_as_long_as_there_is_room() {
+    fn topics_get_named_blocks_as_long_as_they_fit() {
         for (topics, blocks) in [
-            (vec![300], Blocks::Named),
-            (vec![60, 1, 9, 30], Blocks::Named),
-            (vec![400, 300, 100], Blocks::Apart),
-            (vec![1; 40], Blocks::None),
-            (vec![1; 900], Blocks::None),
+            (vec![300], TileGrouping::NamedBlocks),
+            (vec![60, 1, 9, 30], TileGrouping::NamedBlocks),
+            (vec![400, 300, 100], TileGrouping::UnnamedBlocks),
+            (vec![1; 40], TileGrouping::None),
+            (vec![1; 900], TileGrouping::None),
         ] {
-            let grid = Grid::new(body(367.0, 72.0).size(), std::slice::from_ref(&topics));
-            assert_eq!(grid.blocks, blocks, "{topics:?}: {grid:?}");
+            let grid = TileGrid::new(body(367.0, 72.0).size(), std::slice::from_ref(&topics));
+            assert_eq!(grid.grouping, blocks, "{topics:?}: {grid:?}");
         }
     }
 
     #[test]
-    fn tiles_lie_on_their_card_and_never_over_each_other() {
+    fn tiles_stay_on_their_card_and_never_overlap() {
         for (width, height) in [(367.0, 72.0), (286.0, 34.0), (700.0, 300.0)] {
             let body = body(width, height);
-            for held in [
+            for replica_counts in [
                 vec![vec![7], vec![900]],
                 vec![vec![3, 50, 200], vec![]],
                 vec![vec![2; 30], vec![1; 450]],
             ] {
-                let grid = Grid::new(body.size(), &held);
-                for topics in &held {
+                let grid = TileGrid::new(body.size(), &replica_counts);
+                for topics in &replica_counts {
                     let tiles = grid.tiles(body, topics);
-                    assert_eq!(tiles.len(), grid.room(topics.iter().sum()), "{held:?}");
+                    assert_eq!(
+                        tiles.len(),
+                        grid.capacity(topics.iter().sum()),
+                        "{replica_counts:?}"
+                    );
                     check(body, &tiles);
                 }
             }
@@ -227,27 +245,30 @@ mod tests {
     }
 
     #[test]
-    fn nine_hundred_replicas_have_room_on_the_smallest_of_ten_cards() {
-        let grid = Grid::new(vec2(286.0, 34.0), &[vec![900]]);
-        assert_eq!(grid.room(900), 900);
-        let grid = Grid::new(vec2(286.0, 34.0), &[vec![9_000]]);
-        assert!(grid.room(9_000) < 9_000, "it says so when some have none");
+    fn nine_hundred_replicas_fit_on_the_smallest_of_ten_cards() {
+        let grid = TileGrid::new(vec2(286.0, 34.0), &[vec![900]]);
+        assert_eq!(grid.capacity(900), 900);
+        let grid = TileGrid::new(vec2(286.0, 34.0), &[vec![9_000]]);
+        assert!(
+            grid.capacity(9_000) < 9_000,
+            "it says so when some have none"
+        );
     }
 
     #[test]
-    fn arrows_go_to_the_tile_beside() {
+    fn arrow_keys_move_to_the_neighboring_tile() {
         let body = body(700.0, 72.0);
         let topics = vec![10, 10];
-        let grid = Grid::new(body.size(), std::slice::from_ref(&topics));
+        let grid = TileGrid::new(body.size(), std::slice::from_ref(&topics));
         let tiles = grid.tiles(body, &topics);
         let (right, left) = (vec2(1.0, 0.0), vec2(-1.0, 0.0));
         let mut at = 0;
-        while let Some(next) = beside(&tiles, at, right) {
+        while let Some(next) = neighbor_tile(&tiles, at, right) {
             assert!(tiles[next].left() > tiles[at].left());
             at = next;
         }
         assert!(at >= 10, "from one topic into the next: {at}");
         assert_eq!(tiles[at].top(), tiles[0].top());
-        assert_eq!(beside(&tiles, 0, left), None);
+        assert_eq!(neighbor_tile(&tiles, 0, left), None);
     }
 }

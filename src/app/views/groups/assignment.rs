@@ -1,4 +1,4 @@
-//! The Assignment tab: who reads what, why some read nothing, and the lag over time.
+//! The Assignment tab: which member owns which partition, why some members are idle, and the lag over time.
 
 use std::sync::Arc;
 
@@ -6,96 +6,96 @@ use egui::Ui;
 use klar_inspect::{GroupLag, GroupSnapshot};
 
 use super::{lag_chart, matrix};
-use crate::actions::help;
-use crate::query::groups::{idle_sentence, member_names, partitions};
-use crate::query::nothing::{Help, Nothing, all_read, no_offsets};
+use crate::actions::remedies;
+use crate::query::empty_state::{EmptyState, EmptyStateRemedy, caught_up, no_offsets};
+use crate::query::groups::{idle_members_explanation, member_names, partitions};
 use crate::query::reported;
-use crate::scene::Scene;
-use crate::state::Selection;
+use crate::state::SelectedItem;
 use crate::theme::{group as measure, space};
-use crate::views::topics::stepped;
+use crate::view_context::ViewContext;
+use crate::views::topics::step_index;
 use crate::widgets;
 
-/// The most of the tab's height that members take.
-const MEMBERS_SHARE: f32 = 0.62;
-/// A heading, a legend and what is between them.
-const AROUND_CHART: f32 = 64.0;
+/// The largest share of the tab's height that the members take.
+const MAX_MEMBERS_SHARE: f32 = 0.62;
+/// The height of the chart's heading, legend and spacing.
+const CHART_CHROME_HEIGHT: f32 = 64.0;
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
-    let picture = Arc::clone(scene.picture);
-    let shown = partitions(group, &picture);
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
+    let snapshot = Arc::clone(view.snapshot);
+    let shown = partitions(group, &snapshot);
     let names = member_names(group);
     let whole = ui.available_height();
-    walk(scene, group);
+    step_selection(view, group);
     for of_topic in shown.chunk_by(|a, b| a.topic == b.topic) {
-        scene.sight_topic(of_topic[0].topic);
+        view.mark_topic_visible(of_topic[0].topic);
     }
     if group.members.is_empty() {
         let reason = if shown.is_empty() {
-            no_offsets(&picture, group)
+            no_offsets(&snapshot, group)
         } else {
-            Nothing {
-                why: "Nobody is in this group: its offsets stay, and who joins it next goes on from them."
+            EmptyState {
+                reason: "Nobody is in this group: its offsets stay, and who joins it next goes on from them."
                     .to_owned(),
-                helps: Help::AddMember(group.group.clone()),
+                remedy: EmptyStateRemedy::AddMember(group.group.clone()),
             }
         };
-        say(ui, scene, &reason);
+        draw_empty_reason(ui, view, &reason);
         ui.add_space(space::XS);
     }
     if !shown.is_empty() || !group.members.is_empty() {
-        matrix::draw(ui, scene, group, &shown, &names, whole * MEMBERS_SHARE);
+        matrix::draw(ui, view, group, &shown, &names, whole * MAX_MEMBERS_SHARE);
     }
-    if let Some(sentence) = idle_sentence(group, &picture, &names) {
+    if let Some(sentence) = idle_members_explanation(group, &snapshot, &names) {
         ui.add_space(space::S);
         widgets::paragraph(ui, &sentence);
-    } else if let Some(reason) = all_read(&picture, group)
-        .filter(|_| reported::has_lag(&picture, group) && is_quiet(scene, &shown))
+    } else if let Some(reason) = caught_up(&snapshot, group)
+        .filter(|_| reported::has_lag(&snapshot, group) && has_no_incoming_records(view, &shown))
     {
         ui.add_space(space::S);
-        if widgets::nothing_in_short(ui, &reason, scene.abilities.change_topics) {
-            scene.state.open_reset_to_start(&group.group);
+        if widgets::compact_empty_state(ui, &reason, view.abilities.change_topics) {
+            view.state.open_reset_to_start(&group.group);
         }
     }
-    let height = ui.available_height() - AROUND_CHART;
-    if shown.is_empty() || height < measure::CHART_LEAST {
+    let height = ui.available_height() - CHART_CHROME_HEIGHT;
+    if shown.is_empty() || height < measure::CHART_MIN {
         return;
     }
     ui.add_space(space::S);
-    lag_chart::draw(ui, scene, group, &shown, height);
+    lag_chart::draw(ui, view, group, &shown, height);
 }
 
-/// A reason above the partitions, with what helps.
-fn say(ui: &mut Ui, scene: &mut Scene<'_>, reason: &Nothing) {
-    let can = help::can(scene, &reason.helps);
-    if widgets::nothing_in_short(ui, reason, can) {
-        help::give(scene, &reason.helps);
+/// Explains above the partitions why nothing is consumed, and offers a remedy.
+fn draw_empty_reason(ui: &mut Ui, view: &mut ViewContext<'_>, reason: &EmptyState) {
+    let can = remedies::is_available(view, &reason.remedy);
+    if widgets::compact_empty_state(ui, reason, can) {
+        remedies::apply(view, &reason.remedy);
     }
 }
 
-/// Nobody writes to what the group reads.
-fn is_quiet(scene: &Scene<'_>, shown: &[GroupLag<'_>]) -> bool {
+/// Whether nobody produces to the topics that the group consumes.
+fn has_no_incoming_records(view: &ViewContext<'_>, shown: &[GroupLag<'_>]) -> bool {
     let mut topics = shown.chunk_by(|a, b| a.topic == b.topic);
     topics.all(|of_topic| {
-        let topic = scene.topic(of_topic[0].topic);
+        let topic = view.topic(of_topic[0].topic);
         topic.is_none_or(|topic| {
-            scene.written(&topic).is_some() && scene.topic_rate(&topic).0 == 0.0
+            view.write_rate_text(&topic).is_some() && view.topic_rate(&topic).0 == 0.0
         })
     })
 }
 
-/// The arrows walk through the members.
-fn walk(scene: &mut Scene<'_>, group: &GroupSnapshot) {
-    let step = std::mem::take(&mut scene.state.row_step);
+/// Moves the selection through the members after an arrow key press.
+fn step_selection(view: &mut ViewContext<'_>, group: &GroupSnapshot) {
+    let step = std::mem::take(&mut view.state.row_step);
     if step == 0 || group.members.is_empty() {
         return;
     }
-    let selected = match &scene.state.selection {
-        Selection::Member(_, id) => group.members.iter().position(|m| m.id == *id),
+    let selected = match &view.state.selection {
+        SelectedItem::Member(_, id) => group.members.iter().position(|m| m.id == *id),
         _ => None,
     };
-    let next = stepped(selected, step, group.members.len());
+    let next = step_index(selected, step, group.members.len());
     let id = group.members[next].id.clone();
-    let member = Selection::Member(group.group.clone(), id);
-    scene.state.select(member);
+    let member = SelectedItem::Member(group.group.clone(), id);
+    view.state.select(member);
 }

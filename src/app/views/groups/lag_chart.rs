@@ -9,100 +9,99 @@ use klar_base::ids::Time;
 use klar_inspect::{GroupLag, GroupSnapshot};
 
 use crate::format;
-use crate::history::{GroupHistory, Rebalance};
-use crate::scene::Scene;
-use crate::theme::{self, Theme, size, space};
+use crate::history::{GroupLagHistory, RebalanceRecord};
+use crate::theme::{self, ColorTheme, size, space};
+use crate::view_context::ViewContext;
 use crate::widgets;
 
-/// Curves of their own, as many as there are hues.
-const CURVES: usize = 8;
-/// Marks that carry words: more would cover each other.
-const MARKS_NAMED: usize = 6;
-/// Room above the highest point, for the words at the marks.
+/// The most curves in the chart: one for each available hue.
+const MAX_CURVES: usize = 8;
+/// The most rebalance marks with a label; more would overlap.
+const MAX_LABELED_MARKS: usize = 6;
+/// The factor that leaves space above the highest point for the marks' labels.
 const HEAD_ROOM: f64 = 1.25;
 
-/// Share of the width at the left without a time.
-const EDGE: f64 = 0.04;
-/// Width of the numbers at the right, points.
-const NUMBERS: f32 = 56.0;
-/// Points between lines that are hardly seen, and between those that are seen well.
-const GRID: (f32, f32) = (28.0, 160.0);
+/// The share of the width at the left that has no time label.
+const UNLABELED_LEFT_SHARE: f64 = 0.04;
+/// The width of the axis labels at the right, in points.
+const Y_AXIS_WIDTH: f32 = 56.0;
+/// The spacing in points at which grid lines are faintest, and at which they are fully visible.
+const GRID_SPACING: (f32, f32) = (28.0, 160.0);
 
-/// One curve.
-struct Curve {
+struct LagCurve {
     name: String,
     color: Color32,
-    /// Seconds before now, and offsets.
+    /// Each point is the time in seconds relative to now, and the lag in offsets.
     points: Vec<[f64; 2]>,
 }
 
-/// Draws a heading, the chart `height` points high, and what its colours mean.
+/// Draws a heading, the chart (`height` points high), and its legend.
 pub fn draw(
     ui: &mut Ui,
-    scene: &Scene<'_>,
+    view: &ViewContext<'_>,
     group: &GroupSnapshot,
     partitions: &[GroupLag<'_>],
     height: f32,
 ) {
-    let theme = Theme::of(ui);
-    let (now, span) = (scene.now, f64::from(scene.state.remembered.timeline_span_s));
-    let history = scene.history.groups();
-    let curves = curves(history, theme, group, partitions, now, span);
-    let marks: Vec<&Rebalance> = history
+    let theme = ColorTheme::of(ui);
+    let (now, span) = (view.now, f64::from(view.state.preferences.timeline_span_s));
+    let history = view.history.groups();
+    let curves = build_curves(history, theme, group, partitions, now, span);
+    let marks: Vec<&RebalanceRecord> = history
         .rebalances(&group.group)
-        .filter(|one| seconds(now, one.began) >= -span)
+        .filter(|one| seconds_from_now(now, one.started_at) >= -span)
         .collect();
-    let most = curves.iter().flat_map(|curve| &curve.points);
-    let most = most.map(|point| point[1]).fold(1.0, f64::max);
+    let max_lag = curves.iter().flat_map(|curve| &curve.points);
+    let max_lag = max_lag.map(|point| point[1]).fold(1.0, f64::max);
     widgets::heading(ui, "Lag");
     let drawn = Frame::new()
         .stroke(theme.hairline())
         .corner_radius(egui::CornerRadius::same(theme::radius::CONTROL))
         .show(ui, |ui| {
-            let lines: Vec<(Vec<[f64; 2]>, &Curve)> =
+            let lines: Vec<(Vec<[f64; 2]>, &LagCurve)> =
                 curves.iter().map(|one| (one.points.clone(), one)).collect();
-            plot(ui, now, span, most, height, lines, &marks)
+            plot(ui, now, span, max_lag, height, lines, &marks)
         });
-    let says = describe(&curves, &marks);
+    let description = describe(&curves, &marks);
     let response = ui.interact(
         drawn.response.rect,
         ui.scope_id().with("lag chart"),
         Sense::hover(),
     );
-    response.widget_info(|| WidgetInfo::labeled(Role::Image, true, &says));
-    name_marks(ui, &drawn.inner, theme, now, &marks, most * HEAD_ROOM);
-    legend(ui, theme, &curves);
+    response.widget_info(|| WidgetInfo::labeled(Role::Image, true, &description));
+    label_marks(ui, &drawn.inner, theme, now, &marks, max_lag * HEAD_ROOM);
+    draw_legend(ui, theme, &curves);
 }
 
 fn plot(
     ui: &mut Ui,
     now: Time,
     span: f64,
-    most: f64,
+    max_lag: f64,
     height: f32,
-    lines: Vec<(Vec<[f64; 2]>, &Curve)>,
-    marks: &[&Rebalance],
+    lines: Vec<(Vec<[f64; 2]>, &LagCurve)>,
+    marks: &[&RebalanceRecord],
 ) -> egui_plot::PlotTransform {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let clock = move |x: f64| {
-        let words = format::time_of_day(now.as_ms() + (x * 1_000.0) as i64);
-        words.split('.').next().unwrap_or_default().to_owned()
+        let text = format::time_of_day(now.as_ms() + (x * 1_000.0) as i64);
+        text.split('.').next().unwrap_or_default().to_owned()
     };
-    let across = AxisHints::new_x()
+    let x_axis = AxisHints::new_x()
         .formatter(move |mark, shown| match mark.value - shown.start() {
             // Half of a label at the very left would be cut off.
-            near if near < span * EDGE => String::new(),
+            near if near < span * UNLABELED_LEFT_SHARE => String::new(),
             _ => clock(mark.value),
         })
         .tick_label_font(theme::mono_small())
         .tick_label_color(theme.muted);
-    let up = AxisHints::new_y()
+    let y_axis = AxisHints::new_y()
         .formatter(|mark, _| match mark.value {
             value if value < 0.0 || value.fract() != 0.0 => String::new(),
             value => format::signed(value as i64),
         })
         .placement(egui_plot::HPlacement::Right)
-        .min_thickness(NUMBERS)
+        .min_thickness(Y_AXIS_WIDTH)
         .tick_label_font(theme::mono_small())
         .tick_label_color(theme.muted);
     let shown = Plot::new("lag over time")
@@ -117,19 +116,19 @@ fn plot(
         .show_y(false)
         .show_grid([false, true])
         .grid_color(theme.line)
-        .grid_spacing(egui::Rangef::new(GRID.0, GRID.1))
+        .grid_spacing(egui::Rangef::new(GRID_SPACING.0, GRID_SPACING.1))
         .set_margin_fraction(vec2(0.0, 0.0))
-        .custom_x_axes(vec![across])
-        .custom_y_axes(vec![up])
+        .custom_x_axes(vec![x_axis])
+        .custom_y_axes(vec![y_axis])
         .show(ui, |plot| {
             plot.set_plot_bounds_x(-span..=0.0);
-            plot.set_plot_bounds_y(0.0..=most * HEAD_ROOM);
+            plot.set_plot_bounds_y(0.0..=max_lag * HEAD_ROOM);
             for (points, curve) in lines {
                 let line = Line::new(curve.name.clone(), PlotPoints::from(points));
                 plot.line(line.stroke(Stroke::new(1.5, curve.color)));
             }
             for mark in marks {
-                let x = seconds(now, mark.began);
+                let x = seconds_from_now(now, mark.started_at);
                 let style = egui_plot::LineStyle::dashed_dense();
                 let line = VLine::new("rebalance", x).style(style);
                 plot.vline(line.stroke(Stroke::new(size::LINE, theme.warning)));
@@ -138,34 +137,35 @@ fn plot(
     shown.transform
 }
 
-/// Seconds before now, below 0.
-fn seconds(now: Time, then: Time) -> f64 {
+/// The time in seconds relative to now; negative for the past.
+fn seconds_from_now(now: Time, then: Time) -> f64 {
     (then.0 - now.0) as f64 / 1e6
 }
 
-fn curves(
-    history: &GroupHistory,
-    theme: &Theme,
+fn build_curves(
+    history: &GroupLagHistory,
+    theme: &ColorTheme,
     group: &GroupSnapshot,
     partitions: &[GroupLag<'_>],
     now: Time,
     span: f64,
-) -> Vec<Curve> {
+) -> Vec<LagCurve> {
     let mut ranked: Vec<&GroupLag<'_>> = partitions.iter().collect();
-    if ranked.len() > CURVES {
+    if ranked.len() > MAX_CURVES {
         ranked.sort_by_key(|lag| std::cmp::Reverse(lag.lag().unwrap_or(-1)));
     }
     let own = match ranked.len() {
-        few if few <= CURVES => few,
-        _ => CURVES - 1,
+        few if few <= MAX_CURVES => few,
+        _ => MAX_CURVES - 1,
     };
     let within = |x: f64| x >= -span;
     let mut curves = Vec::new();
     for (lag, color) in ranked.iter().take(own).zip(theme.keys) {
         let samples = history.samples(&group.group, lag.topic, lag.partition);
-        let point =
-            |sample: &crate::history::Sample| [seconds(now, sample.time), sample.lag as f64];
-        curves.push(Curve {
+        let point = |sample: &crate::history::LagSample| {
+            [seconds_from_now(now, sample.time), sample.lag as f64]
+        };
+        curves.push(LagCurve {
             name: format!("{}-{}", lag.topic, lag.partition),
             color,
             points: samples.map(point).filter(|[x, _]| within(*x)).collect(),
@@ -173,20 +173,21 @@ fn curves(
     }
     let rest = &ranked[own..];
     if !rest.is_empty() {
-        curves.push(the_rest(history, theme, group, rest, now, within));
+        curves.push(combined_curve(history, theme, group, rest, now, within));
     }
     curves
 }
 
-/// The sum of the group's lag without the curves drawn, as far as all of it was seen at once.
-fn the_rest(
-    history: &GroupHistory,
-    theme: &Theme,
+/// One curve for the summed lag of the partitions that have none of their own. It adds up the samples that were taken
+/// at the same time.
+fn combined_curve(
+    history: &GroupLagHistory,
+    theme: &ColorTheme,
     group: &GroupSnapshot,
     rest: &[&GroupLag<'_>],
     now: Time,
     within: impl Fn(f64) -> bool,
-) -> Curve {
+) -> LagCurve {
     let mut sums: BTreeMap<i64, i64> = BTreeMap::new();
     for lag in rest {
         for sample in history.samples(&group.group, lag.topic, lag.partition) {
@@ -194,30 +195,37 @@ fn the_rest(
         }
     }
     let points = sums.into_iter();
-    let points = points.map(|(time, lag)| [seconds(now, Time(time)), lag as f64]);
-    Curve {
+    let points = points.map(|(time, lag)| [seconds_from_now(now, Time(time)), lag as f64]);
+    LagCurve {
         name: format!("{} others together", format::count(rest.len() as u64)),
         color: theme.key_null,
         points: points.filter(|[x, _]| within(*x)).collect(),
     }
 }
 
-/// What each mark is: how long the rebalance took, and why it was.
-fn name_marks(
+/// Labels each rebalance mark with its cause and duration.
+fn label_marks(
     ui: &Ui,
     transform: &egui_plot::PlotTransform,
-    theme: &Theme,
+    theme: &ColorTheme,
     now: Time,
-    marks: &[&Rebalance],
+    marks: &[&RebalanceRecord],
     top: f64,
 ) {
     let frame = *transform.frame();
     let painter = ui.painter().with_clip_rect(frame);
-    let newest = marks.iter().rev().take(MARKS_NAMED);
+    let newest = marks.iter().rev().take(MAX_LABELED_MARKS);
     let mut taken: Vec<Rect> = Vec::new();
     for mark in newest {
-        let at = transform.position_from_point(&PlotPoint::new(seconds(now, mark.began), top));
-        let galley = widgets::elided(ui, &words(mark), theme::small(), theme.warning, 220.0);
+        let at = transform
+            .position_from_point(&PlotPoint::new(seconds_from_now(now, mark.started_at), top));
+        let galley = widgets::elided(
+            ui,
+            &rebalance_label(mark),
+            theme::small(),
+            theme.warning,
+            220.0,
+        );
         let left = if at.x + galley.size().x + space::S < frame.right() {
             at.x + space::XS
         } else {
@@ -235,10 +243,10 @@ fn name_marks(
     }
 }
 
-/// `c2 left · 180 ms`.
-pub fn words(mark: &Rebalance) -> String {
-    let took = match mark.ended {
-        Some(ended) => format::milliseconds(ended.since_us(mark.began)),
+/// The label of a rebalance, such as `c2 left · 180 ms`.
+pub fn rebalance_label(mark: &RebalanceRecord) -> String {
+    let took = match mark.ended_at {
+        Some(ended) => format::milliseconds(ended.since_us(mark.started_at)),
         None => "goes on".to_owned(),
     };
     if mark.cause.is_empty() {
@@ -248,7 +256,7 @@ pub fn words(mark: &Rebalance) -> String {
     }
 }
 
-fn legend(ui: &mut Ui, theme: &Theme, curves: &[Curve]) {
+fn draw_legend(ui: &mut Ui, theme: &ColorTheme, curves: &[LagCurve]) {
     ui.horizontal_wrapped(|ui| {
         ui.spacing_mut().item_spacing.x = space::S;
         ui.spacing_mut().interact_size.y = 0.0;
@@ -263,8 +271,8 @@ fn legend(ui: &mut Ui, theme: &Theme, curves: &[Curve]) {
     });
 }
 
-/// The chart as words.
-fn describe(curves: &[Curve], marks: &[&Rebalance]) -> String {
+/// The chart's accessibility text.
+fn describe(curves: &[LagCurve], marks: &[&RebalanceRecord]) -> String {
     let each = curves.iter().map(|curve| {
         let first = curve.points.first().map_or(0.0, |point| point[1]);
         let last = curve.points.last().map_or(0.0, |point| point[1]);
@@ -274,7 +282,7 @@ fn describe(curves: &[Curve], marks: &[&Rebalance]) -> String {
     let each: Vec<String> = each.collect();
     let rebalances = match marks.len() {
         0 => "no rebalance".to_owned(),
-        some => format::counted(some as u64, "rebalance"),
+        some => format::pluralize(some as u64, "rebalance"),
     };
     format!("Lag over time: {}; {rebalances}", each.join(", "))
 }

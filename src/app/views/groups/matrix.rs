@@ -1,4 +1,5 @@
-//! Members × partitions: a cell where a member owns a partition, with its progress. Many partitions become bars.
+//! The assignment matrix of members and partitions, with a cell that shows the progress wherever a member owns a
+//! partition. With many partitions, the cells become bars.
 //!
 //! Names of members and partitions stay in view while the rest scrolls. Only visible cells are drawn.
 
@@ -11,89 +12,89 @@ use egui::{
 use klar_inspect::{GroupLag, GroupMember, GroupSnapshot};
 
 use crate::format;
-use crate::history::Trend;
-use crate::query::groups::member_facts;
+use crate::history::LagTrend;
+use crate::query::groups::member_subtitle;
 use crate::query::reported;
-use crate::scene::Scene;
-use crate::state::Selection;
-use crate::theme::{self, Theme, group as measure, radius, size, space};
+use crate::state::SelectedItem;
+use crate::theme::{self, ColorTheme, group as measure, radius, size, space};
+use crate::view_context::ViewContext;
 use crate::widgets::{elided, focus_ring};
 
-/// Who owns a row: a member, or nobody.
-const NOBODY: &str = "nobody";
+/// The label of the row for partitions without an owner.
+const UNASSIGNED_LABEL: &str = "nobody";
 
-/// Where everything lies, from the top left of the scrolled content.
+/// The matrix's geometry, measured from the top left of the scrolled content.
 #[derive(Debug, Clone, Copy, PartialEq)]
-struct Layout {
-    bars: bool,
-    member: f32,
-    column: f32,
-    gap: f32,
-    row: f32,
+struct MatrixLayout {
+    uses_bars: bool,
+    member_width: f32,
+    column_width: f32,
+    column_gap: f32,
+    row_height: f32,
     row_gap: f32,
-    head: f32,
+    header_height: f32,
     columns: usize,
     rows: usize,
 }
 
-impl Layout {
-    fn of(width: f32, columns: usize, rows: usize) -> Layout {
-        let gap = measure::GAP;
+impl MatrixLayout {
+    fn new(width: f32, columns: usize, rows: usize) -> MatrixLayout {
+        let column_gap = measure::GAP;
         let count = columns.max(1) as f32;
-        let rest = |member: f32| (width - member) / count - gap;
-        let bars = columns > measure::CELLS_MOST;
-        let member = if !bars && rest(measure::MEMBER) >= measure::CELL_LEAST {
+        let rest = |member_width: f32| (width - member_width) / count - column_gap;
+        let uses_bars = columns > measure::MAX_CELL_COLUMNS;
+        let member_width = if !uses_bars && rest(measure::MEMBER) >= measure::CELL_MIN {
             measure::MEMBER
         } else {
-            measure::MEMBER_LEAST
+            measure::MEMBER_MIN
         };
-        if bars {
-            Layout {
-                bars,
-                member,
-                column: ((width - member - gap) / count - 1.0)
+        if uses_bars {
+            MatrixLayout {
+                uses_bars,
+                member_width,
+                column_width: ((width - member_width - column_gap) / count - 1.0)
                     .floor()
-                    .clamp(measure::BAR_LEAST, measure::BAR_MOST),
-                gap: 1.0,
-                row: measure::BAR_HEIGHT,
+                    .clamp(measure::BAR_MIN, measure::BAR_MAX),
+                column_gap: 1.0,
+                row_height: measure::BAR_HEIGHT,
                 row_gap: space::XS,
-                head: measure::BAR_HEAD,
+                header_height: measure::BAR_HEAD,
                 columns,
                 rows,
             }
         } else {
-            Layout {
-                bars,
-                member,
-                column: rest(member).clamp(measure::CELL_LEAST, measure::CELL),
-                gap,
-                row: measure::CELL_HEIGHT,
-                row_gap: gap,
-                head: measure::HEAD,
+            MatrixLayout {
+                uses_bars,
+                member_width,
+                column_width: rest(member_width).clamp(measure::CELL_MIN, measure::CELL),
+                column_gap,
+                row_height: measure::CELL_HEIGHT,
+                row_gap: column_gap,
+                header_height: measure::HEAD,
                 columns,
                 rows,
             }
         }
     }
 
-    /// What comes before the first column.
+    /// The x offset of the first column.
     fn left(&self) -> f32 {
-        self.member + measure::GAP
+        self.member_width + measure::GAP
     }
 
     fn size(&self) -> Vec2 {
-        let columns = self.columns as f32 * (self.column + self.gap);
-        let rows = self.rows as f32 * (self.row + self.row_gap);
-        vec2(self.left() + columns, self.head + rows)
+        let columns = self.columns as f32 * (self.column_width + self.column_gap);
+        let rows = self.rows as f32 * (self.row_height + self.row_gap);
+        vec2(self.left() + columns, self.header_height + rows)
     }
 
     fn cell(&self, row: usize, column: usize) -> Rect {
-        let x = self.left() + column as f32 * (self.column + self.gap);
-        let y = self.head + row as f32 * (self.row + self.row_gap);
-        Rect::from_min_size(pos2(x, y), vec2(self.column, self.row))
+        let x = self.left() + column as f32 * (self.column_width + self.column_gap);
+        let y = self.header_height + row as f32 * (self.row_height + self.row_gap);
+        Rect::from_min_size(pos2(x, y), vec2(self.column_width, self.row_height))
     }
 
-    /// Columns and rows in sight.
+    /// The ranges of visible columns and rows.
     fn visible(&self, viewport: Rect) -> (Range<usize>, Range<usize>) {
         let range = |from: f32, to: f32, pitch: f32, count: usize| {
             let first = (from / pitch).floor().max(0.0) as usize;
@@ -102,36 +103,41 @@ impl Layout {
         };
         let (x, y) = (viewport.left(), viewport.top());
         let wide = viewport.width() - self.left();
-        let high = viewport.height() - self.head;
+        let high = viewport.height() - self.header_height;
         (
-            range(x, x + wide, self.column + self.gap, self.columns),
-            range(y, y + high, self.row + self.row_gap, self.rows),
+            range(
+                x,
+                x + wide,
+                self.column_width + self.column_gap,
+                self.columns,
+            ),
+            range(y, y + high, self.row_height + self.row_gap, self.rows),
         )
     }
 }
 
 /// What a matrix is drawn from.
-struct Matrix<'a> {
+struct AssignmentMatrix<'a> {
     group: &'a GroupSnapshot,
     partitions: &'a [GroupLag<'a>],
     names: &'a [String],
     /// The row of each partition's owner.
     owners: Vec<usize>,
     /// The largest lag of a partition.
-    most: i64,
-    layout: Layout,
+    max_lag: i64,
+    layout: MatrixLayout,
 }
 
 /// Draws the matrix no higher than `most` points.
 pub fn draw(
     ui: &mut Ui,
-    scene: &mut Scene<'_>,
+    view: &mut ViewContext<'_>,
     group: &GroupSnapshot,
     partitions: &[GroupLag<'_>],
     names: &[String],
     most: f32,
 ) {
-    let nobody = group.members.len();
+    let unassigned_row = group.members.len();
     let row_of = |lag: &GroupLag<'_>| {
         let owner = lag.owner?;
         let mut members = group.members.iter();
@@ -139,16 +145,16 @@ pub fn draw(
     };
     let owners: Vec<usize> = partitions
         .iter()
-        .map(|lag| row_of(lag).unwrap_or(nobody))
+        .map(|lag| row_of(lag).unwrap_or(unassigned_row))
         .collect();
-    let rows = nobody + usize::from(owners.contains(&nobody));
-    let layout = Layout::of(ui.available_width(), partitions.len(), rows);
-    let matrix = Matrix {
+    let rows = unassigned_row + usize::from(owners.contains(&unassigned_row));
+    let layout = MatrixLayout::new(ui.available_width(), partitions.len(), rows);
+    let matrix = AssignmentMatrix {
         group,
         partitions,
         names,
         owners,
-        most: partitions
+        max_lag: partitions
             .iter()
             .filter_map(GroupLag::lag)
             .max()
@@ -159,11 +165,11 @@ pub fn draw(
         .id_salt(("assignment", &group.group))
         .max_height(most)
         .auto_shrink([false, true])
-        .show_viewport(ui, |ui, viewport| matrix.draw(ui, scene, viewport));
+        .show_viewport(ui, |ui, viewport| matrix.draw(ui, view, viewport));
 }
 
-impl Matrix<'_> {
-    fn draw(&self, ui: &mut Ui, scene: &mut Scene<'_>, viewport: Rect) {
+impl AssignmentMatrix<'_> {
+    fn draw(&self, ui: &mut Ui, view: &mut ViewContext<'_>, viewport: Rect) {
         let origin = ui.max_rect().min;
         ui.set_min_size(self.layout.size());
         let clip = ui.clip_rect();
@@ -171,29 +177,29 @@ impl Matrix<'_> {
         let shown = shown.intersect(clip);
         let (columns, rows) = self.layout.visible(viewport);
         let inner = Rect::from_min_max(
-            shown.min + vec2(self.layout.left(), self.layout.head),
+            shown.min + vec2(self.layout.left(), self.layout.header_height),
             shown.max,
         );
         ui.scope(|ui| {
             ui.set_clip_rect(inner);
             for row in rows.clone() {
-                if self.layout.bars {
-                    self.bars(ui, scene, origin, row, columns.clone())
+                if self.layout.uses_bars {
+                    self.draw_bars(ui, view, origin, row, columns.clone())
                 } else {
-                    self.cells(ui, scene, origin, row, columns.clone())
+                    self.draw_cells(ui, view, origin, row, columns.clone())
                 }
             }
         });
         ui.scope(|ui| {
             let heads = Rect::from_min_max(pos2(inner.left(), shown.top()), shown.max);
             ui.set_clip_rect(heads);
-            self.heads(ui, scene, origin, shown.top(), columns);
+            self.draw_column_headers(ui, view, origin, shown.top(), columns);
         });
         ui.scope(|ui| {
             let members = Rect::from_min_max(pos2(shown.left(), inner.top()), shown.max);
             ui.set_clip_rect(members);
             for row in rows {
-                self.member(ui, scene, origin, shown.left(), row);
+                self.draw_member(ui, view, origin, shown.left(), row);
             }
         });
     }
@@ -203,24 +209,24 @@ impl Matrix<'_> {
     }
 
     fn name_of(&self, row: usize) -> &str {
-        self.names.get(row).map_or(NOBODY, String::as_str)
+        self.names.get(row).map_or(UNASSIGNED_LABEL, String::as_str)
     }
 
-    /// Names of the partitions, and what they hold.
-    fn heads(
+    /// Draws the partitions' names with their committed and end offsets.
+    fn draw_column_headers(
         &self,
         ui: &mut Ui,
-        scene: &mut Scene<'_>,
+        view: &mut ViewContext<'_>,
         origin: egui::Pos2,
         top: f32,
         columns: Range<usize>,
     ) {
-        let theme = Theme::of(ui);
+        let theme = ColorTheme::of(ui);
         let mut before = "";
         for column in columns {
             let lag = &self.partitions[column];
             let cell = self.layout.cell(0, column).translate(origin.to_vec2());
-            if self.layout.bars {
+            if self.layout.uses_bars {
                 if before != lag.topic {
                     before = lag.topic;
                     let at = pos2(cell.left(), top);
@@ -237,7 +243,7 @@ impl Matrix<'_> {
             };
             let rect = Rect::from_min_size(
                 pos2(cell.left(), top),
-                vec2(cell.width(), self.layout.head - space::XS),
+                vec2(cell.width(), self.layout.header_height - space::XS),
             );
             let id = ui.scope_id().with(("head", column));
             let response = ui.interact(rect, id, Sense::click());
@@ -249,53 +255,57 @@ impl Matrix<'_> {
             let galley = elided(ui, &name, theme::heading(), theme.text, rect.width());
             let below = galley.size().y;
             ui.painter().galley(rect.min, galley, theme.text);
-            let ink = theme.muted;
+            let color = theme.muted;
             let font = theme::mono_small;
-            let mut galley = elided(ui, &offsets, font(), ink, rect.width());
+            let mut galley = elided(ui, &offsets, font(), color, rect.width());
             if galley.elided {
                 let (committed, _) = offsets.split_once(' ').unwrap_or_default();
-                galley = elided(ui, committed, font(), ink, rect.width());
+                galley = elided(ui, committed, font(), color, rect.width());
             }
             ui.painter()
-                .galley(rect.min + vec2(0.0, below + 2.0), galley, ink);
+                .galley(rect.min + vec2(0.0, below + 2.0), galley, color);
             if response.clicked() {
-                let selection = Selection::Partition(lag.topic.to_owned(), lag.partition);
-                scene.state.select(selection);
+                let selection = SelectedItem::Partition(lag.topic.to_owned(), lag.partition);
+                view.state.select(selection);
             }
         }
     }
 
-    /// A member's card, or that of nobody.
-    fn member(
+    /// Draws a member's card, or the card for unassigned partitions.
+    fn draw_member(
         &self,
         ui: &mut Ui,
-        scene: &mut Scene<'_>,
+        view: &mut ViewContext<'_>,
         origin: egui::Pos2,
         left: f32,
         row: usize,
     ) {
-        let theme = Theme::of(ui);
+        let theme = ColorTheme::of(ui);
         let y = self.layout.cell(row, 0).y_range();
         let rect = Rect::from_x_y_ranges(
-            left..=left + self.layout.member,
+            left..=left + self.layout.member_width,
             origin.y + y.min..=origin.y + y.max,
         );
         let member = self.member_of(row);
-        let mine = (0..self.partitions.len()).filter(|column| self.owners[*column] == row);
-        let mine: Vec<&GroupLag<'_>> = mine.map(|column| &self.partitions[column]).collect();
+        let owned = (0..self.partitions.len()).filter(|column| self.owners[*column] == row);
+        let owned: Vec<&GroupLag<'_>> = owned.map(|column| &self.partitions[column]).collect();
         let facts = match member {
-            Some(member) => member_facts(scene.picture, self.group, member, mine.is_empty()),
+            Some(member) => member_subtitle(view.snapshot, self.group, member, owned.is_empty()),
             None => "these partitions have no owner".to_owned(),
         };
         let selection =
-            member.map(|member| Selection::Member(self.group.group.clone(), member.id.clone()));
-        let selected = selection.as_ref() == Some(&scene.state.selection);
+            member.map(|member| SelectedItem::Member(self.group.group.clone(), member.id.clone()));
+        let selected = selection.as_ref() == Some(&view.state.selection);
         let id = ui
             .scope_id()
             .with(("member", member.map(|member| &member.id)));
         let response = ui.interact(rect, id, Sense::click());
         response.widget_info(|| {
-            let text = format!("{}, {facts}: {}", self.name_of(row), reads(&mine));
+            let text = format!(
+                "{}, {facts}: {}",
+                self.name_of(row),
+                describe_assignment(&owned)
+            );
             WidgetInfo::selected(Role::ListBoxOption, true, selected, text)
         });
         let stroke = match (member, selected || response.has_focus()) {
@@ -312,19 +322,25 @@ impl Matrix<'_> {
         let painter = ui.painter();
         painter.rect(rect, corner, fill, stroke, StrokeKind::Inside);
         let inner = rect.shrink2(vec2(space::M, 0.0));
-        let ink = match member {
+        let color = match member {
             Some(_) => theme.text,
             None => theme.warning,
         };
-        let name = elided(ui, self.name_of(row), theme::heading(), ink, inner.width());
+        let name = elided(
+            ui,
+            self.name_of(row),
+            theme::heading(),
+            color,
+            inner.width(),
+        );
         let size = name.size();
-        if self.layout.bars {
+        if self.layout.uses_bars {
             let at = pos2(inner.left(), inner.center().y - size.y / 2.0);
-            ui.painter().galley(at, name, ink);
-            let lag: i64 = mine.iter().filter_map(|lag| lag.lag()).sum();
-            let words = format!("{} · {}", mine.len(), format::signed(lag));
+            ui.painter().galley(at, name, color);
+            let lag: i64 = owned.iter().filter_map(|lag| lag.lag()).sum();
+            let caption = format!("{} · {}", owned.len(), format::signed(lag));
             let room = inner.width() - size.x - space::S;
-            let galley = elided(ui, &words, theme::mono_small(), theme.muted, room);
+            let galley = elided(ui, &caption, theme::mono_small(), theme.muted, room);
             let at = pos2(
                 inner.right() - galley.size().x,
                 inner.center().y - galley.size().y / 2.0,
@@ -334,19 +350,19 @@ impl Matrix<'_> {
             let galley = elided(ui, &facts, theme::small(), theme.muted, inner.width());
             let high = size.y + 2.0 + galley.size().y;
             let top = inner.center().y - high / 2.0;
-            ui.painter().galley(pos2(inner.left(), top), name, ink);
+            ui.painter().galley(pos2(inner.left(), top), name, color);
             let at = pos2(inner.left(), top + size.y + 2.0);
             ui.painter().galley(at, galley, theme.muted);
         }
         if let Some(selection) = selection.filter(|_| response.clicked()) {
-            scene.state.select(selection);
+            view.state.select(selection);
         }
     }
 
-    fn cells(
+    fn draw_cells(
         &self,
         ui: &mut Ui,
-        scene: &mut Scene<'_>,
+        view: &mut ViewContext<'_>,
         origin: egui::Pos2,
         row: usize,
         columns: Range<usize>,
@@ -354,9 +370,9 @@ impl Matrix<'_> {
         for column in columns {
             let rect = self.layout.cell(row, column).translate(origin.to_vec2());
             if self.owners[column] == row {
-                self.cell(ui, scene, rect, row, column)
+                self.draw_cell(ui, view, rect, row, column)
             } else {
-                let theme = Theme::of(ui);
+                let theme = ColorTheme::of(ui);
                 let stroke = Stroke::new(size::LINE, theme.hover);
                 let corner = CornerRadius::same(radius::CONTROL);
                 ui.painter()
@@ -366,20 +382,35 @@ impl Matrix<'_> {
     }
 
     /// A partition with its lag, where its owner's row and its column meet.
-    fn cell(&self, ui: &mut Ui, scene: &mut Scene<'_>, rect: Rect, row: usize, column: usize) {
-        let theme = Theme::of(ui);
+    fn draw_cell(
+        &self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        rect: Rect,
+        row: usize,
+        column: usize,
+    ) {
+        let theme = ColorTheme::of(ui);
         let lag = &self.partitions[column];
-        let selection = Selection::Partition(lag.topic.to_owned(), lag.partition);
-        let selected = scene.state.selection == selection;
+        let selection = SelectedItem::Partition(lag.topic.to_owned(), lag.partition);
+        let selected = view.state.selection == selection;
         let id = ui.scope_id().with(("cell", lag.topic, lag.partition.0));
         let response = ui.interact(rect, id, Sense::click());
-        let history = scene.history.groups();
+        let history = view.history.groups();
         let rate = history.rate(&self.group.group, lag.topic, lag.partition);
         let rate = rate
-            .map(|rate| format!("{}{}", reported::about(scene.picture), format::rate(rate)))
+            .map(|rate| {
+                format!(
+                    "{}{}",
+                    reported::approx_prefix(view.snapshot),
+                    format::rate(rate)
+                )
+            })
             .unwrap_or_default();
-        let says = self.says(lag, row, &rate);
-        response.widget_info(|| WidgetInfo::selected(Role::ListBoxOption, true, selected, &says));
+        let description = self.describe_partition(lag, row, &rate);
+        response.widget_info(|| {
+            WidgetInfo::selected(Role::ListBoxOption, true, selected, &description)
+        });
         let stroke = if selected || response.has_focus() {
             Stroke::new(size::LINE, theme.accent)
         } else {
@@ -390,11 +421,11 @@ impl Matrix<'_> {
         let painter = ui.painter();
         painter.rect(rect, corner, fill, stroke, StrokeKind::Inside);
         let inner = rect.shrink2(vec2(space::M, space::S));
-        let words = match lag.lag() {
+        let caption = match lag.lag() {
             Some(lag) => format!("lag {}", format::signed(lag)),
             None => "no commit".to_owned(),
         };
-        let left = elided(ui, &words, theme::body(), theme.text, inner.width());
+        let left = elided(ui, &caption, theme::body(), theme.text, inner.width());
         let room = inner.width() - left.size().x - space::XS;
         let right = elided(ui, &rate, theme::small(), theme.muted, room);
         let x = inner.right() - right.size().x;
@@ -410,24 +441,24 @@ impl Matrix<'_> {
         let corner = CornerRadius::same(radius::SMALL);
         painter.rect_filled(track, corner, theme.window);
         let mut bar = track;
-        bar.set_width(track.width() * self.share(lag));
-        painter.rect_filled(bar, corner, self.ink(scene, theme, lag));
+        bar.set_width(track.width() * self.lag_fraction(lag));
+        painter.rect_filled(bar, corner, self.lag_color(view, theme, lag));
         if response.clicked() {
-            scene.state.select(selection);
+            view.state.select(selection);
         }
-        response.on_hover_text(says);
+        response.on_hover_text(description);
     }
 
-    /// A row of bars, one a partition, as high as its lag.
-    fn bars(
+    /// Draws a row of bars, one per partition, each as high as its lag.
+    fn draw_bars(
         &self,
         ui: &mut Ui,
-        scene: &mut Scene<'_>,
+        view: &mut ViewContext<'_>,
         origin: egui::Pos2,
         row: usize,
         columns: Range<usize>,
     ) {
-        let theme = Theme::of(ui);
+        let theme = ColorTheme::of(ui);
         let first = self.layout.cell(row, columns.start);
         let last = self
             .layout
@@ -435,7 +466,7 @@ impl Matrix<'_> {
         let whole = first.union(last).translate(origin.to_vec2());
         let id = ui.scope_id().with(("bars", row));
         let response = ui.interact(whole, id, Sense::click());
-        let mut under = None;
+        let mut hovered = None;
         for column in columns {
             let rect = self.layout.cell(row, column).translate(origin.to_vec2());
             let foot = Rect::from_min_max(pos2(rect.left(), rect.bottom() - 2.0), rect.max);
@@ -444,14 +475,14 @@ impl Matrix<'_> {
                 continue;
             }
             let lag = &self.partitions[column];
-            let ink = self.ink(scene, theme, lag);
-            let high = ((rect.height() - 3.0) * self.share(lag)).max(2.0);
+            let color = self.lag_color(view, theme, lag);
+            let high = ((rect.height() - 3.0) * self.lag_fraction(lag)).max(2.0);
             let mut bar = rect;
             bar.set_top(rect.bottom() - high);
-            ui.painter().rect_filled(bar, 0.0, ink);
+            ui.painter().rect_filled(bar, 0.0, color);
             let pointer = response.hover_pos();
             if pointer.is_some_and(|at| rect.x_range().contains(at.x)) {
-                under = Some(column);
+                hovered = Some(column);
             }
         }
         let name = self.name_of(row);
@@ -459,36 +490,36 @@ impl Matrix<'_> {
             let text = format!("Lag of the partitions of {name} as bars");
             WidgetInfo::labeled(Role::Image, true, text)
         });
-        if let Some(column) = under {
+        if let Some(column) = hovered {
             let lag = &self.partitions[column];
             if response.clicked() {
-                let selection = Selection::Partition(lag.topic.to_owned(), lag.partition);
-                scene.state.select(selection);
+                let selection = SelectedItem::Partition(lag.topic.to_owned(), lag.partition);
+                view.state.select(selection);
             }
-            response.on_hover_text_at_pointer(self.says(lag, row, ""));
+            response.on_hover_text_at_pointer(self.describe_partition(lag, row, ""));
         }
     }
 
-    /// A partition's lag as part of the largest one.
-    fn share(&self, lag: &GroupLag<'_>) -> f32 {
-        match (lag.lag(), self.most) {
+    /// A partition's lag as a fraction of the largest lag.
+    fn lag_fraction(&self, lag: &GroupLag<'_>) -> f32 {
+        match (lag.lag(), self.max_lag) {
             (Some(lag), most) if lag > 0 => (lag as f32 / most as f32).max(0.03),
             _ => 0.0,
         }
     }
 
-    /// What nobody reads is bad, what falls behind a warning, and what keeps up is well.
-    fn ink(&self, scene: &Scene<'_>, theme: &Theme, lag: &GroupLag<'_>) -> Color32 {
-        let history = scene.history.groups();
-        let trend = history.trend_of(&self.group.group, lag.topic, lag.partition);
+    /// The failure colour for a partition without an owner, a warning for rising lag, and otherwise the healthy colour.
+    fn lag_color(&self, view: &ViewContext<'_>, theme: &ColorTheme, lag: &GroupLag<'_>) -> Color32 {
+        let history = view.history.groups();
+        let trend = history.partition_trend(&self.group.group, lag.topic, lag.partition);
         match trend {
             _ if lag.owner.is_none() => theme.bad,
-            Some(Trend::Rising) => theme.warning,
+            Some(LagTrend::Rising) => theme.warning,
             _ => theme.ok,
         }
     }
 
-    fn says(&self, lag: &GroupLag<'_>, row: usize, rate: &str) -> String {
+    fn describe_partition(&self, lag: &GroupLag<'_>, row: usize, rate: &str) -> String {
         let who = match self.member_of(row) {
             Some(_) => format!("read by {}", self.name_of(row)),
             None => "read by nobody".to_owned(),
@@ -510,22 +541,22 @@ impl Matrix<'_> {
     }
 }
 
-/// The partitions of a row as words: the most lagging ones where there are many.
-fn reads(mine: &[&GroupLag<'_>]) -> String {
-    const NAMED: usize = 8;
-    let total: i64 = mine.iter().filter_map(|lag| lag.lag()).sum();
-    let names: Vec<String> = mine
+/// Lists the partitions of a row, only the first few if there are many, with their total lag.
+fn describe_assignment(owned: &[&GroupLag<'_>]) -> String {
+    const MAX_NAMED: usize = 8;
+    let total: i64 = owned.iter().filter_map(|lag| lag.lag()).sum();
+    let names: Vec<String> = owned
         .iter()
-        .take(NAMED)
+        .take(MAX_NAMED)
         .map(|lag| format!("{}-{}", lag.topic, lag.partition))
         .collect();
-    match mine.len() {
+    match owned.len() {
         0 => "no partition".to_owned(),
-        some if some <= NAMED => format!("{}, lag {}", names.join(", "), format::signed(total)),
+        some if some <= MAX_NAMED => format!("{}, lag {}", names.join(", "), format::signed(total)),
         many => format!(
             "{} and {} more, lag {}",
             names.join(", "),
-            many - NAMED,
+            many - MAX_NAMED,
             format::signed(total)
         ),
     }
@@ -537,18 +568,18 @@ mod tests {
 
     #[test]
     fn few_partitions_fit_more_scroll_many_are_bars() {
-        let few = Layout::of(900.0, 3, 3);
-        assert!(!few.bars && few.size().x <= 900.0);
-        let more = Layout::of(900.0, 12, 3);
-        assert!(!more.bars && more.size().x > 900.0 && more.column == measure::CELL_LEAST);
-        let many = Layout::of(900.0, 100, 3);
-        assert!(many.bars && many.size().x <= 900.0);
-        assert!(Layout::of(900.0, 1_000, 3).size().x > 900.0);
+        let few = MatrixLayout::new(900.0, 3, 3);
+        assert!(!few.uses_bars && few.size().x <= 900.0);
+        let more = MatrixLayout::new(900.0, 12, 3);
+        assert!(!more.uses_bars && more.size().x > 900.0 && more.column_width == measure::CELL_MIN);
+        let many = MatrixLayout::new(900.0, 100, 3);
+        assert!(many.uses_bars && many.size().x <= 900.0);
+        assert!(MatrixLayout::new(900.0, 1_000, 3).size().x > 900.0);
     }
 
     #[test]
-    fn only_what_is_in_sight_is_drawn() {
-        let layout = Layout::of(900.0, 1_000, 100);
+    fn only_visible_cells_are_drawn() {
+        let layout = MatrixLayout::new(900.0, 1_000, 100);
         let viewport = Rect::from_min_size(pos2(600.0, 300.0), vec2(900.0, 200.0));
         let (columns, rows) = layout.visible(viewport);
         assert_eq!(columns.start, 100);

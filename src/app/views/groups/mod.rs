@@ -1,35 +1,34 @@
-//! Groups: the list of all consumer groups, and one group's page with who reads what, each reader's progress, and when it
-//! rebalanced.
+//! The Groups view: the list of consumer groups, and a group's page with its assignment, its offsets and its
+//! rebalances.
 //!
 //! Guarantees: a frame's cost depends on what is visible, not on how many groups or partitions there are.
 
 use egui::Ui;
-use klar_inspect::Fact;
+use klar_inspect::FactKind;
 
-use super::View;
+use super::MainView;
 use crate::format;
 use crate::query::reported;
-use crate::scene::Scene;
 use crate::state::ViewKey;
+use crate::view_context::ViewContext;
 
 mod assignment;
-mod bands;
 mod lag_chart;
 mod list;
 mod matrix;
 mod offsets;
+mod ownership_bands;
 mod page;
 mod rebalances;
 
-pub use list::lag_ink;
+pub use list::lag_color;
 
-/// The Groups view.
 #[derive(Default)]
-pub struct Groups {
+pub struct GroupsView {
     list: list::GroupList,
 }
 
-impl View for Groups {
+impl MainView for GroupsView {
     fn key(&self) -> ViewKey {
         ViewKey::Groups
     }
@@ -38,25 +37,25 @@ impl View for Groups {
         "Groups"
     }
 
-    fn live(&self, scene: &Scene<'_>) -> String {
-        if scene.picture.groups.is_empty()
-            && reported::absent(scene.picture, Fact::Groups).is_some()
+    fn nav_count(&self, view: &ViewContext<'_>) -> String {
+        if view.snapshot.groups.is_empty()
+            && reported::withheld_reason(view.snapshot, FactKind::Groups).is_some()
         {
             return String::new();
         }
-        format::count(scene.picture.groups.len() as u64)
+        format::count(view.snapshot.groups.len() as u64)
     }
 
-    fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        let open = scene.state.open_group.clone();
-        match open.and_then(|name| scene.picture.group(&name).cloned()) {
-            Some(group) => page::draw(ui, scene, &group),
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let open = view.state.open_group.clone();
+        match open.and_then(|name| view.snapshot.group(&name).cloned()) {
+            Some(group) => page::draw(ui, view, &group),
             None => {
-                // A group deleted while its page was open leaves its place to the list.
-                if scene.present.is_none() {
-                    scene.state.open_group = None;
+                // If the open group was deleted, go back to the list.
+                if view.present.is_none() {
+                    view.state.open_group = None;
                 }
-                self.list.draw(ui, scene);
+                self.list.draw(ui, view);
             }
         }
     }

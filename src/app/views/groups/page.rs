@@ -3,28 +3,29 @@
 use std::sync::Arc;
 
 use egui::{Align, Layout, Ui};
-use klar_inspect::{Fact, GroupSnapshot, GroupType};
+use klar_inspect::{FactKind, GroupSnapshot, GroupType};
 
 use super::{assignment, offsets, rebalances};
 use crate::actions::groups::selected_offset;
-use crate::query::groups::{can_join, facts, rebalance_delay};
+use crate::query::groups::{can_join, rebalance_delay, subtitle};
 use crate::query::reported;
-use crate::scene::Scene;
-use crate::state::{Dialog, GroupTab};
-use crate::theme::{self, Theme, space};
+use crate::state::{DialogKind, GroupTab};
+use crate::theme::{self, ColorTheme, space};
+use crate::view_context::ViewContext;
 use crate::widgets::{
-    badge, button, danger_button, elided, empty, primary_button, small_wrapped, tabs, unless,
+    badge, button, button_unless, danger_button, elided, placeholder, primary_button,
+    small_wrapped, tabs,
 };
 
-/// Kafka's own delay of a group's first rebalance, milliseconds.
-const KAFKA_DELAY_MS: &str = "3000";
+/// Apache Kafka's default for `group.initial.rebalance.delay.ms`.
+const KAFKA_INITIAL_REBALANCE_DELAY_MS: &str = "3000";
 
 /// Draws the page into the rest of the space.
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
-    scene.sight_group(&group.group);
-    head(ui, scene, group);
-    let told = scene.history.groups().rebalances(&group.group).count();
-    let rebalances = match told {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
+    view.mark_group_visible(&group.group);
+    draw_header(ui, view, group);
+    let rebalance_count = view.history.groups().rebalances(&group.group).count();
+    let rebalances = match rebalance_count {
         0 => "Rebalances".to_owned(),
         some => format!("Rebalances {some}"),
     };
@@ -34,58 +35,63 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
         (GroupTab::Rebalances, rebalances),
     ];
     let line = ui.horizontal(|ui| {
-        tabs(ui, &mut scene.state.group_tab, &all);
-        // From the top, so that the badge keeps away from the line below.
+        tabs(ui, &mut view.state.group_tab, &all);
+        // Align to the top, so that the badge does not touch the line below.
         ui.with_layout(Layout::top_down(Align::Max), |ui| {
-            delay_badge(ui, scene, group);
+            delay_badge(ui, view, group);
         });
     });
     let across = ui.max_rect().x_range();
     let bottom = line.response.rect.bottom();
-    ui.painter().hline(across, bottom, Theme::of(ui).hairline());
+    ui.painter()
+        .hline(across, bottom, ColorTheme::of(ui).hairline());
     ui.add_space(space::XS);
-    if !reported::is_described(scene.picture, group) {
-        empty(ui, &reported::missing(scene.picture, Fact::Groups), None);
+    if !reported::is_described(view.snapshot, group) {
+        placeholder(
+            ui,
+            &reported::missing_reason(view.snapshot, FactKind::Groups),
+            None,
+        );
         return;
     }
-    if let Some(sentence) = reported::left_out(scene.picture, group) {
+    if let Some(sentence) = reported::omitted_partitions_note(view.snapshot, group) {
         small_wrapped(ui, &sentence);
         // The tabs would say that nothing is committed.
-        if group.lags(scene.picture).is_empty() {
+        if group.lags(view.snapshot).is_empty() {
             return;
         }
     }
-    match scene.state.group_tab {
-        GroupTab::Assignment => assignment::draw(ui, scene, group),
-        GroupTab::Offsets => offsets::draw(ui, scene, group),
-        GroupTab::Rebalances => rebalances::draw(ui, scene, group),
+    match view.state.group_tab {
+        GroupTab::Assignment => assignment::draw(ui, view, group),
+        GroupTab::Offsets => offsets::draw(ui, view, group),
+        GroupTab::Rebalances => rebalances::draw(ui, view, group),
     }
 }
 
-fn head(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
+fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
     ui.horizontal(|ui| {
-        let theme = Theme::of(ui);
-        let room = (ui.available_width() * 0.4).max(theme::size::COLUMN_LEAST);
+        let theme = ColorTheme::of(ui);
+        let room = (ui.available_width() * 0.4).max(theme::size::COLUMN_MIN);
         let name = elided(ui, &group.group, theme::title(), theme.text, room);
-        let cut = name.elided;
+        let is_truncated = name.elided;
         let response = ui.add(egui::Label::new(name));
-        if cut {
+        if is_truncated {
             response.on_hover_text(&group.group);
         }
         ui.add_space(space::XS);
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
-            actions(ui, scene, group);
+            draw_actions(ui, view, group);
             ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
-                let ink = if group.orphaned {
+                let color = if group.orphaned {
                     theme.bad
                 } else {
                     theme.muted
                 };
-                let text = facts(group);
-                let galley = elided(ui, &text, theme::body(), ink, ui.available_width());
-                let cut = galley.elided;
+                let text = subtitle(group);
+                let galley = elided(ui, &text, theme::body(), color, ui.available_width());
+                let is_truncated = galley.elided;
                 let response = ui.add(egui::Label::new(galley));
-                if cut {
+                if is_truncated {
                     response.on_hover_text(text);
                 }
             });
@@ -93,50 +99,52 @@ fn head(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
     });
 }
 
-/// The page's buttons, from the right.
-fn actions(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
-    if !scene.shows_changes() {
+/// Draws the page's buttons, from right to left.
+fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
+    if !view.shows_write_controls() {
         return;
     }
-    if unless(ui, scene.locked(), primary_button, "Reset offsets").clicked() {
-        scene.state.open_reset(&group.group);
+    if button_unless(ui, view.read_only_reason(), primary_button, "Reset offsets").clicked() {
+        view.state.open_reset(&group.group);
     }
-    if can_join(group) && unless(ui, scene.locked(), button, "Add a member").clicked() {
-        scene.state.add_member(group);
+    if can_join(group)
+        && button_unless(ui, view.read_only_reason(), button, "Add a member").clicked()
+    {
+        view.state.add_member(group);
     }
     ui.menu_button("More", |ui| {
-        if let Some((topic, index)) = selected_offset(scene, group)
-            && unless(
+        if let Some((topic, index)) = selected_offset(view, group)
+            && button_unless(
                 ui,
-                scene.locked(),
+                view.read_only_reason(),
                 danger_button,
                 &format!("Delete offset of {topic}-{index}"),
             )
             .clicked()
         {
-            scene.state.dialog = Some(Dialog::DeleteOffset(group.group.clone(), topic, index));
+            view.state.dialog = Some(DialogKind::DeleteOffset(group.group.clone(), topic, index));
             ui.close();
         }
-        if unless(ui, scene.locked(), danger_button, "Delete group").clicked() {
-            scene.state.dialog = Some(Dialog::DeleteGroup(group.group.clone()));
+        if button_unless(ui, view.read_only_reason(), danger_button, "Delete group").clicked() {
+            view.state.dialog = Some(DialogKind::DeleteGroup(group.group.clone()));
             ui.close();
         }
     });
 }
 
-/// Says where a first rebalance is quicker here than with Kafka's default.
-fn delay_badge(ui: &mut Ui, scene: &Scene<'_>, group: &GroupSnapshot) {
-    let delay = rebalance_delay(group, scene.picture);
-    let Some(delay) = delay.filter(|delay| *delay != KAFKA_DELAY_MS) else {
+/// Shows a badge if the initial rebalance delay differs from Kafka's default.
+fn delay_badge(ui: &mut Ui, view: &ViewContext<'_>, group: &GroupSnapshot) {
+    let delay = rebalance_delay(group, view.snapshot);
+    let Some(delay) = delay.filter(|delay| *delay != KAFKA_INITIAL_REBALANCE_DELAY_MS) else {
         return;
     };
     if group.kind != GroupType::Classic {
         return;
     }
     ui.spacing_mut().interact_size.y = 0.0;
-    let text = format!("rebalance delay {delay} ms, Kafka {KAFKA_DELAY_MS}");
-    badge(ui, &text, Theme::of(ui).accent).on_hover_text(format!(
+    let text = format!("rebalance delay {delay} ms, Kafka {KAFKA_INITIAL_REBALANCE_DELAY_MS}");
+    badge(ui, &text, ColorTheme::of(ui).accent).on_hover_text(format!(
         "group.initial.rebalance.delay.ms is {delay}: the first member of an empty group gets its partitions after \
-         {delay} ms. Kafka's default is {KAFKA_DELAY_MS}, so that members that start together share one rebalance."
+         {delay} ms. Kafka's default is {KAFKA_INITIAL_REBALANCE_DELAY_MS}, so that members that start together share one rebalance."
     ));
 }

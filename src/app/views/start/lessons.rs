@@ -1,25 +1,26 @@
-//! The experiments as the Start view offers them: the one to begin with, and all of them in a list.
+//! The lessons in the Start view: a card for the suggested one, and the list of all of them.
 
 use egui::{CornerRadius, Pos2, Rect, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2};
 
-use super::{ROW_FROM, card, draw_emblem, emblem_size};
-use crate::scene::Scene;
-use crate::state::lessons::ALL;
-use crate::theme::{self, Theme, radius, size, space};
+use super::{ROW_LAYOUT_MIN_WIDTH, draw_card_content, draw_emblem, emblem_size};
+use crate::state::lessons::ALL_LESSONS;
+use crate::theme::{self, ColorTheme, radius, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Height of a lesson's row.
-const ROW: f32 = 58.0;
+const ROW_HEIGHT: f32 = 58.0;
 
-/// The card to begin with: the first lesson, the next one, or the one under way.
-pub fn first(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let seen = &scene.state.remembered.lessons_seen;
-    let unseen = ALL.iter().position(|lesson| !seen.contains(&lesson.name));
-    let some_seen = ALL.iter().any(|lesson| seen.contains(&lesson.name));
-    let under_way = scene.state.lessons.nth();
-    let nth = under_way.or(unseen).unwrap_or(0);
-    let questions = format::counted(ALL.len() as u64, "question");
-    let (says, button) = match (under_way, unseen) {
+/// Draws the card of the suggested lesson: the first, the next unseen one, or the one in progress.
+pub fn draw_suggested(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let seen = &view.state.preferences.lessons_seen;
+    let unseen = ALL_LESSONS
+        .iter()
+        .position(|lesson| !seen.contains(&lesson.name));
+    let some_seen = ALL_LESSONS.iter().any(|lesson| seen.contains(&lesson.name));
+    let in_progress = view.state.lessons.visible_index();
+    let nth = in_progress.or(unseen).unwrap_or(0);
+    let questions = format::pluralize(ALL_LESSONS.len() as u64, "question");
+    let (description, button) = match (in_progress, unseen) {
         (Some(_), _) => ("is under way.".to_owned(), "Go back to it"),
         (None, None) => (
             "is the first. You have seen them all.".to_owned(),
@@ -28,54 +29,54 @@ pub fn first(ui: &mut Ui, scene: &mut Scene<'_>) {
         (None, Some(_)) if some_seen => ("is next.".to_owned(), "Go on with it"),
         (None, Some(_)) => (String::new(), "Start with the first"),
     };
-    let says = if says.is_empty() {
+    let description = if description.is_empty() {
         format!("{questions}, a minute or two each, on this very cluster.")
     } else {
-        format!("\u{201c}{}\u{201d} {says}", ALL[nth].name)
+        format!("\u{201c}{}\u{201d} {description}", ALL_LESSONS[nth].name)
     };
     let around = ui.max_rect().expand(space::M);
-    let edge = Stroke::new(size::LINE, Theme::of(ui).accent);
+    let edge = Stroke::new(size::LINE, ColorTheme::of(ui).accent);
     ui.painter().rect_stroke(
         around,
         CornerRadius::same(radius::CARD),
         edge,
         StrokeKind::Inside,
     );
-    let mut is_begun = false;
-    card(ui, "Show me", &says, |ui| {
-        is_begun = widgets::primary_button(ui, button).clicked();
+    let mut is_clicked = false;
+    draw_card_content(ui, "Show me", &description, |ui| {
+        is_clicked = widgets::primary_button(ui, button).clicked();
     });
-    if is_begun {
-        scene.state.begin_lesson(nth);
+    if is_clicked {
+        view.state.begin_lesson(nth);
     }
 }
 
-/// All of them, in two columns where there is room.
-pub fn list(ui: &mut Ui, scene: &mut Scene<'_>) {
+/// Draws all lessons, in two columns if there is space.
+pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let room = ui.available_width();
-    let columns = if room >= ROW_FROM { 2 } else { 1 };
-    let pitch = vec2((room + space::S) / columns as f32, ROW + space::S).floor();
-    let rows = ALL.len().div_ceil(columns) as f32;
+    let columns = if room >= ROW_LAYOUT_MIN_WIDTH { 2 } else { 1 };
+    let pitch = vec2((room + space::S) / columns as f32, ROW_HEIGHT + space::S).floor();
+    let rows = ALL_LESSONS.len().div_ceil(columns) as f32;
     let all = vec2(room, rows * pitch.y - space::S);
     let (place, _) = ui.allocate_exact_size(all, Sense::hover());
-    for nth in 0..ALL.len() {
+    for nth in 0..ALL_LESSONS.len() {
         let at = vec2((nth % columns) as f32, (nth / columns) as f32);
         let corner: Pos2 = place.min + at * pitch;
         let rect = Rect::from_min_size(corner, pitch - vec2(space::S, space::S));
-        if row(ui, scene, nth, rect) {
-            scene.state.begin_lesson(nth);
+        if draw_row(ui, view, nth, rect) {
+            view.state.begin_lesson(nth);
         }
     }
 }
 
-/// One lesson; true when it was clicked.
-fn row(ui: &Ui, scene: &Scene<'_>, nth: usize, rect: Rect) -> bool {
-    let theme = Theme::of(ui);
-    let lesson = &ALL[nth];
-    let is_on = scene.state.lessons.nth() == Some(nth);
-    let is_seen = scene.state.remembered.lessons_seen.contains(&lesson.name);
-    let has_begun = scene.state.lessons.course().is_some();
-    let (note, ink) = match (is_on, is_seen) {
+/// Draws one lesson. Returns true if it was clicked.
+fn draw_row(ui: &Ui, view: &ViewContext<'_>, nth: usize, rect: Rect) -> bool {
+    let theme = ColorTheme::of(ui);
+    let lesson = &ALL_LESSONS[nth];
+    let is_on = view.state.lessons.visible_index() == Some(nth);
+    let is_seen = view.state.preferences.lessons_seen.contains(&lesson.name);
+    let has_begun = view.state.lessons.active().is_some();
+    let (note, color) = match (is_on, is_seen) {
         (true, _) if has_begun => ("under way".to_owned(), theme.accent),
         (true, _) => ("waits".to_owned(), theme.accent),
         (false, true) => ("seen".to_owned(), theme.ok),
@@ -99,17 +100,17 @@ fn row(ui: &Ui, scene: &Scene<'_>, nth: usize, rect: Rect) -> bool {
     let emblem = emblem_size();
     let left = rect.left() + space::M;
     draw_emblem(ui, pos2(left, middle - emblem.y / 2.0), nth);
-    let note = painter.layout_no_wrap(note, theme::small(), ink);
+    let note = painter.layout_no_wrap(note, theme::small(), color);
     let right = rect.right() - space::M - note.size().x;
-    painter.galley(pos2(right, middle - note.size().y / 2.0), note, ink);
+    painter.galley(pos2(right, middle - note.size().y / 2.0), note, color);
     let left = left + emblem.x + space::L;
     let width = right - space::S - left;
     let heading = widgets::elided(ui, &lesson.name, theme::heading(), theme.text, width);
     painter.galley(pos2(left, middle - heading.size().y), heading, theme.text);
-    let says = widgets::elided(ui, &lesson.says, theme::small(), theme.muted, width);
-    let is_cut = says.elided;
-    painter.galley(pos2(left, middle + 2.0), says, theme.muted);
-    let response = if is_cut {
+    let description = widgets::elided(ui, &lesson.says, theme::small(), theme.muted, width);
+    let is_truncated = description.elided;
+    painter.galley(pos2(left, middle + 2.0), description, theme.muted);
+    let response = if is_truncated {
         response.on_hover_text(&lesson.says)
     } else {
         response

@@ -3,39 +3,38 @@
 use std::collections::BTreeSet;
 
 use egui::{ComboBox, Role, Ui, WidgetInfo};
-use klar_inspect::{ClusterSnapshot, EventFilter, EventGroup, EventSubject};
+use klar_inspect::{ClusterSnapshot, EventCategory, EventFilter, EventSubject};
 
-use super::Shown;
+use super::FilteredEvents;
 use crate::query::reported;
-use crate::scene::Scene;
 use crate::theme::{size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// Things events are about that are listed at most.
-const SUBJECTS: usize = 200;
+const MAX_LISTED_SUBJECTS: usize = 200;
 
-/// A chip for each group, with how many events it has, and one for what is about internal topics.
-pub fn groups(ui: &mut Ui, scene: &mut Scene<'_>, shown: &Shown) {
-    let internal = &mut scene.state.remembered.internal_topics;
-    let filter = &mut scene.state.timeline;
+/// Draws a chip for each event group with its event count, and one for events about internal topics.
+pub fn draw_group_chips(ui: &mut Ui, view: &mut ViewContext<'_>, current: &FilteredEvents) {
+    let internal = &mut view.state.preferences.internal_topics;
+    let filter = &mut view.state.timeline;
     ui.horizontal_wrapped(|ui| {
         ui.spacing_mut().item_spacing.x = space::XS;
-        for group in EventGroup::ALL {
+        for group in EventCategory::ALL {
             let chosen = filter.groups.contains(&group);
-            let count = shown.count(group);
-            if count == 0 && !chosen && !reported::notices(scene.picture, group) {
+            let count = current.count(group);
+            if count == 0 && !chosen && !reported::can_detect(view.snapshot, group) {
                 continue;
             }
             let chip = widgets::chip(ui, chosen, group.name(), &format::count(count));
             if chip.clicked() {
-                filter.turn(group);
+                filter.toggle(group);
             }
         }
-        if shown.apart > 0 || *internal {
+        if current.hidden_internal > 0 || *internal {
             let count = if *internal {
                 "shown".to_owned()
             } else {
-                format::count(shown.apart)
+                format::count(current.hidden_internal)
             };
             if widgets::chip(ui, *internal, "Internal topics", &count).clicked() {
                 *internal ^= true;
@@ -47,19 +46,19 @@ pub fn groups(ui: &mut Ui, scene: &mut Scene<'_>, shown: &Shown) {
     });
 }
 
-/// The choice of what events are about.
-pub fn about(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let picture = scene.picture.clone();
-    let chosen = &mut scene.state.timeline.about;
-    let shown = match chosen {
+/// Draws the drop-down that limits the events to one subject.
+pub fn draw_subject_selector(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let snapshot = view.snapshot.clone();
+    let chosen = &mut view.state.timeline.about;
+    let current = match chosen {
         None => "About everything".to_owned(),
         Some(subject) => format!("About {subject}"),
     };
     let list = |ui: &mut Ui| {
         ui.selectable_value(chosen, None, "everything");
-        let subjects = subjects(&picture);
-        let more = subjects.len().saturating_sub(SUBJECTS);
-        for subject in subjects.into_iter().take(SUBJECTS) {
+        let subjects = subjects(&snapshot);
+        let more = subjects.len().saturating_sub(MAX_LISTED_SUBJECTS);
+        for subject in subjects.into_iter().take(MAX_LISTED_SUBJECTS) {
             let name = subject.to_string();
             ui.selectable_value(chosen, Some(subject), name);
         }
@@ -69,24 +68,24 @@ pub fn about(ui: &mut Ui, scene: &mut Scene<'_>) {
         }
     };
     let response = ComboBox::from_id_salt("about")
-        .selected_text(&shown)
+        .selected_text(&current)
         .height(size::MENU)
         .show_ui(ui, list)
         .response;
-    response.widget_info(|| WidgetInfo::labeled(Role::ComboBox, true, &shown));
+    response.widget_info(|| WidgetInfo::labeled(Role::ComboBox, true, &current));
 }
 
 /// The brokers, then every link, topic, partition, group and transactional id that an event is about.
-fn subjects(picture: &ClusterSnapshot) -> BTreeSet<EventSubject> {
-    let brokers = picture.brokers.iter();
+fn subjects(snapshot: &ClusterSnapshot) -> BTreeSet<EventSubject> {
+    let brokers = snapshot.brokers.iter();
     let mut subjects: BTreeSet<EventSubject> = brokers
         .map(|broker| EventSubject::Broker(broker.id))
         .collect();
-    for event in &picture.events {
+    for event in &snapshot.events {
         subjects.extend(EventSubject::link_of(event));
-        let group = event.kind.of_group().map(str::to_owned);
+        let group = event.kind.group_id().map(str::to_owned);
         subjects.extend(group.map(EventSubject::Group));
-        let transaction = event.kind.of_transaction().map(str::to_owned);
+        let transaction = event.kind.transactional_id().map(str::to_owned);
         subjects.extend(transaction.map(EventSubject::Transaction));
         let Some((topic, partition)) = event.kind.topic() else {
             continue;

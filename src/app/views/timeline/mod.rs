@@ -6,77 +6,81 @@ use std::sync::Arc;
 
 use egui::{Align, CornerRadius, Layout, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
 use klar_base::ids::Time;
-use klar_inspect::{ClusterSnapshot, Event, EventFilter, EventGroup, Severity};
+use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory, EventFilter, EventSeverity};
 
-use super::View;
-use crate::query::internal;
-use crate::scene::Scene;
-use crate::state::{Dialog, Selection, ViewKey};
-use crate::theme::{self, Theme, radius, size, space};
+use super::MainView;
+use crate::query::internal_topics;
+use crate::state::{DialogKind, SelectedItem, ViewKey};
+use crate::theme::{self, ColorTheme, radius, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
 mod filter;
 
-/// Width of the moment of a row, points: with its date, and without while all are of today.
-const MOMENT: [f32; 2] = [168.0, 92.0];
-/// Width of the broker that reports it, where there are several, points.
-const TELLER: f32 = 60.0;
+/// The width of a row's time in points: with its date, and without it if all events are from today.
+const TIME_WIDTH: [f32; 2] = [168.0, 92.0];
+/// The width, in points, of the reporting broker's name. It is shown if there are several brokers.
+const REPORTER_WIDTH: f32 = 60.0;
 
-/// The Timeline view.
 #[derive(Default)]
-pub struct Timeline {
-    shown: Shown,
+pub struct TimelineView {
+    filtered: FilteredEvents,
 }
 
-/// The events of one picture that a filter takes.
+/// The events of one snapshot that pass the filter.
 #[derive(Default)]
-pub struct Shown {
-    /// Number of the newest event, how many there were, the filter, and whether internal topics are shown.
-    of: Option<(u64, usize, EventFilter, bool)>,
+pub struct FilteredEvents {
+    /// The number of the newest event, the event count, the filter, and whether internal topics are shown.
+    cache_key: Option<(u64, usize, EventFilter, bool)>,
     /// Newest first.
-    events: Vec<Arc<Event>>,
-    /// By group, without regard to which groups are chosen.
-    counts: BTreeMap<EventGroup, u64>,
-    /// Left out, because they are about internal topics.
-    apart: u64,
+    events: Vec<Arc<ClusterEvent>>,
+    /// The number of events per group, regardless of which groups are selected.
+    counts: BTreeMap<EventCategory, u64>,
+    /// The number of events left out because they are about internal topics.
+    hidden_internal: u64,
 }
 
-impl Shown {
-    /// Filters again if there is news.
-    fn see(&mut self, picture: &ClusterSnapshot, filter: &EventFilter, internal: bool) {
-        let of = (picture.event_number, picture.events.len(), filter, internal);
-        let seen = self.of.as_ref();
-        if seen.map(|(n, len, filter, internal)| (*n, *len, filter, *internal)) == Some(of) {
+impl FilteredEvents {
+    /// Filters again if the events or the filter have changed.
+    fn refresh(&mut self, snapshot: &ClusterSnapshot, filter: &EventFilter, internal: bool) {
+        let key = (
+            snapshot.event_number,
+            snapshot.events.len(),
+            filter,
+            internal,
+        );
+        let seen = self.cache_key.as_ref();
+        if seen.map(|(n, len, filter, internal)| (*n, *len, filter, *internal)) == Some(key) {
             return;
         }
-        self.of = Some((of.0, of.1, filter.clone(), internal));
+        self.cache_key = Some((key.0, key.1, filter.clone(), internal));
         self.events.clear();
         self.counts.clear();
-        self.apart = 0;
-        // Whoever asks for something by name gets it.
+        self.hidden_internal = 0;
+        // An explicit subject or text filter also finds events about internal topics.
         let internal = internal || filter.about.is_some() || !filter.text.is_empty();
-        for event in picture.events.iter().rev() {
+        for event in snapshot.events.iter().rev() {
             let group = event.kind.group();
-            if !filter.takes_but_for_group(event) {
+            if !filter.matches_ignoring_category(event) {
                 continue;
             }
-            if !internal && internal::is_about(picture, event) {
-                self.apart += 1;
+            if !internal && internal_topics::is_internal_event(snapshot, event) {
+                self.hidden_internal += 1;
                 continue;
             }
             *self.counts.entry(group).or_default() += 1;
-            if filter.takes_group(group) {
+            if filter.matches_category(group) {
                 self.events.push(event.clone());
             }
         }
     }
 
-    fn count(&self, group: EventGroup) -> u64 {
+    fn count(&self, group: EventCategory) -> u64 {
         self.counts.get(&group).copied().unwrap_or(0)
     }
 }
 
-impl View for Timeline {
+impl MainView for TimelineView {
     fn key(&self) -> ViewKey {
         ViewKey::Timeline
     }
@@ -85,89 +89,90 @@ impl View for Timeline {
         "Timeline"
     }
 
-    fn live(&self, scene: &Scene<'_>) -> String {
-        format::count(scene.picture.event_number)
+    fn nav_count(&self, view: &ViewContext<'_>) -> String {
+        format::count(view.snapshot.event_number)
     }
 
-    fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        let picture = scene.picture.clone();
-        let internal = scene.state.remembered.internal_topics;
-        self.shown.see(&picture, &scene.state.timeline, internal);
-        head(ui, scene, self.shown.events.len());
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let snapshot = view.snapshot.clone();
+        let internal = view.state.preferences.internal_topics;
+        self.filtered
+            .refresh(&snapshot, &view.state.timeline, internal);
+        draw_header(ui, view, self.filtered.events.len());
         ui.add_space(space::XS);
-        filter::groups(ui, scene, &self.shown);
+        filter::draw_group_chips(ui, view, &self.filtered);
         ui.add_space(space::S);
-        if self.shown.events.is_empty() {
-            self.nothing(ui, scene);
+        if self.filtered.events.is_empty() {
+            self.draw_empty_state(ui, view);
         } else {
-            rows(ui, scene, &self.shown.events);
+            draw_rows(ui, view, &self.filtered.events);
         }
     }
 }
 
-/// The title, what is looked for, and how much of all that is.
-fn head(ui: &mut Ui, scene: &mut Scene<'_>, shown: usize) {
+/// Draws the title, the filter, and the number of matching events.
+fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, shown: usize) {
     ui.horizontal(|ui| {
         widgets::title(ui, "Timeline");
         ui.add_space(space::S);
-        let text = &mut scene.state.timeline.text;
+        let text = &mut view.state.timeline.text;
         let width = (ui.available_width() * 0.35).min(200.0);
         let field = widgets::search_field(ui, text, "Filter events", width);
-        if std::mem::take(&mut scene.state.focus_filter) {
+        if std::mem::take(&mut view.state.focus_filter) {
             field.request_focus();
         }
-        filter::about(ui, scene);
+        filter::draw_subject_selector(ui, view);
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
-            let all = scene.picture.events.len();
+            let all = view.snapshot.events.len();
             if all > 0 && widgets::button(ui, "Export…").clicked() {
-                scene.state.dialog = Some(Dialog::ExportEvents);
+                view.state.dialog = Some(DialogKind::ExportEvents);
             }
-            let words = how_many(shown, scene.picture);
-            let ink = Theme::of(ui).muted;
-            let galley = widgets::elided(ui, &words, theme::small(), ink, ui.available_width());
-            ui.add(egui::Label::new(galley)).on_hover_text(words);
+            let summary = event_count_text(shown, view.snapshot);
+            let color = ColorTheme::of(ui).muted;
+            let galley = widgets::elided(ui, &summary, theme::small(), color, ui.available_width());
+            ui.add(egui::Label::new(galley)).on_hover_text(summary);
         });
     });
 }
 
-/// `12 of 340 events`; older ones than pictures carry are gone.
-fn how_many(shown: usize, picture: &ClusterSnapshot) -> String {
-    let kept = picture.events.len();
-    let mut words = format::counted(kept as u64, "event");
+/// Formats a count such as `12 of 340 events`. Snapshots keep only the newest events.
+fn event_count_text(shown: usize, snapshot: &ClusterSnapshot) -> String {
+    let kept = snapshot.events.len();
+    let mut summary = format::pluralize(kept as u64, "event");
     if shown < kept {
-        words = format!("{} of {words}", format::count(shown as u64));
+        summary = format!("{} of {summary}", format::count(shown as u64));
     }
-    if picture.event_number > kept as u64 {
-        words.push_str(", the newest");
+    if snapshot.event_number > kept as u64 {
+        summary.push_str(", the newest");
     }
-    words
+    summary
 }
 
-impl Timeline {
-    /// No event is listed, and why.
-    fn nothing(&self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        let filter = &scene.state.timeline;
-        let all = format::counted(scene.picture.events.len() as u64, "event");
-        if scene.picture.events.is_empty() && scene.is_remote() {
-            widgets::empty(
+impl TimelineView {
+    /// Explains why no event is listed.
+    fn draw_empty_state(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let filter = &view.state.timeline;
+        let all = format::pluralize(view.snapshot.events.len() as u64, "event");
+        if view.snapshot.events.is_empty() && view.is_remote() {
+            widgets::placeholder(
                 ui,
                 "klar has noticed no change since it opened this cluster.",
                 None,
             );
             return;
         }
-        if scene.picture.events.is_empty() {
-            if widgets::empty(ui, "Nothing has happened yet.", Some("See how to begin")) {
-                scene.state.go_to(ViewKey::Start);
+        if view.snapshot.events.is_empty() {
+            if widgets::placeholder(ui, "Nothing has happened yet.", Some("See how to begin")) {
+                view.state.go_to(ViewKey::Start);
             }
             return;
         }
-        if self.shown.apart > 0 {
-            let apart = format::counted(self.shown.apart, "event");
+        if self.filtered.hidden_internal > 0 {
+            let hidden = format::pluralize(self.filtered.hidden_internal, "event");
             let sentence =
-                format!("{apart} match, all about internal topics, which are not shown.");
-            if widgets::empty(ui, &sentence, Some("Show internal topics")) {
-                scene.state.remembered.internal_topics = true;
+                format!("{hidden} match, all about internal topics, which are not shown.");
+            if widgets::placeholder(ui, &sentence, Some("Show internal topics")) {
+                view.state.preferences.internal_topics = true;
             }
             return;
         }
@@ -183,131 +188,134 @@ impl Timeline {
             "" => format!("There is no event{kinds}{about} among the newest {all}."),
             text => format!("No event{kinds}{about} has “{text}” in its sentence."),
         };
-        if widgets::empty(ui, &sentence, Some("Clear the filter")) {
-            scene.state.timeline = EventFilter::default();
+        if widgets::placeholder(ui, &sentence, Some("Clear the filter")) {
+            view.state.timeline = EventFilter::default();
         }
     }
 }
 
-fn rows(ui: &mut Ui, scene: &mut Scene<'_>, shown: &[Arc<Event>]) {
-    let current = match scene.state.selection {
-        Selection::Event(number) => shown.iter().position(|event| event.number == number),
+fn draw_rows(ui: &mut Ui, view: &mut ViewContext<'_>, shown: &[Arc<ClusterEvent>]) {
+    let current = match view.state.selection {
+        SelectedItem::Event(number) => shown.iter().position(|event| event.number == number),
         _ => None,
     };
     let date = |time: Time| format::date(time.as_ms());
     let today = shown
         .last()
-        .is_some_and(|oldest| date(oldest.time) == date(scene.now));
+        .is_some_and(|oldest| date(oldest.time) == date(view.now));
     let keyed = widgets::rows(
         ui,
         "events",
         shown.len(),
         size::ROW,
         current,
-        |ui, index| row(ui, scene, &shown[index], current == Some(index), today),
+        |ui, index| draw_row(ui, view, &shown[index], current == Some(index), today),
     );
     if let Some(index) = keyed.moved {
-        scene.state.select(Selection::Event(shown[index].number));
+        view.state.select(SelectedItem::Event(shown[index].number));
     }
     if let (true, Some(index)) = (keyed.opened, current) {
-        scene
-            .state
-            .select(Selection::of_event(scene.picture, &shown[index]));
+        view.state
+            .select(SelectedItem::for_event(view.snapshot, &shown[index]));
     }
 }
 
 /// One event as its row shows it.
-struct Line {
+struct EventRowText {
     time: String,
-    /// Width of the time, points.
-    moment: f32,
-    /// Who reports it; `None` where there is only one broker.
-    teller: Option<String>,
+    time_width: f32,
+    /// The broker that reported the event; `None` if there is only one broker.
+    reporter: Option<String>,
     sentence: String,
 }
 
-impl Line {
-    fn new(scene: &Scene<'_>, event: &Event, today: bool) -> Line {
+impl EventRowText {
+    fn new(view: &ViewContext<'_>, event: &ClusterEvent, today: bool) -> EventRowText {
         let ms = event.time.as_ms();
-        let (time, moment) = if today {
-            (format::time_of_day(ms), MOMENT[1])
+        let (time, time_width) = if today {
+            (format::time_of_day(ms), TIME_WIDTH[1])
         } else {
-            (format::date_time(ms), MOMENT[0])
+            (format::date_time(ms), TIME_WIDTH[0])
         };
         // klar polls a remote cluster, so milliseconds would claim too much.
-        let time = match time.rsplit_once('.').filter(|_| scene.is_remote()) {
+        let time = match time.rsplit_once('.').filter(|_| view.is_remote()) {
             Some((seconds, _)) => format!("≈ {seconds}"),
             None => time,
         };
-        let several = scene.picture.brokers.len() > 1 && !scene.is_remote();
-        Line {
+        let several = view.snapshot.brokers.len() > 1 && !view.is_remote();
+        EventRowText {
             time,
-            moment,
-            teller: several.then(|| event.reporter()),
+            time_width,
+            reporter: several.then(|| event.reporter()),
             sentence: event.kind.sentence(),
         }
     }
 
     fn name(&self) -> String {
-        match &self.teller {
-            Some(teller) => format!("{}, {teller}: {}", self.time, self.sentence),
+        match &self.reporter {
+            Some(reporter) => format!("{}, {reporter}: {}", self.time, self.sentence),
             None => format!("{}: {}", self.time, self.sentence),
         }
     }
 
-    /// Paints it; true when the sentence did not fit.
-    fn paint(&self, ui: &Ui, rect: Rect, severity: Severity) -> bool {
-        let theme = Theme::of(ui);
+    /// Paints the row. Returns true if the sentence was truncated.
+    fn paint(&self, ui: &Ui, rect: Rect, severity: EventSeverity) -> bool {
+        let theme = ColorTheme::of(ui);
         let y = rect.center().y;
         let mut x = rect.left() + space::S;
         let text = |x: f32, text: &str, font, color, room: f32| {
             let galley = widgets::elided(ui, text, font, color, room);
-            let cut = galley.elided;
+            let is_truncated = galley.elided;
             let at = pos2(x, y - galley.size().y / 2.0);
             ui.painter().galley(at, galley, color);
-            cut
+            is_truncated
         };
-        text(x, &self.time, theme::mono(), theme.muted, self.moment);
-        x += self.moment + space::S;
+        text(x, &self.time, theme::mono(), theme.muted, self.time_width);
+        x += self.time_width + space::S;
         let dot = pos2(x + size::DOT, y);
         ui.painter()
             .circle_filled(dot, size::DOT, theme.severity(severity));
         x += 2.0 * size::DOT + space::S;
-        if let Some(teller) = &self.teller {
-            text(x, teller, theme::small(), theme.muted, TELLER);
-            x += TELLER + space::S;
+        if let Some(reporter) = &self.reporter {
+            text(x, reporter, theme::small(), theme.muted, REPORTER_WIDTH);
+            x += REPORTER_WIDTH + space::S;
         }
         let room = rect.right() - space::S - x;
         text(x, &self.sentence, theme::body(), theme.text, room)
     }
 }
 
-fn row(ui: &mut Ui, scene: &mut Scene<'_>, event: &Event, selected: bool, today: bool) {
-    let theme = Theme::of(ui);
+fn draw_row(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    event: &ClusterEvent,
+    selected: bool,
+    today: bool,
+) {
+    let theme = ColorTheme::of(ui);
     let (rect, response) =
         ui.allocate_exact_size(vec2(ui.available_width(), size::ROW), Sense::click());
-    let line = Line::new(scene, event, today);
+    let line = EventRowText::new(view, event, today);
     response.widget_info(|| WidgetInfo::selected(Role::ListBoxOption, true, selected, line.name()));
     if selected || response.hovered() {
         let corner = CornerRadius::same(radius::CONTROL);
-        let ground = if selected {
+        let background = if selected {
             theme.selected
         } else {
             theme.hover
         };
-        ui.painter().rect_filled(rect, corner, ground);
+        ui.painter().rect_filled(rect, corner, background);
     }
     widgets::focus_ring(ui, &response, rect);
-    let cut = line.paint(ui, rect, event.kind.severity());
+    let is_truncated = line.paint(ui, rect, event.kind.severity());
     if response.clicked() {
-        scene.state.select(Selection::Event(event.number));
+        view.state.select(SelectedItem::Event(event.number));
     }
     if response.double_clicked() {
-        scene
-            .state
-            .select(Selection::of_event(scene.picture, event));
+        view.state
+            .select(SelectedItem::for_event(view.snapshot, event));
     }
-    if cut {
+    if is_truncated {
         response.on_hover_text(line.sentence);
     }
 }

@@ -4,33 +4,37 @@ use std::sync::Arc;
 
 use egui::text::CCursorRange;
 use egui::{Key, ScrollArea, TextEdit, Ui, vec2};
-use klar_inspect::{Command, ConfigValue, Fact, TopicSnapshot};
+use klar_inspect::{Command, ConfigValue, FactKind, TopicSnapshot};
 
 use crate::format;
 use crate::query::reported;
-use crate::scene::Scene;
-use crate::theme::{self, Theme, size, space};
+use crate::theme::{self, ColorTheme, size, space};
+use crate::view_context::ViewContext;
 use crate::widgets::{
-    button, divider, empty, link, mono, name_cell, primary_button, search_field, small, text_field,
-    unless,
+    button, button_unless, divider, link, mono, name_cell, placeholder, primary_button,
+    search_field, small, text_field,
 };
 
-/// The filter and the setting being changed.
+/// The Config tab's state: the filter and the setting being edited.
 #[derive(Default)]
 pub struct ConfigTab {
     filter: String,
-    only_set: bool,
+    only_overridden: bool,
     edited: Option<(&'static str, String)>,
-    /// The setting's field takes the keyboard when it is drawn next.
+    /// Whether the setting's field gets keyboard focus when it is next drawn.
     focus_edited: bool,
 }
 
-/// Settings whose name or meaning contains `filter`, those the topic sets first.
-fn listed<'a>(configs: &'a [ConfigValue], filter: &str, only_set: bool) -> Vec<&'a ConfigValue> {
+/// The settings whose name or documentation contains `filter`, the topic's overrides first.
+fn matching_configs<'a>(
+    configs: &'a [ConfigValue],
+    filter: &str,
+    only_overridden: bool,
+) -> Vec<&'a ConfigValue> {
     let filter = filter.trim().to_lowercase();
     let mut listed: Vec<&ConfigValue> = configs
         .iter()
-        .filter(|config| !only_set || config.set)
+        .filter(|config| !only_overridden || config.set)
         .filter(|config| {
             config.name.contains(&filter) || config.doc.to_lowercase().contains(&filter)
         })
@@ -41,26 +45,26 @@ fn listed<'a>(configs: &'a [ConfigValue], filter: &str, only_set: bool) -> Vec<&
 
 impl ConfigTab {
     /// Draws the tab into the rest of the space.
-    pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, topic: &Arc<TopicSnapshot>) {
-        if scene.is_remote() && topic.configs.is_empty() {
-            empty(
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
+        if view.is_remote() && topic.configs.is_empty() {
+            placeholder(
                 ui,
-                &reported::missing(scene.picture, Fact::TopicSettings),
+                &reported::missing_reason(view.snapshot, FactKind::TopicSettings),
                 None,
             );
             return;
         }
         ui.horizontal(|ui| {
             let field = search_field(ui, &mut self.filter, "Filter settings", size::FILTER);
-            if std::mem::take(&mut scene.state.focus_filter) {
+            if std::mem::take(&mut view.state.focus_filter) {
                 field.request_focus();
             }
-            ui.checkbox(&mut self.only_set, "only those set here");
+            ui.checkbox(&mut self.only_overridden, "only those set here");
         });
         ui.add_space(space::XS);
-        let listed = listed(&topic.configs, &self.filter, self.only_set);
+        let listed = matching_configs(&topic.configs, &self.filter, self.only_overridden);
         if listed.is_empty() {
-            let (sentence, way) = if self.filter.is_empty() {
+            let (sentence, action) = if self.filter.is_empty() {
                 (
                     "This topic sets nothing: the broker's values are in effect.",
                     "Show all",
@@ -71,9 +75,9 @@ impl ConfigTab {
                     "Clear the filter",
                 )
             };
-            if empty(ui, sentence, Some(way)) {
+            if placeholder(ui, sentence, Some(action)) {
                 self.filter.clear();
-                self.only_set = false;
+                self.only_overridden = false;
             }
             return;
         }
@@ -82,34 +86,34 @@ impl ConfigTab {
             .show(ui, |ui| {
                 ui.spacing_mut().item_spacing.y = space::XS;
                 for config in listed {
-                    self.row(ui, scene, topic, config);
+                    self.draw_row(ui, view, topic, config);
                     divider(ui);
                 }
             });
     }
 
-    fn row(
+    fn draw_row(
         &mut self,
         ui: &mut Ui,
-        scene: &mut Scene<'_>,
+        view: &mut ViewContext<'_>,
         topic: &TopicSnapshot,
         config: &ConfigValue,
     ) {
         ui.horizontal_wrapped(|ui| {
             ui.style_mut().wrap_mode = Some(egui::TextWrapMode::Extend);
             ui.set_min_height(size::CONTROL);
-            let theme = Theme::of(ui);
-            let ink = if config.set { theme.text } else { theme.muted };
+            let theme = ColorTheme::of(ui);
+            let color = if config.set { theme.text } else { theme.muted };
             let cell = vec2(size::CONFIG_NAME, size::CONTROL);
-            name_cell(ui, config.name, theme::mono(), ink, cell).on_hover_text(config.name);
+            name_cell(ui, config.name, theme::mono(), color, cell).on_hover_text(config.name);
             if self
                 .edited
                 .as_ref()
                 .is_some_and(|(name, _)| *name == config.name)
             {
-                self.edit(ui, scene, topic, config);
+                self.draw_editor(ui, view, topic, config);
             } else {
-                self.show(ui, scene, topic, config);
+                self.draw_value(ui, view, topic, config);
             }
         });
         if !config.doc.is_empty() {
@@ -117,10 +121,10 @@ impl ConfigTab {
         }
     }
 
-    fn show(
+    fn draw_value(
         &mut self,
         ui: &mut Ui,
-        scene: &mut Scene<'_>,
+        view: &mut ViewContext<'_>,
         topic: &TopicSnapshot,
         config: &ConfigValue,
     ) {
@@ -132,8 +136,8 @@ impl ConfigTab {
                 &config.value
             },
         );
-        if let Some(words) = format::setting(config.name, &config.value) {
-            small(ui, &words);
+        if let Some(readable) = format::humanized_config_value(config.name, &config.value) {
+            small(ui, &readable);
         }
         small(
             ui,
@@ -143,29 +147,30 @@ impl ConfigTab {
                 "broker's value"
             },
         );
-        if !scene.shows_changes() {
+        if !view.shows_write_controls() {
             return;
         }
-        let change = unless(ui, scene.locked(), link, "Change").on_hover_text(config.name);
-        change.widget_info(|| named(change.enabled(), &format!("Change {}", config.name)));
+        let change =
+            button_unless(ui, view.read_only_reason(), link, "Change").on_hover_text(config.name);
+        change.widget_info(|| button_info(change.enabled(), &format!("Change {}", config.name)));
         if change.clicked() {
             self.edited = Some((config.name, config.value.clone()));
             self.focus_edited = true;
         }
         if config.set {
-            let reset = unless(ui, scene.locked(), link, "Reset")
+            let reset = button_unless(ui, view.read_only_reason(), link, "Reset")
                 .on_hover_text("Back to the broker's value");
-            reset.widget_info(|| named(reset.enabled(), &format!("Reset {}", config.name)));
+            reset.widget_info(|| button_info(reset.enabled(), &format!("Reset {}", config.name)));
             if reset.clicked() {
-                alter(scene, topic, config.name, None);
+                send_alter_config(view, topic, config.name, None);
             }
         }
     }
 
-    fn edit(
+    fn draw_editor(
         &mut self,
         ui: &mut Ui,
-        scene: &mut Scene<'_>,
+        view: &mut ViewContext<'_>,
         topic: &TopicSnapshot,
         config: &ConfigValue,
     ) {
@@ -181,11 +186,11 @@ impl ConfigTab {
             state.cursor.set_char_range(Some(everything));
             state.store(ui.ctx(), field.id);
         }
-        scene.state.has_inline_form = true;
+        view.state.has_inline_form = true;
         let enter = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
         let escape = ui.input(|input| input.key_pressed(Key::Escape));
         if primary_button(ui, "Save").clicked() || enter {
-            alter(scene, topic, config.name, Some(value.trim().to_owned()));
+            send_alter_config(view, topic, config.name, Some(value.trim().to_owned()));
             self.edited = None;
         } else if button(ui, "Cancel").clicked() || escape {
             self.edited = None;
@@ -193,12 +198,17 @@ impl ConfigTab {
     }
 }
 
-fn named(enabled: bool, name: &str) -> egui::WidgetInfo {
+fn button_info(enabled: bool, name: &str) -> egui::WidgetInfo {
     egui::WidgetInfo::labeled(egui::Role::Button, enabled, name)
 }
 
-fn alter(scene: &mut Scene<'_>, topic: &TopicSnapshot, name: &str, value: Option<String>) {
-    scene.send(Command::AlterTopic {
+fn send_alter_config(
+    view: &mut ViewContext<'_>,
+    topic: &TopicSnapshot,
+    name: &str,
+    value: Option<String>,
+) {
+    view.send(Command::AlterTopic {
         name: topic.name.clone(),
         configs: vec![(name.to_owned(), value)],
     });
@@ -218,13 +228,13 @@ mod tests {
     }
 
     #[test]
-    fn what_the_topic_sets_comes_first() {
+    fn topic_overrides_come_first() {
         let all = [
             config("retention.ms", "How long records are kept.", false),
             config("segment.bytes", "Size at which a segment is rolled.", true),
         ];
-        let names = |filter, only_set| -> Vec<&str> {
-            let listed = listed(&all, filter, only_set);
+        let names = |filter, only_overridden| -> Vec<&str> {
+            let listed = matching_configs(&all, filter, only_overridden);
             listed.iter().map(|config| config.name).collect()
         };
         assert_eq!(names("", false), ["segment.bytes", "retention.ms"]);
@@ -233,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn times_and_sizes_are_also_said_in_words() {
+    fn times_and_sizes_are_also_shown_in_readable_units() {
         for (name, value, expected) in [
             ("retention.ms", "604800000", Some("7 d")),
             ("segment.bytes", "1073741824", Some("1.0 GiB")),
@@ -241,7 +251,11 @@ mod tests {
             ("flush.ms", "9223372036854775807", None),
             ("min.insync.replicas", "20000", None),
         ] {
-            assert_eq!(format::setting(name, value).as_deref(), expected, "{name}");
+            assert_eq!(
+                format::humanized_config_value(name, value).as_deref(),
+                expected,
+                "{name}"
+            );
         }
     }
 }

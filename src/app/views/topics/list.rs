@@ -1,6 +1,7 @@
-//! The list of topics: name, partitions, records, live rates, size, newest record; sorted and filtered.
+//! The sortable, filterable list of topics: name, partitions, records, live rates, size and newest record.
 //!
-//! Rows are ordered anew when [`OrderedFor`] says so; the numbers in the visible rows are always the newest picture's.
+//! Rows are re-sorted when [`SortThrottle`] says so; the numbers in the visible rows always come from the newest
+//! snapshot.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -11,60 +12,59 @@ use klar_inspect::TopicSnapshot;
 
 use crate::actions::transfers::can_import;
 use crate::format;
-use crate::query::nothing as reasons;
-use crate::query::replicas::{Ills, summary};
+use crate::query::empty_state as reasons;
+use crate::query::replicas::{PartitionProblems, health_summary};
 use crate::query::reported;
-use crate::scene::Scene;
-use crate::state::{Dialog, Selection};
-use crate::theme::{self, Theme, space};
-use crate::views::ordering::OrderedFor;
+use crate::state::{DialogKind, SelectedItem};
+use crate::theme::{self, ColorTheme, space};
+use crate::view_context::ViewContext;
+use crate::views::sort_throttle::SortThrottle;
 use crate::widgets::{
-    Cell, Column, DataTable, TableRows, button, empty, fitting_columns, muted, nothing,
-    primary_button, search_field, small_wrapped, title, unless,
+    DataTable, TableCell, TableColumn, TableRows, button, button_unless, empty_state,
+    fitting_columns, muted, placeholder, primary_button, search_field, small_wrapped, title,
 };
 
-/// The last only where there are several brokers.
-static COLUMNS: [Column; 8] = [
-    Column::text("topic"),
-    Column::number("partitions", 60.0),
-    Column::number("records", 88.0),
-    Column::number("records in", 64.0),
-    Column::number("bytes in", 76.0),
-    Column::number("size", 64.0),
-    Column::number("newest record", 96.0),
-    Column::fixed("replicas", 124.0),
+/// The last column is shown only if there are several brokers.
+static COLUMNS: [TableColumn; 8] = [
+    TableColumn::text("topic"),
+    TableColumn::number("partitions", 60.0),
+    TableColumn::number("records", 88.0),
+    TableColumn::number("records in", 64.0),
+    TableColumn::number("bytes in", 76.0),
+    TableColumn::number("size", 64.0),
+    TableColumn::number("newest record", 96.0),
+    TableColumn::fixed("replicas", 124.0),
 ];
 
 /// A remote cluster reports neither bytes written nor the newest timestamp.
-static REMOTE: [Column; 6] = [
-    Column::text("topic"),
-    Column::number("partitions", 60.0),
-    Column::number("records", 116.0),
-    Column::number("records in", 80.0),
-    Column::number("size", 84.0),
-    Column::fixed("replicas", 124.0),
+static REMOTE_COLUMNS: [TableColumn; 6] = [
+    TableColumn::text("topic"),
+    TableColumn::number("partitions", 60.0),
+    TableColumn::number("records", 116.0),
+    TableColumn::number("records in", 80.0),
+    TableColumn::number("size", 84.0),
+    TableColumn::fixed("replicas", 124.0),
 ];
-/// The place of each of these in [`COLUMNS`].
-const REMOTE_SORTS: [usize; 6] = [0, 1, 2, 3, 5, 7];
-/// Topic names keep this width; a narrow view drops the last columns of [`REMOTE`] instead.
-const NAME_LEAST: f32 = 150.0;
+/// For each remote column, its index in [`COLUMNS`].
+const REMOTE_SORT_COLUMNS: [usize; 6] = [0, 1, 2, 3, 5, 7];
+/// Topic names keep this width; a narrow view drops the last columns of [`REMOTE_COLUMNS`] instead.
+const NAME_MIN_WIDTH: f32 = 150.0;
 
-/// The columns worth showing.
-fn columns(ui: &Ui, scene: &Scene<'_>) -> &'static [Column] {
-    if scene.is_remote() {
-        return fitting_columns(&REMOTE, ui.available_width() - NAME_LEAST);
+fn columns(ui: &Ui, view: &ViewContext<'_>) -> &'static [TableColumn] {
+    if view.is_remote() {
+        return fitting_columns(&REMOTE_COLUMNS, ui.available_width() - NAME_MIN_WIDTH);
     }
-    if scene.picture.brokers.len() > 1 {
+    if view.snapshot.brokers.len() > 1 {
         &COLUMNS
     } else {
         &COLUMNS[..COLUMNS.len() - 1]
     }
 }
 
-/// Less room beside the other buttons has none for *Import records*, points.
-const IMPORT_FROM: f32 = 400.0;
+/// *Import records* is shown only if this much width, in points, remains beside the other buttons.
+const IMPORT_BUTTON_MIN_WIDTH: f32 = 400.0;
 
-/// What the rows are sorted by: a column's number.
+/// The index of the name column, for sorting.
 const BY_NAME: usize = 0;
 
 /// The list and how it is sorted and filtered.
@@ -73,32 +73,32 @@ pub struct TopicList {
     filter: String,
     sort: usize,
     descending: bool,
-    ordered: Vec<Row>,
-    ordered_for: OrderedFor<Asked>,
+    ordered: Vec<TopicListRow>,
+    sort_throttle: SortThrottle<TopicListQuery>,
 }
 
-/// One topic of the list: its place in the picture the list was made from, and its id, which tells whether it
-/// is still there. A list of topics themselves would keep whole pictures alive.
+/// A topic in the list: its index in the snapshot that the list was made from, and its id, to check that it is still
+/// there. Holding the topics themselves would keep whole snapshots alive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Row {
-    place: usize,
+struct TopicListRow {
+    index: usize,
     id: TopicId,
 }
 
-impl Row {
-    /// The topic in a picture that may be newer than the list; `None` if it was deleted since.
-    fn of<'a>(&self, topics: &'a [Arc<TopicSnapshot>]) -> Option<&'a Arc<TopicSnapshot>> {
+impl TopicListRow {
+    /// Finds the topic in a snapshot that may be newer than the list; `None` if it has been deleted.
+    fn resolve<'a>(&self, topics: &'a [Arc<TopicSnapshot>]) -> Option<&'a Arc<TopicSnapshot>> {
         let same = |topic: &&Arc<TopicSnapshot>| topic.id == self.id;
         topics
-            .get(self.place)
+            .get(self.index)
             .filter(same)
             .or_else(|| topics.iter().find(same))
     }
 }
 
-/// What an ordering was made for.
+/// The filter and sort order that the rows were sorted for.
 #[derive(Clone, PartialEq)]
-struct Asked {
+struct TopicListQuery {
     filter: String,
     sort: usize,
     descending: bool,
@@ -107,27 +107,27 @@ struct Asked {
 
 /// A topic's numbers over all its partitions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct Sums {
+struct TopicListTotals {
     records: u64,
     bytes: u64,
     newest_ms: i64,
 }
 
-fn sums(topic: &TopicSnapshot) -> Sums {
-    let mut sums = Sums {
+fn topic_totals(topic: &TopicSnapshot) -> TopicListTotals {
+    let mut totals = TopicListTotals {
         newest_ms: -1,
-        ..Sums::default()
+        ..TopicListTotals::default()
     };
     for p in &topic.partitions {
-        sums.records += u64::try_from(p.log_end - p.log_start).unwrap_or(0);
-        sums.bytes += p.bytes;
-        sums.newest_ms = sums.newest_ms.max(p.max_timestamp_ms);
+        totals.records += u64::try_from(p.log_end - p.log_start).unwrap_or(0);
+        totals.bytes += p.bytes;
+        totals.newest_ms = totals.newest_ms.max(p.max_timestamp_ms);
     }
-    sums
+    totals
 }
 
-/// Topics whose names contain `filter`, any case, in the order they are in.
-fn filtered(topics: &[Arc<TopicSnapshot>], filter: &str, internal: bool) -> Vec<Row> {
+/// The topics whose names contain `filter`, ignoring case, in their original order.
+fn matching_rows(topics: &[Arc<TopicSnapshot>], filter: &str, internal: bool) -> Vec<TopicListRow> {
     let filter = filter.trim().to_lowercase();
     let wanted = |topic: &TopicSnapshot| {
         (internal || !topic.internal)
@@ -136,16 +136,16 @@ fn filtered(topics: &[Arc<TopicSnapshot>], filter: &str, internal: bool) -> Vec<
     (0..)
         .zip(topics)
         .filter(|(_, topic)| wanted(topic))
-        .map(|(place, topic)| Row {
-            place,
+        .map(|(index, topic)| TopicListRow {
+            index,
             id: topic.id,
         })
         .collect()
 }
 
 /// Orders rows by a column of their topics. `rate` gives records and bytes a second.
-fn order(
-    rows: &mut [Row],
+fn sort_rows(
+    rows: &mut [TopicListRow],
     topics: &[Arc<TopicSnapshot>],
     sort: usize,
     descending: bool,
@@ -153,17 +153,17 @@ fn order(
 ) {
     if sort != BY_NAME {
         rows.sort_by_cached_key(|row| {
-            let topic = &topics[row.place];
+            let topic = &topics[row.index];
             let key = match sort {
                 1 => topic.partitions.len() as f64,
-                2 => sums(topic).records as f64,
+                2 => topic_totals(topic).records as f64,
                 3 => rate(topic).0,
                 4 => rate(topic).1,
-                5 => sums(topic).bytes as f64,
-                6 => sums(topic).newest_ms as f64,
-                _ => badness(topic),
+                5 => topic_totals(topic).bytes as f64,
+                6 => topic_totals(topic).newest_ms as f64,
+                _ => replica_problem_score(topic),
             };
-            Key(key)
+            FloatSortKey(key)
         });
     }
     if descending {
@@ -171,62 +171,62 @@ fn order(
     }
 }
 
-/// How much is wrong with a topic's replicas: without a leader is worse than any number that is under-replicated.
-fn badness(topic: &TopicSnapshot) -> f64 {
-    let ills = Ills::of(topic.partitions.iter());
-    ills.leaderless as f64 * 1e6 + ills.thin as f64
+/// Ranks a topic's replica problems. One leaderless partition outweighs any number of under-replicated ones.
+fn replica_problem_score(topic: &TopicSnapshot) -> f64 {
+    let problems = PartitionProblems::count(topic.partitions.iter());
+    problems.leaderless as f64 * 1e6 + problems.under_replicated as f64
 }
 
-/// A number to sort by.
-struct Key(f64);
+/// A totally ordered `f64`.
+struct FloatSortKey(f64);
 
-impl PartialEq for Key {
-    fn eq(&self, other: &Key) -> bool {
+impl PartialEq for FloatSortKey {
+    fn eq(&self, other: &FloatSortKey) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Key {}
+impl Eq for FloatSortKey {}
 
-impl PartialOrd for Key {
-    fn partial_cmp(&self, other: &Key) -> Option<Ordering> {
+impl PartialOrd for FloatSortKey {
+    fn partial_cmp(&self, other: &FloatSortKey) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Key {
-    fn cmp(&self, other: &Key) -> Ordering {
+impl Ord for FloatSortKey {
+    fn cmp(&self, other: &FloatSortKey) -> Ordering {
         self.0.total_cmp(&other.0)
     }
 }
 
 impl TopicList {
     /// Draws the list into the rest of the space.
-    pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        self.reorder(ui, scene);
-        self.head(ui, scene);
-        if scene.picture.topics.iter().all(|topic| topic.internal)
-            && !scene.state.remembered.internal_topics
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        self.reorder(ui, view);
+        self.draw_header(ui, view);
+        if view.snapshot.topics.iter().all(|topic| topic.internal)
+            && !view.state.preferences.internal_topics
         {
-            let can = scene.abilities.change_topics.then_some("Create topic");
-            if empty(ui, &reported::no_topics(scene.picture), can) {
-                scene.state.dialog = Some(Dialog::CreateTopic);
+            let can = view.abilities.change_topics.then_some("Create topic");
+            if placeholder(ui, &reported::no_topics(view.snapshot), can) {
+                view.state.dialog = Some(DialogKind::CreateTopic);
             }
             return;
         }
-        match self.sorted_by(scene) {
-            2 | 3 if scene.is_remote() => {
+        match self.sort_column(view) {
+            2 | 3 if view.is_remote() => {
                 small_wrapped(
                     ui,
                     "klar reads offsets only for topics in view. The others come last, by name.",
                 );
             }
-            5 => scene.sight(|sight| sight.sizes = true),
+            5 => view.mark_visible(|sight| sight.sizes = true),
             _ => {}
         }
-        let table = DataTable::ruled(columns(ui, scene));
+        let table = DataTable::ruled(columns(ui, view));
         if let Some(column) = table.sortable_header(ui, self.sort, self.descending) {
-            // Names read best from A, numbers from the largest.
+            // Names sort ascending first, numbers descending.
             self.descending = if self.sort == column {
                 !self.descending
             } else {
@@ -235,75 +235,79 @@ impl TopicList {
             self.sort = column;
         }
         if self.ordered.is_empty() {
-            self.nothing(ui, scene);
+            self.draw_empty_state(ui, view);
             return;
         }
-        self.rows(ui, scene);
+        self.draw_rows(ui, view);
     }
 
-    /// The place in [`COLUMNS`] of the column to sort by.
-    fn sorted_by(&self, scene: &Scene<'_>) -> usize {
-        if scene.is_remote() {
-            REMOTE_SORTS.get(self.sort).copied().unwrap_or(BY_NAME)
+    /// The index in [`COLUMNS`] of the column to sort by.
+    fn sort_column(&self, view: &ViewContext<'_>) -> usize {
+        if view.is_remote() {
+            REMOTE_SORT_COLUMNS
+                .get(self.sort)
+                .copied()
+                .unwrap_or(BY_NAME)
         } else {
             self.sort
         }
     }
 
-    /// No topic has this in its name, or only such that are not shown.
-    fn nothing(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        let hidden = filtered(&scene.picture.topics, &self.filter, true).len() as u64;
+    /// Draws the empty state: no topic matches the filter, or only hidden internal ones do.
+    fn draw_empty_state(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let hidden = matching_rows(&view.snapshot.topics, &self.filter, true).len() as u64;
         if hidden > 0 {
-            let hidden = format::counted(hidden, "internal topic");
+            let hidden = format::pluralize(hidden, "internal topic");
             let sentence = format!("Only {hidden} match, and they are not shown.");
-            if empty(ui, &sentence, Some("Show internal topics")) {
-                scene.state.remembered.internal_topics = true;
+            if placeholder(ui, &sentence, Some("Show internal topics")) {
+                view.state.preferences.internal_topics = true;
             }
-        } else if nothing(
+        } else if empty_state(
             ui,
-            &reasons::filtered("topic", &self.filter, "its name"),
+            &reasons::no_filter_match("topic", &self.filter, "its name"),
             true,
         ) {
             self.filter.clear();
         }
     }
 
-    fn head(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
+    fn draw_header(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         ui.horizontal(|ui| {
             title(ui, "Topics");
             ui.add_space(space::S);
             let shown = self.ordered.len() as u64;
-            let internal = scene.state.remembered.internal_topics;
+            let internal = view.state.preferences.internal_topics;
             let all = if internal {
-                scene.picture.topics.len() as u64
+                view.snapshot.topics.len() as u64
             } else {
-                scene.census().topics as u64
+                view.partition_stats().topics as u64
             };
             let count = if shown == all {
-                format::counted(all, "topic")
+                format::pluralize(all, "topic")
             } else {
                 format!(
                     "{} of {}",
                     format::count(shown),
-                    format::counted(all, "topic")
+                    format::pluralize(all, "topic")
                 )
             };
             muted(ui, &count);
             ui.with_layout(egui::Layout::right_to_left(egui::Align::Center), |ui| {
-                if scene.shows_changes()
-                    && unless(ui, scene.locked(), primary_button, "Create topic").clicked()
+                if view.shows_write_controls()
+                    && button_unless(ui, view.read_only_reason(), primary_button, "Create topic")
+                        .clicked()
                 {
-                    scene.state.dialog = Some(Dialog::CreateTopic);
+                    view.state.dialog = Some(DialogKind::CreateTopic);
                 }
-                let has_room = ui.available_width() >= IMPORT_FROM;
-                if has_room && can_import(scene) && button(ui, "Import records").clicked() {
-                    scene.state.dialog = Some(Dialog::ImportRecords(None, None));
+                let has_room = ui.available_width() >= IMPORT_BUTTON_MIN_WIDTH;
+                if has_room && can_import(view) && button(ui, "Import records").clicked() {
+                    view.state.dialog = Some(DialogKind::ImportRecords(None, None));
                 }
-                let internal = &mut scene.state.remembered.internal_topics;
+                let internal = &mut view.state.preferences.internal_topics;
                 ui.checkbox(internal, "Internal topics");
                 let width = (ui.available_width() - space::L).clamp(0.0, theme::size::FILTER);
                 let field = search_field(ui, &mut self.filter, "Filter topics", width);
-                if std::mem::take(&mut scene.state.focus_filter) {
+                if std::mem::take(&mut view.state.focus_filter) {
                     field.request_focus();
                 }
             });
@@ -311,92 +315,95 @@ impl TopicList {
         ui.add_space(space::S);
     }
 
-    fn rows(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        let theme = Theme::of(ui);
-        let mut selected = scene
+    fn draw_rows(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let theme = ColorTheme::of(ui);
+        let mut selected = view
             .state
             .selection
             .topic()
-            .and_then(|name| scene.picture.topic(name))
+            .and_then(|name| view.snapshot.topic(name))
             .and_then(|topic| self.ordered.iter().position(|row| row.id == topic.id));
-        let step = std::mem::take(&mut scene.state.row_step);
+        let step = std::mem::take(&mut view.state.row_step);
         if step != 0 {
-            let next = super::page::stepped(selected, step, self.ordered.len());
+            let next = super::page::step_index(selected, step, self.ordered.len());
             selected = Some(next);
-            if let Some(topic) = self.ordered[next].of(&scene.picture.topics) {
-                scene.state.select(Selection::Topic(topic.name.clone()));
+            if let Some(topic) = self.ordered[next].resolve(&view.snapshot.topics) {
+                view.state.select(SelectedItem::Topic(topic.name.clone()));
             }
         }
         let rows = TableRows {
             count: self.ordered.len(),
             selected,
-            reveal: step != 0,
-            pushed: 0,
+            scroll_to_selected: step != 0,
+            inserted_above: 0,
         };
-        let table = DataTable::ruled(columns(ui, scene));
+        let table = DataTable::ruled(columns(ui, view));
         let clicked = table.scrolling_rows(ui, "topics", &rows, |index| {
-            let Some(topic) = self.ordered[index].of(&scene.picture.topics) else {
-                return vec![Cell::text("(deleted)").color(theme.muted)];
+            let Some(topic) = self.ordered[index].resolve(&view.snapshot.topics) else {
+                return vec![TableCell::text("(deleted)").color(theme.muted)];
             };
-            scene.sight_topic(&topic.name);
-            row(scene, theme, topic)
+            view.mark_topic_visible(&topic.name);
+            row(view, theme, topic)
         });
         if let Some(index) = clicked
-            && let Some(topic) = self.ordered[index].of(&scene.picture.topics)
+            && let Some(topic) = self.ordered[index].resolve(&view.snapshot.topics)
         {
-            scene.state.open_topic(&topic.name);
+            view.state.open_topic(&topic.name);
         }
     }
 
-    fn reorder(&mut self, ui: &Ui, scene: &Scene<'_>) {
-        let asked = Asked {
+    fn reorder(&mut self, ui: &Ui, view: &ViewContext<'_>) {
+        let query = TopicListQuery {
             filter: self.filter.clone(),
-            sort: self.sorted_by(scene),
+            sort: self.sort_column(view),
             descending: self.descending,
-            internal: scene.state.remembered.internal_topics,
+            internal: view.state.preferences.internal_topics,
         };
-        let dance = self.sort != BY_NAME;
-        if !self.ordered_for.is_due(ui, scene, asked.clone(), dance) {
+        let is_volatile = self.sort != BY_NAME;
+        if !self
+            .sort_throttle
+            .is_due(ui, view, query.clone(), is_volatile)
+        {
             return;
         }
-        let topics = &scene.picture.topics;
-        let mut rows = filtered(topics, &asked.filter, asked.internal);
-        order(&mut rows, topics, asked.sort, asked.descending, |topic| {
-            scene.topic_rate(topic)
+        let topics = &view.snapshot.topics;
+        let mut rows = matching_rows(topics, &query.filter, query.internal);
+        sort_rows(&mut rows, topics, query.sort, query.descending, |topic| {
+            view.topic_rate(topic)
         });
-        if scene.is_remote() && matches!(asked.sort, 2 | 3 | 5) {
-            let tallies = scene.census().tallies();
-            let is_known = |row: &Row| {
-                tallies.get(row.place).is_some_and(|tally| {
-                    if asked.sort == 5 {
+        if view.is_remote() && matches!(query.sort, 2 | 3 | 5) {
+            let tallies = view.partition_stats().topic_stats();
+            let is_known = |row: &TopicListRow| {
+                tallies.get(row.index).is_some_and(|tally| {
+                    if query.sort == 5 {
                         tally.bytes.is_some()
                     } else {
                         tally.has_offsets
                     }
                 })
             };
-            rows.sort_by_key(|row| (!is_known(row)).then_some(row.place));
+            rows.sort_by_key(|row| (!is_known(row)).then_some(row.index));
         }
         self.ordered = rows;
     }
 }
 
-fn row(scene: &Scene<'_>, theme: &Theme, topic: &Arc<TopicSnapshot>) -> Vec<Cell> {
-    let name = if scene.is_deleting(&topic.name) {
-        Cell::text(format!("{} (deleting)", topic.name)).color(theme.muted)
+fn row(view: &ViewContext<'_>, theme: &ColorTheme, topic: &Arc<TopicSnapshot>) -> Vec<TableCell> {
+    let name = if view.is_deleting(&topic.name) {
+        TableCell::text(format!("{} (deleting)", topic.name)).color(theme.muted)
     } else if topic.internal {
-        Cell::text(&topic.name).color(theme.muted)
+        TableCell::text(&topic.name).color(theme.muted)
     } else {
-        Cell::text(&topic.name)
+        TableCell::text(&topic.name)
     };
     let mut cells = vec![
-        name.takes_files(&topic.name),
-        Cell::mono(format::count(topic.partitions.len() as u64)),
+        name.accept_dropped_files(&topic.name),
+        TableCell::mono(format::count(topic.partitions.len() as u64)),
     ];
-    cells.extend(numbers(scene, theme, topic));
-    if scene.picture.brokers.len() != 1 || scene.is_remote() {
-        let (words, grave) = summary(topic);
-        cells.push(Cell::text(words).color(match grave {
+    cells.extend(number(view, theme, topic));
+    if view.snapshot.brokers.len() != 1 || view.is_remote() {
+        let (text, is_severe) = health_summary(topic);
+        cells.push(TableCell::text(text).color(match is_severe {
             Some(true) => theme.bad,
             Some(false) => theme.warning,
             None => theme.muted,
@@ -406,28 +413,32 @@ fn row(scene: &Scene<'_>, theme: &Theme, topic: &Arc<TopicSnapshot>) -> Vec<Cell
 }
 
 /// Returns the cells for records, rates and size.
-fn numbers(scene: &Scene<'_>, theme: &Theme, topic: &Arc<TopicSnapshot>) -> Vec<Cell> {
+fn number(
+    view: &ViewContext<'_>,
+    theme: &ColorTheme,
+    topic: &Arc<TopicSnapshot>,
+) -> Vec<TableCell> {
     let number = |has_value: bool, text: String| {
-        Cell::mono(text).color(if has_value { theme.text } else { theme.muted })
+        TableCell::mono(text).color(if has_value { theme.text } else { theme.muted })
     };
-    if scene.is_remote() {
+    if view.is_remote() {
         let texts = [
             reported::records(topic),
-            scene.written(topic),
+            view.write_rate_text(topic),
             reported::size(topic),
         ];
         return texts
             .map(|text| number(text.is_some(), reported::or_dash(text)))
             .into();
     }
-    let sums = sums(topic);
-    let (records, bytes) = scene.topic_rate(topic);
+    let totals = topic_totals(topic);
+    let (records, bytes) = view.topic_rate(topic);
     vec![
-        Cell::mono(format::count(sums.records)),
+        TableCell::mono(format::count(totals.records)),
         number(records > 0.0, format::rate(records)),
         number(bytes > 0.0, format::byte_rate(bytes)),
-        Cell::mono(format::bytes(sums.bytes)),
-        Cell::mono(format::short_moment(scene.now, sums.newest_ms)).color(theme.muted),
+        TableCell::mono(format::bytes(totals.bytes)),
+        TableCell::mono(format::short_moment(view.now, totals.newest_ms)).color(theme.muted),
     ]
 }
 
@@ -445,8 +456,8 @@ mod tests {
         })
     }
 
-    fn names<'a>(rows: &[Row], topics: &'a [Arc<TopicSnapshot>]) -> Vec<&'a str> {
-        let named = |row: &Row| row.of(topics).map(|topic| topic.name.as_str());
+    fn names<'a>(rows: &[TopicListRow], topics: &'a [Arc<TopicSnapshot>]) -> Vec<&'a str> {
+        let named = |row: &TopicListRow| row.resolve(topics).map(|topic| topic.name.as_str());
         rows.iter().filter_map(named).collect()
     }
 
@@ -459,7 +470,7 @@ mod tests {
             ("ORD ", false, vec!["Orders"]),
             ("state", false, vec![]),
         ] {
-            let kept = filtered(&all, filter, internal);
+            let kept = matching_rows(&all, filter, internal);
             assert_eq!(names(&kept, &all), expected, "{filter}");
         }
     }
@@ -476,15 +487,15 @@ mod tests {
             (3, false, ["a", "c", "b"]),
             (4, false, ["b", "a", "c"]),
         ] {
-            let mut rows = filtered(&all, "", false);
-            order(&mut rows, &all, sort, descending, rate);
+            let mut rows = matching_rows(&all, "", false);
+            sort_rows(&mut rows, &all, sort, descending, rate);
             assert_eq!(names(&rows, &all), expected, "{sort}");
         }
     }
 
     #[test]
-    fn a_row_finds_its_topic_in_a_later_picture() {
-        let rows = filtered(&[topic("a"), topic("b"), topic("c")], "", false);
+    fn a_row_finds_its_topic_in_a_later_snapshot() {
+        let rows = matching_rows(&[topic("a"), topic("b"), topic("c")], "", false);
         let later = [topic("b"), topic("c")];
         assert_eq!(names(&rows, &later), ["b", "c"]);
     }

@@ -1,91 +1,97 @@
-//! What the shapes in the log lanes mean.
+//! The legend that explains the shapes in the log lanes.
 
 use egui::{Sense, Ui};
 use klar_inspect::TopicSnapshot;
 use klar_inspect::TransactionOutcome::{Aborted, Committed, Open};
 
-use crate::query::isolation::SeenBy;
-use crate::query::replicas::ReplicaRole;
-use crate::theme::{self, Theme, space};
-use crate::widgets::lane::Detail;
-use crate::widgets::lane_paint::{self, Mark};
+use crate::query::isolation::LogPerspective;
+use crate::query::replicas::ReplicaDisplayRole;
+use crate::theme::{self, ColorTheme, space};
+use crate::widgets::lane::LaneDetail;
+use crate::widgets::lane_paint::{self, LegendSymbol};
 use crate::widgets::{small, small_term};
 
-/// Of compacted topics.
-const OBSOLETE: (Mark, &str) = (Mark::Obsolete, "≈ will be removed");
+/// The extra entry for compacted topics.
+const OBSOLETE_ENTRY: (LegendSymbol, &str) = (LegendSymbol::Obsolete, "≈ will be removed");
 
-/// Of lanes with transactions.
-const TRANSACTIONS: &[(Mark, &str)] = &[
-    (Mark::Span(Committed), "committed"),
-    (Mark::Span(Aborted), "aborted"),
-    (Mark::Span(Open), "open"),
-    (Mark::Kept, "kept from this reader"),
-    (Mark::Marker, "marker"),
-    (Mark::Watermark, "high watermark"),
-    (Mark::Keys, "colour = key"),
+/// The entries for lanes with transactions.
+const TRANSACTION_ENTRIES: &[(LegendSymbol, &str)] = &[
+    (LegendSymbol::Span(Committed), "committed"),
+    (LegendSymbol::Span(Aborted), "aborted"),
+    (LegendSymbol::Span(Open), "open"),
+    (LegendSymbol::Hidden, "kept from this reader"),
+    (LegendSymbol::Marker, "marker"),
+    (LegendSymbol::Watermark, "high watermark"),
+    (LegendSymbol::Keys, "colour = key"),
 ];
 
-/// Draws as much of it as there is room for. `seen_by` is set where transactions are shown.
+/// Draws as many entries as fit. `seen_by` is set if transactions are shown.
 pub fn draw(
     ui: &mut Ui,
-    detail: Detail,
+    detail: LaneDetail,
     topic: &TopicSnapshot,
-    seen_by: Option<SeenBy>,
+    seen_by: Option<LogPerspective>,
     is_remote: bool,
 ) {
-    let theme = Theme::of(ui);
-    let entries: &[(Mark, &str)] = match detail {
-        Detail::Cells if seen_by.is_some() => TRANSACTIONS,
-        Detail::Cells if topic.replication_factor > 1 => &[
-            (Mark::Watermark, "high watermark"),
-            (Mark::Waiting, "not committed"),
-            (Mark::Flag, "group"),
-            (Mark::Replica(ReplicaRole::Leader), "leader"),
-            (Mark::Replica(ReplicaRole::InSync), "in-sync"),
-            (Mark::Replica(ReplicaRole::OutOfSync), "out of ISR"),
-            (Mark::Replica(ReplicaRole::Offline), "offline"),
-            (Mark::Keys, "colour = key"),
+    let theme = ColorTheme::of(ui);
+    let entries: &[(LegendSymbol, &str)] = match detail {
+        LaneDetail::Cells if seen_by.is_some() => TRANSACTION_ENTRIES,
+        LaneDetail::Cells if topic.replication_factor > 1 => &[
+            (LegendSymbol::Watermark, "high watermark"),
+            (LegendSymbol::Waiting, "not committed"),
+            (LegendSymbol::Flag, "group"),
+            (LegendSymbol::Replica(ReplicaDisplayRole::Leader), "leader"),
+            (LegendSymbol::Replica(ReplicaDisplayRole::InSync), "in-sync"),
+            (
+                LegendSymbol::Replica(ReplicaDisplayRole::OutOfSync),
+                "out of ISR",
+            ),
+            (
+                LegendSymbol::Replica(ReplicaDisplayRole::Offline),
+                "offline",
+            ),
+            (LegendSymbol::Keys, "colour = key"),
         ],
-        Detail::Cells => &[
-            (Mark::Keys, "colour = key"),
-            (Mark::Waiting, "not committed"),
-            (Mark::Watermark, "high watermark"),
-            (Mark::Flag, "group's committed offset"),
-            (Mark::Tombstone, "tombstone"),
-            (Mark::Control, "control"),
+        LaneDetail::Cells => &[
+            (LegendSymbol::Keys, "colour = key"),
+            (LegendSymbol::Waiting, "not committed"),
+            (LegendSymbol::Watermark, "high watermark"),
+            (LegendSymbol::Flag, "group's committed offset"),
+            (LegendSymbol::Tombstone, "tombstone"),
+            (LegendSymbol::Control, "control"),
         ],
-        Detail::Bars => &[
-            (Mark::Band, "committed"),
-            (Mark::Hatched, "not committed"),
-            (Mark::Watermark, "high watermark"),
+        LaneDetail::Bars => &[
+            (LegendSymbol::Band, "committed"),
+            (LegendSymbol::Hatched, "not committed"),
+            (LegendSymbol::Watermark, "high watermark"),
         ],
-        Detail::Heatmap => &[],
+        LaneDetail::Heatmap => &[],
     };
     ui.spacing_mut().item_spacing.x = space::XS;
     let is_cleaned = topic.partitions.iter().any(|p| p.cleaning.is_some());
-    let obsolete = (detail == Detail::Cells && is_cleaned).then_some(OBSOLETE);
+    let obsolete = (detail == LaneDetail::Cells && is_cleaned).then_some(OBSOLETE_ENTRY);
     for (mark, text) in obsolete.iter().chain(entries) {
         // A remote cluster shows nothing above the high watermark.
-        if is_remote && matches!(mark, Mark::Waiting | Mark::Hatched) {
+        if is_remote && matches!(mark, LegendSymbol::Waiting | LegendSymbol::Hatched) {
             continue;
         }
-        // Whoever sees everything is kept from nothing.
-        if *mark == Mark::Kept && seen_by == Some(SeenBy::Everyone) {
+        // Nothing is withheld in the view that shows everything.
+        if *mark == LegendSymbol::Hidden && seen_by == Some(LogPerspective::Everyone) {
             continue;
         }
-        let size = lane_paint::mark_size(*mark);
-        let words = ui
+        let size = lane_paint::symbol_size(*mark);
+        let galley = ui
             .painter()
             .layout_no_wrap((*text).to_owned(), theme::small(), theme.muted);
-        let wanted = size.x + words.size().x + theme::lane::LEGEND_LEAVES;
+        let wanted = size.x + galley.size().x + theme::lane::LEGEND_BUTTONS_WIDTH;
         if ui.available_width() < wanted {
             return;
         }
         let (rect, _) = ui.allocate_exact_size(size, Sense::hover());
-        lane_paint::mark(ui.painter(), rect, *mark, theme);
+        lane_paint::paint_symbol(ui.painter(), rect, *mark, theme);
         match mark {
-            // Of records, where the term is about what groups commit.
-            Mark::Band | Mark::Span(_) | Mark::Obsolete => small(ui, text),
+            // These labels describe records, whereas the glossary term "committed" is about a group's offsets.
+            LegendSymbol::Band | LegendSymbol::Span(_) | LegendSymbol::Obsolete => small(ui, text),
             _ => small_term(ui, text),
         };
         ui.add_space(space::S);

@@ -1,29 +1,28 @@
-//! What lies under the pointer in the log lanes, in a few lines: a record, its batch, its segment; or the
-//! partition where there is no record.
+//! The tooltip of the log lanes. It describes the record under the pointer with its batch and segment, or the partition
+//! if there is no record.
 
 use egui::Ui;
 use klar_base::ids::Offset;
-use klar_inspect::{CellKind, Lane, PartitionSnapshot, TopicSnapshot};
+use klar_inspect::{CellKind, PartitionSnapshot, RecordLane, TopicSnapshot};
 
 use crate::format;
-use crate::query::cleaning::{is_compacted, obsolete};
-use crate::query::keys::RecordKey;
-use crate::query::replicas::ReplicaRole;
+use crate::query::compaction::{is_compacted, obsolete_offsets};
+use crate::query::key_colours::RecordKey;
+use crate::query::replicas::ReplicaDisplayRole;
 use crate::query::reported;
-use crate::widgets::lane::Hit;
+use crate::widgets::lane::LaneHit;
 use crate::widgets::{heading, small};
 
-/// What lies under the pointer, in a few lines.
 pub fn draw(
     ui: &mut Ui,
     topic: &TopicSnapshot,
     partition: &PartitionSnapshot,
-    lane: Option<&Lane>,
-    hit: Hit,
+    lane: Option<&RecordLane>,
+    hit: LaneHit,
     record: Option<Offset>,
 ) {
     let Some(offset) = record else {
-        whole(ui, topic, partition);
+        draw_partition_summary(ui, topic, partition);
         return;
     };
     heading(
@@ -35,10 +34,10 @@ pub fn draw(
             format::signed(offset.0)
         ),
     );
-    if let Some(sentence) = lane.and_then(|lane| cell_sentence(topic, lane, offset)) {
+    if let Some(sentence) = lane.and_then(|lane| describe_cell(topic, lane, offset)) {
         small(ui, &sentence);
     }
-    if lane.is_some_and(|lane| obsolete(partition, lane, offset).contains(&offset)) {
+    if lane.is_some_and(|lane| obsolete_offsets(partition, lane, offset).contains(&offset)) {
         small(
             ui,
             "≈ the cleaner will remove it: only the last committed record of a key stays",
@@ -77,26 +76,25 @@ pub fn draw(
                 "batch {} – {} ({})",
                 format::signed(first.0),
                 format::signed(end.0 - 1),
-                format::counted((*end - *first).unsigned_abs(), "record")
+                format::pluralize((*end - *first).unsigned_abs(), "record")
             ),
         );
     }
 }
 
-fn replicas(ui: &mut Ui, partition: &PartitionSnapshot) {
+fn draw_replicas(ui: &mut Ui, partition: &PartitionSnapshot) {
     if partition.replicas.len() < 2 {
         return;
     }
     for replica in &partition.replicas {
-        let role = ReplicaRole::of(partition, replica).word();
+        let role = ReplicaDisplayRole::of(partition, replica).label();
         let end = reported::log_end(partition, replica.log_end);
         let end = end.map_or_else(String::new, |end| format!(" · log end {end}"));
         small(ui, &format!("broker {} · {role}{end}", replica.broker));
     }
 }
 
-/// What one cell is, in words.
-fn cell_sentence(topic: &TopicSnapshot, lane: &Lane, offset: Offset) -> Option<String> {
+fn describe_cell(topic: &TopicSnapshot, lane: &RecordLane, offset: Offset) -> Option<String> {
     if offset < lane.from || offset >= lane.to {
         return None;
     }
@@ -129,12 +127,12 @@ fn cell_sentence(topic: &TopicSnapshot, lane: &Lane, offset: Offset) -> Option<S
     ))
 }
 
-/// The facts of a partition, where no record is under the pointer.
-fn whole(ui: &mut Ui, topic: &TopicSnapshot, partition: &PartitionSnapshot) {
+/// Describes the partition, for when no record is under the pointer.
+fn draw_partition_summary(ui: &mut Ui, topic: &TopicSnapshot, partition: &PartitionSnapshot) {
     heading(ui, &format!("{}-{}", topic.name, partition.index));
     if !partition.reported.is_everything() {
-        small(ui, &reported::offsets(partition));
-        return replicas(ui, partition);
+        small(ui, &reported::offsets_text(partition));
+        return draw_replicas(ui, partition);
     }
     small(
         ui,
@@ -144,11 +142,11 @@ fn whole(ui: &mut Ui, topic: &TopicSnapshot, partition: &PartitionSnapshot) {
             format::signed(partition.log_end.0),
             format::signed(partition.high_watermark.0),
             format::bytes(partition.bytes),
-            format::counted(partition.segments.len() as u64, "segment"),
+            format::pluralize(partition.segments.len() as u64, "segment"),
         ),
     );
     if let Some(trouble) = &partition.trouble {
         small(ui, trouble);
     }
-    replicas(ui, partition);
+    draw_replicas(ui, partition);
 }

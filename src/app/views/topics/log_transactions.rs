@@ -1,60 +1,66 @@
-//! Transactions in the log lanes: what is drawn of them, what a click selects, and what is said under the pointer.
+//! Transactions in the log lanes: what is drawn, what a click selects, and their tooltips.
 
 use egui::{Response, Ui};
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_inspect::{
-    ClusterSnapshot, Isolation, Lane, PartitionSnapshot, TopicSnapshot, TransactionOutcome,
+    ClusterSnapshot, Isolation, PartitionSnapshot, RecordLane, TopicSnapshot, TransactionOutcome,
     TransactionSpan,
 };
 
 use crate::format;
-use crate::query::isolation::{self, Given, Kept, Reader};
-use crate::query::transactions::{self, Producers, holder, outcome_word, records};
-use crate::scene::Scene;
-use crate::state::Selection;
-use crate::widgets::lane::Extra;
-use crate::widgets::lane_spans::{READERS, Transactions};
+use crate::query::isolation::{self, ConsumingGroup, DeliveryCounts, IsolationFilter};
+use crate::query::transactions::{
+    self, TransactionsByProducer, blocking_transaction, outcome_label, span_record_count,
+};
+use crate::state::SelectedItem;
+use crate::view_context::ViewContext;
+use crate::widgets::lane::LaneHotspot;
+use crate::widgets::lane_transactions::{MAX_GROUP_BARS, TransactionOverlay};
 use crate::widgets::{heading, small, small_wrapped};
 
-/// What the lanes of a topic show of transactions.
-pub fn shown<'a>(scene: &Scene<'_>, picture: &'a ClusterSnapshot, topic: &str) -> Transactions<'a> {
-    let chosen = match &scene.state.selection {
-        Selection::Transaction(id) => picture.transaction(id).map(|one| one.producer_id),
-        Selection::Stray(producer) => Some(*producer),
+/// The transaction data that a topic's lanes show.
+pub fn lane_transactions<'a>(
+    view: &ViewContext<'_>,
+    snapshot: &'a ClusterSnapshot,
+    topic: &str,
+) -> TransactionOverlay<'a> {
+    let selected_producer = match &view.state.selection {
+        SelectedItem::Transaction(id) => snapshot.transaction(id).map(|one| one.producer_id),
+        SelectedItem::OrphanedTransaction(producer) => Some(*producer),
         _ => None,
     };
-    Transactions {
-        producers: Producers::of(picture),
-        now: scene.now,
-        seen_by: scene.state.choices(topic).seen_by,
-        readers: isolation::readers(picture, topic, READERS),
-        chosen,
+    TransactionOverlay {
+        producers: TransactionsByProducer::new(snapshot),
+        now: view.now,
+        seen_by: view.state.topic_options(topic).seen_by,
+        groups: isolation::consuming_groups(snapshot, topic, MAX_GROUP_BARS),
+        selected: selected_producer,
     }
 }
 
-/// What readers of committed records wait for, as sentences.
-pub fn describe(topic: &TopicSnapshot, shown: &Transactions<'_>) -> String {
+/// Describes, for each partition, the transaction that `read_committed` consumers are waiting for.
+pub fn describe(topic: &TopicSnapshot, txns: &TransactionOverlay<'_>) -> String {
     let mut text = String::new();
     for partition in &topic.partitions {
-        if let Some(holder) = holder(partition) {
+        if let Some(holder) = blocking_transaction(partition) {
             text.push_str(&format!(
                 " Partition {}: last stable offset {} waits for {}.",
                 partition.index,
                 format::signed(partition.last_stable.0),
-                shown.producers.name(holder.producer_id)
+                txns.producers.name(holder.producer_id)
             ));
         }
     }
     text
 }
 
-/// Selects what was clicked, or says what it is.
-pub fn answer(
-    scene: &mut Scene<'_>,
+/// Selects what was clicked, and shows a tooltip for it.
+pub fn handle_click_and_hover(
+    view: &mut ViewContext<'_>,
     topic: &TopicSnapshot,
     response: &Response,
-    (index, extra): (PartitionIndex, Extra),
-    shown: &Transactions<'_>,
+    (index, extra): (PartitionIndex, LaneHotspot),
+    txns: &TransactionOverlay<'_>,
 ) {
     let Some(partition) = topic.partition(index) else {
         return;
@@ -62,62 +68,69 @@ pub fn answer(
     response.ctx.set_cursor_icon(egui::CursorIcon::PointingHand);
     if response.clicked() {
         let selection = match extra {
-            Extra::Transaction(producer, first) => {
-                selection(scene, topic, (index, first), producer, shown)
+            LaneHotspot::Transaction(producer, first) => {
+                transaction_selection(view, topic, (index, first), producer, txns)
             }
-            Extra::Reader(nth) => shown.readers.get(nth).map_or(Selection::Nothing, |reader| {
-                Selection::Group(reader.group.to_owned())
-            }),
-            Extra::Stable => match holder(partition) {
-                Some(open) => selection(scene, topic, (index, open.first), open.producer_id, shown),
-                None => Selection::Partition(topic.name.clone(), index),
+            LaneHotspot::GroupBar(nth) => txns
+                .groups
+                .get(nth)
+                .map_or(SelectedItem::Nothing, |reader| {
+                    SelectedItem::Group(reader.group.to_owned())
+                }),
+            LaneHotspot::LastStableOffset => match blocking_transaction(partition) {
+                Some(open) => {
+                    transaction_selection(view, topic, (index, open.first), open.producer_id, txns)
+                }
+                None => SelectedItem::Partition(topic.name.clone(), index),
             },
         };
-        scene.state.select(selection);
+        view.state.select(selection);
     }
-    let lane = scene.picture.lane(&topic.name, index);
+    let lane = view.snapshot.lane(&topic.name, index);
     response.clone().on_hover_ui_at_pointer(|ui| match extra {
-        Extra::Transaction(producer, first) => {
-            transaction(ui, partition, lane, (producer, first), shown);
+        LaneHotspot::Transaction(producer, first) => {
+            draw_transaction_tooltip(ui, partition, lane, (producer, first), txns);
         }
-        Extra::Reader(nth) => {
-            if let Some(reader) = shown.readers.get(nth) {
-                given(ui, topic, partition, lane, reader);
+        LaneHotspot::GroupBar(nth) => {
+            if let Some(reader) = txns.groups.get(nth) {
+                draw_group_tooltip(ui, topic, partition, lane, reader);
             }
         }
-        Extra::Stable => stable(ui, partition, shown),
+        LaneHotspot::LastStableOffset => draw_lso_tooltip(ui, partition, txns),
     });
 }
 
-/// What leads to a transaction: its id, what nobody knows any more, or else its first record.
-fn selection(
-    scene: &Scene<'_>,
+/// The selection for a transaction: its transactional id, its producer if no coordinator knows it any more, or else its
+/// first record.
+fn transaction_selection(
+    view: &ViewContext<'_>,
     topic: &TopicSnapshot,
     (index, first): (PartitionIndex, Offset),
     producer: ProducerId,
-    shown: &Transactions<'_>,
-) -> Selection {
-    let open = transactions::open(scene.picture, scene.now);
-    let is_stray = |one: &transactions::Open<'_>| {
-        let here =
-            |place: &transactions::Place<'_>| place.topic == topic.name && place.partition == index;
-        one.producer_id == producer && one.is_stray() && one.places.iter().any(here)
+    txns: &TransactionOverlay<'_>,
+) -> SelectedItem {
+    let open = transactions::open_transactions(view.snapshot, view.now);
+    let is_stray = |one: &transactions::OpenTransactionInfo<'_>| {
+        let here = |place: &transactions::TransactionPartitionRef<'_>| {
+            place.topic == topic.name && place.partition == index
+        };
+        one.producer_id == producer && one.is_orphaned() && one.partitions.iter().any(here)
     };
-    match shown.producers.get(producer) {
-        _ if open.iter().any(is_stray) => Selection::Stray(producer),
-        Some(known) => Selection::Transaction(known.id.clone()),
-        None => Selection::Record(topic.name.clone(), index, first),
+    match txns.producers.get(producer) {
+        _ if open.iter().any(is_stray) => SelectedItem::OrphanedTransaction(producer),
+        Some(known) => SelectedItem::Transaction(known.id.clone()),
+        None => SelectedItem::Record(topic.name.clone(), index, first),
     }
 }
 
-fn transaction(
+fn draw_transaction_tooltip(
     ui: &mut Ui,
     partition: &PartitionSnapshot,
-    lane: Option<&Lane>,
+    lane: Option<&RecordLane>,
     (producer, first): (ProducerId, Offset),
-    shown: &Transactions<'_>,
+    txns: &TransactionOverlay<'_>,
 ) {
-    let name = shown.producers.name(producer);
+    let name = txns.producers.name(producer);
     let begins = |span: &&TransactionSpan| {
         let begun = span.batches.first().map(|(from, _)| *from);
         span.producer_id == producer && begun == Some(first)
@@ -129,12 +142,12 @@ fn transaction(
         small(ui, &format!("producer {producer} · from offset {from} on"));
         return;
     };
-    heading(ui, &format!("{name}, {}", outcome_word(span.outcome)));
+    heading(ui, &format!("{name}, {}", outcome_label(span.outcome)));
     small(
         ui,
         &format!("producer {producer} · epoch {}", span.producer_epoch),
     );
-    let count = format::counted(records(lane, span), "record");
+    let count = format::pluralize(span_record_count(lane, span), "record");
     let from = format::signed(first.0);
     let ends = match span.marker {
         Some(marker) => format!("marker at {}", format::signed(marker.0)),
@@ -142,19 +155,19 @@ fn transaction(
     };
     small(ui, &format!("{count} here, from offset {from} on · {ends}"));
     if span.outcome == TransactionOutcome::Open
-        && holder(partition).is_some_and(|open| open.producer_id == producer)
+        && blocking_transaction(partition).is_some_and(|open| open.producer_id == producer)
     {
         small(ui, "Readers of committed records wait for it here.");
     }
 }
 
-/// What a group was given of the records in the lane, and why not of the others.
-fn given(
+/// Shows how many of the lane's records a group has received, and why it has not received the others.
+fn draw_group_tooltip(
     ui: &mut Ui,
     topic: &TopicSnapshot,
     partition: &PartitionSnapshot,
-    lane: Option<&Lane>,
-    reader: &Reader<'_>,
+    lane: Option<&RecordLane>,
+    reader: &ConsumingGroup<'_>,
 ) {
     heading(ui, &format!("Group {}", reader.group));
     let level = match reader.level {
@@ -174,20 +187,23 @@ fn given(
         return;
     };
     let level = reader.level.unwrap_or(Isolation::ReadUncommitted);
-    let kept = Kept::from(partition, Some(lane), level);
-    let given = Given::of(lane, lane.from..lane.to, *committed, &kept);
-    let all = format::counted(given.all(), "record");
+    let kept = IsolationFilter::new(partition, Some(lane), level);
+    let given = DeliveryCounts::count(lane, lane.from..lane.to, *committed, &kept);
+    let all = format::pluralize(given.total(), "record");
     small(
         ui,
-        &format!("given {} of the newest {all}", format::count(given.given)),
+        &format!(
+            "given {} of the newest {all}",
+            format::count(given.delivered)
+        ),
     );
     for (number, why) in [
         (given.aborted, "kept from it: aborted"),
         (
-            given.waiting,
+            given.unreadable,
             "wait for an open transaction or for replicas",
         ),
-        (given.to_come, "to come"),
+        (given.pending, "to come"),
     ] {
         if number > 0 {
             small(ui, &format!("{} {why}", format::count(number)));
@@ -195,20 +211,20 @@ fn given(
     }
 }
 
-fn stable(ui: &mut Ui, partition: &PartitionSnapshot, shown: &Transactions<'_>) {
+fn draw_lso_tooltip(ui: &mut Ui, partition: &PartitionSnapshot, txns: &TransactionOverlay<'_>) {
     let at = format::signed(partition.last_stable.0);
     heading(ui, &format!("Last stable offset {at}"));
-    let holder = holder(partition);
+    let holder = blocking_transaction(partition);
     let who = holder.map_or_else(
         || "a transaction".to_owned(),
-        |open| shown.producers.name(open.producer_id),
+        |open| txns.producers.name(open.producer_id),
     );
     let behind = partition.high_watermark - partition.last_stable;
     small_wrapped(
         ui,
         &format!(
             "Consumers that read committed records only are given nothing from here on until {who} has ended: {} wait.",
-            format::counted(behind.unsigned_abs(), "offset")
+            format::pluralize(behind.unsigned_abs(), "offset")
         ),
     );
 }

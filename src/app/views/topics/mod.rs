@@ -1,17 +1,18 @@
-//! Topics: the list of all, and one topic's page with its log lanes, records, segments and settings.
+//! The Topics view: the list of topics, and a topic's page with its log lanes, records, segments and settings.
 //!
-//! Guarantees: what a frame costs depends on what is visible, not on how many topics or records there
-//! are. Asks pictures only for the records that are drawn.
+//! Guarantees: the cost of a frame depends on what is visible, not on how many topics or records there are. Only the
+//! records that are drawn are requested for the snapshots.
 
 use egui::Ui;
-pub use page::stepped;
+pub use page::step_index;
 
-use super::View;
-use crate::scene::Scene;
+use super::MainView;
 use crate::state::ViewKey;
+use crate::view_context::ViewContext;
 
 mod cleaning;
 mod config;
+mod isolation_selector;
 mod list;
 mod log;
 mod log_legend;
@@ -19,18 +20,16 @@ mod log_tooltip;
 mod log_transactions;
 mod page;
 mod records;
-mod seen_by;
 mod segments;
 mod transactions;
 
-/// The Topics view.
 #[derive(Default)]
-pub struct Topics {
+pub struct TopicsView {
     list: list::TopicList,
     page: page::TopicPage,
 }
 
-impl View for Topics {
+impl MainView for TopicsView {
     fn key(&self) -> ViewKey {
         ViewKey::Topics
     }
@@ -39,36 +38,36 @@ impl View for Topics {
         "Topics"
     }
 
-    fn live(&self, scene: &Scene<'_>) -> String {
-        if scene.remote().is_some_and(|remote| remote.listed.is_none()) {
+    fn nav_count(&self, view: &ViewContext<'_>) -> String {
+        if view.remote().is_some_and(|remote| remote.listed.is_none()) {
             return String::new();
         }
-        let internal = scene.state.remembered.internal_topics;
+        let internal = view.state.preferences.internal_topics;
         let shown = if internal {
-            scene.picture.topics.len()
+            view.snapshot.topics.len()
         } else {
-            scene.census().topics
+            view.partition_stats().topics
         };
         crate::format::count(shown as u64)
     }
 
-    fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
-        let open = scene.state.open_topic.clone();
-        match open.as_deref().and_then(|name| scene.topic(name)) {
-            Some(topic) => self.page.draw(ui, scene, &topic),
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let open = view.state.open_topic.clone();
+        match open.as_deref().and_then(|name| view.topic(name)) {
+            Some(topic) => self.page.draw(ui, view, &topic),
             None => {
-                // A topic deleted while its page was open leaves its list entry's place. In the past it may not have
-                // been there yet: its page waits for the way back.
-                if scene.present.is_none() {
-                    scene.state.open_topic = None;
-                    self.page.close(scene);
+                // If the open topic was deleted, go back to the list. In a past snapshot the topic may not exist yet,
+                // so its page stays open until the user returns to the present.
+                if view.present.is_none() {
+                    view.state.open_topic = None;
+                    self.page.close(view);
                 }
-                self.list.draw(ui, scene);
+                self.list.draw(ui, view);
             }
         }
     }
 
-    fn hidden(&mut self, scene: &mut Scene<'_>) {
-        self.page.hidden(scene);
+    fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
+        self.page.on_hidden(view);
     }
 }

@@ -9,29 +9,29 @@ use super::config::ConfigTab;
 use super::log::LogTab;
 use super::records::RecordsTab;
 use super::segments::SegmentsTab;
-use super::{seen_by, transactions};
+use super::{isolation_selector, transactions};
 use crate::actions::copying::{SLICE, can_copy};
 use crate::actions::transfers::{can_export, can_import};
 use crate::format;
-use crate::input::dropping::takes_files;
-use crate::query::cleaning::{dirtiest, is_compacted, is_deleting, percent};
-use crate::query::transactions::settled_in;
-use crate::scene::Scene;
-use crate::state::{CopyStart, Dialog, Selection, TopicTab};
-use crate::theme::{self, Theme, space};
-use crate::views::partitions::{self, About};
+use crate::input::file_drop::register_drop_target;
+use crate::query::compaction::{is_compacted, is_deleting, max_dirty_ratio, percent};
+use crate::query::transactions::count_notable_in;
+use crate::state::{CopyDialogMode, DialogKind, SelectedItem, TopicTab};
+use crate::theme::{self, ColorTheme, space};
+use crate::view_context::ViewContext;
+use crate::views::partitions::{self, PartitionTableKind};
 use crate::widgets::{
-    button, danger_button, elided, fitting, key_legend, muted, primary_button, small_wrapped, tabs,
-    unless,
+    button, button_unless, danger_button, elided, first_that_fits, key_legend, muted,
+    primary_button, small_wrapped, tabs,
 };
 
-/// Part of the line beside the tabs that the legend of keys may take.
+/// The share of the line beside the tabs that the key legend may take.
 const LEGEND_SHARE: f32 = 0.6;
 
 /// What each tab keeps from frame to frame.
 #[derive(Default)]
 pub struct TopicPage {
-    shown: Option<String>,
+    topic_name: Option<String>,
     log: LogTab,
     records: RecordsTab,
     segments: SegmentsTab,
@@ -40,16 +40,16 @@ pub struct TopicPage {
 
 impl TopicPage {
     /// Draws the page into the rest of the space.
-    pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, topic: &Arc<TopicSnapshot>) {
-        scene.sight_topic(&topic.name);
-        if self.shown.as_deref() != Some(&topic.name) {
-            self.close(scene);
-            self.shown = Some(topic.name.clone());
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
+        view.mark_topic_visible(&topic.name);
+        if self.topic_name.as_deref() != Some(&topic.name) {
+            self.close(view);
+            self.topic_name = Some(topic.name.clone());
         }
-        takes_files(ui, ui.available_rect_before_wrap(), &topic.name);
-        head(ui, scene, topic);
-        let mut choices = scene.state.choices(&topic.name);
-        let files = if scene.is_remote() {
+        register_drop_target(ui, ui.available_rect_before_wrap(), &topic.name);
+        draw_header(ui, view, topic);
+        let mut choices = view.state.topic_options(&topic.name);
+        let files = if view.is_remote() {
             "Partitions"
         } else {
             "Segments"
@@ -64,22 +64,22 @@ impl TopicPage {
         let line = ui
             .horizontal(|ui| {
                 if tabs(ui, &mut choices.tab, &all) {
-                    scene.state.set_choices(&topic.name, choices.clone());
+                    view.state.set_topic_options(&topic.name, choices.clone());
                 }
                 if choices.tab == TopicTab::Log {
                     let hint = self.log.hint(topic);
                     ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
                         if self.log.has_transactions() {
-                            seen_by::draw(ui, scene, &topic.name);
+                            isolation_selector::draw(ui, view, &topic.name);
                         }
-                        let has_room = ui.available_width() >= theme::lane::KEYS;
-                        if !scene.picture.lanes.is_empty() && has_room {
+                        let has_room = ui.available_width() >= theme::lane::KEY_LEGEND_MIN;
+                        if !view.snapshot.lanes.is_empty() && has_room {
                             let room = ui.available_width() * LEGEND_SHARE;
-                            key_legend(ui, &mut scene.state.record_keys, room);
+                            key_legend(ui, &mut view.state.key_palette, room);
                         }
-                        let color = Theme::of(ui).muted;
+                        let color = ColorTheme::of(ui).muted;
                         let room = ui.available_width() - space::S;
-                        let galley = fitting(ui, &hint, theme::small(), color, room);
+                        let galley = first_that_fits(ui, &hint, theme::small(), color, room);
                         ui.add(egui::Label::new(galley));
                     });
                 }
@@ -88,42 +88,44 @@ impl TopicPage {
             .rect;
         let across = ui.max_rect().x_range();
         ui.painter()
-            .hline(across, line.bottom(), Theme::of(ui).hairline());
+            .hline(across, line.bottom(), ColorTheme::of(ui).hairline());
         ui.add_space(space::XS);
         match choices.tab {
-            TopicTab::Log => self.log.draw(ui, scene, topic),
-            TopicTab::Records => self.records.draw(ui, scene, topic),
-            TopicTab::Transactions => transactions::draw(ui, scene, topic),
-            TopicTab::Segments if scene.is_remote() => {
-                partitions::draw(ui, scene, About::Logs, topic.partitions.len(), |index| {
-                    Some((topic.name.as_str(), topic.partitions.get(index)?))
-                })
-            }
-            TopicTab::Segments => self.segments.draw(ui, scene, topic),
-            TopicTab::Config => self.config.draw(ui, scene, topic),
+            TopicTab::Log => self.log.draw(ui, view, topic),
+            TopicTab::Records => self.records.draw(ui, view, topic),
+            TopicTab::Transactions => transactions::draw(ui, view, topic),
+            TopicTab::Segments if view.is_remote() => partitions::draw(
+                ui,
+                view,
+                PartitionTableKind::Logs,
+                topic.partitions.len(),
+                |index| Some((topic.name.as_str(), topic.partitions.get(index)?)),
+            ),
+            TopicTab::Segments => self.segments.draw(ui, view, topic),
+            TopicTab::Config => self.config.draw(ui, view, topic),
         }
         if choices.tab != TopicTab::Records {
-            self.records.leave(scene);
+            self.records.stop_search(view);
         }
     }
 
     /// Ends the search while another view is shown.
-    pub fn hidden(&mut self, scene: &mut Scene<'_>) {
-        self.records.leave(scene);
+    pub fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
+        self.records.stop_search(view);
     }
 
     /// Forgets the topic shown so far and ends its search.
-    pub fn close(&mut self, scene: &mut Scene<'_>) {
-        if self.shown.is_none() {
+    pub fn close(&mut self, view: &mut ViewContext<'_>) {
+        if self.topic_name.is_none() {
             return;
         }
-        self.records.leave(scene);
+        self.records.stop_search(view);
         *self = TopicPage::default();
     }
 }
 
 /// The row to select when the selection moves by `step` among `count` rows (at least one).
-pub fn stepped(selected: Option<usize>, step: i32, count: usize) -> usize {
+pub fn step_index(selected: Option<usize>, step: i32, count: usize) -> usize {
     let last = count.saturating_sub(1);
     match selected {
         None if step < 0 => last,
@@ -133,14 +135,17 @@ pub fn stepped(selected: Option<usize>, step: i32, count: usize) -> usize {
 }
 
 /// The facts beside the title, with how many transactions are open.
-fn facts(topic: &TopicSnapshot, open: u64) -> String {
+fn summary_text(topic: &TopicSnapshot, open: u64) -> String {
     let config = |name: &str| topic.config(name).map(|config| config.value.as_str());
     let mut facts = Vec::new();
-    // First, because a narrow window cuts the line's end off.
+    // This comes first, because a narrow window truncates the end of the line.
     if open > 0 {
-        facts.push(format!("{} open", format::counted(open, "transaction")));
+        facts.push(format!("{} open", format::pluralize(open, "transaction")));
     }
-    facts.push(format::counted(topic.partitions.len() as u64, "partition"));
+    facts.push(format::pluralize(
+        topic.partitions.len() as u64,
+        "partition",
+    ));
     facts.push(format!("replication {}", topic.replication_factor));
     if topic.replication_factor > 1
         && let Some(least) = config("min.insync.replicas")
@@ -159,55 +164,58 @@ fn facts(topic: &TopicSnapshot, open: u64) -> String {
     if let Some(policy) = config("cleanup.policy") {
         facts.push(policy.to_owned());
     }
-    if let Some(share) = dirtiest(topic) {
+    if let Some(share) = max_dirty_ratio(topic) {
         facts.push(format!("{} dirty", percent(share)));
     }
     facts.join(" · ")
 }
 
-fn head(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) {
+fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
     ui.horizontal(|ui| {
-        let color = Theme::of(ui).text;
-        let name_room = (ui.available_width() * 0.45).max(theme::size::COLUMN_LEAST);
+        let color = ColorTheme::of(ui).text;
+        let name_room = (ui.available_width() * 0.45).max(theme::size::COLUMN_MIN);
         let name = elided(ui, &topic.name, theme::title(), color, name_room);
-        let cut = name.elided;
+        let is_truncated = name.elided;
         let response = ui.add(egui::Label::new(name));
-        if cut {
+        if is_truncated {
             response.on_hover_text(&topic.name);
         }
         ui.add_space(space::XS);
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
-            actions(ui, scene, topic);
+            draw_actions(ui, view, topic);
             ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
-                let open = settled_in(scene.picture, topic, scene.now);
-                let text = facts(topic, open);
-                let muted_ink = Theme::of(ui).muted;
-                let galley = elided(ui, &text, theme::body(), muted_ink, ui.available_width());
+                let open = count_notable_in(view.snapshot, topic, view.now);
+                let text = summary_text(topic, open);
+                let muted_color = ColorTheme::of(ui).muted;
+                let galley = elided(ui, &text, theme::body(), muted_color, ui.available_width());
                 ui.add(egui::Label::new(galley));
             });
         });
     });
-    if lies_elsewhere(scene.picture, topic) {
-        small_wrapped(ui, ELSEWHERE);
+    if has_keys_from_other_partitioner(view.snapshot, topic) {
+        small_wrapped(ui, OTHER_PARTITIONER_NOTE);
     }
-    if scene.is_deleting(&topic.name) {
+    if view.is_deleting(&topic.name) {
         ui.horizontal(|ui| {
             muted(ui, "This topic is being deleted.");
-            if scene.abilities.undo_delete && button(ui, "Undo").clicked() {
+            if view.abilities.undo_delete && button(ui, "Undo").clicked() {
                 let name = topic.name.clone();
-                scene.send(Command::UndoDelete { name });
+                view.send(Command::UndoDelete { name });
             }
         });
     }
 }
 
-const ELSEWHERE: &str = "Some keys lie where Java's partitioner (murmur2) would not put them: clients built on librdkafka \
+const OTHER_PARTITIONER_NOTE: &str = "Some keys lie where Java's partitioner (murmur2) would not put them: clients built on librdkafka \
 choose by CRC-32 unless partitioner=murmur2_random is set. Partitions added later do the same.";
 
-/// Whether records are in sight whose key the Java client would have sent to another partition.
-fn lies_elsewhere(picture: &ClusterSnapshot, topic: &TopicSnapshot) -> bool {
+/// Whether any visible record has a key that the Java client would have sent to another partition.
+fn has_keys_from_other_partitioner(snapshot: &ClusterSnapshot, topic: &TopicSnapshot) -> bool {
     let count = u32::try_from(topic.partitions.len()).unwrap_or(0).max(1);
-    let mut lanes = picture.lanes.iter().filter(|lane| lane.topic == topic.name);
+    let mut lanes = snapshot
+        .lanes
+        .iter()
+        .filter(|lane| lane.topic == topic.name);
     lanes.any(|lane| {
         let own = u32::try_from(lane.partition.0).unwrap_or(0);
         let mut hashes = lane.cells.iter().filter_map(|cell| cell.key_hash);
@@ -215,88 +223,92 @@ fn lies_elsewhere(picture: &ClusterSnapshot, topic: &TopicSnapshot) -> bool {
     })
 }
 
-/// The buttons that change the topic; true when one was clicked.
-fn changes(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) -> bool {
-    let partitions = unless(ui, scene.locked(), button, "Add partitions").clicked();
+/// Draws the buttons that change the topic. Returns true if one was clicked.
+fn draw_change_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) -> bool {
+    let partitions = button_unless(ui, view.read_only_reason(), button, "Add partitions").clicked();
     if partitions {
-        scene.state.dialog = Some(Dialog::AddPartitions(topic.name.clone()));
+        view.state.dialog = Some(DialogKind::AddPartitions(topic.name.clone()));
     }
-    let settings = unless(ui, scene.locked(), button, "Settings").clicked();
+    let settings = button_unless(ui, view.read_only_reason(), button, "Settings").clicked();
     if settings {
-        scene.state.dialog = Some(Dialog::TopicSettings(topic.name.clone()));
+        view.state.dialog = Some(DialogKind::TopicSettings(topic.name.clone()));
     }
     partitions || settings
 }
 
 /// The menu's entries that copy the topic.
-fn copies(ui: &mut Ui, scene: &mut Scene<'_>, topic: &str) {
+fn draw_copy_entries(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
     for (text, start) in [
         (
             "Move to another cluster",
-            CopyStart::Move(Some(topic.to_owned())),
+            CopyDialogMode::Move(Some(topic.to_owned())),
         ),
-        (SLICE, CopyStart::Slice(topic.to_owned())),
+        (SLICE, CopyDialogMode::Slice(topic.to_owned())),
     ] {
         if button(ui, text).clicked() {
-            scene.state.dialog = Some(Dialog::Copy(start));
+            view.state.dialog = Some(DialogKind::Copy(start));
             ui.close();
         }
     }
 }
 
-/// The page's buttons, from the right. Where there is little room, some are in the menu.
-fn actions(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) {
+/// Draws the page's buttons, from right to left. If space is short, some move into the menu.
+fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
     let has_room = ui.available_width() >= theme::size::TOPIC_ACTIONS;
-    if scene.shows_changes() && unless(ui, scene.locked(), primary_button, "Produce").clicked() {
-        scene.state.produce_into(&topic.name);
+    if view.shows_write_controls()
+        && button_unless(ui, view.read_only_reason(), primary_button, "Produce").clicked()
+    {
+        view.state.produce_into(&topic.name);
     }
-    if scene.shows_changes() && unless(ui, scene.locked(), button, "Consume").clicked() {
-        scene.state.consume_from(&topic.name);
+    if view.shows_write_controls()
+        && button_unless(ui, view.read_only_reason(), button, "Consume").clicked()
+    {
+        view.state.consume_from(&topic.name);
     }
-    if !scene.shows_changes() {
+    if !view.shows_write_controls() {
         return;
     }
     if has_room {
-        changes(ui, scene, topic);
+        draw_change_buttons(ui, view, topic);
     }
     ui.menu_button("More", |ui| {
-        if !has_room && changes(ui, scene, topic) {
+        if !has_room && draw_change_buttons(ui, view, topic) {
             ui.close();
         }
-        if can_copy(scene) && !topic.internal {
-            copies(ui, scene, &topic.name);
+        if can_copy(view) && !topic.internal {
+            draw_copy_entries(ui, view, &topic.name);
         }
-        if (can_import(scene) || scene.locked().is_some())
+        if (can_import(view) || view.read_only_reason().is_some())
             && !topic.internal
-            && unless(ui, scene.locked(), button, "Import records").clicked()
+            && button_unless(ui, view.read_only_reason(), button, "Import records").clicked()
         {
-            scene.state.dialog = Some(Dialog::ImportRecords(None, Some(topic.name.clone())));
+            view.state.dialog = Some(DialogKind::ImportRecords(None, Some(topic.name.clone())));
             ui.close();
         }
-        if can_export(scene) && button(ui, "Export records").clicked() {
-            scene.state.dialog = Some(Dialog::ExportRecords(topic.name.clone(), None));
+        if can_export(view) && button(ui, "Export records").clicked() {
+            view.state.dialog = Some(DialogKind::ExportRecords(topic.name.clone(), None));
             ui.close();
         }
-        if !scene.is_remote() && is_compacted(topic) && button(ui, "Compact now").clicked() {
-            scene.state.dialog = Some(Dialog::CompactNow(topic.name.clone()));
+        if !view.is_remote() && is_compacted(topic) && button(ui, "Compact now").clicked() {
+            view.state.dialog = Some(DialogKind::CompactNow(topic.name.clone()));
             ui.close();
         }
-        if !scene.is_remote() && is_deleting(topic) && button(ui, "Apply retention").clicked() {
-            scene.state.dialog = Some(Dialog::ApplyRetention(topic.name.clone()));
+        if !view.is_remote() && is_deleting(topic) && button(ui, "Apply retention").clicked() {
+            view.state.dialog = Some(DialogKind::ApplyRetention(topic.name.clone()));
             ui.close();
         }
-        if unless(ui, scene.locked(), button, "Empty topic").clicked() {
-            scene.state.dialog = Some(Dialog::EmptyTopic(topic.name.clone()));
+        if button_unless(ui, view.read_only_reason(), button, "Empty topic").clicked() {
+            view.state.dialog = Some(DialogKind::EmptyTopic(topic.name.clone()));
             ui.close();
         }
-        if unless(ui, scene.locked(), danger_button, "Delete topic").clicked() {
-            scene.send(Command::DeleteTopic {
+        if button_unless(ui, view.read_only_reason(), danger_button, "Delete topic").clicked() {
+            view.send(Command::DeleteTopic {
                 name: topic.name.clone(),
                 now: false,
             });
-            if !scene.is_asking() {
-                scene.state.select(Selection::Nothing);
-                scene.state.open_topic = None;
+            if !view.is_awaiting_confirmation() {
+                view.state.select(SelectedItem::Nothing);
+                view.state.open_topic = None;
             }
             ui.close();
         }
@@ -306,7 +318,7 @@ fn actions(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) {
 #[cfg(test)]
 mod tests {
     use klar_base::ids::{Offset, PartitionIndex};
-    use klar_inspect::{Cell, CellKind, Lane, PartitionSnapshot};
+    use klar_inspect::{CellKind, PartitionSnapshot, RecordCell, RecordLane};
 
     use super::*;
 
@@ -317,13 +329,13 @@ mod tests {
             partitions: vec![PartitionSnapshot::default(); 10],
             ..TopicSnapshot::default()
         };
-        let lane = |partition| Lane {
+        let lane = |partition| RecordLane {
             transactions: Vec::new(),
             topic: "orders".into(),
             partition: PartitionIndex(partition),
             from: Offset(0),
             to: Offset(1),
-            cells: vec![Cell {
+            cells: vec![RecordCell {
                 offset: Offset(0),
                 key_hash: Some(klar_base::ids::murmur2(b"abc")),
                 bytes: 3,
@@ -333,25 +345,25 @@ mod tests {
             keys: Vec::new(),
         };
         let elsewhere = |partition| {
-            let picture = ClusterSnapshot {
+            let snapshot = ClusterSnapshot {
                 lanes: vec![Arc::new(lane(partition))],
                 ..ClusterSnapshot::default()
             };
-            lies_elsewhere(&picture, &topic)
+            has_keys_from_other_partitioner(&snapshot, &topic)
         };
         assert!(!elsewhere(7), "where murmur2 puts abc");
         assert!(elsewhere(8), "where CRC-32 does");
     }
 
     #[test]
-    fn open_transactions_come_first_where_a_line_is_cut() {
+    fn open_transactions_come_first_in_the_summary() {
         let topic = TopicSnapshot::default();
-        let shown = facts(&topic, 1);
+        let shown = summary_text(&topic, 1);
         assert!(
             shown.starts_with("1 transaction open · 0 partitions"),
             "{shown}"
         );
-        let shown = facts(&topic, 0);
+        let shown = summary_text(&topic, 0);
         assert!(shown.starts_with("0 partitions · "), "{shown}");
     }
 
@@ -365,7 +377,7 @@ mod tests {
             (Some(0), -1, 3, 0),
             (Some(9), 1, 3, 2),
         ] {
-            assert_eq!(stepped(selected, step, count), expected);
+            assert_eq!(step_index(selected, step, count), expected);
         }
     }
 }

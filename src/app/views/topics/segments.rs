@@ -1,5 +1,5 @@
-//! The Segments tab: each partition's files on disk, and one of them opened up: its batches, its
-//! offset index and its time index.
+//! The Segments tab: each partition's segment files, and the contents of one segment: its batches, its offset index and
+//! its time index.
 
 use std::sync::Arc;
 
@@ -11,49 +11,51 @@ use klar_inspect::{
 };
 
 use super::cleaning;
-use super::page::stepped;
+use super::page::step_index;
 use crate::format;
-use crate::scene::Scene;
-use crate::state::{Selection, TopicTab};
-use crate::theme::{self, Theme, size, space};
-use crate::widgets::{Cell, Column, DataTable, TableRows, choices, empty, heading, muted, small};
+use crate::state::{SelectedItem, TopicTab};
+use crate::theme::{self, ColorTheme, size, space};
+use crate::view_context::ViewContext;
+use crate::widgets::{
+    DataTable, TableCell, TableColumn, TableRows, choices, heading, muted, placeholder, small,
+};
 
-const SEGMENTS: [Column; 7] = [
-    Column::text("file"),
-    Column::number("p", 24.0),
-    Column::number("offsets", 152.0),
-    Column::number("size", 64.0),
-    Column::number("index", 48.0),
-    Column::number("time index", 64.0),
-    Column::number("newest", 116.0),
+const SEGMENT_COLUMNS: [TableColumn; 7] = [
+    TableColumn::text("file"),
+    TableColumn::number("p", 24.0),
+    TableColumn::number("offsets", 152.0),
+    TableColumn::number("size", 64.0),
+    TableColumn::number("index", 48.0),
+    TableColumn::number("time index", 64.0),
+    TableColumn::number("newest", 116.0),
 ];
 
-const BATCHES: [Column; 8] = [
-    Column::number("position", 76.0),
-    Column::number("offsets", 132.0),
-    Column::number("records", 52.0),
-    Column::number("size", 64.0),
-    Column::fixed("compression", 76.0),
-    Column::number("epoch", 40.0),
-    Column::text("producer"),
-    Column::fixed("CRC-32C", 92.0),
+const BATCH_COLUMNS: [TableColumn; 8] = [
+    TableColumn::number("position", 76.0),
+    TableColumn::number("offsets", 132.0),
+    TableColumn::number("records", 52.0),
+    TableColumn::number("size", 64.0),
+    TableColumn::fixed("compression", 76.0),
+    TableColumn::number("epoch", 40.0),
+    TableColumn::text("producer"),
+    TableColumn::fixed("CRC-32C", 92.0),
 ];
 
-const INDEX: [Column; 3] = [
-    Column::number("entry", 64.0),
-    Column::number("offset", 120.0),
-    Column::number("position in file", 120.0),
+const INDEX_COLUMNS: [TableColumn; 3] = [
+    TableColumn::number("entry", 64.0),
+    TableColumn::number("offset", 120.0),
+    TableColumn::number("position in file", 120.0),
 ];
 
-const TIME_INDEX: [Column; 3] = [
-    Column::number("entry", 64.0),
-    Column::number("timestamp", 180.0),
-    Column::number("offset", 120.0),
+const TIME_INDEX_COLUMNS: [TableColumn; 3] = [
+    TableColumn::number("entry", 64.0),
+    TableColumn::number("timestamp", 180.0),
+    TableColumn::number("offset", 120.0),
 ];
 
-/// What of an opened segment is listed.
+/// Which contents of the opened segment are listed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-enum Part {
+enum SegmentListing {
     #[default]
     Batches,
     Index,
@@ -63,16 +65,16 @@ enum Part {
 /// The tab's choices.
 #[derive(Default)]
 pub struct SegmentsTab {
-    part: Part,
-    /// First offset listed of the opened segment, when it was paged.
-    from: Option<(PartitionIndex, Offset, Offset)>,
-    /// The selection that was brought into sight last, among the files and among the batches.
-    revealed: Option<Selection>,
-    revealed_batch: Option<Selection>,
+    listing: SegmentListing,
+    /// The partition, the segment's base offset and the first listed offset, if the user has paged forward.
+    page_start: Option<(PartitionIndex, Offset, Offset)>,
+    /// The selection that was last scrolled into view, among the files and among the batches.
+    revealed: Option<SelectedItem>,
+    revealed_batch: Option<SelectedItem>,
 }
 
 /// All segments of a topic, partition by partition.
-fn all(topic: &TopicSnapshot) -> Vec<(&PartitionSnapshot, &SegmentSnapshot)> {
+fn all_segments(topic: &TopicSnapshot) -> Vec<(&PartitionSnapshot, &SegmentSnapshot)> {
     topic
         .partitions
         .iter()
@@ -81,8 +83,8 @@ fn all(topic: &TopicSnapshot) -> Vec<(&PartitionSnapshot, &SegmentSnapshot)> {
 }
 
 /// The opened segment: the selected one, that of the selected record, or a partition's newest.
-fn opened(
-    selection: &Selection,
+fn opened_segment(
+    selection: &SelectedItem,
     topic: &TopicSnapshot,
 ) -> Option<(PartitionIndex, SegmentSnapshot)> {
     let inside = selection.topic() == Some(&topic.name);
@@ -92,10 +94,10 @@ fn opened(
         None => topic.partitions.first(),
     }?;
     let segment = match selection {
-        Selection::Segment(_, _, base) if inside => {
+        SelectedItem::Segment(_, _, base) if inside => {
             partition.segments.iter().find(|s| s.base_offset == *base)
         }
-        Selection::Record(_, _, offset) if inside => partition
+        SelectedItem::Record(_, _, offset) if inside => partition
             .segments
             .iter()
             .rfind(|s| s.base_offset <= *offset),
@@ -106,58 +108,58 @@ fn opened(
 
 impl SegmentsTab {
     /// Draws the tab into the rest of the space: the files above, the opened one below.
-    pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, topic: &Arc<TopicSnapshot>) {
-        let segments = all(topic);
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
+        let segments = all_segments(topic);
         if segments.is_empty() {
             let sentence = "No segment files: this topic is not kept on disk.";
-            if empty(ui, sentence, Some("Show its log")) {
-                let mut choices = scene.state.choices(&topic.name);
+            if placeholder(ui, sentence, Some("Show its log")) {
+                let mut choices = view.state.topic_options(&topic.name);
                 choices.tab = TopicTab::Log;
-                scene.state.set_choices(&topic.name, choices);
+                view.state.set_topic_options(&topic.name, choices);
             }
             return;
         }
-        let selected = opened(&scene.state.selection, topic);
-        let reveal = self.revealed.as_ref() != Some(&scene.state.selection);
-        self.revealed = Some(scene.state.selection.clone());
-        summary(ui, topic, segments.len());
+        let selected = opened_segment(&view.state.selection, topic);
+        let reveal = self.revealed.as_ref() != Some(&view.state.selection);
+        self.revealed = Some(view.state.selection.clone());
+        draw_summary(ui, topic, segments.len());
         let partition = selected.as_ref().and_then(|(at, _)| topic.partition(*at));
         if let Some(partition) = partition {
-            cleaning::draw(ui, scene, topic, partition);
+            cleaning::draw(ui, view, topic, partition);
         }
         let room = ui.available_height();
         let rows = segments.len() as f32 * size::ROW + size::HEADER + space::S;
         let height = rows.min(room * 0.42);
         ui.allocate_ui(vec2(ui.available_width(), height), |ui| {
             ui.set_min_height(height);
-            files(ui, scene, topic, &segments, selected.as_ref(), reveal);
+            draw_files(ui, view, topic, &segments, selected.as_ref(), reveal);
         });
         ui.add_space(space::S);
         if let Some((partition, segment)) = selected {
-            self.open(ui, scene, topic, partition, &segment);
+            self.draw_opened_segment(ui, view, topic, partition, &segment);
         }
     }
 
-    fn open(
+    fn draw_opened_segment(
         &mut self,
         ui: &mut Ui,
-        scene: &mut Scene<'_>,
+        view: &mut ViewContext<'_>,
         topic: &TopicSnapshot,
         partition: PartitionIndex,
         segment: &SegmentSnapshot,
     ) {
         let base_offset = segment.base_offset;
         let paged = self
-            .from
+            .page_start
             .filter(|(p, base, _)| (*p, *base) == (partition, base_offset));
         let from = paged.map_or(base_offset, |(_, _, from)| from);
-        scene.focus.segment = Some(SegmentFocus {
+        view.focus.segment = Some(SegmentFocus {
             topic: topic.name.clone(),
             partition,
             base_offset,
             from,
         });
-        let detail = scene.picture.segment.clone().filter(|detail| {
+        let detail = view.snapshot.segment.clone().filter(|detail| {
             detail.topic == topic.name
                 && detail.partition == partition
                 && detail.base_offset == base_offset
@@ -174,26 +176,26 @@ impl SegmentsTab {
                     .collect();
                 parts.join(" · ")
             });
-            let missing = match scene.present {
+            let missing = match view.present {
                 Some(_) => "the window did not show its contents then",
                 None => "reading …",
             };
             muted(ui, files.as_deref().unwrap_or(missing));
         });
         let Some(detail) = detail else { return };
-        self.part_choice(ui, &detail, segment, partition, from);
-        match self.part {
-            Part::Batches => {
-                let reveal = self.revealed_batch.as_ref() != Some(&scene.state.selection);
-                self.revealed_batch = Some(scene.state.selection.clone());
-                batches(ui, scene, topic, &detail, reveal);
+        self.draw_listing_selector(ui, &detail, segment, partition, from);
+        match self.listing {
+            SegmentListing::Batches => {
+                let reveal = self.revealed_batch.as_ref() != Some(&view.state.selection);
+                self.revealed_batch = Some(view.state.selection.clone());
+                draw_batches(ui, view, topic, &detail, reveal);
             }
-            Part::Index => index(ui, &detail),
-            Part::TimeIndex => time_index(ui, &detail),
+            SegmentListing::Index => draw_offset_index(ui, &detail),
+            SegmentListing::TimeIndex => draw_time_index(ui, &detail),
         }
     }
 
-    fn part_choice(
+    fn draw_listing_selector(
         &mut self,
         ui: &mut Ui,
         detail: &SegmentDetail,
@@ -208,17 +210,17 @@ impl SegmentsTab {
                 format::count(detail.time_index.len() as u64)
             );
             let all = [
-                (Part::Batches, "Batches"),
-                (Part::Index, index.as_str()),
-                (Part::TimeIndex, times.as_str()),
+                (SegmentListing::Batches, "Batches"),
+                (SegmentListing::Index, index.as_str()),
+                (SegmentListing::TimeIndex, times.as_str()),
             ];
-            choices(ui, &mut self.part, &all);
-            if self.part != Part::Batches {
+            choices(ui, &mut self.listing, &all);
+            if self.listing != SegmentListing::Batches {
                 return;
             }
             if from > segment.base_offset && crate::widgets::button(ui, "From the start").clicked()
             {
-                self.from = None;
+                self.page_start = None;
             }
             if detail.more {
                 let next = detail.batches.last().map(|batch| batch.last_offset + 1);
@@ -226,14 +228,14 @@ impl SegmentsTab {
                 if let Some(next) = next
                     && crate::widgets::button(ui, &text).clicked()
                 {
-                    self.from = Some((partition, segment.base_offset, next));
+                    self.page_start = Some((partition, segment.base_offset, next));
                 }
             }
         });
     }
 }
 
-fn summary(ui: &mut Ui, topic: &TopicSnapshot, segments: usize) {
+fn draw_summary(ui: &mut Ui, topic: &TopicSnapshot, segments: usize) {
     let bytes: u64 = topic.partitions.iter().map(|p| p.bytes).sum();
     let index: u64 = topic
         .partitions
@@ -245,17 +247,17 @@ fn summary(ui: &mut Ui, topic: &TopicSnapshot, segments: usize) {
         ui,
         &format!(
             "{} in {} · {} of log · {} of indexes · the marked ones are appended to",
-            format::counted(segments as u64, "segment"),
-            format::counted(topic.partitions.len() as u64, "partition"),
+            format::pluralize(segments as u64, "segment"),
+            format::pluralize(topic.partitions.len() as u64, "partition"),
             format::bytes(bytes),
             format::bytes(index),
         ),
     );
 }
 
-fn files(
+fn draw_files(
     ui: &mut Ui,
-    scene: &mut Scene<'_>,
+    view: &mut ViewContext<'_>,
     topic: &TopicSnapshot,
     segments: &[(&PartitionSnapshot, &SegmentSnapshot)],
     selected: Option<&(PartitionIndex, SegmentSnapshot)>,
@@ -266,51 +268,51 @@ fn files(
             .iter()
             .position(|(p, s)| p.index == *partition && s.base_offset == segment.base_offset)
     });
-    let step = std::mem::take(&mut scene.state.row_step);
+    let step = std::mem::take(&mut view.state.row_step);
     if step != 0 {
-        at = Some(stepped(at, step, segments.len()));
+        at = Some(step_index(at, step, segments.len()));
     }
-    let table = DataTable::ruled(&SEGMENTS);
+    let table = DataTable::ruled(&SEGMENT_COLUMNS);
     table.header(ui);
     let rows = TableRows {
         count: segments.len(),
         selected: at,
-        reveal: reveal || step != 0,
-        pushed: 0,
+        scroll_to_selected: reveal || step != 0,
+        inserted_above: 0,
     };
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let clicked = table.scrolling_rows(ui, ("segments", &topic.name), &rows, |index| {
         let (partition, segment) = segments[index];
-        file_row(partition, segment, scene.now, theme)
+        fill_file_row(partition, segment, view.now, theme)
     });
     let chosen = clicked.or(at.filter(|_| step != 0));
     if let Some((partition, segment)) = chosen.and_then(|index| segments.get(index)) {
         let name = topic.name.clone();
-        let segment = Selection::Segment(name, partition.index, segment.base_offset);
-        scene.state.select(segment);
+        let segment = SelectedItem::Segment(name, partition.index, segment.base_offset);
+        view.state.select(segment);
     }
 }
 
-fn file_row(
+fn fill_file_row(
     partition: &PartitionSnapshot,
     segment: &SegmentSnapshot,
     now: Time,
-    theme: &Theme,
-) -> Vec<Cell> {
+    theme: &ColorTheme,
+) -> Vec<TableCell> {
     let name = format!("{:020}.log", segment.base_offset.0);
     vec![
-        Cell::mono(name).marked(segment.active.then_some(theme.accent)),
-        Cell::mono(partition.index.to_string()).color(theme.muted),
-        Cell::mono(range(segment.base_offset, segment.end_offset)),
-        Cell::mono(format::bytes(segment.bytes)),
-        Cell::mono(format::count(u64::from(segment.index_entries))).color(theme.muted),
-        Cell::mono(format::count(u64::from(segment.time_index_entries))).color(theme.muted),
-        Cell::mono(format::short_moment(now, segment.max_timestamp_ms)).color(theme.muted),
+        TableCell::mono(name).text_with_swatch(segment.active.then_some(theme.accent)),
+        TableCell::mono(partition.index.to_string()).color(theme.muted),
+        TableCell::mono(format_offset_range(segment.base_offset, segment.end_offset)),
+        TableCell::mono(format::bytes(segment.bytes)),
+        TableCell::mono(format::count(u64::from(segment.index_entries))).color(theme.muted),
+        TableCell::mono(format::count(u64::from(segment.time_index_entries))).color(theme.muted),
+        TableCell::mono(format::short_moment(now, segment.max_timestamp_ms)).color(theme.muted),
     ]
 }
 
-/// Offsets from the first to the last, or that there are none.
-fn range(first: Offset, end: Offset) -> String {
+/// Formats the first and last offset, or `empty`.
+fn format_offset_range(first: Offset, end: Offset) -> String {
     if end <= first {
         return "empty".to_owned();
     }
@@ -321,22 +323,22 @@ fn range(first: Offset, end: Offset) -> String {
     )
 }
 
-fn batches(
+fn draw_batches(
     ui: &mut Ui,
-    scene: &mut Scene<'_>,
+    view: &mut ViewContext<'_>,
     topic: &TopicSnapshot,
     detail: &SegmentDetail,
-    reveal: bool,
+    scroll_to_selected: bool,
 ) {
     if detail.batches.is_empty() {
         muted(ui, "No batches: the segment is empty.");
         return;
     }
-    strip(ui, detail);
-    let table = DataTable::ruled(&BATCHES);
+    draw_batch_strip(ui, detail);
+    let table = DataTable::ruled(&BATCH_COLUMNS);
     table.header(ui);
-    let selected = match &scene.state.selection {
-        Selection::Record(name, partition, offset)
+    let selected = match &view.state.selection {
+        SelectedItem::Record(name, partition, offset)
             if *name == topic.name && *partition == detail.partition =>
         {
             detail
@@ -349,41 +351,46 @@ fn batches(
     let rows = TableRows {
         count: detail.batches.len(),
         selected,
-        reveal,
-        pushed: 0,
+        scroll_to_selected,
+        inserted_above: 0,
     };
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let clicked = table.scrolling_rows(ui, "batches", &rows, |index| {
-        batch_row(&detail.batches[index], theme)
+        fill_batch_row(&detail.batches[index], theme)
     });
     if let Some(batch) = clicked.and_then(|index| detail.batches.get(index)) {
         let name = topic.name.clone();
-        scene
-            .state
-            .select(Selection::Record(name, detail.partition, batch.base_offset));
+        view.state.select(SelectedItem::Record(
+            name,
+            detail.partition,
+            batch.base_offset,
+        ));
     }
 }
 
-fn batch_row(batch: &BatchDetail, theme: &Theme) -> Vec<Cell> {
+fn fill_batch_row(batch: &BatchDetail, theme: &ColorTheme) -> Vec<TableCell> {
     let (crc, ink) = if batch.crc_ok {
         (format!("{:08x} ok", batch.crc), theme.ok)
     } else {
         (format!("{:08x} bad", batch.crc), theme.bad)
     };
     vec![
-        Cell::mono(format::count(batch.position)).color(theme.muted),
-        Cell::mono(range(batch.base_offset, batch.last_offset + 1)),
-        Cell::mono(batch.records.to_string()),
-        Cell::mono(format::bytes(u64::from(batch.bytes))),
-        Cell::mono(&*batch.compression).color(theme.muted),
-        Cell::mono(batch.leader_epoch.to_string()).color(theme.muted),
-        Cell::mono(producer(batch)).color(theme.muted),
-        Cell::mono(crc).color(ink),
+        TableCell::mono(format::count(batch.position)).color(theme.muted),
+        TableCell::mono(format_offset_range(
+            batch.base_offset,
+            batch.last_offset + 1,
+        )),
+        TableCell::mono(batch.records.to_string()),
+        TableCell::mono(format::bytes(u64::from(batch.bytes))),
+        TableCell::mono(&*batch.compression).color(theme.muted),
+        TableCell::mono(batch.leader_epoch.to_string()).color(theme.muted),
+        TableCell::mono(producer_text(batch)).color(theme.muted),
+        TableCell::mono(crc).color(ink),
     ]
 }
 
-/// Who wrote a batch, if it says so.
-fn producer(batch: &BatchDetail) -> String {
+/// A batch's producer id, epoch and sequence if it has them, and its flags.
+fn producer_text(batch: &BatchDetail) -> String {
     let mut parts = Vec::new();
     if batch.producer_id.0 >= 0 {
         parts.push(format!(
@@ -402,9 +409,9 @@ fn producer(batch: &BatchDetail) -> String {
     parts.join(" · ")
 }
 
-/// The listed batches side by side, as wide as they are large: where in the file they lie.
-fn strip(ui: &mut Ui, detail: &SegmentDetail) {
-    let theme = Theme::of(ui);
+/// Draws the listed batches side by side, each as wide as its size, to show where they are in the file.
+fn draw_batch_strip(ui: &mut Ui, detail: &SegmentDetail) {
+    let theme = ColorTheme::of(ui);
     let (rect, response) = ui.allocate_exact_size(
         vec2(ui.available_width(), theme::lane::BAR_HEIGHT),
         Sense::hover(),
@@ -442,7 +449,7 @@ fn strip(ui: &mut Ui, detail: &SegmentDetail) {
     response.on_hover_text(&text);
 }
 
-fn index(ui: &mut Ui, detail: &SegmentDetail) {
+fn draw_offset_index(ui: &mut Ui, detail: &SegmentDetail) {
     if detail.index.is_empty() {
         muted(
             ui,
@@ -453,13 +460,13 @@ fn index(ui: &mut Ui, detail: &SegmentDetail) {
     index_table(
         ui,
         "offset index",
-        &INDEX,
+        &INDEX_COLUMNS,
         &detail.index,
         |(offset, position)| [format::signed(offset.0), format::count(*position)],
     );
 }
 
-fn time_index(ui: &mut Ui, detail: &SegmentDetail) {
+fn draw_time_index(ui: &mut Ui, detail: &SegmentDetail) {
     if detail.time_index.is_empty() {
         muted(
             ui,
@@ -470,7 +477,7 @@ fn time_index(ui: &mut Ui, detail: &SegmentDetail) {
     index_table(
         ui,
         "time index",
-        &TIME_INDEX,
+        &TIME_INDEX_COLUMNS,
         &detail.time_index,
         |(timestamp, offset)| [format::date_time(*timestamp), format::signed(offset.0)],
     );
@@ -480,11 +487,11 @@ fn time_index(ui: &mut Ui, detail: &SegmentDetail) {
 fn index_table<T>(
     ui: &mut Ui,
     salt: &str,
-    columns: &[Column],
+    columns: &[TableColumn],
     entries: &[T],
     texts: fn(&T) -> [String; 2],
 ) {
-    let muted = Theme::of(ui).muted;
+    let muted = ColorTheme::of(ui).muted;
     let table = DataTable::ruled(columns);
     table.header(ui);
     let rows = TableRows {
@@ -492,9 +499,9 @@ fn index_table<T>(
         ..TableRows::default()
     };
     table.scrolling_rows(ui, salt, &rows, |index| {
-        let [key, value] = texts(&entries[index]).map(Cell::mono);
+        let [key, value] = texts(&entries[index]).map(TableCell::mono);
         vec![
-            Cell::mono(format::count(index as u64)).color(muted),
+            TableCell::mono(format::count(index as u64)).color(muted),
             key,
             value,
         ]

@@ -1,65 +1,66 @@
-//! The Transactions tab: what is open in a topic, and what ended in it lately.
+//! The Transactions tab: a topic's open transactions, and those that ended recently.
 
 use egui::Ui;
 use klar_base::ids::Offset;
-use klar_inspect::{Fact, LaneFocus, TopicSnapshot};
+use klar_inspect::{FactKind, LaneFocus, TopicSnapshot};
 
-use crate::actions::help;
-use crate::query::nothing::no_transactions;
+use crate::actions::remedies;
+use crate::query::empty_state::no_transactions;
 use crate::query::reported;
-use crate::query::transactions::ended;
-use crate::scene::Scene;
-use crate::views::transactions::{Line, table};
-use crate::widgets::{empty, nothing};
+use crate::query::transactions::completed_transactions;
+use crate::view_context::ViewContext;
+use crate::views::transactions::{TransactionTableRow, draw_table};
+use crate::widgets::{empty_state, placeholder};
 
-/// Partitions that are looked through for transactions that have ended.
-const PARTITIONS: usize = 32;
-/// Offsets of each, from its end on.
-const OFFSETS: i64 = 256;
-/// Ranges begin at multiples of this, so that what arrives does not ask for another one each time.
-const STEP: i64 = 64;
-/// Transactions listed that have ended.
-const ENDED: usize = 200;
+/// The most partitions that are scanned for ended transactions.
+const MAX_SCANNED_PARTITIONS: usize = 32;
+/// How many offsets before the end of each partition are scanned.
+const SCANNED_OFFSETS: i64 = 256;
+/// Requested ranges begin at multiples of this, so that each new record does not change the request.
+const REQUEST_STEP: i64 = 64;
+const MAX_LISTED_ENDED: usize = 200;
 
 /// Draws the tab into the rest of the space.
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) {
-    scene.sight(|sight| sight.transactions = true);
-    scene.focus.lanes.push(newest(topic));
-    let picture = std::sync::Arc::clone(scene.picture);
-    let open = scene.open_transactions().into_iter();
-    let open = open.filter(|one| one.is_in(&topic.name)).map(Line::Open);
-    let ended = ended(&picture, &topic.name, ENDED).into_iter();
-    let ended = ended.map(|one| Line::Ended(&topic.name, one));
-    let lines: Vec<Line<'_>> = open.chain(ended).collect();
-    if lines.is_empty() && scene.is_remote() {
-        let absent = [Fact::Transactions, Fact::Producers]
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
+    view.mark_visible(|sight| sight.transactions = true);
+    view.focus.lanes.push(newest_records_request(topic));
+    let snapshot = std::sync::Arc::clone(view.snapshot);
+    let open = view.open_transactions().into_iter();
+    let open = open
+        .filter(|one| one.writes_to_topic(&topic.name))
+        .map(TransactionTableRow::Open);
+    let ended = completed_transactions(&snapshot, &topic.name, MAX_LISTED_ENDED).into_iter();
+    let ended = ended.map(|one| TransactionTableRow::Ended(&topic.name, one));
+    let lines: Vec<TransactionTableRow<'_>> = open.chain(ended).collect();
+    if lines.is_empty() && view.is_remote() {
+        let absent = [FactKind::Transactions, FactKind::Producers]
             .into_iter()
-            .find_map(|fact| reported::absent(&picture, fact));
+            .find_map(|fact| reported::withheld_reason(&snapshot, fact));
         let none = "klar has found no open transaction, and none among the newest records.";
-        empty(ui, absent.as_deref().unwrap_or(none), None);
+        placeholder(ui, absent.as_deref().unwrap_or(none), None);
         return;
     }
     if lines.is_empty() {
-        let none = no_transactions(&picture, Some(topic));
-        let can = help::can(scene, &none.helps);
-        if nothing(ui, &none, can) {
-            help::give(scene, &none.helps);
+        let none = no_transactions(&snapshot, Some(topic));
+        let can = remedies::is_available(view, &none.remedy);
+        if empty_state(ui, &none, can) {
+            remedies::apply(view, &none.remedy);
         }
         return;
     }
-    table(ui, scene, &picture, &lines);
+    draw_table(ui, view, &snapshot, &lines);
 }
 
-/// The newest records of each partition.
-fn newest(topic: &TopicSnapshot) -> LaneFocus {
+/// The request for the newest records of each partition.
+fn newest_records_request(topic: &TopicSnapshot) -> LaneFocus {
     let partitions = topic
         .partitions
         .iter()
         .filter(|p| reported::has_offsets(p))
-        .take(PARTITIONS);
+        .take(MAX_SCANNED_PARTITIONS);
     let ranges = partitions.map(|p| {
-        let from = (p.log_end.0 - OFFSETS).div_euclid(STEP) * STEP;
-        let count = u32::try_from(OFFSETS + 2 * STEP).unwrap_or(u32::MAX);
+        let from = (p.log_end.0 - SCANNED_OFFSETS).div_euclid(REQUEST_STEP) * REQUEST_STEP;
+        let count = u32::try_from(SCANNED_OFFSETS + 2 * REQUEST_STEP).unwrap_or(u32::MAX);
         (p.index, Offset(from.max(p.log_start.0)), count)
     });
     LaneFocus {

@@ -12,70 +12,74 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::PartitionIndex;
 
-use crate::consumer::Place;
+use crate::consumer::PartitionKey;
 
 /// One of Kafka's assignors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Assignor {
+pub enum PartitionAssignor {
     /// Ranges of each topic's partitions.
     Range,
     /// Partitions of all topics in turn.
     RoundRobin,
-    /// As even as can be, and with as few moves.
+    /// As balanced as possible, with as few moves as possible.
     Sticky,
-    /// The same, and members keep reading what stays theirs while the group rebalances (KIP-429).
+    /// Like `Sticky`, but members keep reading their retained partitions during a rebalance (KIP-429).
     CooperativeSticky,
 }
 
 /// One member as the leader sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Subscriber {
+pub(super) struct MemberSubscription {
     pub id: String,
     pub instance_id: Option<String>,
     pub topics: Vec<String>,
-    /// What it had when it joined; in the eager protocol what it had before it gave that up.
-    pub owned: Vec<Place>,
-    /// The generation it had that in.
+    /// The partitions that it owned when it joined or, in the eager protocol, before it revoked them.
+    pub owned: Vec<PartitionKey>,
+    /// The generation in which it owned them.
     pub generation: Option<i32>,
 }
 
-/// What each member reads, by member id.
-pub(super) type Plan = BTreeMap<String, Vec<Place>>;
+/// The assigned partitions by member id.
+pub(super) type AssignmentPlan = BTreeMap<String, Vec<PartitionKey>>;
 
-impl Assignor {
+impl PartitionAssignor {
     /// Kafka's name for it in `JoinGroup`.
     pub fn name(self) -> &'static str {
         match self {
-            Assignor::Range => "range",
-            Assignor::RoundRobin => "roundrobin",
-            Assignor::Sticky => "sticky",
-            Assignor::CooperativeSticky => "cooperative-sticky",
+            PartitionAssignor::Range => "range",
+            PartitionAssignor::RoundRobin => "roundrobin",
+            PartitionAssignor::Sticky => "sticky",
+            PartitionAssignor::CooperativeSticky => "cooperative-sticky",
         }
     }
 
     /// Whether members keep their partitions while the group rebalances.
     pub(super) fn is_cooperative(self) -> bool {
-        self == Assignor::CooperativeSticky
+        self == PartitionAssignor::CooperativeSticky
     }
 
-    /// Shares out `topics` (name and number of partitions). Every member has an entry.
-    pub(super) fn assign(self, topics: &BTreeMap<String, i32>, members: &[Subscriber]) -> Plan {
+    /// Assigns the partitions of `topics`, given as name and partition count. Every member gets an entry.
+    pub(super) fn assign(
+        self,
+        topics: &BTreeMap<String, i32>,
+        members: &[MemberSubscription],
+    ) -> AssignmentPlan {
         match self {
-            Assignor::Range => range::assign(topics, members),
-            Assignor::RoundRobin => round_robin::assign(topics, members),
-            Assignor::Sticky => sticky::assign(topics, members),
-            Assignor::CooperativeSticky => sticky::assign_cooperatively(topics, members),
+            PartitionAssignor::Range => range::assign(topics, members),
+            PartitionAssignor::RoundRobin => round_robin::assign(topics, members),
+            PartitionAssignor::Sticky => sticky::assign(topics, members),
+            PartitionAssignor::CooperativeSticky => sticky::assign_cooperatively(topics, members),
         }
     }
 }
 
-/// Everybody, reading nothing yet.
-fn empty_plan(members: &[Subscriber]) -> Plan {
+/// A plan with an empty entry for every member.
+fn empty_plan(members: &[MemberSubscription]) -> AssignmentPlan {
     members.iter().map(|m| (m.id.clone(), Vec::new())).collect()
 }
 
 /// Static members come first, in the order of their instance ids, so that a restart moves nothing (KIP-345).
-fn by_instance_then_id(a: &Subscriber, b: &Subscriber) -> Ordering {
+fn by_instance_then_id(a: &MemberSubscription, b: &MemberSubscription) -> Ordering {
     match (&a.instance_id, &b.instance_id) {
         (Some(one), Some(other)) => one.cmp(other),
         (Some(_), None) => Ordering::Less,
@@ -85,7 +89,7 @@ fn by_instance_then_id(a: &Subscriber, b: &Subscriber) -> Ordering {
 }
 
 /// The partitions of a topic.
-fn partitions(topic: &str, count: i32) -> impl Iterator<Item = Place> + '_ {
+fn partitions(topic: &str, count: i32) -> impl Iterator<Item = PartitionKey> + '_ {
     (0..count).map(move |index| (topic.to_owned(), PartitionIndex(index)))
 }
 

@@ -3,25 +3,28 @@
 
 use std::collections::BTreeMap;
 
-use super::{Plan, Subscriber, by_instance_then_id, empty_plan, partitions};
+use super::{AssignmentPlan, MemberSubscription, by_instance_then_id, empty_plan, partitions};
 
-pub(super) fn assign(topics: &BTreeMap<String, i32>, members: &[Subscriber]) -> Plan {
+pub(super) fn assign(
+    topics: &BTreeMap<String, i32>,
+    members: &[MemberSubscription],
+) -> AssignmentPlan {
     let mut plan = empty_plan(members);
-    let mut sorted: Vec<&Subscriber> = members.iter().collect();
+    let mut sorted: Vec<&MemberSubscription> = members.iter().collect();
     sorted.sort_by(|a, b| by_instance_then_id(a, b));
     for (topic, count) in topics {
-        let readers: Vec<_> = sorted.iter().filter(|m| m.topics.contains(topic)).collect();
-        if readers.is_empty() {
+        let consumers: Vec<_> = sorted.iter().filter(|m| m.topics.contains(topic)).collect();
+        if consumers.is_empty() {
             continue;
         }
         let count = usize::try_from(*count).unwrap_or(0);
-        let (each, more) = (count / readers.len(), count % readers.len());
-        let mut places = partitions(topic, count as i32);
-        for (at, reader) in readers.iter().enumerate() {
+        let (each, more) = (count / consumers.len(), count % consumers.len());
+        let mut unassigned = partitions(topic, count as i32);
+        for (at, consumer) in consumers.iter().enumerate() {
             let share = each + usize::from(at < more);
-            plan.entry(reader.id.clone())
+            plan.entry(consumer.id.clone())
                 .or_default()
-                .extend(places.by_ref().take(share));
+                .extend(unassigned.by_ref().take(share));
         }
     }
     plan

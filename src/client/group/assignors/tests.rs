@@ -1,4 +1,4 @@
-//! The assignors against results known from Kafka's documentation and tests, and against what they promise.
+//! Tests the assignors against results from Kafka's documentation and tests, and against their guarantees.
 
 use std::collections::BTreeSet;
 
@@ -6,11 +6,11 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn subscriber(id: &str, topics: &[&str]) -> Subscriber {
-    Subscriber {
+fn subscriber(id: &str, topics: &[&str]) -> MemberSubscription {
+    MemberSubscription {
         id: id.to_owned(),
         topics: topics.iter().map(|t| (*t).to_owned()).collect(),
-        ..Subscriber::default()
+        ..MemberSubscription::default()
     }
 }
 
@@ -18,9 +18,9 @@ fn counts(topics: &[(&str, i32)]) -> BTreeMap<String, i32> {
     topics.iter().map(|(t, n)| ((*t).to_owned(), *n)).collect()
 }
 
-/// `a: t0 t1` for every member, places sorted.
-fn text(plan: &Plan) -> String {
-    let line = |(id, places): (&String, &Vec<Place>)| {
+/// Formats a plan as `a: t0 t1` for every member, with sorted partitions.
+fn text(plan: &AssignmentPlan) -> String {
+    let line = |(id, places): (&String, &Vec<PartitionKey>)| {
         let mut sorted = places.clone();
         sorted.sort();
         let names = sorted.iter().map(|(topic, p)| format!(" {topic}{p}"));
@@ -29,14 +29,23 @@ fn text(plan: &Plan) -> String {
     plan.iter().map(line).collect::<Vec<_>>().join(", ")
 }
 
-fn check(assignor: Assignor, topics: &[(&str, i32)], members: &[Subscriber], expected: &str) {
+fn check(
+    assignor: PartitionAssignor,
+    topics: &[(&str, i32)],
+    members: &[MemberSubscription],
+    expected: &str,
+) {
     let plan = assignor.assign(&counts(topics), members);
     assert_eq!(text(&plan), expected, "{assignor:?} {topics:?}");
 }
 
 /// The members as they are after a plan, ready for the next.
-fn after(plan: &Plan, members: &[Subscriber], generation: i32) -> Vec<Subscriber> {
-    let next = |m: &Subscriber| Subscriber {
+fn after(
+    plan: &AssignmentPlan,
+    members: &[MemberSubscription],
+    generation: i32,
+) -> Vec<MemberSubscription> {
+    let next = |m: &MemberSubscription| MemberSubscription {
         owned: plan[&m.id].clone(),
         generation: Some(generation),
         ..m.clone()
@@ -45,9 +54,9 @@ fn after(plan: &Plan, members: &[Subscriber], generation: i32) -> Vec<Subscriber
 }
 
 #[test]
-fn range_gives_stretches_of_each_topic() {
+fn range_assigns_contiguous_partitions_of_each_topic() {
     let both = [subscriber("c0", &["t", "u"]), subscriber("c1", &["t", "u"])];
-    let range = Assignor::Range;
+    let range = PartitionAssignor::Range;
     check(
         range,
         &[("t", 3), ("u", 3)],
@@ -77,9 +86,9 @@ fn range_gives_stretches_of_each_topic() {
 }
 
 #[test]
-fn round_robin_goes_on_from_topic_to_topic() {
+fn round_robin_continues_across_topics() {
     let both = [subscriber("c0", &["t", "u"]), subscriber("c1", &["t", "u"])];
-    let round = Assignor::RoundRobin;
+    let round = PartitionAssignor::RoundRobin;
     check(
         round,
         &[("t", 3), ("u", 3)],
@@ -103,12 +112,12 @@ fn round_robin_goes_on_from_topic_to_topic() {
 
 /// KIP-345: the order is that of the instance ids, so new member ids change nothing.
 #[test]
-fn static_members_stand_in_the_order_of_their_instances() {
+fn static_members_are_ordered_by_instance_id() {
     for ids in [["a", "b", "c"], ["z", "b", "a"]] {
         let mut members = ids.map(|id| subscriber(id, &["t"]));
         members[0].instance_id = Some("i1".to_owned());
         members[1].instance_id = Some("i2".to_owned());
-        for assignor in [Assignor::Range, Assignor::RoundRobin] {
+        for assignor in [PartitionAssignor::Range, PartitionAssignor::RoundRobin] {
             let plan = assignor.assign(&counts(&[("t", 3)]), &members);
             for (n, id) in ids.iter().enumerate() {
                 assert_eq!(plan[*id], [("t".to_owned(), PartitionIndex(n as i32))]);
@@ -124,13 +133,14 @@ fn sticky_keeps_what_it_can() {
     let all: Vec<&str> = topics.iter().map(|t| t.0).collect();
     let members = ["c0", "c1", "c2"].map(|id| subscriber(id, &all));
     let first = "c0: t0-0 t1-1 t3-0, c1: t0-1 t2-0 t3-1, c2: t1-0 t2-1";
-    check(Assignor::Sticky, &topics, &members, first);
-    let plan = Assignor::Sticky.assign(&counts(&topics), &members);
+    check(PartitionAssignor::Sticky, &topics, &members, first);
+    let plan = PartitionAssignor::Sticky.assign(&counts(&topics), &members);
     let mut rest = after(&plan, &members, 1);
     rest.remove(1);
-    // The documentation gives t2-0 to c0; since KIP-881 the class gives what is free in turn to those below their share.
+    // The documentation gives t2-0 to c0. Since KIP-881, the class assigns free partitions round-robin to members below
+    // their quota.
     let second = "c0: t0-0 t0-1 t1-1 t3-0, c2: t1-0 t2-0 t2-1 t3-1";
-    let plan = Assignor::Sticky.assign(&counts(&topics), &rest);
+    let plan = PartitionAssignor::Sticky.assign(&counts(&topics), &rest);
     for member in &rest {
         assert!(
             member
@@ -149,27 +159,27 @@ fn sticky_keeps_what_it_can() {
         subscriber("c2", &["t0-", "t1-", "t2-"]),
     ];
     check(
-        Assignor::Sticky,
+        PartitionAssignor::Sticky,
         &topics,
         &mixed,
         "c0: t0-0, c1: t1-0 t1-1, c2: t2-0 t2-1 t2-2",
     );
-    let plan = Assignor::Sticky.assign(&counts(&topics), &mixed);
+    let plan = PartitionAssignor::Sticky.assign(&counts(&topics), &mixed);
     let rest = &after(&plan, &mixed, 1)[1..];
     check(
-        Assignor::Sticky,
+        PartitionAssignor::Sticky,
         &topics,
         rest,
         "c1: t0-0 t1-0 t1-1, c2: t2-0 t2-1 t2-2",
     );
 }
 
-/// KIP-429: a partition that changes hands is nobody's in between.
+/// KIP-429: a partition that changes owner is unassigned in between.
 #[test]
-fn cooperative_sticky_takes_before_it_gives() {
+fn cooperative_sticky_revokes_before_it_assigns() {
     let topics = [("t", 4)];
     let mut members = vec![subscriber("a", &["t"])];
-    let cooperative = Assignor::CooperativeSticky;
+    let cooperative = PartitionAssignor::CooperativeSticky;
     let plan = cooperative.assign(&counts(&topics), &members);
     members = after(&plan, &members, 1);
     members.push(subscriber("b", &["t"]));
@@ -179,10 +189,10 @@ fn cooperative_sticky_takes_before_it_gives() {
     check(cooperative, &topics, &members, "a: t0 t1, b: t2 t3");
 }
 
-/// The later generation is believed, and nobody when two claim the same in one.
+/// The claim of the later generation wins. If two claims have the same generation, neither does.
 #[test]
-fn claims_of_an_old_generation_are_not_believed() {
-    let own = |id: &str, generation: i32, partitions: &[i32]| Subscriber {
+fn claims_of_an_old_generation_are_ignored() {
+    let own = |id: &str, generation: i32, partitions: &[i32]| MemberSubscription {
         owned: partitions
             .iter()
             .map(|p| ("t".to_owned(), PartitionIndex(*p)))
@@ -192,7 +202,7 @@ fn claims_of_an_old_generation_are_not_believed() {
     };
     let members = [own("a", 3, &[0, 1]), own("b", 2, &[0, 1, 2, 3])];
     check(
-        Assignor::Sticky,
+        PartitionAssignor::Sticky,
         &[("t", 4)],
         &members,
         "a: t0 t1, b: t2 t3",
@@ -202,11 +212,11 @@ fn claims_of_an_old_generation_are_not_believed() {
         own("b", 2, &[1, 2]),
         own("c", 2, &[9, -1]),
     ];
-    let plan = Assignor::CooperativeSticky.assign(&counts(&[("t", 3)]), &members);
+    let plan = PartitionAssignor::CooperativeSticky.assign(&counts(&[("t", 3)]), &members);
     assert_eq!(text(&plan), "a: t0, b: t2, c:");
 }
 
-fn every_place_once(topics: &BTreeMap<String, i32>, plan: &Plan) {
+fn assert_each_partition_assigned_once(topics: &BTreeMap<String, i32>, plan: &AssignmentPlan) {
     let mut seen = BTreeSet::new();
     for place in plan.values().flatten() {
         assert!(seen.insert(place.clone()), "{place:?} has two owners");
@@ -215,14 +225,14 @@ fn every_place_once(topics: &BTreeMap<String, i32>, plan: &Plan) {
     assert_eq!(seen, all.collect());
 }
 
-fn spread(plan: &Plan) -> usize {
+fn spread(plan: &AssignmentPlan) -> usize {
     let sizes = || plan.values().map(Vec::len);
     sizes().max().unwrap() - sizes().min().unwrap()
 }
 
 const TOPICS: [&str; 3] = ["t", "u", "v"];
 
-fn everybody(members: usize) -> Vec<Subscriber> {
+fn everybody(members: usize) -> Vec<MemberSubscription> {
     (0..members)
         .map(|n| subscriber(&format!("m{n:02}"), &TOPICS))
         .collect()
@@ -232,21 +242,21 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
 
     #[test]
-    fn who_subscribes_to_all_shares_evenly(
+    fn equal_subscriptions_are_balanced(
         members in 1_usize..9,
         sizes in proptest::collection::vec(0_i32..12, 3),
     ) {
         let topics: BTreeMap<String, i32> = counts(&[(TOPICS[0], sizes[0]), (TOPICS[1], sizes[1]), (TOPICS[2], sizes[2])]);
         let members = everybody(members);
-        for assignor in [Assignor::RoundRobin, Assignor::Sticky, Assignor::CooperativeSticky] {
+        for assignor in [PartitionAssignor::RoundRobin, PartitionAssignor::Sticky, PartitionAssignor::CooperativeSticky] {
             let plan = assignor.assign(&topics, &members);
-            every_place_once(&topics, &plan);
+            assert_each_partition_assigned_once(&topics, &plan);
             prop_assert!(spread(&plan) <= 1);
         }
-        every_place_once(&topics, &Assignor::Range.assign(&topics, &members));
+        assert_each_partition_assigned_once(&topics, &PartitionAssignor::Range.assign(&topics, &members));
     }
 
-    /// Who stays keeps everything when another leaves, and gives up no more than needed when another comes.
+    /// Remaining members keep everything when one leaves, and lose no more than necessary when one joins.
     #[test]
     fn sticky_moves_no_more_than_it_must(
         members in 2_usize..8,
@@ -255,25 +265,25 @@ proptest! {
     ) {
         let topics: BTreeMap<String, i32> = counts(&[(TOPICS[0], sizes[0]), (TOPICS[1], sizes[1]), (TOPICS[2], sizes[2])]);
         let members = everybody(members);
-        let plan = Assignor::Sticky.assign(&topics, &members);
+        let plan = PartitionAssignor::Sticky.assign(&topics, &members);
         let mut left = after(&plan, &members, 1);
         left.remove(gone % members.len());
-        let plan = Assignor::Sticky.assign(&topics, &left);
-        every_place_once(&topics, &plan);
+        let plan = PartitionAssignor::Sticky.assign(&topics, &left);
+        assert_each_partition_assigned_once(&topics, &plan);
         prop_assert!(spread(&plan) <= 1);
         for member in &left {
             prop_assert!(member.owned.iter().all(|place| plan[&member.id].contains(place)));
         }
         let mut joined = after(&plan, &left, 2);
         joined.push(subscriber("new", &TOPICS));
-        let plan = Assignor::Sticky.assign(&topics, &joined);
-        every_place_once(&topics, &plan);
+        let plan = PartitionAssignor::Sticky.assign(&topics, &joined);
+        assert_each_partition_assigned_once(&topics, &plan);
         prop_assert!(spread(&plan) <= 1);
         let moved = joined.iter().flat_map(|m| m.owned.iter().filter(|p| !plan[&m.id].contains(p)));
         prop_assert_eq!(moved.count(), plan["new"].len());
     }
 
-    /// Whatever members read and claim: each partition that somebody reads has one owner, who reads it.
+    /// For any subscriptions and claims, each subscribed partition has exactly one owner, which subscribes to it.
     #[test]
     fn any_subscriptions_and_claims(
         reads in proptest::collection::vec(0_u8..8, 1..7),
@@ -281,10 +291,10 @@ proptest! {
         generations in proptest::collection::vec(proptest::option::of(-1_i32..4), 7),
         sizes in proptest::collection::vec(0_i32..8, 3),
     ) {
-        let mut members: Vec<Subscriber> = Vec::new();
+        let mut members: Vec<MemberSubscription> = Vec::new();
         for (n, reads) in reads.iter().enumerate() {
             let topics: Vec<&str> = (0..3).filter(|t| reads >> t & 1 == 1).map(|t| TOPICS[t]).collect();
-            members.push(Subscriber { generation: generations[n], ..subscriber(&format!("m{n}"), &topics) });
+            members.push(MemberSubscription { generation: generations[n], ..subscriber(&format!("m{n}"), &topics) });
         }
         for (n, topic, index) in claims {
             let count = members.len();
@@ -293,22 +303,22 @@ proptest! {
         let read: BTreeSet<&String> = members.iter().flat_map(|m| &m.topics).collect();
         let topics: BTreeMap<String, i32> = TOPICS.iter().zip(sizes)
             .map(|(t, n)| ((*t).to_owned(), n)).filter(|(t, _)| read.contains(t)).collect();
-        for assignor in [Assignor::Range, Assignor::RoundRobin, Assignor::Sticky] {
+        for assignor in [PartitionAssignor::Range, PartitionAssignor::RoundRobin, PartitionAssignor::Sticky] {
             let plan = assignor.assign(&topics, &members);
-            every_place_once(&topics, &plan);
+            assert_each_partition_assigned_once(&topics, &plan);
             for member in &members {
                 prop_assert!(plan[&member.id].iter().all(|(topic, _)| member.topics.contains(topic)));
             }
         }
-        // What changes hands is nobody's at first; once it is given up all is shared out.
-        let plan = Assignor::CooperativeSticky.assign(&topics, &members);
-        let owned: Vec<&Place> = plan.values().flatten().collect();
+        // A partition that changes owner is unassigned at first. Once it is revoked, everything is assigned.
+        let plan = PartitionAssignor::CooperativeSticky.assign(&topics, &members);
+        let owned: Vec<&PartitionKey> = plan.values().flatten().collect();
         prop_assert_eq!(owned.iter().collect::<BTreeSet<_>>().len(), owned.len());
         let mut plan = plan;
         for generation in 5..10 {
             let next = after(&plan, &members, generation);
-            plan = Assignor::CooperativeSticky.assign(&topics, &next);
+            plan = PartitionAssignor::CooperativeSticky.assign(&topics, &next);
         }
-        every_place_once(&topics, &plan);
+        assert_each_partition_assigned_once(&topics, &plan);
     }
 }

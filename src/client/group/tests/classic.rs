@@ -1,35 +1,43 @@
-//! The classic protocol, member by member.
+//! Tests of the classic rebalance protocol.
 
 use klar_wire::{ApiKey, ErrorCode};
 
 use super::super::*;
-use super::stage::Stage;
-use crate::tests::{FIRST_PORT, Scripted, fill, links};
+use super::harness::GroupHarness;
+use crate::tests::{FIRST_PORT, MockCluster, client_config, fill};
 
-fn config() -> GroupConfig {
-    GroupConfig {
+fn config() -> GroupConsumerConfig {
+    GroupConsumerConfig {
         reset: OffsetReset::Earliest,
-        ..GroupConfig::new(links(), "g", &["t"])
+        ..GroupConsumerConfig::new(client_config(), "g", &["t"])
     }
 }
 
 /// Two brokers, a topic of four partitions with ten records each.
-fn stage() -> Stage {
-    let mut cluster = Scripted::new(2, "t", 4);
+fn harness() -> GroupHarness {
+    let mut cluster = MockCluster::new(2, "t", 4);
     fill(&mut cluster, "t", 4, 10);
-    Stage::new(cluster)
+    GroupHarness::new(cluster)
 }
 
-fn is_stable(stage: &Stage, seats: &[usize]) -> bool {
-    let generation = stage.seats[seats[0]].member.as_ref().unwrap().generation();
-    seats.iter().all(|n| {
-        let member = stage.seats[*n].member.as_ref().unwrap();
+fn is_stable(harness: &GroupHarness, member_indexes: &[usize]) -> bool {
+    let generation = harness.members[member_indexes[0]]
+        .member
+        .as_ref()
+        .unwrap()
+        .generation();
+    member_indexes.iter().all(|n| {
+        let member = harness.members[*n].member.as_ref().unwrap();
         member.state() == MemberState::Stable && member.generation() == generation
     })
 }
 
-fn all_read_once(stage: &Stage, count: usize) {
-    let mut all: Vec<_> = stage.seats.iter().flat_map(|s| s.records.clone()).collect();
+fn all_read_once(harness: &GroupHarness, count: usize) {
+    let mut all: Vec<_> = harness
+        .members
+        .iter()
+        .flat_map(|s| s.records.clone())
+        .collect();
     assert_eq!(all.len(), count);
     all.sort();
     all.dedup();
@@ -38,10 +46,10 @@ fn all_read_once(stage: &Stage, count: usize) {
 
 #[test]
 fn a_lone_member_joins_reads_and_commits() {
-    let mut stage = stage();
+    let mut stage = harness();
     let a = stage.add(config());
     stage.until("all is read and committed", |s| {
-        s.seats[0].records.len() == 40 && s.member(0).is_committed()
+        s.members[0].records.len() == 40 && s.member(0).is_committed()
     });
     all_read_once(&stage, 40);
     assert_eq!(stage.owned(a), [0, 1, 2, 3]);
@@ -57,23 +65,23 @@ fn a_lone_member_joins_reads_and_commits() {
 
 #[test]
 fn what_is_committed_is_not_read_again() {
-    let mut stage = stage();
+    let mut stage = harness();
     stage.add(config());
     stage.until("all is committed", |s| {
-        s.seats[0].records.len() == 40 && s.member(0).is_committed()
+        s.members[0].records.len() == 40 && s.member(0).is_committed()
     });
     let now = stage.now;
     stage.member(0).close(now);
     stage.until("it has left", |s| s.state(0) == MemberState::Closed);
     fill(&mut stage.cluster, "t", 4, 1);
     stage.add(config());
-    stage.until("the rest is read", |s| s.seats[1].records.len() == 4);
+    stage.until("the rest is read", |s| s.members[1].records.len() == 4);
     all_read_once(&stage, 44);
 }
 
 #[test]
 fn two_members_split_and_one_that_leaves_gives_its_partitions_back() {
-    let mut stage = stage();
+    let mut stage = harness();
     stage.add(config());
     stage.until("one has all", |s| s.owned(0).len() == 4);
     stage.add(config());
@@ -96,8 +104,8 @@ fn two_members_split_and_one_that_leaves_gives_its_partitions_back() {
 }
 
 #[test]
-fn a_crashed_member_is_missed_when_its_session_ends() {
-    let mut stage = stage();
+fn crashed_member_is_removed_when_its_session_expires() {
+    let mut stage = harness();
     stage.add(config());
     stage.add(config());
     stage.until("both have two", |s| {
@@ -112,9 +120,9 @@ fn a_crashed_member_is_missed_when_its_session_ends() {
 
 #[test]
 fn the_coordinator_moves_and_nobody_joins_again() {
-    let mut stage = stage();
+    let mut stage = harness();
     stage.add(config());
-    stage.until("it reads", |s| s.seats[0].records.len() == 40);
+    stage.until("it reads", |s| s.members[0].records.len() == 40);
     stage.cluster.group.broker = 2;
     let generation = stage.member(0).generation();
     stage.until("it found it", |s| {
@@ -122,7 +130,7 @@ fn the_coordinator_moves_and_nobody_joins_again() {
     });
     fill(&mut stage.cluster, "t", 4, 1);
     stage.until("it commits there", |s| {
-        s.seats[0].records.len() == 44 && s.member(0).is_committed()
+        s.members[0].records.len() == 44 && s.member(0).is_committed()
     });
     assert_eq!(stage.member(0).generation(), generation);
     assert_eq!(stage.cluster.group.committed[&("t".to_owned(), 3)], 11);
@@ -130,9 +138,9 @@ fn the_coordinator_moves_and_nobody_joins_again() {
 
 #[test]
 fn a_coordinator_that_dies_is_looked_for_until_another_is_there() {
-    let mut stage = stage();
+    let mut stage = harness();
     stage.add(config());
-    stage.until("it reads", |s| s.seats[0].records.len() == 40);
+    stage.until("it reads", |s| s.members[0].records.len() == 40);
     stage.cluster.dead.insert(FIRST_PORT);
     stage.reset_broker(FIRST_PORT);
     stage.for_ms(5_000);
@@ -143,15 +151,15 @@ fn a_coordinator_that_dies_is_looked_for_until_another_is_there() {
     stage.until("it is stable there", |s| s.state(0) == MemberState::Stable);
 }
 
-/// C2: the member was thought dead, and another generation has its partitions.
+/// C2: the member was declared dead, and a later generation owns its partitions.
 #[test]
 fn a_commit_of_a_stale_generation_is_refused() {
-    let mut stage = stage();
+    let mut stage = harness();
     stage.add(config());
-    stage.seats[0].prompt = false;
-    stage.until("it holds records", |s| !s.seats[0].held.is_empty());
+    stage.members[0].prompt = false;
+    stage.until("it holds records", |s| !s.members[0].held.is_empty());
     stage.cluster.group.generation += 1;
-    let held = stage.seats[0].held.clone();
+    let held = stage.members[0].held.clone();
     for piece in &held {
         assert!(
             stage
@@ -160,8 +168,8 @@ fn a_commit_of_a_stale_generation_is_refused() {
         );
     }
     let refused = |event: &GroupEvent| matches!(event, GroupEvent::CommitFailed { .. });
-    stage.until("it is refused", |s| s.seats[0].events.iter().any(refused));
-    // Where it began to read is all it had committed before.
+    stage.until("it is refused", |s| s.members[0].events.iter().any(refused));
+    // Its only earlier commit is its start position.
     assert!(
         stage
             .cluster
@@ -171,15 +179,15 @@ fn a_commit_of_a_stale_generation_is_refused() {
             .all(|offset| *offset == 0)
     );
     let lost = |event: &GroupEvent| matches!(event, GroupEvent::Lost { .. });
-    assert!(stage.seats[0].events.iter().any(lost));
+    assert!(stage.members[0].events.iter().any(lost));
     let piece = &held[0];
     assert!(
         !stage
             .member(0)
             .processed(&piece.topic, piece.partition, piece.next)
     );
-    stage.seats[0].held.clear();
-    stage.seats[0].prompt = true;
+    stage.members[0].held.clear();
+    stage.members[0].prompt = true;
     stage.until("it reads again", |s| {
         s.member(0).is_committed() && s.owned(0).len() == 4
     });
@@ -188,77 +196,79 @@ fn a_commit_of_a_stale_generation_is_refused() {
 /// A rebalance waits for records that are being processed, and so nothing is read twice.
 #[test]
 fn a_slow_member_delays_the_rebalance() {
-    let mut stage = stage();
+    let mut stage = harness();
     stage.add(config());
-    stage.seats[0].prompt = false;
-    stage.until("it holds records", |s| !s.seats[0].held.is_empty());
+    stage.members[0].prompt = false;
+    stage.until("it holds records", |s| !s.members[0].held.is_empty());
     stage.add(config());
     stage.for_ms(20_000);
     assert_eq!(stage.state(0), MemberState::Revoking);
     assert_eq!(stage.state(1), MemberState::Joining);
-    stage.seats[0].prompt = true;
+    stage.members[0].prompt = true;
     stage.until("both have two", |s| {
         is_stable(s, &[0, 1]) && s.owned(1).len() == 2
     });
     stage.until("all is read", |s| {
-        s.seats[0].records.len() + s.seats[1].records.len() >= 40
+        s.members[0].records.len() + s.members[1].records.len() >= 40
     });
     all_read_once(&stage, 40);
 }
 
-/// What was deleted behind them is nobody's to process.
+/// Deleted records do not have to be processed.
 #[test]
 fn records_deleted_while_others_are_processed_hold_up_no_rebalance() {
-    let mut stage = stage();
+    let mut stage = harness();
     stage.add(config());
-    stage.seats[0].prompt = false;
-    stage.until("it holds records", |s| !s.seats[0].held.is_empty());
+    stage.members[0].prompt = false;
+    stage.until("it holds records", |s| !s.members[0].held.is_empty());
     fill(&mut stage.cluster, "t", 4, 20);
     stage.cluster.log_start = 20;
     let moved = |event: &GroupEvent| matches!(event, GroupEvent::Moved { .. });
-    stage.until("reading moved on", |s| s.seats[0].events.iter().any(moved));
+    stage.until("reading moved on", |s| {
+        s.members[0].events.iter().any(moved)
+    });
     stage.add(config());
     stage.for_ms(5_000);
     assert_eq!(stage.state(0), MemberState::Revoking, "it still processes");
-    stage.seats[0].prompt = true;
+    stage.members[0].prompt = true;
     stage.for_ms(5_000);
     assert!(is_stable(&stage, &[0, 1]), "{}", stage.describe());
 }
 
 #[test]
 fn a_member_that_is_busy_too_long_leaves_and_joins_again_at_its_next_poll() {
-    let mut stage = stage();
-    stage.add(GroupConfig {
+    let mut stage = harness();
+    stage.add(GroupConsumerConfig {
         max_poll_interval_ms: 10_000,
         ..config()
     });
-    stage.seats[0].prompt = false;
+    stage.members[0].prompt = false;
     stage.until("it is away", |s| s.state(0) == MemberState::Away);
     assert!(stage.owned(0).is_empty());
     assert_eq!(stage.cluster.group.left.len(), 1);
-    stage.seats[0].held.clear();
-    stage.seats[0].prompt = true;
+    stage.members[0].held.clear();
+    stage.members[0].prompt = true;
     stage.until("it is back", |s| {
         s.owned(0).len() == 4 && s.member(0).is_committed()
     });
 }
 
 #[test]
-fn records_come_in_portions_and_are_committed_before_they_are_given_out() {
-    let mut stage = stage();
-    stage.add(GroupConfig {
+fn commit_before_processing_commits_each_poll_before_returning_it() {
+    let mut stage = harness();
+    stage.add(GroupConsumerConfig {
         max_poll_records: 3,
         commit: CommitPolicy::BeforeProcessing,
         ..config()
     });
-    stage.seats[0].prompt = false;
+    stage.members[0].prompt = false;
     let mut read = 0;
     while read < 40 {
-        stage.until("a portion", |s| !s.seats[0].held.is_empty());
-        let now = stage.seats[0].records.len();
+        stage.until("a portion", |s| !s.members[0].held.is_empty());
+        let now = stage.members[0].records.len();
         assert!((1..=3).contains(&(now - read)), "{} at once", now - read);
         read = now;
-        for piece in std::mem::take(&mut stage.seats[0].held) {
+        for piece in std::mem::take(&mut stage.members[0].held) {
             let committed = stage.cluster.group.committed[&("t".to_owned(), piece.partition.0)];
             assert!(committed >= piece.next.0);
             stage
@@ -270,15 +280,15 @@ fn records_come_in_portions_and_are_committed_before_they_are_given_out() {
 }
 
 #[test]
-fn what_is_not_given_out_before_it_closes_is_not_committed() {
-    let mut stage = stage();
+fn close_does_not_commit_unreturned_records() {
+    let mut stage = harness();
     let errors = [ErrorCode::CoordinatorLoadInProgress; 8];
     stage
         .cluster
         .group
         .errors
         .insert(ApiKey::OffsetCommit, errors.into());
-    stage.add(GroupConfig {
+    stage.add(GroupConsumerConfig {
         commit: CommitPolicy::BeforeProcessing,
         ..config()
     });
@@ -286,7 +296,7 @@ fn what_is_not_given_out_before_it_closes_is_not_committed() {
     let now = stage.now;
     stage.member(0).close(now);
     stage.until("it left", |s| s.state(0) == MemberState::Closed);
-    assert!(stage.seats[0].records.is_empty());
+    assert!(stage.members[0].records.is_empty());
     assert!(
         stage
             .cluster
@@ -299,12 +309,12 @@ fn what_is_not_given_out_before_it_closes_is_not_committed() {
 
 #[test]
 fn nothing_is_committed_unless_asked_when_the_policy_is_never() {
-    let mut stage = stage();
-    stage.add(GroupConfig {
+    let mut stage = harness();
+    stage.add(GroupConsumerConfig {
         commit: CommitPolicy::Never,
         ..config()
     });
-    stage.until("all is read", |s| s.seats[0].records.len() == 40);
+    stage.until("all is read", |s| s.members[0].records.len() == 40);
     stage.for_ms(10_000);
     assert!(stage.cluster.group.committed.is_empty());
     stage.member(0).commit();
@@ -314,59 +324,59 @@ fn nothing_is_committed_unless_asked_when_the_policy_is_never() {
 
 #[test]
 fn an_interval_commits_what_is_processed_by_then() {
-    let mut stage = stage();
-    stage.add(GroupConfig {
+    let mut stage = harness();
+    stage.add(GroupConsumerConfig {
         commit: CommitPolicy::Interval { ms: 5_000 },
         ..config()
     });
-    stage.until("all is read", |s| s.seats[0].records.len() == 40);
+    stage.until("all is read", |s| s.members[0].records.len() == 40);
     let read = stage.now;
     stage.until("it is committed", |s| s.member(0).is_committed());
     assert!(stage.now.as_ms() - read.as_ms() >= 4_000);
 }
 
 #[test]
-fn a_paused_partition_gives_nothing_out_and_one_sought_gives_out_again() {
-    let mut stage = stage();
+fn pause_stops_records_and_seek_replays_them() {
+    let mut stage = harness();
     stage.add(config());
-    stage.until("all is read", |s| s.seats[0].records.len() == 40);
+    stage.until("all is read", |s| s.members[0].records.len() == 40);
     assert!(stage.member(0).pause("t", PartitionIndex(2)));
     fill(&mut stage.cluster, "t", 4, 1);
     stage.for_ms(10_000);
-    assert_eq!(stage.seats[0].records.len(), 43);
+    assert_eq!(stage.members[0].records.len(), 43);
     stage.member(0).resume("t", PartitionIndex(2));
     let now = stage.now;
     stage
         .member(0)
-        .seek(now, "t", PartitionIndex(1), Start::Offset(Offset(4)));
-    stage.until("seven are read again", |s| s.seats[0].records.len() == 51);
+        .seek(now, "t", PartitionIndex(1), OffsetSpec::Offset(Offset(4)));
+    stage.until("seven are read again", |s| s.members[0].records.len() == 51);
     assert!(
         !stage
             .member(0)
-            .seek(now, "t", PartitionIndex(9), Start::Earliest)
+            .seek(now, "t", PartitionIndex(9), OffsetSpec::Earliest)
     );
 }
 
 #[test]
-fn a_partition_without_a_committed_offset_waits_for_a_seek_if_told_so() {
-    let mut stage = stage();
+fn offset_reset_none_waits_for_a_seek() {
+    let mut stage = harness();
     stage.cluster.group.committed.insert(("t".to_owned(), 0), 8);
-    stage.add(GroupConfig {
+    stage.add(GroupConsumerConfig {
         reset: OffsetReset::None,
         ..config()
     });
-    stage.until("one is read", |s| s.seats[0].records.len() == 2);
+    stage.until("one is read", |s| s.members[0].records.len() == 2);
     let failed = |event: &&GroupEvent| matches!(event, GroupEvent::PartitionFailed { .. });
-    assert_eq!(stage.seats[0].events.iter().filter(failed).count(), 3);
+    assert_eq!(stage.members[0].events.iter().filter(failed).count(), 3);
     let now = stage.now;
     stage
         .member(0)
-        .seek(now, "t", PartitionIndex(3), Start::Earliest);
-    stage.until("the other is read", |s| s.seats[0].records.len() == 12);
+        .seek(now, "t", PartitionIndex(3), OffsetSpec::Earliest);
+    stage.until("the other is read", |s| s.members[0].records.len() == 12);
 }
 
 #[test]
-fn errors_that_pass_are_waited_out_and_others_end_the_member() {
+fn transient_errors_are_retried_and_others_fail_the_member() {
     let soon = [
         (ApiKey::FindCoordinator, ErrorCode::CoordinatorNotAvailable),
         (ApiKey::JoinGroup, ErrorCode::CoordinatorLoadInProgress),
@@ -383,7 +393,7 @@ fn errors_that_pass_are_waited_out_and_others_end_the_member() {
         (ApiKey::Heartbeat, ErrorCode::RebalanceInProgress),
     ];
     for (key, error) in soon {
-        let mut stage = stage();
+        let mut stage = harness();
         stage.cluster.group.lone = true;
         stage
             .cluster
@@ -409,20 +419,20 @@ fn errors_that_pass_are_waited_out_and_others_end_the_member() {
         (ApiKey::OffsetCommit, ErrorCode::FencedInstanceId),
     ];
     for (key, error) in fatal {
-        let mut stage = stage();
+        let mut stage = harness();
         stage.cluster.group.errors.insert(key, [error].into());
         stage.add(config());
         stage.until("it failed", |s| s.state(0) == MemberState::Failed);
-        let error = CallError::broker(error.code(), None);
-        let last = stage.seats[0].events.last();
+        let error = ClientError::broker(error.code(), None);
+        let last = stage.members[0].events.last();
         assert_eq!(last, Some(&GroupEvent::Failed { error }));
     }
 }
 
 #[test]
 fn a_leader_that_learns_of_more_partitions_has_the_group_rebalance() {
-    let mut stage = stage();
-    stage.add(GroupConfig {
+    let mut stage = harness();
+    stage.add(GroupConsumerConfig {
         metadata_max_age_ms: 10_000,
         ..config()
     });
@@ -431,23 +441,23 @@ fn a_leader_that_learns_of_more_partitions_has_the_group_rebalance() {
     stage.until("it has the new ones", |s| s.owned(0).len() == 6);
 }
 
-fn cooperative() -> GroupConfig {
-    GroupConfig {
+fn cooperative() -> GroupConsumerConfig {
+    GroupConsumerConfig {
         protocol: GroupProtocol::Classic {
-            assignors: vec![Assignor::CooperativeSticky],
+            assignors: vec![PartitionAssignor::CooperativeSticky],
         },
         ..config()
     }
 }
 
-/// KIP-429: what stays with a member is read and committed while the group rebalances, and never given up.
+/// KIP-429: retained partitions are read and committed during a rebalance, and never revoked.
 #[test]
 fn a_cooperative_member_reads_on_while_the_group_rebalances() {
-    let mut stage = stage();
+    let mut stage = harness();
     stage.add(cooperative());
     stage.add(cooperative());
     stage.until("both have two and have read", |s| {
-        let read = s.seats[0].records.len() + s.seats[1].records.len() == 40;
+        let read = s.members[0].records.len() + s.members[1].records.len() == 40;
         let settled = is_stable(s, &[0, 1]) && s.owned(1).len() == 2;
         read && settled && s.member(0).is_committed() && s.member(1).is_committed()
     });
@@ -459,9 +469,9 @@ fn a_cooperative_member_reads_on_while_the_group_rebalances() {
         s.state(0) == MemberState::Joining
     });
     fill(&mut stage.cluster, "t", 4, 1);
-    let read = stage.seats[0].records.len();
+    let read = stage.members[0].records.len();
     stage.until("it reads and commits meanwhile", |s| {
-        s.seats[0].records.len() == read + 2 && s.member(0).is_committed()
+        s.members[0].records.len() == read + 2 && s.member(0).is_committed()
     });
     assert_eq!(stage.state(0), MemberState::Joining);
     stage.until("both have two", |s| {
@@ -469,23 +479,27 @@ fn a_cooperative_member_reads_on_while_the_group_rebalances() {
     });
     assert_eq!(stage.owned(0), had);
     stage.until("all is read", |s| {
-        s.seats.iter().map(|seat| seat.records.len()).sum::<usize>() == 44
+        s.members
+            .iter()
+            .map(|member_index| member_index.records.len())
+            .sum::<usize>()
+            == 44
     });
     all_read_once(&stage, 44);
     let joined = |event: &GroupEvent| matches!(event, GroupEvent::Joined { .. });
-    let joined = stage.seats[0].events.iter().rposition(joined).unwrap();
+    let joined = stage.members[0].events.iter().rposition(joined).unwrap();
     let gone =
         |event: &GroupEvent| matches!(event, GroupEvent::Revoked { .. } | GroupEvent::Lost { .. });
-    let first = stage.seats[0].events.iter().position(gone);
+    let first = stage.members[0].events.iter().position(gone);
     assert!(first.is_none_or(|at| at < joined), "{}", stage.describe());
 }
 
 #[test]
 fn a_sticky_member_keeps_what_it_had_when_another_leaves() {
-    let mut stage = stage();
-    let sticky = || GroupConfig {
+    let mut stage = harness();
+    let sticky = || GroupConsumerConfig {
         protocol: GroupProtocol::Classic {
-            assignors: vec![Assignor::Sticky, Assignor::Range],
+            assignors: vec![PartitionAssignor::Sticky, PartitionAssignor::Range],
         },
         ..config()
     };
@@ -509,8 +523,8 @@ fn a_sticky_member_keeps_what_it_had_when_another_leaves() {
 /// KIP-345: a static member that restarts in time comes back to what it had, and nobody else notices.
 #[test]
 fn a_static_member_restarts_without_a_rebalance() {
-    let mut stage = stage();
-    let member = |n: usize| GroupConfig {
+    let mut stage = harness();
+    let member = |n: usize| GroupConsumerConfig {
         instance_id: Some(format!("i{n}")),
         ..config()
     };
@@ -531,29 +545,29 @@ fn a_static_member_restarts_without_a_rebalance() {
     assert_eq!(stage.cluster.group.generation, generation);
     assert!(stage.cluster.group.left.is_empty());
     stage.until("all is read", |s| {
-        s.seats.iter().map(|s| s.records.len()).sum::<usize>() >= 40
+        s.members.iter().map(|s| s.records.len()).sum::<usize>() >= 40
     });
     all_read_once(&stage, 40);
 }
 
 #[test]
 fn a_pattern_reads_every_topic_it_matches_as_they_come() {
-    let mut stage = stage();
+    let mut stage = harness();
     stage.cluster.add_topic("other", 1);
-    stage.add(GroupConfig {
-        subscription: Subscription::Pattern("t|u.*".to_owned()),
+    stage.add(GroupConsumerConfig {
+        subscription: GroupSubscription::Pattern("t|u.*".to_owned()),
         metadata_max_age_ms: 5_000,
         ..config()
     });
-    stage.until("one topic is read", |s| s.seats[0].records.len() == 40);
+    stage.until("one topic is read", |s| s.members[0].records.len() == 40);
     stage.cluster.add_topic("u1", 2);
     fill(&mut stage.cluster, "u1", 2, 3);
-    stage.until("the other, too", |s| s.seats[0].records.len() == 46);
+    stage.until("the other, too", |s| s.members[0].records.len() == 46);
     assert_eq!(stage.owned(0).len(), 6);
-    let wrong = Subscription::Pattern("(".to_owned());
-    let refused = GroupConsumer::new(GroupConfig {
+    let wrong = GroupSubscription::Pattern("(".to_owned());
+    let refused = GroupConsumer::new(GroupConsumerConfig {
         subscription: wrong,
         ..config()
     });
-    assert!(matches!(refused, Err(CallError::Settings(_))));
+    assert!(matches!(refused, Err(ClientError::Settings(_))));
 }

@@ -1,18 +1,18 @@
-//! A coordinator of one group, in memory and honest: it parks joins until all have joined or the time is up, ends
-//! sessions, refuses stale generations, keeps offsets.
+//! A well-behaved in-memory coordinator for one group. It holds joins until all members have joined or the timeout
+//! expires, expires sessions, rejects stale generations and stores offsets.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use klar_base::ids::{Time, TopicId};
 use klar_wire::messages::*;
-use klar_wire::{ApiKey, EncodeError, ErrorCode, Reader, Writer, response};
+use klar_wire::{ApiKey, EncodeError, ErrorCode, WireReader, WireWriter, response};
 
-use super::modern::Modern;
+use super::kip848_coordinator::MockKip848Group;
 
 /// A request to answer, now or later.
 #[derive(Debug, Clone, Copy)]
-pub struct Request {
+pub struct MockRequest {
     pub connection: u64,
     pub key: ApiKey,
     pub version: i16,
@@ -20,7 +20,7 @@ pub struct Request {
 }
 
 #[derive(Debug, Default)]
-pub struct Group {
+pub struct MockGroup {
     pub now: Time,
     /// Number of the coordinating broker.
     pub broker: i32,
@@ -31,7 +31,7 @@ pub struct Group {
     pub generation: i32,
     phase: Phase,
     pub members: BTreeMap<String, Member>,
-    /// Handed out and not joined with yet.
+    /// Member ids that were issued and not yet used to join.
     pending: Vec<String>,
     leader: Option<String>,
     protocol: Option<String>,
@@ -40,7 +40,7 @@ pub struct Group {
     pub out: VecDeque<(u64, Bytes)>,
     /// Errors for the next requests of an API.
     pub errors: BTreeMap<ApiKey, VecDeque<ErrorCode>>,
-    /// Whoever joins is alone: others are thrown out.
+    /// Whether a joining member evicts all others.
     pub lone: bool,
     next_id: u32,
     /// Why members said they join or leave.
@@ -48,7 +48,7 @@ pub struct Group {
     pub left: Vec<String>,
     /// How many partitions every topic has.
     pub partitions: i32,
-    pub modern: Modern,
+    pub kip848: MockKip848Group,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -68,24 +68,24 @@ pub struct Member {
     protocols: Vec<(String, Bytes)>,
     session_ms: i64,
     rebalance_ms: i64,
-    heard: Time,
-    join: Option<Request>,
-    sync: Option<Request>,
+    last_heartbeat: Time,
+    join: Option<MockRequest>,
+    sync: Option<MockRequest>,
     assignment: Bytes,
 }
 
-impl Group {
-    pub fn new(broker: i32, first_port: u16, id: TopicId, topic: &str) -> Group {
-        Group {
+impl MockGroup {
+    pub fn new(broker: i32, first_port: u16, id: TopicId, topic: &str) -> MockGroup {
+        MockGroup {
             broker,
             first_port,
             names: BTreeMap::from([(id, topic.to_owned())]),
-            ..Group::default()
+            ..MockGroup::default()
         }
     }
 
-    /// Whether the API is the group's.
-    pub fn answers(key: ApiKey) -> bool {
+    /// Whether this coordinator handles the API.
+    pub fn handles(key: ApiKey) -> bool {
         matches!(
             key,
             ApiKey::FindCoordinator
@@ -101,18 +101,18 @@ impl Group {
 
     pub(super) fn reply(
         &mut self,
-        to: Request,
-        write: impl FnOnce(&mut Writer, i16) -> Result<(), EncodeError>,
+        to: MockRequest,
+        write: impl FnOnce(&mut WireWriter, i16) -> Result<(), EncodeError>,
     ) {
-        let mut writer = Writer::new();
+        let mut writer = WireWriter::new();
         response::encode_header(&mut writer, to.key, to.version, to.correlation_id);
         write(&mut writer, to.version).unwrap();
         let whole = Bytes::from(writer.finish_frame().concat());
         self.out.push_back((to.connection, whole.slice(4..)));
     }
 
-    /// Takes a request in; answers appear in `out`.
-    pub fn take(&mut self, me: i32, request: Request, reader: &mut Reader) {
+    /// Handles a request. Responses appear in `out`.
+    pub fn handle(&mut self, me: i32, request: MockRequest, reader: &mut WireReader) {
         let scripted = self
             .errors
             .get_mut(&request.key)
@@ -124,7 +124,7 @@ impl Group {
             ApiKey::JoinGroup => self.join(request, reader, error),
             ApiKey::SyncGroup => self.sync(request, reader, error),
             ApiKey::Heartbeat => self.heartbeat(request, reader, error),
-            ApiKey::ConsumerGroupHeartbeat => self.beat(request, reader, error),
+            ApiKey::ConsumerGroupHeartbeat => self.consumer_group_heartbeat(request, reader, error),
             ApiKey::LeaveGroup => self.leave(request, reader, error),
             ApiKey::OffsetCommit => self.commit(request, reader, error),
             ApiKey::OffsetFetch => self.fetch(request, reader, error),
@@ -132,7 +132,7 @@ impl Group {
         }
     }
 
-    fn find(&mut self, request: Request, reader: &mut Reader, error: Option<ErrorCode>) {
+    fn find(&mut self, request: MockRequest, reader: &mut WireReader, error: Option<ErrorCode>) {
         let asked = find_coordinator::FindCoordinatorRequest::decode(reader, request.version);
         let asked = asked.unwrap();
         let code = error.unwrap_or(ErrorCode::None).code();
@@ -168,20 +168,20 @@ impl Group {
     /// When [`tick`](Self::tick) has something to do.
     pub fn next_wakeup(&self) -> Option<Time> {
         let sessions = self.members.values().filter(|m| !m.is_waiting());
-        let sessions = sessions.map(|m| m.heard.plus_ms(m.session_ms));
+        let sessions = sessions.map(|m| m.last_heartbeat.plus_ms(m.session_ms));
         let until = match self.phase {
             Phase::Preparing { until } => Some(until),
             _ => None,
         };
-        let ends = self.modern.next_end();
+        let ends = self.kip848.next_end();
         sessions.chain(until).chain(ends).min()
     }
 
     /// Ends sessions and rebalances that are over.
     pub fn tick(&mut self, now: Time) {
         self.now = now;
-        self.tick_modern();
-        let late = |m: &Member| !m.is_waiting() && m.heard.plus_ms(m.session_ms) <= now;
+        self.tick_kip848();
+        let late = |m: &Member| !m.is_waiting() && m.last_heartbeat.plus_ms(m.session_ms) <= now;
         let late: Vec<String> = self
             .members
             .iter()
@@ -217,7 +217,7 @@ impl Group {
             let until = self.now.plus_ms(waits.unwrap_or(0));
             self.phase = Phase::Preparing { until };
             let again = ErrorCode::RebalanceInProgress;
-            let waiting: Vec<Request> = self
+            let waiting: Vec<MockRequest> = self
                 .members
                 .values_mut()
                 .filter_map(|m| m.sync.take())
@@ -231,7 +231,7 @@ impl Group {
         }
     }
 
-    fn join(&mut self, request: Request, reader: &mut Reader, error: ErrorCode) {
+    fn join(&mut self, request: MockRequest, reader: &mut WireReader, error: ErrorCode) {
         let asked = join_group::JoinGroupRequest::decode(reader, request.version).unwrap();
         self.reasons.extend(asked.reason.clone());
         let mut id = asked.member_id.clone();
@@ -242,7 +242,7 @@ impl Group {
             id = format!("member-{:03}", self.next_id);
             if let Some(instance) = &asked.group_instance_id {
                 if self.replace_static(instance, &id) && self.phase == Phase::Stable {
-                    self.welcome_back(request, id);
+                    self.rejoin_static(request, id);
                     return;
                 }
                 None
@@ -281,7 +281,7 @@ impl Group {
                 .collect(),
             session_ms: asked.session_timeout_ms.into(),
             rebalance_ms: asked.rebalance_timeout_ms.into(),
-            heard: self.now,
+            last_heartbeat: self.now,
             join: Some(request),
             sync: None,
             assignment: Bytes::new(),
@@ -290,7 +290,7 @@ impl Group {
         self.prepare();
     }
 
-    /// A static member that comes back takes the place of its former self; whether there was one.
+    /// Replaces a returning static member's old entry. Returns whether there was one.
     fn replace_static(&mut self, instance: &str, id: &str) -> bool {
         let same = |m: &Member| m.instance_id.as_deref() == Some(instance);
         let former = self.members.iter().find(|(_, m)| same(m));
@@ -306,9 +306,9 @@ impl Group {
     }
 
     /// KIP-345 and KIP-814: the group is stable, so nobody joins again, and a leader is told not to assign.
-    fn welcome_back(&mut self, request: Request, id: String) {
+    fn rejoin_static(&mut self, request: MockRequest, id: String) {
         let leader = self.leader.clone().unwrap_or_default();
-        self.members.get_mut(&id).unwrap().heard = self.now;
+        self.members.get_mut(&id).unwrap().last_heartbeat = self.now;
         let answer = join_group::JoinGroupResponse {
             generation_id: self.generation,
             protocol_type: Some("consumer".to_owned()),
@@ -358,7 +358,7 @@ impl Group {
             .collect();
         let mut replies = Vec::new();
         for (id, member) in &mut self.members {
-            member.heard = self.now;
+            member.last_heartbeat = self.now;
             let Some(request) = member.join.take() else {
                 continue;
             };
@@ -386,10 +386,10 @@ impl Group {
     }
 
     /// What is wrong with a request of this member in this generation.
-    fn verdict(&self, id: &str, generation: i32, error: ErrorCode) -> ErrorCode {
+    fn validate_member(&self, id: &str, generation: i32, error: ErrorCode) -> ErrorCode {
         if error != ErrorCode::None {
             error
-        } else if let Some(member) = self.modern.members.get(id) {
+        } else if let Some(member) = self.kip848.members.get(id) {
             if generation == member.epoch {
                 ErrorCode::None
             } else {
@@ -404,9 +404,9 @@ impl Group {
         }
     }
 
-    fn sync(&mut self, request: Request, reader: &mut Reader, error: ErrorCode) {
+    fn sync(&mut self, request: MockRequest, reader: &mut WireReader, error: ErrorCode) {
         let asked = sync_group::SyncGroupRequest::decode(reader, request.version).unwrap();
-        let verdict = self.verdict(&asked.member_id, asked.generation_id, error);
+        let verdict = self.validate_member(&asked.member_id, asked.generation_id, error);
         if verdict != ErrorCode::None {
             self.answer_sync(request, verdict, Bytes::new());
             return;
@@ -432,7 +432,7 @@ impl Group {
                 self.phase = Phase::Stable;
                 let mut ready = Vec::new();
                 for member in self.members.values_mut() {
-                    member.heard = self.now;
+                    member.last_heartbeat = self.now;
                     ready.extend(member.sync.take().map(|r| (r, member.assignment.clone())));
                 }
                 for (request, assignment) in ready {
@@ -442,7 +442,7 @@ impl Group {
         }
     }
 
-    fn answer_sync(&mut self, request: Request, error: ErrorCode, assignment: Bytes) {
+    fn answer_sync(&mut self, request: MockRequest, error: ErrorCode, assignment: Bytes) {
         let answer = sync_group::SyncGroupResponse {
             error_code: error.code(),
             assignment,
@@ -451,11 +451,14 @@ impl Group {
         self.reply(request, |w, v| answer.encode(w, v));
     }
 
-    fn heartbeat(&mut self, request: Request, reader: &mut Reader, error: ErrorCode) {
+    fn heartbeat(&mut self, request: MockRequest, reader: &mut WireReader, error: ErrorCode) {
         let asked = heartbeat::HeartbeatRequest::decode(reader, request.version).unwrap();
-        let mut verdict = self.verdict(&asked.member_id, asked.generation_id, error);
+        let mut verdict = self.validate_member(&asked.member_id, asked.generation_id, error);
         if verdict == ErrorCode::None {
-            self.members.get_mut(&asked.member_id).unwrap().heard = self.now;
+            self.members
+                .get_mut(&asked.member_id)
+                .unwrap()
+                .last_heartbeat = self.now;
             if matches!(self.phase, Phase::Preparing { .. }) {
                 verdict = ErrorCode::RebalanceInProgress;
             }
@@ -467,7 +470,7 @@ impl Group {
         self.reply(request, |w, v| answer.encode(w, v));
     }
 
-    fn leave(&mut self, request: Request, reader: &mut Reader, error: ErrorCode) {
+    fn leave(&mut self, request: MockRequest, reader: &mut WireReader, error: ErrorCode) {
         let asked = leave_group::LeaveGroupRequest::decode(reader, request.version).unwrap();
         let answer = leave_group::LeaveGroupResponse {
             error_code: error.code(),
@@ -490,15 +493,15 @@ impl Group {
             .unwrap_or_else(|| name.to_owned())
     }
 
-    fn commit(&mut self, request: Request, reader: &mut Reader, error: ErrorCode) {
+    fn commit(&mut self, request: MockRequest, reader: &mut WireReader, error: ErrorCode) {
         let asked = offset_commit::OffsetCommitRequest::decode(reader, request.version).unwrap();
         let epoch = asked.generation_id_or_member_epoch;
         // A group without members takes an admin's commit, which has no member id and no generation.
-        let is_empty = self.members.is_empty() && self.modern.members.is_empty();
+        let is_empty = self.members.is_empty() && self.kip848.members.is_empty();
         let mut verdict = if is_empty && asked.member_id.is_empty() && epoch == -1 {
             error
         } else {
-            self.verdict(&asked.member_id, epoch, error)
+            self.validate_member(&asked.member_id, epoch, error)
         };
         if verdict == ErrorCode::None && self.phase == Phase::Completing {
             verdict = ErrorCode::RebalanceInProgress;
@@ -528,7 +531,7 @@ impl Group {
         self.reply(request, |w, v| answer.encode(w, v));
     }
 
-    fn fetch(&mut self, request: Request, reader: &mut Reader, error: ErrorCode) {
+    fn fetch(&mut self, request: MockRequest, reader: &mut WireReader, error: ErrorCode) {
         let asked = offset_fetch::OffsetFetchRequest::decode(reader, request.version).unwrap();
         let mut answer = offset_fetch::OffsetFetchResponse::default();
         if request.version < 8 {

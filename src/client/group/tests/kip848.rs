@@ -1,45 +1,49 @@
-//! KIP-848's protocol, member by member.
+//! Tests of the KIP-848 rebalance protocol.
 
 use klar_base::ids::BrokerId;
 use klar_wire::{ApiKey, ErrorCode};
 
 use super::super::*;
-use super::stage::Stage;
-use crate::tests::{Scripted, fill, links};
+use super::harness::GroupHarness;
+use crate::tests::{MockCluster, client_config, fill};
 
-fn config(id: &str) -> GroupConfig {
-    GroupConfig {
+fn config(id: &str) -> GroupConsumerConfig {
+    GroupConsumerConfig {
         reset: OffsetReset::Earliest,
         protocol: GroupProtocol::Consumer {
             member_id: id.to_owned(),
             assignor: None,
         },
-        ..GroupConfig::new(links(), "g", &["t"])
+        ..GroupConsumerConfig::new(client_config(), "g", &["t"])
     }
 }
 
-fn stage() -> Stage {
-    let mut cluster = Scripted::new(2, "t", 4);
+fn harness() -> GroupHarness {
+    let mut cluster = MockCluster::new(2, "t", 4);
     fill(&mut cluster, "t", 4, 10);
-    Stage::new(cluster)
+    GroupHarness::new(cluster)
 }
 
-fn all_read(stage: &Stage) -> usize {
-    stage.seats.iter().map(|s| s.records.len()).sum()
+fn all_read(harness: &GroupHarness) -> usize {
+    harness.members.iter().map(|s| s.records.len()).sum()
 }
 
-fn assert_each_once(stage: &Stage, count: usize) {
-    let mut all: Vec<_> = stage.seats.iter().flat_map(|s| s.records.clone()).collect();
+fn assert_each_once(harness: &GroupHarness, count: usize) {
+    let mut all: Vec<_> = harness
+        .members
+        .iter()
+        .flat_map(|s| s.records.clone())
+        .collect();
     all.sort();
     all.dedup();
-    assert_eq!((all.len(), all_read(stage)), (count, count));
+    assert_eq!((all.len(), all_read(harness)), (count, count));
 }
 
-/// C4: nobody is given a partition before its former owner has said that it is free.
-fn check_nobody_shares(stage: &Stage) {
-    let mut owned: Vec<i32> = (0..stage.seats.len())
-        .filter(|n| stage.seats[*n].member.is_some())
-        .flat_map(|n| stage.owned(n))
+/// C4: no member gets a partition before its previous owner has confirmed the revocation.
+fn check_nobody_shares(harness: &GroupHarness) {
+    let mut owned: Vec<i32> = (0..harness.members.len())
+        .filter(|n| harness.members[*n].member.is_some())
+        .flat_map(|n| harness.owned(n))
         .collect();
     let count = owned.len();
     owned.sort_unstable();
@@ -49,25 +53,25 @@ fn check_nobody_shares(stage: &Stage) {
 
 #[test]
 fn a_lone_member_joins_reads_commits_and_leaves() {
-    let mut stage = stage();
+    let mut stage = harness();
     stage.add(config("a"));
     stage.until("all is read and committed", |s| {
         all_read(s) == 40 && s.member(0).is_committed()
     });
     assert_eq!(stage.member(0).member_id(), "a");
     assert_eq!(stage.member(0).generation(), 1);
-    let subscribed = stage.cluster.group.modern.subscribed.clone();
+    let subscribed = stage.cluster.group.kip848.subscribed.clone();
     assert_eq!(subscribed, Some((vec!["t".to_owned()], None)));
     assert_eq!(stage.cluster.group.committed[&("t".to_owned(), 3)], 10);
     let now = stage.now;
     stage.member(0).close(now);
     stage.until("it left", |s| s.state(0) == MemberState::Closed);
-    assert!(stage.cluster.group.modern.members.is_empty());
+    assert!(stage.cluster.group.kip848.members.is_empty());
 }
 
 #[test]
 fn partitions_change_hands_one_after_the_other() {
-    let mut stage = stage();
+    let mut stage = harness();
     stage.add(config("a"));
     stage.until("one has all", |s| s.owned(0).len() == 4);
     stage.add(config("b"));
@@ -91,20 +95,20 @@ fn partitions_change_hands_one_after_the_other() {
     stage.until("the rest is read", |s| all_read(s) == 44);
     assert_each_once(&stage, 44);
     let revoked = |event: &GroupEvent| matches!(event, GroupEvent::Revoked { .. });
-    assert!(stage.seats[0].events.iter().any(revoked));
+    assert!(stage.members[0].events.iter().any(revoked));
 }
 
 #[test]
 fn a_member_gives_up_only_what_it_has_processed() {
-    let mut stage = stage();
+    let mut stage = harness();
     stage.add(config("a"));
-    stage.seats[0].prompt = false;
-    stage.until("it holds records", |s| !s.seats[0].held.is_empty());
+    stage.members[0].prompt = false;
+    stage.until("it holds records", |s| !s.members[0].held.is_empty());
     stage.add(config("b"));
     stage.for_ms(20_000);
     assert_eq!(stage.state(0), MemberState::Revoking);
     assert!(stage.owned(1).is_empty());
-    stage.seats[0].prompt = true;
+    stage.members[0].prompt = true;
     stage.until("both have two", |s| {
         s.owned(0).len() == 2 && s.owned(1).len() == 2
     });
@@ -113,8 +117,8 @@ fn a_member_gives_up_only_what_it_has_processed() {
 }
 
 #[test]
-fn a_crashed_member_is_missed_when_its_session_ends() {
-    let mut stage = stage();
+fn crashed_member_is_removed_when_its_session_expires() {
+    let mut stage = harness();
     stage.add(config("a"));
     stage.add(config("b"));
     stage.until("both have two", |s| {
@@ -128,7 +132,7 @@ fn a_crashed_member_is_missed_when_its_session_ends() {
 #[test]
 fn a_fenced_member_loses_everything_and_joins_again() {
     for error in [ErrorCode::FencedMemberEpoch, ErrorCode::UnknownMemberId] {
-        let mut stage = stage();
+        let mut stage = harness();
         stage.add(config("a"));
         stage.until("it has all", |s| {
             all_read(s) == 40 && s.member(0).is_committed()
@@ -136,7 +140,7 @@ fn a_fenced_member_loses_everything_and_joins_again() {
         let key = ApiKey::ConsumerGroupHeartbeat;
         stage.cluster.group.errors.insert(key, [error].into());
         let lost = |event: &GroupEvent| matches!(event, GroupEvent::Lost { partitions } if partitions.len() == 4);
-        stage.until("it lost them", |s| s.seats[0].events.iter().any(lost));
+        stage.until("it lost them", |s| s.members[0].events.iter().any(lost));
         stage.until("it has them again", |s| s.owned(0).len() == 4);
         stage.for_ms(10_000);
         assert_eq!(stage.member(0).member_id(), "a");
@@ -146,7 +150,7 @@ fn a_fenced_member_loses_everything_and_joins_again() {
 
 #[test]
 fn the_coordinator_moves_and_nobody_joins_again() {
-    let mut stage = stage();
+    let mut stage = harness();
     stage.add(config("a"));
     stage.until("it reads", |s| all_read(s) == 40);
     let epoch = stage.member(0).generation();
@@ -161,9 +165,9 @@ fn the_coordinator_moves_and_nobody_joins_again() {
 
 #[test]
 fn a_static_member_comes_back_to_what_it_had() {
-    let mut stage = stage();
+    let mut stage = harness();
     for (n, id) in ["a", "b"].into_iter().enumerate() {
-        stage.add(GroupConfig {
+        stage.add(GroupConsumerConfig {
             instance_id: Some(format!("i{n}")),
             ..config(id)
         });
@@ -175,7 +179,7 @@ fn a_static_member_comes_back_to_what_it_had() {
     let now = stage.now;
     stage.member(1).close(now);
     stage.until("it went", |s| s.state(1) == MemberState::Closed);
-    stage.add(GroupConfig {
+    stage.add(GroupConsumerConfig {
         instance_id: Some("i1".to_owned()),
         ..config("c")
     });
@@ -187,40 +191,40 @@ fn a_static_member_comes_back_to_what_it_had() {
 
 #[test]
 fn the_coordinator_matches_the_pattern_and_names_come_by_id() {
-    let mut stage = stage();
-    stage.add(GroupConfig {
-        subscription: Subscription::Pattern("t|u".to_owned()),
+    let mut stage = harness();
+    stage.add(GroupConsumerConfig {
+        subscription: GroupSubscription::Pattern("t|u".to_owned()),
         ..config("a")
     });
     stage.until("all is read", |s| all_read(s) == 40);
-    let subscribed = stage.cluster.group.modern.subscribed.clone();
+    let subscribed = stage.cluster.group.kip848.subscribed.clone();
     assert_eq!(subscribed, Some((vec![], Some("t|u".to_owned()))));
 }
 
 #[test]
 fn an_id_that_never_gets_a_name_holds_up_no_other_topic() {
-    let mut stage = stage();
+    let mut stage = harness();
     stage.add(config("a"));
     stage.until("all is read", |s| all_read(s) == 40);
     stage.cluster.add_partitions("t", 1);
     let (now, deleted) = (stage.now, klar_base::ids::TopicId([0xee; 16]));
-    let member = stage.seats[0].member.as_mut().unwrap();
+    let member = stage.members[0].member.as_mut().unwrap();
     member.links_mut().want_topic_id(now, deleted);
     stage.until("it knows of the fifth partition", |s| {
-        let member = s.seats[0].member.as_ref().unwrap();
+        let member = s.members[0].member.as_ref().unwrap();
         member.cluster().topics["t"].partitions.len() == 5
     });
 }
 
 #[test]
-fn an_error_that_does_not_pass_ends_the_member() {
+fn fatal_error_fails_the_member() {
     for error in [
         ErrorCode::UnsupportedAssignor,
         ErrorCode::UnreleasedInstanceId,
         ErrorCode::GroupMaxSizeReached,
         ErrorCode::InvalidRequest,
     ] {
-        let mut stage = stage();
+        let mut stage = harness();
         let key = ApiKey::ConsumerGroupHeartbeat;
         stage.cluster.group.errors.insert(key, [error].into());
         stage.add(config("a"));
@@ -229,12 +233,12 @@ fn an_error_that_does_not_pass_ends_the_member() {
 }
 
 #[test]
-fn what_the_coordinator_did_not_answer_is_told_again() {
+fn unanswered_heartbeat_is_resent_in_full() {
     for error in [
         ErrorCode::CoordinatorLoadInProgress,
         ErrorCode::NotCoordinator,
     ] {
-        let mut stage = stage();
+        let mut stage = harness();
         let key = ApiKey::ConsumerGroupHeartbeat;
         stage
             .cluster
@@ -244,19 +248,19 @@ fn what_the_coordinator_did_not_answer_is_told_again() {
         stage.add(config("a"));
         stage.until("all is read", |s| all_read(s) == 40);
         stage.until("its coordinator knows what it has", |s| {
-            s.cluster.group.modern.members["a"].owned.len() == 4
+            s.cluster.group.kip848.members["a"].owned.len() == 4
         });
     }
 }
 
-/// It may have lost what the one before had told the member.
+/// The new coordinator may have lost what its predecessor sent to the member.
 #[test]
-fn a_coordinator_found_anew_is_told_what_the_member_has() {
-    let mut stage = stage();
+fn rediscovered_coordinator_receives_the_owned_partitions() {
+    let mut stage = harness();
     stage.add(config("a"));
-    let knows = |s: &mut Stage| s.cluster.group.modern.members["a"].owned.len() == 4;
+    let knows = |s: &mut GroupHarness| s.cluster.group.kip848.members["a"].owned.len() == 4;
     stage.until("all is read and known", |s| all_read(s) == 40 && knows(s));
-    let member = stage.cluster.group.modern.members.get_mut("a").unwrap();
+    let member = stage.cluster.group.kip848.members.get_mut("a").unwrap();
     member.owned.clear();
     let moved = [ErrorCode::NotCoordinator];
     let errors = &mut stage.cluster.group.errors;

@@ -1,7 +1,7 @@
-//! Members of a group against a scripted coordinator.
+//! Tests of group members against a mock coordinator.
 
 mod classic;
 pub mod coordinator;
+mod harness;
 mod kip848;
-mod modern;
-mod stage;
+mod kip848_coordinator;

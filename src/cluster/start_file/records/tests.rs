@@ -1,9 +1,9 @@
-//! The records of start files: inline, in a file by its name, and in a file that is read as an import reads it.
+//! Tests the records of start files: inline, in a file given by name, and in a file with import options.
 
 use super::super::format::{StartFile, parse};
 use super::*;
 
-/// A start file whose topic has these `records`, beside a file.
+/// Parses a start file whose topic has these `records`, with a records file next to it.
 fn start(records: &str, name: &str, file: impl AsRef<[u8]>) -> Result<StartFile, String> {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join(name), file).unwrap();
@@ -221,12 +221,12 @@ fn counts_are_checked_before_anything_is_allocated_for_them() {
         assert!(error.contains(expected), "{error}");
     }
     assert!(parse(&consumer(64), None).is_ok());
-    let error = by_name("r.txt", "a\n".repeat(RECORDS + 1)).unwrap_err();
-    assert!(error.contains("at most 1000000 records"), "{error}");
+    let error = by_name("r.txt", "a\n".repeat(MAX_RECORDS + 1)).unwrap_err();
+    assert!(error.contains("the limit of 1000000 records"), "{error}");
     // Each value repeats the long name of the column.
     let table = format!("id,{}\n{}", "n".repeat(20_000), "1,2\n".repeat(4_000));
     let error = start("{ file = 'r.csv' }", "r.csv", table).unwrap_err();
-    assert!(error.contains("may have 64 MiB"), "{error}");
+    assert!(error.contains("the limit of 64 MiB"), "{error}");
 }
 
 #[test]
@@ -234,13 +234,13 @@ fn every_record_gets_a_partition_and_keeps_the_one_it_names() {
     let mut records = vec![FileRecord::default(); 4];
     records[1].key = Some(b"abc".to_vec());
     records[2].partition = Some(PartitionIndex(9));
-    place(&mut records, 10, false).unwrap();
+    assign_partitions(&mut records, 10, false).unwrap();
     let placed: Vec<i32> = records.iter().map(|r| r.partition.unwrap().0).collect();
     assert_eq!(placed, [0, 7, 9, 1]);
     assert!(
-        place(&mut records, 9, false)
+        assign_partitions(&mut records, 9, false)
             .unwrap_err()
             .contains("record 3 names partition 9, and the last one is 8; write partitions = 10")
     );
-    assert!(place(&mut records, 9, true).is_ok());
+    assert!(assign_partitions(&mut records, 9, true).is_ok());
 }

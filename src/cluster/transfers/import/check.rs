@@ -1,33 +1,32 @@
-//! Reads a whole file before any of it is sent, and keeps nothing but counts. An import and its dry run do the same.
+//! Reads a whole file before any of it is sent, keeping only counts. An import and its dry run share this check.
 
 use klar_base::ids::PartitionIndex;
-use klar_formats::{RecordReader, Wrong};
-use klar_inspect::amounts::{count, counted};
+use klar_formats::{RecordFormatError, RecordReader};
+use klar_inspect::amounts::{count, pluralize};
 use klar_inspect::{Failure, ImportPlan};
 use klar_system::open_regular;
 
+use super::super::chunks::{ChunkReader, ReadEnd, RecordChunk, RecordSelection};
 use super::super::limits::TopicLimits;
-use super::super::pieces::{End, Piece, PieceReader, RecordSelection};
-use super::{nothing_written, unreadable};
+use super::{check_failure, unreadable_failure};
 
-/// What the part of a file that has been checked holds.
+/// Statistics about the part of a file that has been checked.
 #[derive(Debug, Default)]
 pub struct FileCheck {
-    /// Bytes that have been checked.
-    pub read: u64,
+    pub bytes_read: u64,
     pub records: u64,
     pub highest_partition: Option<PartitionIndex>,
-    wrong: u64,
-    first_wrong: Option<Wrong>,
-    /// What the reader says about the whole file; `None` until it has ended.
+    invalid_count: u64,
+    first_invalid: Option<RecordFormatError>,
+    /// The reader's notes about the whole file; `None` until it has reached the end.
     notes: Option<Vec<String>>,
 }
 
-/// The records of a plan whose `reading` has been detected, checked against the limits of its topic.
-pub(super) fn pieces_of(plan: &ImportPlan, limits: &TopicLimits) -> Result<PieceReader, Failure> {
-    let file = open_regular(&plan.file).map_err(|error| unreadable(plan, &error))?;
-    let selection = RecordSelection::of_import(plan, limits.clone());
-    Ok(PieceReader::new(
+/// Opens the file of a plan whose `reading` has been detected. Its records are checked against the topic's limits.
+pub(super) fn open_chunks(plan: &ImportPlan, limits: &TopicLimits) -> Result<ChunkReader, Failure> {
+    let file = open_regular(&plan.file).map_err(|error| unreadable_failure(plan, &error))?;
+    let selection = RecordSelection::for_import(plan, limits.clone());
+    Ok(ChunkReader::new(
         file,
         RecordReader::new(&plan.reading),
         selection,
@@ -35,18 +34,18 @@ pub(super) fn pieces_of(plan: &ImportPlan, limits: &TopicLimits) -> Result<Piece
 }
 
 impl FileCheck {
-    /// Checks a file on this thread. `on_progress` is called after each piece; its error ends the check.
+    /// Checks a file on this thread. `on_progress` is called after each chunk; an error from it ends the check.
     ///
     /// # Errors
-    /// What the import would fail with before it sends anything.
+    /// The import would fail before it sends anything.
     pub fn run(
         plan: &ImportPlan,
         limits: &TopicLimits,
         mut on_progress: impl FnMut(&FileCheck) -> Result<(), Failure>,
     ) -> Result<FileCheck, Failure> {
-        let (mut pieces, mut check) = (pieces_of(plan, limits)?, FileCheck::default());
+        let (mut chunks, mut check) = (open_chunks(plan, limits)?, FileCheck::default());
         while !check.is_complete() {
-            check.take(plan, pieces.next_piece())?;
+            check.add_chunk(plan, chunks.next_chunk())?;
             on_progress(&check)?;
         }
         Ok(check)
@@ -56,26 +55,33 @@ impl FileCheck {
         self.notes.is_some()
     }
 
-    pub(super) fn take(&mut self, plan: &ImportPlan, piece: Piece) -> Result<(), Failure> {
-        let partitions = piece.records.iter().filter_map(|record| record.partition);
+    pub(super) fn add_chunk(
+        &mut self,
+        plan: &ImportPlan,
+        chunk: RecordChunk,
+    ) -> Result<(), Failure> {
+        let partitions = chunk.records.iter().filter_map(|record| record.partition);
         self.highest_partition = self.highest_partition.max(partitions.max());
-        self.read = piece.read;
-        self.records += piece.records.len() as u64;
-        self.wrong += piece.wrong;
-        self.first_wrong = self.first_wrong.take().or(piece.first_wrong);
-        match piece.end {
-            Some(End::Wrong(refusal)) => return Err(nothing_written(plan, &refusal)),
-            Some(End::Unreadable(error)) => return Err(unreadable(plan, &error)),
-            Some(End::Whole(notes)) => self.notes = Some(notes),
+        self.bytes_read = chunk.bytes_read;
+        self.records += chunk.records.len() as u64;
+        self.invalid_count += chunk.invalid_count;
+        self.first_invalid = self.first_invalid.take().or(chunk.first_invalid);
+        match chunk.end {
+            Some(ReadEnd::InvalidRecord(refusal)) => return Err(check_failure(plan, &refusal)),
+            Some(ReadEnd::Unreadable(error)) => return Err(unreadable_failure(plan, &error)),
+            Some(ReadEnd::EndOfFile(notes)) => self.notes = Some(notes),
             None => {}
         }
         Ok(())
     }
 
-    /// What an import would do, in sentences.
+    /// Describes what an import would do.
     pub fn forecast(&self, plan: &ImportPlan, limits: &TopicLimits) -> Vec<String> {
         let mut sentences = self.notes.clone().unwrap_or_default();
-        sentences.extend(left_out(self.wrong, self.first_wrong.as_ref()));
+        sentences.extend(skipped_note(
+            self.invalid_count,
+            self.first_invalid.as_ref(),
+        ));
         let created = self
             .highest_partition
             .and_then(|highest| limits.partitions_to_create(highest));
@@ -85,14 +91,14 @@ impl FileCheck {
         );
         sentences.push(format!(
             "{} would be written to {topic}.",
-            counted(self.records, "record")
+            pluralize(self.records, "record")
         ));
         sentences
     }
 }
 
-/// Says how many wrong records were left out, if any were.
-pub fn left_out(wrong: u64, first: Option<&Wrong>) -> Option<String> {
+/// Returns a note about the invalid records that were skipped, if there were any.
+pub fn skipped_note(wrong: u64, first: Option<&RecordFormatError>) -> Option<String> {
     let wrong = count(wrong);
     first.map(|first| format!("Left out: {wrong} that cannot be imported; the first: {first}."))
 }

@@ -10,53 +10,52 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::TopicId;
 
-use super::partitions::Partitions;
+use super::partitions::PartitionSet;
 
-/// One of them.
+/// A server-side assignor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Assignor {
-    /// Each member about as many partitions as any other, and as few moves as that takes.
+pub enum ServerAssignor {
+    /// Balances the partition counts of members with as few moves as possible.
     Uniform,
-    /// Each member neighbouring partitions of each topic, so that topics keyed alike are read by the same member.
+    /// Gives each member a range of each topic's partitions, so that co-partitioned topics go to the same member.
     Range,
 }
 
-impl Assignor {
+impl ServerAssignor {
     /// Kafka's name for it.
     pub fn name(self) -> &'static str {
         match self {
-            Assignor::Uniform => "uniform",
-            Assignor::Range => "range",
+            ServerAssignor::Uniform => "uniform",
+            ServerAssignor::Range => "range",
         }
     }
 
-    /// The one with this name.
-    pub fn named(name: &str) -> Option<Assignor> {
-        [Assignor::Uniform, Assignor::Range]
+    pub fn from_name(name: &str) -> Option<ServerAssignor> {
+        [ServerAssignor::Uniform, ServerAssignor::Range]
             .into_iter()
             .find(|assignor| assignor.name() == name)
     }
 
-    /// What each member is to read: one set for each, in their order.
+    /// Returns each member's target assignment, in the order of `members`.
     pub fn assign(
         self,
-        members: &[Subscriber],
+        members: &[AssignorMember],
         topics: &BTreeMap<TopicId, i32>,
-    ) -> Vec<Partitions> {
+    ) -> Vec<PartitionSet> {
         match self {
-            Assignor::Uniform => uniform::assign(members, topics),
-            Assignor::Range => range::assign(members, topics),
+            ServerAssignor::Uniform => uniform::assign(members, topics),
+            ServerAssignor::Range => range::assign(members, topics),
         }
     }
 }
 
 /// A member as assignors see it.
 #[derive(Debug, Clone)]
-pub struct Subscriber<'a> {
+pub struct AssignorMember<'a> {
     pub id: &'a str,
     pub instance: Option<&'a str>,
-    /// The topics it subscribes to, of those there are.
+    /// The existing topics that it subscribes to.
     pub topics: BTreeSet<TopicId>,
-    /// What it was to read so far.
-    pub before: &'a Partitions,
+    /// Its previous target assignment.
+    pub previous_target: &'a PartitionSet,
 }

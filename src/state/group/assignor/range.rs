@@ -7,16 +7,19 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::TopicId;
 
-use super::super::partitions::Partitions;
-use super::Subscriber;
+use super::super::partitions::PartitionSet;
+use super::AssignorMember;
 
-pub(super) fn assign(members: &[Subscriber], topics: &BTreeMap<TopicId, i32>) -> Vec<Partitions> {
+pub(super) fn assign(
+    members: &[AssignorMember],
+    topics: &BTreeMap<TopicId, i32>,
+) -> Vec<PartitionSet> {
     let mut order: Vec<usize> = (0..members.len()).collect();
     order.sort_by_key(|at| {
         let member = &members[*at];
         (member.instance.is_none(), member.instance, member.id)
     });
-    let mut assigned = vec![Partitions::default(); members.len()];
+    let mut assigned = vec![PartitionSet::default(); members.len()];
     for (topic, partitions) in topics {
         let subscribes = |at: &&usize| members[**at].topics.contains(topic);
         let subscribers: Vec<usize> = order.iter().filter(subscribes).copied().collect();
@@ -51,12 +54,12 @@ mod tests {
 
     #[test]
     fn topics_with_as_many_partitions_are_split_alike_and_static_members_come_first() {
-        let none = Partitions::default();
-        let member = |id, instance| Subscriber {
+        let none = PartitionSet::default();
+        let member = |id, instance| AssignorMember {
             id,
             instance,
             topics: BTreeSet::from([A, B]),
-            before: &none,
+            previous_target: &none,
         };
         let members = [
             member("a", None),
@@ -65,7 +68,7 @@ mod tests {
         ];
         let topics = BTreeMap::from([(A, 4), (B, 4)]);
         let assigned = assign(&members, &topics);
-        let both = |indexes: &[i32]| -> Partitions {
+        let both = |indexes: &[i32]| -> PartitionSet {
             let one = |index: &i32| [(A, *index), (B, *index)];
             indexes.iter().flat_map(one).collect()
         };
@@ -73,21 +76,21 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_subscribe_gets_nothing_and_more_members_than_partitions_go_empty() {
-        let none = Partitions::default();
-        let member = |id, topics: &[TopicId]| Subscriber {
+    fn unsubscribed_and_surplus_members_get_no_partitions() {
+        let none = PartitionSet::default();
+        let member = |id, topics: &[TopicId]| AssignorMember {
             id,
             instance: None,
             topics: topics.iter().copied().collect(),
-            before: &none,
+            previous_target: &none,
         };
         let members = [member("a", &[A]), member("b", &[A, B]), member("c", &[A])];
         let topics = BTreeMap::from([(A, 2), (B, 1)]);
         let assigned = assign(&members, &topics);
-        let wanted: [Partitions; 3] = [
+        let wanted: [PartitionSet; 3] = [
             [(A, 0)].into_iter().collect(),
             [(A, 1), (B, 0)].into_iter().collect(),
-            Partitions::default(),
+            PartitionSet::default(),
         ];
         assert_eq!(assigned, wanted);
     }

@@ -9,25 +9,28 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::TopicId;
 
-use super::super::partitions::Partitions;
-use super::Subscriber;
+use super::super::partitions::PartitionSet;
+use super::AssignorMember;
 
 /// Rounds of moves, each of at most one partition of every topic: a limit no even assignment comes near.
 const MAX_ROUNDS: usize = 1_000_000;
 
-pub(super) fn assign(members: &[Subscriber], topics: &BTreeMap<TopicId, i32>) -> Vec<Partitions> {
+pub(super) fn assign(
+    members: &[AssignorMember],
+    topics: &BTreeMap<TopicId, i32>,
+) -> Vec<PartitionSet> {
     let subscribers: BTreeMap<TopicId, Vec<usize>> = topics
         .keys()
         .map(|topic| (*topic, subscribers_of(members, *topic)))
         .collect();
-    let (mut assigned, taken) = kept(members, topics);
-    let mut counts: Vec<usize> = assigned.iter().map(Partitions::len).collect();
+    let (mut assigned, taken) = retained_assignments(members, topics);
+    let mut counts: Vec<usize> = assigned.iter().map(PartitionSet::len).collect();
     for (topic, partitions) in topics {
         for index in 0..*partitions {
             if taken.contains(*topic, index) {
                 continue;
             }
-            if let Some(at) = least(&subscribers[topic], &counts) {
+            if let Some(at) = least_loaded(&subscribers[topic], &counts) {
                 assigned[at].insert(*topic, index);
                 counts[at] += 1;
             }
@@ -45,19 +48,22 @@ pub(super) fn assign(members: &[Subscriber], topics: &BTreeMap<TopicId, i32>) ->
     assigned
 }
 
-fn subscribers_of(members: &[Subscriber], topic: TopicId) -> Vec<usize> {
+fn subscribers_of(members: &[AssignorMember], topic: TopicId) -> Vec<usize> {
     let all = members.iter().enumerate();
     let those = all.filter(|(_, member)| member.topics.contains(&topic));
     those.map(|(at, _)| at).collect()
 }
 
-/// What members keep of what they had, and all of that together.
-fn kept(members: &[Subscriber], topics: &BTreeMap<TopicId, i32>) -> (Vec<Partitions>, Partitions) {
-    let mut taken = Partitions::default();
+/// The partitions that each member keeps from its previous target, and their union.
+fn retained_assignments(
+    members: &[AssignorMember],
+    topics: &BTreeMap<TopicId, i32>,
+) -> (Vec<PartitionSet>, PartitionSet) {
+    let mut taken = PartitionSet::default();
     let mut assigned = Vec::with_capacity(members.len());
     for member in members {
-        let mut keeps = Partitions::default();
-        for (topic, index) in member.before.iter() {
+        let mut keeps = PartitionSet::default();
+        for (topic, index) in member.previous_target.iter() {
             let there = topics.get(&topic).is_some_and(|count| index < *count);
             if there && member.topics.contains(&topic) && !taken.contains(topic, index) {
                 keeps.insert(topic, index);
@@ -69,22 +75,22 @@ fn kept(members: &[Subscriber], topics: &BTreeMap<TopicId, i32>) -> (Vec<Partiti
     (assigned, taken)
 }
 
-fn least(subscribers: &[usize], counts: &[usize]) -> Option<usize> {
+fn least_loaded(subscribers: &[usize], counts: &[usize]) -> Option<usize> {
     subscribers.iter().copied().min_by_key(|at| counts[*at])
 }
 
-/// Moves one partition of a topic from who has most to who has least, if that evens them out.
+/// Moves one partition of a topic from the most to the least loaded member, if that improves the balance.
 fn even_out(
     topic: TopicId,
     subscribers: &[usize],
-    assigned: &mut [Partitions],
+    assigned: &mut [PartitionSet],
     counts: &mut [usize],
 ) -> bool {
     let holders = subscribers.iter().copied();
-    let holders = holders.filter(|at| assigned[*at].of(topic).is_some());
+    let holders = holders.filter(|at| assigned[*at].for_topic(topic).is_some());
     let (Some(from), Some(to)) = (
         holders.max_by_key(|at| counts[*at]),
-        least(subscribers, counts),
+        least_loaded(subscribers, counts),
     ) else {
         return false;
     };
@@ -92,7 +98,7 @@ fn even_out(
         return false;
     }
     let Some(index) = assigned[from]
-        .of(topic)
+        .for_topic(topic)
         .and_then(|held| held.last().copied())
     else {
         return false;
@@ -117,20 +123,20 @@ mod tests {
     /// Assigns to members that each subscribe to some topics, after what each had.
     fn share(
         subscriptions: &[&[u8]],
-        before: &[Partitions],
+        before: &[PartitionSet],
         topics: &[(u8, i32)],
-    ) -> Vec<Partitions> {
+    ) -> Vec<PartitionSet> {
         let ids: Vec<String> = (0..subscriptions.len())
             .map(|at| format!("m{at}"))
             .collect();
-        let nothing = Partitions::default();
-        let member = |(at, topics): (usize, &&[u8])| Subscriber {
+        let nothing = PartitionSet::default();
+        let member = |(at, topics): (usize, &&[u8])| AssignorMember {
             id: &ids[at],
             instance: None,
             topics: topics.iter().copied().map(topic).collect(),
-            before: before.get(at).unwrap_or(&nothing),
+            previous_target: before.get(at).unwrap_or(&nothing),
         };
-        let members: Vec<Subscriber> = subscriptions.iter().enumerate().map(member).collect();
+        let members: Vec<AssignorMember> = subscriptions.iter().enumerate().map(member).collect();
         let topics = topics.iter().map(|(id, count)| (topic(*id), *count));
         let topics: BTreeMap<TopicId, i32> = topics.collect();
         let assigned = assign(&members, &topics);
@@ -152,25 +158,25 @@ mod tests {
         assigned
     }
 
-    fn counts(assigned: &[Partitions]) -> Vec<usize> {
-        assigned.iter().map(Partitions::len).collect()
+    fn counts(assigned: &[PartitionSet]) -> Vec<usize> {
+        assigned.iter().map(PartitionSet::len).collect()
     }
 
-    /// Partitions that somebody else has now.
-    fn moved(before: &[Partitions], after: &[Partitions]) -> usize {
+    /// The number of partitions that changed their owner.
+    fn moved(before: &[PartitionSet], after: &[PartitionSet]) -> usize {
         let pairs = before.iter().zip(after);
         pairs
-            .map(|(before, after)| before.without(after).len())
+            .map(|(before, after)| before.difference(after).len())
             .sum()
     }
 
     #[test]
-    fn who_subscribes_to_the_same_gets_as_much_within_one_and_moves_are_as_few_as_can_be() {
+    fn equal_subscriptions_are_balanced_with_the_fewest_moves() {
         for (partitions, members) in [(1, 3), (7, 2), (12, 5), (5, 5), (100, 7)] {
             let topics = [(1, partitions), (2, partitions + 3)];
             let all: Vec<&[u8]> = vec![&[1, 2]; members];
             let first = share(&all, &[], &topics);
-            let even = |assigned: &[Partitions]| {
+            let even = |assigned: &[PartitionSet]| {
                 let counts = counts(assigned);
                 let (least, most) = (counts.iter().min(), counts.iter().max());
                 most.unwrap() - least.unwrap() <= 1
@@ -203,8 +209,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_gone_or_not_subscribed_to_any_more_is_not_kept() {
-        let before: Vec<Partitions> = vec![
+    fn deleted_and_unsubscribed_partitions_are_not_retained() {
+        let before: Vec<PartitionSet> = vec![
             [(topic(1), 0), (topic(1), 9), (topic(2), 0)]
                 .into_iter()
                 .collect(),

@@ -5,8 +5,8 @@ mod joining;
 mod migration;
 mod random;
 mod statics;
+mod stored_state;
 mod subscriptions;
-mod written;
 
 use klar_base::ids::{BrokerId, ConnectionId, PartitionIndex, TopicId};
 use klar_wire::messages::consumer_group_heartbeat::{
@@ -15,7 +15,7 @@ use klar_wire::messages::consumer_group_heartbeat::{
 
 use super::super::*;
 use super::config;
-use crate::metadata::{self, Image, PartitionImage};
+use crate::metadata::{self, MetadataImage, PartitionImage};
 
 const REBALANCE_MS: i32 = 60_000;
 const SESSION_MS: i64 = 45_000;
@@ -23,18 +23,18 @@ const SESSION_MS: i64 = 45_000;
 const HEARTBEAT: i16 = 1;
 
 /// A shard, the topics, the time, and everything it ever wrote.
-struct World {
-    shard: Shard,
-    topics: Image,
+struct ConsumerFixture {
+    shard: GroupShard,
+    topics: MetadataImage,
     now: Time,
-    written: Vec<Record>,
-    news: Vec<News>,
+    written: Vec<GroupRecord>,
+    events: Vec<GroupNotice>,
     /// Replies nobody has looked at yet.
-    replies: Vec<(ConnectionId, Reply)>,
+    replies: Vec<(ConnectionId, GroupReply)>,
     connections: u64,
 }
 
-/// A consumer: what it wants, what it was told, and what it reads.
+/// A simulated consumer: its subscription, its last assignment, and what it owns.
 #[derive(Debug, Clone, Default)]
 struct Consumer {
     id: String,
@@ -43,16 +43,14 @@ struct Consumer {
     pattern: Option<String>,
     assignor: Option<String>,
     epoch: i32,
-    /// What it was last told to read.
-    told: Partitions,
-    /// What it reads.
-    owned: Partitions,
-    /// Whether its next heartbeat says everything.
-    whole: bool,
+    assigned: PartitionSet,
+    owned: PartitionSet,
+    /// Whether its next heartbeat includes all fields.
+    send_full_request: bool,
 }
 
 impl Consumer {
-    fn of(id: &str, topics: &[&str]) -> Consumer {
+    fn subscribed_to(id: &str, topics: &[&str]) -> Consumer {
         Consumer {
             id: id.to_owned(),
             names: Some(topics.iter().map(|topic| (*topic).to_owned()).collect()),
@@ -61,10 +59,10 @@ impl Consumer {
     }
 
     fn new(id: &str) -> Consumer {
-        Consumer::of(id, &["t"])
+        Consumer::subscribed_to(id, &["t"])
     }
 
-    fn fixed(id: &str, instance: &str) -> Consumer {
+    fn static_member(id: &str, instance: &str) -> Consumer {
         Consumer {
             instance: Some(instance.to_owned()),
             ..Consumer::new(id)
@@ -88,7 +86,7 @@ impl Consumer {
     }
 
     fn request(&self) -> ConsumerGroupHeartbeatRequest {
-        let whole = self.whole || self.epoch == 0;
+        let whole = self.send_full_request || self.epoch == 0;
         ConsumerGroupHeartbeatRequest {
             group_id: "g".to_owned(),
             member_id: self.id.clone(),
@@ -103,9 +101,9 @@ impl Consumer {
         }
     }
 
-    /// Gives up what it is not to read, and reads what it is to.
-    fn obey(&mut self) {
-        self.owned = self.told.clone();
+    /// Adopts its last assignment.
+    fn adopt_assignment(&mut self) {
+        self.owned = self.assigned.clone();
     }
 
     fn count(&self) -> usize {
@@ -121,32 +119,32 @@ fn topic_id(name: &str) -> TopicId {
     TopicId(id)
 }
 
-fn some(topic: &str, indexes: &[i32]) -> Partitions {
+fn some(topic: &str, indexes: &[i32]) -> PartitionSet {
     let id = topic_id(topic);
     indexes.iter().map(|index| (id, *index)).collect()
 }
 
-impl World {
+impl ConsumerFixture {
     /// With a topic `t` of this many partitions.
-    fn new(partitions: i32) -> World {
-        World::with(config(), partitions)
+    fn new(partitions: i32) -> ConsumerFixture {
+        ConsumerFixture::with(config(), partitions)
     }
 
-    fn with(config: GroupConfig, partitions: i32) -> World {
-        let mut shard = Shard::new(config.into());
+    fn with(config: GroupConfig, partitions: i32) -> ConsumerFixture {
+        let mut shard = GroupShard::new(config.into());
         let now = Time::from_ms(1_000_000);
-        shard.begin(now);
-        let mut world = World {
+        shard.activate(now);
+        let mut fixture = ConsumerFixture {
             shard,
-            topics: Image::default(),
+            topics: MetadataImage::default(),
             now,
             written: Vec::new(),
-            news: Vec::new(),
+            events: Vec::new(),
             replies: Vec::new(),
             connections: 0,
         };
-        world.grow("t", partitions);
-        world
+        fixture.grow("t", partitions);
+        fixture
     }
 
     /// Makes a topic, or gives it this many partitions.
@@ -154,69 +152,80 @@ impl World {
         let id = topic_id(name);
         if self.topics.topic(id).is_none() {
             let name = name.to_owned();
-            self.topics.apply(&metadata::Record::Topic { name, id });
+            self.topics
+                .apply(&metadata::MetadataRecord::Topic { name, id });
         }
         for index in 0..partitions {
-            self.topics.apply(&metadata::Record::Partition {
+            self.topics.apply(&metadata::MetadataRecord::Partition {
                 topic: id,
                 index: PartitionIndex(index),
                 partition: PartitionImage::new(vec![BrokerId(1)], vec![BrokerId(1)]),
             });
         }
-        self.shard.topics_changed();
+        self.shard.on_topics_changed();
     }
 
     fn remove(&mut self, name: &str) {
         let id = topic_id(name);
-        self.topics.apply(&metadata::Record::RemoveTopic { id });
-        self.shard.topics_changed();
+        self.topics
+            .apply(&metadata::MetadataRecord::RemoveTopic { id });
+        self.shard.on_topics_changed();
     }
 
-    fn take(&mut self, turn: Turn) {
-        self.written.extend(turn.records);
-        self.news.extend(turn.news);
-        self.replies.extend(turn.replies);
-        self.shard.check();
+    fn record_output(&mut self, output: GroupOutput) {
+        self.written.extend(output.records);
+        self.events.extend(output.events);
+        self.replies.extend(output.replies);
+        self.shard.check_invariants();
     }
 
-    /// What somebody was answered, if that has come.
-    fn reply(&mut self, to: ConnectionId) -> Option<Reply> {
+    /// The reply on a connection, if there is one yet.
+    fn reply(&mut self, to: ConnectionId) -> Option<GroupReply> {
         let at = self.replies.iter().position(|(of, _)| *of == to)?;
         Some(self.replies.remove(at).1)
     }
 
-    fn on_shard(&mut self, verb: impl FnOnce(&mut Shard, &Caller) -> Turn) -> Reply {
-        let connection = self.request(verb);
+    fn on_shard(
+        &mut self,
+        operation: impl FnOnce(&mut GroupShard, &GroupCaller) -> GroupOutput,
+    ) -> GroupReply {
+        let connection = self.request(operation);
         self.reply(connection).expect("it is answered at once")
     }
 
-    fn request(&mut self, verb: impl FnOnce(&mut Shard, &Caller) -> Turn) -> ConnectionId {
+    fn request(
+        &mut self,
+        operation: impl FnOnce(&mut GroupShard, &GroupCaller) -> GroupOutput,
+    ) -> ConnectionId {
         self.connections += 1;
         let connection = ConnectionId(self.connections);
-        let caller = Caller {
+        let caller = GroupCaller {
             now: self.now,
             connection,
             client_id: "client",
             client_host: "/127.0.0.1",
-            fresh: u128::from(self.connections),
+            unique_id: u128::from(self.connections),
             topics: &self.topics,
         };
-        let turn = verb(&mut self.shard, &caller);
-        self.take(turn);
+        let output = operation(&mut self.shard, &caller);
+        self.record_output(output);
         connection
     }
 
-    fn ask(&mut self, request: &ConsumerGroupHeartbeatRequest) -> Result<ConsumerHeard, Refusal> {
+    fn ask(
+        &mut self,
+        request: &ConsumerGroupHeartbeatRequest,
+    ) -> Result<ConsumerHeartbeatResult, GroupError> {
         let reply =
             self.on_shard(|shard, caller| shard.consumer_heartbeat(caller, request, HEARTBEAT));
         match reply {
-            Reply::ConsumerHeartbeat(heard) => heard,
+            GroupReply::ConsumerHeartbeat(heard) => heard,
             other => panic!("{other:?}"),
         }
     }
 
-    /// A heartbeat; the consumer hears what it is told, and does nothing yet.
-    fn beat(&mut self, consumer: &mut Consumer) -> Result<(), Refusal> {
+    /// Sends a heartbeat and stores the assignment without adopting it.
+    fn heartbeat(&mut self, consumer: &mut Consumer) -> Result<(), GroupError> {
         let heard = self.ask(&consumer.request())?;
         assert_eq!(heard.member_id, consumer.id);
         assert!(
@@ -224,14 +233,14 @@ impl World {
             "C4: epochs of a member only grow"
         );
         consumer.epoch = heard.epoch;
-        consumer.whole = false;
+        consumer.send_full_request = false;
         if let Some(assignment) = heard.assignment {
-            consumer.told = assignment;
+            consumer.assigned = assignment;
         }
         Ok(())
     }
 
-    fn leave(&mut self, consumer: &mut Consumer, epoch: i32) -> Result<(), Refusal> {
+    fn leave(&mut self, consumer: &mut Consumer, epoch: i32) -> Result<(), GroupError> {
         let request = ConsumerGroupHeartbeatRequest {
             member_epoch: epoch,
             ..consumer.request()
@@ -239,8 +248,8 @@ impl World {
         let left = self.ask(&request)?;
         assert_eq!(left.epoch, epoch);
         consumer.epoch = 0;
-        consumer.owned = Partitions::default();
-        consumer.told = Partitions::default();
+        consumer.owned = PartitionSet::default();
+        consumer.assigned = PartitionSet::default();
         Ok(())
     }
 
@@ -248,8 +257,8 @@ impl World {
     fn settle(&mut self, consumers: &mut [Consumer]) {
         for _ in 0..20 {
             for consumer in &mut *consumers {
-                self.beat(consumer).expect("it is a member");
-                consumer.obey();
+                self.heartbeat(consumer).expect("it is a member");
+                consumer.adopt_assignment();
             }
             if self.state() == "Stable" {
                 return;
@@ -258,37 +267,39 @@ impl World {
         panic!("C4: it does not converge: {:?}", self.group());
     }
 
-    /// Lets time pass, alarm by alarm.
-    fn pass(&mut self, ms: i64) {
+    /// Advances time, timer by timer.
+    fn advance_ms(&mut self, ms: i64) {
         let until = self.now.plus_ms(ms);
         while let Some(at) = self.shard.next_wakeup().filter(|at| *at <= until) {
             self.now = self.now.max(at);
-            let turn = self.shard.on_tick(self.now, &self.topics);
-            self.take(turn);
+            let output = self.shard.on_tick(self.now, &self.topics);
+            self.record_output(output);
         }
         self.now = until;
     }
 
     fn group(&self) -> &ConsumerGroup {
-        self.shard.consumer("g").expect("it is of the new protocol")
+        self.shard
+            .consumer_group("g")
+            .expect("it is of the new protocol")
     }
 
     fn state(&self) -> &'static str {
         self.group().state().name()
     }
 
-    fn commit(&mut self, consumer: &Consumer, epoch: i32) -> Result<(), Refusal> {
-        let by = CommitAs {
+    fn commit(&mut self, consumer: &Consumer, epoch: i32) -> Result<(), GroupError> {
+        let by = CommitIdentity {
             member_id: &consumer.id,
-            instance: None,
+            instance_id: None,
             epoch,
-            knows_epochs: true,
+            supports_member_epochs: true,
         };
         self.commit_as(by)
     }
 
-    fn commit_as(&mut self, by: CommitAs) -> Result<(), Refusal> {
-        let one = CommitOne {
+    fn commit_as(&mut self, by: CommitIdentity) -> Result<(), GroupError> {
+        let one = PartitionCommit {
             topic: "t".to_owned(),
             topic_id: TopicId::ZERO,
             partition: 0,
@@ -298,7 +309,7 @@ impl World {
             retention_ms: None,
         };
         match self.on_shard(|shard, caller| shard.commit(caller, "g", by, vec![one])) {
-            Reply::OffsetsCommitted(results) => results[0],
+            GroupReply::OffsetsCommitted(results) => results[0],
             other => panic!("{other:?}"),
         }
     }
@@ -309,11 +320,13 @@ impl World {
     }
 
     /// Another coordinator reads everything written, from bytes.
-    fn read_again(&self) -> Shard {
-        let mut shard = Shard::new(config().into());
+    fn reload(&self) -> GroupShard {
+        let mut shard = GroupShard::new(config().into());
         for record in &self.written {
             let (key, value) = record.encode().unwrap();
-            let read = Record::decode(&key, value.as_deref()).unwrap().unwrap();
+            let read = GroupRecord::decode(&key, value.as_deref())
+                .unwrap()
+                .unwrap();
             assert_eq!(&read, record);
             shard.apply(&read);
         }

@@ -11,14 +11,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, ProducerId};
-use klar_wire::Writer;
+use klar_wire::WireWriter;
 use klar_wire::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
 use klar_wire::messages::heartbeat::HeartbeatRequest;
 use klar_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use klar_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 
 use super::*;
-use crate::metadata::Image;
+use crate::metadata::MetadataImage;
 
 /// The newest version of JoinGroup.
 const JOIN: i16 = 9;
@@ -26,30 +26,31 @@ const SESSION_MS: i32 = 10_000;
 const REBALANCE_MS: i32 = 60_000;
 
 /// What classic groups need to know of topics.
-static NO_TOPICS: std::sync::LazyLock<Image> = std::sync::LazyLock::new(Image::default);
+static NO_TOPICS: std::sync::LazyLock<MetadataImage> =
+    std::sync::LazyLock::new(MetadataImage::default);
 
 /// A shard, the time, and everything it ever wrote.
-pub(super) struct World {
-    pub shard: Shard,
+pub(super) struct ClassicFixture {
+    pub shard: GroupShard,
     pub now: Time,
-    pub written: Vec<Record>,
+    pub written: Vec<GroupRecord>,
     /// The same as the log has it, with transactions.
-    pub log: Vec<Logged>,
+    pub log: Vec<LoggedEntry>,
     /// Replies nobody has looked at yet.
-    pub replies: Vec<(ConnectionId, Reply)>,
+    pub replies: Vec<(ConnectionId, GroupReply)>,
     connections: u64,
 }
 
 /// What lies in the log of a partition.
 #[derive(Debug, Clone)]
-pub(super) enum Logged {
+pub(super) enum LoggedEntry {
     /// A record, and the producer whose transaction it belongs to.
-    Record(Option<ProducerId>, Box<Record>),
+    Record(Option<ProducerId>, Box<GroupRecord>),
     /// A transaction's marker.
     Marker(ProducerId, bool),
 }
 
-/// One client, with what the coordinator last told it.
+/// One client, with the state from the coordinator's last response.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Client {
     pub name: &'static str,
@@ -79,7 +80,7 @@ impl Client {
                 .collect(),
             ..ConsumerProtocolSubscription::default()
         };
-        let mut writer = Writer::new();
+        let mut writer = WireWriter::new();
         subscription.encode(&mut writer, 0).unwrap();
         let mut bytes = vec![0, 0];
         bytes.extend_from_slice(&writer.finish_value());
@@ -99,22 +100,22 @@ pub(super) fn config() -> GroupConfig {
         consumer_session_timeout_ms: 45_000,
         consumer_heartbeat_interval_ms: 5_000,
         consumer_max_size: 100,
-        assignors: vec![Assignor::Uniform, Assignor::Range],
+        assignors: vec![ServerAssignor::Uniform, ServerAssignor::Range],
         migration: MigrationPolicy::Bidirectional,
-        own: BTreeMap::new(),
+        overrides: BTreeMap::new(),
     }
 }
 
-impl World {
-    pub fn new() -> World {
-        World::with(config())
+impl ClassicFixture {
+    pub fn new() -> ClassicFixture {
+        ClassicFixture::with(config())
     }
 
-    pub fn with(config: GroupConfig) -> World {
-        let mut shard = Shard::new(config.into());
+    pub fn with(config: GroupConfig) -> ClassicFixture {
+        let mut shard = GroupShard::new(config.into());
         let now = Time::from_ms(1_000_000);
-        shard.begin(now);
-        World {
+        shard.activate(now);
+        ClassicFixture {
             shard,
             now,
             written: Vec::new(),
@@ -124,23 +125,23 @@ impl World {
         }
     }
 
-    pub fn take(&mut self, turn: Turn) {
-        let producer = turn.transaction.map(|(producer, _)| producer);
-        let records = turn.records.iter().cloned();
+    pub fn record_output(&mut self, output: GroupOutput) {
+        let producer = output.transaction.map(|(producer, _)| producer);
+        let records = output.records.iter().cloned();
         self.log
-            .extend(records.map(|record| Logged::Record(producer, Box::new(record))));
-        self.written.extend(turn.records);
-        self.replies.extend(turn.replies);
-        self.shard.check();
+            .extend(records.map(|record| LoggedEntry::Record(producer, Box::new(record))));
+        self.written.extend(output.records);
+        self.replies.extend(output.replies);
+        self.shard.check_invariants();
     }
 
-    /// Lets time pass, alarm by alarm.
-    pub fn pass(&mut self, ms: i64) {
+    /// Advances time, timer by timer.
+    pub fn advance_ms(&mut self, ms: i64) {
         let until = self.now.plus_ms(ms);
         while let Some(at) = self.shard.next_wakeup().filter(|at| *at <= until) {
             self.now = self.now.max(at);
-            let turn = self.shard.on_tick(self.now, &NO_TOPICS);
-            self.take(turn);
+            let output = self.shard.on_tick(self.now, &NO_TOPICS);
+            self.record_output(output);
         }
         self.now = until;
     }
@@ -150,19 +151,19 @@ impl World {
         ConnectionId(self.connections)
     }
 
-    pub fn caller<'a>(&self, connection: ConnectionId, client: &'a Client) -> Caller<'a> {
-        Caller {
+    pub fn caller<'a>(&self, connection: ConnectionId, client: &'a Client) -> GroupCaller<'a> {
+        GroupCaller {
             now: self.now,
             connection,
             client_id: client.name,
             client_host: "/127.0.0.1",
-            fresh: u128::from(connection.0),
+            unique_id: u128::from(connection.0),
             topics: &NO_TOPICS,
         }
     }
 
-    /// What somebody was answered, if that has come.
-    pub fn reply(&mut self, to: ConnectionId) -> Option<Reply> {
+    /// The reply on a connection, if there is one yet.
+    pub fn reply(&mut self, to: ConnectionId) -> Option<GroupReply> {
         let at = self.replies.iter().position(|(of, _)| *of == to)?;
         Some(self.replies.remove(at).1)
     }
@@ -184,8 +185,8 @@ impl World {
             reason: None,
         };
         let caller = self.caller(connection, client);
-        let turn = self.shard.join(&caller, &request, JOIN);
-        self.take(turn);
+        let output = self.shard.join(&caller, &request, JOIN);
+        self.record_output(output);
         connection
     }
 
@@ -193,7 +194,7 @@ impl World {
     pub fn begin_join(&mut self, client: &mut Client) -> ConnectionId {
         let connection = self.ask_to_join(client);
         match self.replies.iter().find(|(to, _)| *to == connection) {
-            Some((_, Reply::NotJoined(Refusal::MemberIdRequired, id))) => {
+            Some((_, GroupReply::JoinFailed(GroupError::MemberIdRequired, id))) => {
                 client.member_id.clone_from(id);
                 self.reply(connection);
                 self.ask_to_join(client)
@@ -202,9 +203,9 @@ impl World {
         }
     }
 
-    pub fn joined(&mut self, client: &mut Client, connection: ConnectionId) -> Joined {
+    pub fn joined(&mut self, client: &mut Client, connection: ConnectionId) -> JoinGroupResult {
         match self.reply(connection) {
-            Some(Reply::Joined(joined)) => {
+            Some(GroupReply::Joined(joined)) => {
                 client.member_id.clone_from(&joined.member_id);
                 client.generation = joined.generation;
                 *joined
@@ -232,12 +233,12 @@ impl World {
             ..SyncGroupRequest::default()
         };
         let caller = self.caller(connection, client);
-        let turn = self.shard.sync(&caller, &request);
-        self.take(turn);
+        let output = self.shard.sync(&caller, &request);
+        self.record_output(output);
         connection
     }
 
-    pub fn heartbeat(&mut self, client: &Client) -> Result<(), Refusal> {
+    pub fn heartbeat(&mut self, client: &Client) -> Result<(), GroupError> {
         let connection = self.connection();
         let request = HeartbeatRequest {
             group_id: "g".to_owned(),
@@ -246,26 +247,26 @@ impl World {
             group_instance_id: client.instance.map(str::to_owned),
         };
         let caller = self.caller(connection, client);
-        let turn = self.shard.heartbeat(&caller, &request);
-        self.take(turn);
+        let output = self.shard.heartbeat(&caller, &request);
+        self.record_output(output);
         match self.reply(connection) {
-            Some(Reply::Heartbeat(heard)) => heard,
+            Some(GroupReply::Heartbeat(heard)) => heard,
             other => panic!("a heartbeat is answered at once: {other:?}"),
         }
     }
 
-    pub fn leave(&mut self, client: &Client) -> Vec<Result<(), Refusal>> {
+    pub fn leave(&mut self, client: &Client) -> Vec<Result<(), GroupError>> {
         let connection = self.connection();
-        let leaver = Leaver {
+        let leaver = LeavingMember {
             member_id: client.member_id.clone(),
-            instance: None,
+            instance_id: None,
             reason: None,
         };
         let caller = self.caller(connection, client);
-        let turn = self.shard.leave(&caller, "g", &[leaver]);
-        self.take(turn);
+        let output = self.shard.leave(&caller, "g", &[leaver]);
+        self.record_output(output);
         match self.reply(connection) {
-            Some(Reply::Left(left)) => left,
+            Some(GroupReply::Left(left)) => left,
             other => panic!("leaving is answered at once: {other:?}"),
         }
     }
@@ -275,7 +276,7 @@ impl World {
         let asked: Vec<ConnectionId> = clients.iter_mut().map(|c| self.begin_join(c)).collect();
         let last = asked.len() - 1;
         for again in 0..last {
-            // Who joined alone hears that others came, and joins again.
+            // A member that joined alone learns of the others and rejoins.
             if self.replies.iter().any(|(to, _)| *to == asked[again]) {
                 let mut client = clients[again].clone();
                 self.joined(&mut client, asked[again]);
@@ -302,12 +303,15 @@ impl World {
             syncs.push(self.ask_to_sync(client, brings));
         }
         for connection in syncs {
-            assert!(matches!(self.reply(connection), Some(Reply::Synced(Ok(_)))));
+            assert!(matches!(
+                self.reply(connection),
+                Some(GroupReply::Synced(Ok(_)))
+            ));
         }
     }
 
     pub fn state(&self) -> ClassicState {
-        match self.shard.groups().get("g").map(Group::kind) {
+        match self.shard.groups().get("g").map(GroupEntry::kind) {
             Some(GroupKind::Classic(classic)) => classic.state(),
             _ => ClassicState::Dead,
         }
@@ -318,6 +322,6 @@ impl World {
 fn a_group_belongs_to_the_partition_java_says() {
     // As Java has it; the last hash is the one number that has no absolute value.
     for (group, partition) in [("", 0), ("a", 47), ("test", 48), ("polygenelubricants", 0)] {
-        assert_eq!(partition_of(group, 50), partition, "{group}");
+        assert_eq!(partition_for_group(group, 50), partition, "{group}");
     }
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn fixed(name: &'static str, instance: &'static str) -> Client {
+fn static_client(name: &'static str, instance: &'static str) -> Client {
     Client {
         instance: Some(instance),
         ..Client::new(name)
@@ -11,62 +11,62 @@ fn fixed(name: &'static str, instance: &'static str) -> Client {
 
 #[test]
 fn a_static_member_that_starts_again_takes_its_place_without_a_rebalance() {
-    let mut world = World::new();
-    let mut clients = [fixed("a", "one"), fixed("b", "two")];
-    world.stable(&mut clients);
+    let mut fixture = ClassicFixture::new();
+    let mut clients = [static_client("a", "one"), static_client("b", "two")];
+    fixture.stable(&mut clients);
     let [a, b] = clients;
     let before = b.clone();
-    let mut again = fixed("b", "two");
-    let asked = world.ask_to_join(&again);
-    let joined = world.joined(&mut again, asked);
+    let mut again = static_client("b", "two");
+    let asked = fixture.ask_to_join(&again);
+    let joined = fixture.joined(&mut again, asked);
     assert_eq!(joined.generation, a.generation, "nobody else notices");
     assert_ne!(again.member_id, before.member_id);
-    let sync = world.ask_to_sync(&again, &[]);
-    match world.reply(sync) {
-        Some(Reply::Synced(Ok(synced))) => assert_eq!(&synced.assignment[..], b"b"),
+    let sync = fixture.ask_to_sync(&again, &[]);
+    match fixture.reply(sync) {
+        Some(GroupReply::Synced(Ok(synced))) => assert_eq!(&synced.assignment[..], b"b"),
         other => panic!("{other:?}"),
     }
-    assert_eq!(world.heartbeat(&a), Ok(()));
-    assert_eq!(world.heartbeat(&before), Err(Refusal::FencedInstance));
+    assert_eq!(fixture.heartbeat(&a), Ok(()));
+    assert_eq!(fixture.heartbeat(&before), Err(GroupError::FencedInstance));
 }
 
 #[test]
 fn a_static_leader_that_starts_again_is_told_not_to_assign() {
-    let mut world = World::new();
-    let mut clients = [fixed("a", "one"), fixed("b", "two")];
-    world.stable(&mut clients);
-    let mut again = fixed("a", "one");
-    let asked = world.ask_to_join(&again);
-    let joined = world.joined(&mut again, asked);
+    let mut fixture = ClassicFixture::new();
+    let mut clients = [static_client("a", "one"), static_client("b", "two")];
+    fixture.stable(&mut clients);
+    let mut again = static_client("a", "one");
+    let asked = fixture.ask_to_join(&again);
+    let joined = fixture.joined(&mut again, asked);
     assert_eq!(joined.leader, again.member_id);
     assert!(joined.skip_assignment && joined.members.len() == 2);
 }
 
 #[test]
 fn another_subscription_after_a_restart_waits_for_the_next_rebalance() {
-    let mut world = World::new();
-    let mut clients = [fixed("a", "one"), fixed("b", "two")];
-    world.stable(&mut clients);
+    let mut fixture = ClassicFixture::new();
+    let mut clients = [static_client("a", "one"), static_client("b", "two")];
+    fixture.stable(&mut clients);
     let [a, _] = clients;
     let mut again = Client {
         topics: &["t", "u"],
-        ..fixed("b", "two")
+        ..static_client("b", "two")
     };
-    let asked = world.ask_to_join(&again);
-    assert_eq!(world.joined(&mut again, asked).generation, a.generation);
-    assert_eq!(world.heartbeat(&a), Ok(()));
+    let asked = fixture.ask_to_join(&again);
+    assert_eq!(fixture.joined(&mut again, asked).generation, a.generation);
+    assert_eq!(fixture.heartbeat(&a), Ok(()));
 }
 
 #[test]
 fn a_tool_removes_a_static_member_by_its_instance() {
-    let mut world = World::new();
-    let mut clients = [fixed("a", "one"), fixed("b", "two")];
-    world.stable(&mut clients);
-    let connection = world.connection();
+    let mut fixture = ClassicFixture::new();
+    let mut clients = [static_client("a", "one"), static_client("b", "two")];
+    fixture.stable(&mut clients);
+    let connection = fixture.connection();
     let tool = Client::new("tool");
-    let leaver = |id: &str, instance: &str| Leaver {
+    let leaver = |id: &str, instance: &str| LeavingMember {
         member_id: id.to_owned(),
-        instance: Some(instance.to_owned()),
+        instance_id: Some(instance.to_owned()),
         reason: None,
     };
     let leavers = [
@@ -74,13 +74,13 @@ fn a_tool_removes_a_static_member_by_its_instance() {
         leaver("", "three"),
         leaver("other", "one"),
     ];
-    let caller = world.caller(connection, &tool);
-    let turn = world.shard.leave(&caller, "g", &leavers);
-    world.take(turn);
+    let caller = fixture.caller(connection, &tool);
+    let turn = fixture.shard.leave(&caller, "g", &leavers);
+    fixture.record_output(turn);
     let results = vec![
         Ok(()),
-        Err(Refusal::UnknownMember),
-        Err(Refusal::FencedInstance),
+        Err(GroupError::UnknownMember),
+        Err(GroupError::FencedInstance),
     ];
-    assert_eq!(world.reply(connection), Some(Reply::Left(results)));
+    assert_eq!(fixture.reply(connection), Some(GroupReply::Left(results)));
 }

@@ -1,40 +1,40 @@
-//! A leader changes its ISR.
+//! AlterPartition: a leader changes its ISR.
 //!
-//! Only the leader of the current epoch may change it, and it must know the partition's last change. Each replica in the
-//! proposed ISR must be live under the registration it fetched with (E5, E6). A request that was carried out and sent again,
-//! because its answer was lost, is refused with INVALID_UPDATE_VERSION: the leader learns the outcome from the metadata
-//! log (E7).
+//! Only the leader of the current epoch may change it, and it must know the partition's last change. Each replica in
+//! the proposed ISR must be live under the registration it fetched with (E5, E6). A request that was applied and is
+//! retried, because its response was lost, is rejected with INVALID_UPDATE_VERSION: the leader learns the outcome from
+//! the metadata log (E7).
 
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TopicId};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 
-use super::draft::{Draft, Live, TopicRules};
-use super::{Facts, Refusal};
-use crate::metadata::{LeaderRecovery, PartitionImage, Record};
+use super::change_builder::{LiveBrokers, PartitionChangeBuilder, TopicElectionConfig};
+use super::{ControllerError, DecisionContext};
+use crate::metadata::{LeaderRecovery, MetadataRecord, PartitionImage};
 
 /// What a leader wants its partition's ISR to be.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NewIsr {
+pub struct ProposedIsr {
     pub topic: TopicId,
     pub index: PartitionIndex,
     pub leader_epoch: LeaderEpoch,
     /// The partition epoch of the last change the leader knows.
     pub partition_epoch: i32,
-    /// Each member with the broker epoch it fetched under. [`BrokerEpoch::NONE`] does for who is in the ISR
-    /// already: since it entered, it has not registered anew.
+    /// Each member with the broker epoch it fetched under. [`BrokerEpoch::NONE`] suffices for a current member, which
+    /// cannot have re-registered since it joined.
     pub isr: Vec<(BrokerId, BrokerEpoch)>,
     pub recovery: LeaderRecovery,
 }
 
-/// A change of the ISR that goes through.
+/// An accepted ISR change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Altered {
-    /// Answer once they are committed.
-    pub records: Vec<Record>,
-    /// The partition afterwards: what to answer, unless `new_leader`.
+pub struct AlterPartitionResult {
+    /// Respond once these are committed.
+    pub records: Vec<MetadataRecord>,
+    /// The partition after the change, for the response (unless `new_leader` is set).
     pub partition: PartitionImage,
-    /// The change completed a reassignment that takes the asking leader away: it is carried out, and the answer
-    /// is NEW_LEADER_ELECTED.
+    /// The change completed a reassignment that removes the requesting leader. It is applied, and the response is
+    /// NEW_LEADER_ELECTED.
     pub new_leader: bool,
 }
 
@@ -44,50 +44,64 @@ pub struct Altered {
 /// # Errors
 /// UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION, NOT_CONTROLLER when the leader knows a later state than this
 /// controller, FENCED_LEADER_EPOCH, INVALID_UPDATE_VERSION, INVALID_REQUEST, INELIGIBLE_REPLICA.
-pub fn alter_partition(facts: Facts, from: BrokerId, asked: &NewIsr) -> Result<Altered, Refusal> {
-    let topic = facts.image.topic(asked.topic);
-    let topic = topic.ok_or(Refusal::UnknownTopicId)?;
-    let partition = topic.partition(asked.index).ok_or(Refusal::UnknownTopic)?;
-    check_epochs(partition, from, asked)?;
-    check_members(partition, from, asked)?;
-    check_eligible(facts, partition, asked)?;
-    let mut draft = Draft::new(Live::of(facts), TopicRules::of(facts, topic), partition);
-    draft.isr = asked.isr.iter().map(|(broker, _)| *broker).collect();
-    draft.recovery = asked.recovery;
-    // Also when nothing changes: the new partition epoch proves to a leader that lost an answer that none of its
-    // earlier requests will be carried out any more (E7).
-    let change = draft.finish().unwrap_or_default();
-    let after = partition.changed_by(&change);
-    Ok(Altered {
+pub fn alter_partition(
+    context: DecisionContext,
+    from: BrokerId,
+    proposed: &ProposedIsr,
+) -> Result<AlterPartitionResult, ControllerError> {
+    let topic = context.image.topic(proposed.topic);
+    let topic = topic.ok_or(ControllerError::UnknownTopicId)?;
+    let partition = topic
+        .partition(proposed.index)
+        .ok_or(ControllerError::UnknownTopic)?;
+    check_epochs(partition, from, proposed)?;
+    check_members(partition, from, proposed)?;
+    check_eligible(context, partition, proposed)?;
+    let mut builder = PartitionChangeBuilder::new(
+        LiveBrokers::from_image(context),
+        TopicElectionConfig::for_topic(context, topic),
+        partition,
+    );
+    builder.isr = proposed.isr.iter().map(|(broker, _)| *broker).collect();
+    builder.recovery = proposed.recovery;
+    // Write a record even if nothing changes: the new partition epoch proves to a leader that lost a response that none
+    // of its earlier requests can still be applied (E7).
+    let change = builder.build().unwrap_or_default();
+    let after = partition.with_change(&change);
+    Ok(AlterPartitionResult {
         new_leader: after.leader != Some(from),
         partition: after,
-        records: vec![Record::PartitionChange {
-            topic: asked.topic,
-            index: asked.index,
+        records: vec![MetadataRecord::PartitionChange {
+            topic: proposed.topic,
+            index: proposed.index,
             change,
         }],
     })
 }
 
-fn check_epochs(partition: &PartitionImage, from: BrokerId, asked: &NewIsr) -> Result<(), Refusal> {
-    if asked.leader_epoch > partition.leader_epoch
-        || asked.partition_epoch > partition.partition_epoch
+fn check_epochs(
+    partition: &PartitionImage,
+    from: BrokerId,
+    proposed: &ProposedIsr,
+) -> Result<(), ControllerError> {
+    if proposed.leader_epoch > partition.leader_epoch
+        || proposed.partition_epoch > partition.partition_epoch
     {
-        return Err(Refusal::NotController);
+        return Err(ControllerError::NotController);
     }
-    if planted(Plant::NoEpochFence) {
+    if is_planted(PlantedBug::NoEpochFence) {
         return Ok(());
     }
-    if asked.leader_epoch < partition.leader_epoch {
-        return Err(Refusal::FencedLeaderEpoch);
+    if proposed.leader_epoch < partition.leader_epoch {
+        return Err(ControllerError::FencedLeaderEpoch);
     }
     if partition.leader != Some(from) {
-        return Err(Refusal::InvalidRequest(format!(
+        return Err(ControllerError::InvalidRequest(format!(
             "Broker {from} is not the partition's leader."
         )));
     }
-    if asked.partition_epoch < partition.partition_epoch {
-        return Err(Refusal::InvalidUpdateVersion);
+    if proposed.partition_epoch < partition.partition_epoch {
+        return Err(ControllerError::InvalidUpdateVersion);
     }
     Ok(())
 }
@@ -95,12 +109,12 @@ fn check_epochs(partition: &PartitionImage, from: BrokerId, asked: &NewIsr) -> R
 fn check_members(
     partition: &PartitionImage,
     from: BrokerId,
-    asked: &NewIsr,
-) -> Result<(), Refusal> {
-    let refuse = |why: String| Err(Refusal::InvalidRequest(why));
-    let mut members: Vec<BrokerId> = asked.isr.iter().map(|(broker, _)| *broker).collect();
+    proposed: &ProposedIsr,
+) -> Result<(), ControllerError> {
+    let refuse = |why: String| Err(ControllerError::InvalidRequest(why));
+    let mut members: Vec<BrokerId> = proposed.isr.iter().map(|(broker, _)| *broker).collect();
     if !members.contains(&from) {
-        return refuse("The leader is not in the ISR it asks for.".to_owned());
+        return refuse("The leader is not in the proposed ISR.".to_owned());
     }
     if let Some(other) = members.iter().find(|b| !partition.replicas.contains(b)) {
         return refuse(format!("Broker {other} has no replica of the partition."));
@@ -109,22 +123,26 @@ fn check_members(
     if members.windows(2).any(|two| two[0] == two[1]) {
         return refuse("A broker is in the ISR twice.".to_owned());
     }
-    if asked.recovery == LeaderRecovery::Recovering {
+    if proposed.recovery == LeaderRecovery::Recovering {
         if partition.recovery == LeaderRecovery::Recovered {
-            return refuse("A leader that has recovered stays so.".to_owned());
+            return refuse("A recovered leader cannot go back to recovering.".to_owned());
         }
         if members.len() > 1 {
             return refuse(
-                "While its leader recovers, a partition has no other in sync.".to_owned(),
+                "While the leader is recovering, it must be the only member of the ISR.".to_owned(),
             );
         }
     }
     Ok(())
 }
 
-fn check_eligible(facts: Facts, partition: &PartitionImage, asked: &NewIsr) -> Result<(), Refusal> {
-    for (broker, epoch) in &asked.isr {
-        let why = match facts.image.broker(*broker) {
+fn check_eligible(
+    context: DecisionContext,
+    partition: &PartitionImage,
+    proposed: &ProposedIsr,
+) -> Result<(), ControllerError> {
+    for (broker, epoch) in &proposed.isr {
+        let why = match context.image.broker(*broker) {
             None => "is not registered".to_owned(),
             Some(registered) if registered.fenced => "is fenced".to_owned(),
             Some(registered) if registered.in_controlled_shutdown => "is shutting down".to_owned(),
@@ -132,7 +150,7 @@ fn check_eligible(facts: Facts, partition: &PartitionImage, asked: &NewIsr) -> R
             Some(registered) if registered.epoch == *epoch => continue,
             Some(registered) => format!("is at broker epoch {}, not {epoch}", registered.epoch),
         };
-        return Err(Refusal::IneligibleReplica(format!(
+        return Err(ControllerError::IneligibleReplica(format!(
             "Broker {broker} {why}."
         )));
     }
@@ -141,19 +159,19 @@ fn check_eligible(facts: Facts, partition: &PartitionImage, asked: &NewIsr) -> R
 
 #[cfg(test)]
 mod tests {
-    use super::super::rig::{Rig, id, ids};
+    use super::super::rig::{ControllerFixture, id, ids};
     use super::*;
 
-    fn asked(rig: &Rig, isr: &[i32]) -> NewIsr {
+    fn proposal(rig: &ControllerFixture, isr: &[i32]) -> ProposedIsr {
         rig.new_isr("t", 0, isr)
     }
 
-    fn refused(rig: &Rig, asked: &NewIsr) -> Refusal {
-        alter_partition(rig.facts(), id(1), asked).expect_err("refused")
+    fn refused(rig: &ControllerFixture, proposed: &ProposedIsr) -> ControllerError {
+        alter_partition(rig.context(), id(1), proposed).expect_err("refused")
     }
 
-    fn rig() -> Rig {
-        let mut rig = Rig::with_brokers(4);
+    fn rig() -> ControllerFixture {
+        let mut rig = ControllerFixture::with_brokers(4);
         rig.topic("t", &[&[1, 2, 3]], 2);
         rig
     }
@@ -184,76 +202,79 @@ mod tests {
     #[test]
     fn e7_an_old_or_unknown_state_is_refused() {
         let mut rig = rig();
-        let first = asked(&rig, &[1, 2]);
+        let first = proposal(&rig, &[1, 2]);
         rig.isr("t", 0, &[1, 2]).expect("fine");
-        assert_eq!(refused(&rig, &first), Refusal::InvalidUpdateVersion);
-        let mut later = asked(&rig, &[1, 2, 3]);
+        assert_eq!(refused(&rig, &first), ControllerError::InvalidUpdateVersion);
+        let mut later = proposal(&rig, &[1, 2, 3]);
         later.partition_epoch += 1;
-        assert_eq!(refused(&rig, &later), Refusal::NotController);
-        let mut later = asked(&rig, &[1, 2, 3]);
+        assert_eq!(refused(&rig, &later), ControllerError::NotController);
+        let mut later = proposal(&rig, &[1, 2, 3]);
         later.leader_epoch.0 += 1;
-        assert_eq!(refused(&rig, &later), Refusal::NotController);
+        assert_eq!(refused(&rig, &later), ControllerError::NotController);
         rig.fence(1);
         assert_eq!(
-            refused(&rig, &asked_before(&rig)),
-            Refusal::FencedLeaderEpoch
+            refused(&rig, &stale_proposal(&rig)),
+            ControllerError::FencedLeaderEpoch
         );
-        let mut gone = asked(&rig, &[2]);
+        let mut gone = proposal(&rig, &[2]);
         gone.topic = TopicId([99; 16]);
-        assert_eq!(refused(&rig, &gone), Refusal::UnknownTopicId);
-        gone = asked(&rig, &[2]);
+        assert_eq!(refused(&rig, &gone), ControllerError::UnknownTopicId);
+        gone = proposal(&rig, &[2]);
         gone.index = PartitionIndex(7);
-        assert_eq!(refused(&rig, &gone), Refusal::UnknownTopic);
+        assert_eq!(refused(&rig, &gone), ControllerError::UnknownTopic);
     }
 
-    fn asked_before(rig: &Rig) -> NewIsr {
-        let mut asked = rig.new_isr("t", 0, &[2]);
-        asked.leader_epoch.0 -= 1;
-        asked
+    fn stale_proposal(rig: &ControllerFixture) -> ProposedIsr {
+        let mut proposed = rig.new_isr("t", 0, &[2]);
+        proposed.leader_epoch.0 -= 1;
+        proposed
     }
 
     #[test]
     fn e5_e6_only_live_replicas_under_their_present_registration_join() {
         let mut rig = rig();
         rig.fence(3);
-        let refusal = refused(&rig, &asked(&rig, &[1, 2, 3]));
+        let refusal = refused(&rig, &proposal(&rig, &[1, 2, 3]));
         assert!(
-            matches!(refusal, Refusal::IneligibleReplica(_)),
+            matches!(refusal, ControllerError::IneligibleReplica(_)),
             "{refusal}"
         );
         rig.unfence(3);
-        let mut stale = asked(&rig, &[1, 2, 3]);
+        let mut stale = proposal(&rig, &[1, 2, 3]);
         stale.isr[2].1.0 -= 1;
         let refusal = refused(&rig, &stale);
         assert!(
-            matches!(refusal, Refusal::IneligibleReplica(_)),
+            matches!(refusal, ControllerError::IneligibleReplica(_)),
             "{refusal}"
         );
         stale.isr[2].1 = BrokerEpoch::NONE;
         let refusal = refused(&rig, &stale);
         assert!(
-            matches!(refusal, Refusal::IneligibleReplica(_)),
+            matches!(refusal, ControllerError::IneligibleReplica(_)),
             "{refusal}"
         );
         stale.isr[2].1 = rig.epoch(3);
         stale.isr[1].1 = BrokerEpoch::NONE;
-        alter_partition(rig.facts(), id(1), &stale).expect("2 is in already, 3 may join");
+        alter_partition(rig.context(), id(1), &stale).expect("2 is in already, 3 may join");
     }
 
     #[test]
-    fn nonsense_is_refused() {
+    fn an_invalid_isr_is_rejected() {
         let rig = rig();
         for isr in [&[2, 3][..], &[1, 4], &[1, 2, 2], &[]] {
-            let refusal = refused(&rig, &asked(&rig, isr));
-            assert!(matches!(refusal, Refusal::InvalidRequest(_)), "{refusal}");
+            let refusal = refused(&rig, &proposal(&rig, isr));
+            assert!(
+                matches!(refusal, ControllerError::InvalidRequest(_)),
+                "{refusal}"
+            );
         }
-        let follower = alter_partition(rig.facts(), id(2), &asked(&rig, &[1, 2]));
-        assert!(matches!(follower, Err(Refusal::InvalidRequest(_))));
-        let mut recovering = asked(&rig, &[1]);
+        let follower = alter_partition(rig.context(), id(2), &proposal(&rig, &[1, 2]));
+        assert!(matches!(follower, Err(ControllerError::InvalidRequest(_))));
+        let mut recovering = proposal(&rig, &[1]);
         recovering.recovery = LeaderRecovery::Recovering;
         assert!(matches!(
             refused(&rig, &recovering),
-            Refusal::InvalidRequest(_)
+            ControllerError::InvalidRequest(_)
         ));
     }
 }

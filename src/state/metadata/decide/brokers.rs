@@ -1,47 +1,45 @@
 //! Broker registration, heartbeats, shutdown and removal, with the elections that each step implies.
 //!
-//! A registration is identified by its broker epoch: the offset of its record in the metadata log. An incarnation is one
-//! life of a broker; once another has registered under the same id, or the id was removed, the older one never registers
-//! again (E6). A broker that is fenced or stopping is in no ISR (E5).
+//! A registration is identified by its broker epoch: the offset of its record in the metadata log. An incarnation is
+//! one run of a broker; once another has registered under the same id, or the id was removed, the older one can never
+//! register again (E6). A broker that is fenced or shutting down is in no ISR (E5).
 //!
-//! A new incarnation whose `previous_epoch` is not the registered one may have lost records (KIP-966): it leaves the ELR
-//! too. A broker reports its previous epoch exactly when everything it ever acknowledged is still in its logs: after a
-//! clean stop, after a crash the page cache survived, or when each ack waited for a sync.
+//! A new incarnation whose `previous_epoch` is not the registered one may have lost records (KIP-966), so it leaves the
+//! ELR too. A broker reports its previous epoch exactly when everything it ever acknowledged is still in its logs:
+//! after a clean stop, after a crash that the page cache survived, or when each ack waited for a sync.
 
 use klar_base::ids::{BrokerEpoch, BrokerId, IncarnationId, Offset, Time};
-use klar_base::plants::{Plant, planted};
+use klar_base::plants::{PlantedBug, is_planted};
 
-use super::draft::{Live, draft_all};
-use super::liveness::Sessions;
-use super::{Facts, Refusal};
-use crate::metadata::{BrokerImage, Endpoint, Record};
+use super::change_builder::{LiveBrokers, change_partitions};
+use super::liveness::BrokerSessions;
+use super::{ControllerError, DecisionContext};
+use crate::metadata::{BrokerImage, MetadataRecord, RegisteredEndpoint};
 
-/// Brokers one cluster holds.
 const MAX_BROKERS: usize = 100;
 
-/// A broker that wants to be part of the cluster.
+/// The contents of a BrokerRegistration request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NewBroker {
+pub struct RegistrationInput {
     pub id: BrokerId,
     pub incarnation: IncarnationId,
-    pub endpoints: Vec<Endpoint>,
+    pub endpoints: Vec<RegisteredEndpoint>,
     pub rack: Option<String>,
-    /// Its last broker epoch if its logs are whole, else [`BrokerEpoch::NONE`].
+    /// Its last broker epoch if it has lost no records, else [`BrokerEpoch::NONE`].
     pub previous_epoch: BrokerEpoch,
 }
 
-/// A registration that goes through.
+/// An accepted registration.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Registered {
-    /// Empty when the very same registration is there already: its first answer was lost.
-    pub records: Vec<Record>,
-    /// What to answer.
+pub struct RegistrationResult {
+    /// Empty for a retry of the same registration, whose first response was lost.
+    pub records: Vec<MetadataRecord>,
     pub epoch: BrokerEpoch,
 }
 
-/// What a broker says with each heartbeat.
+/// The contents of a BrokerHeartbeat request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Heartbeat {
+pub struct BrokerHeartbeatInput {
     pub broker: BrokerId,
     pub epoch: BrokerEpoch,
     /// The last metadata record it has applied; −1 is none.
@@ -50,10 +48,10 @@ pub struct Heartbeat {
     pub want_shut_down: bool,
 }
 
-/// What a heartbeat leads to: the fields of its answer, and what must be committed before it is sent.
+/// The fields of a heartbeat's response, and the records that must be committed before it is sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Beat {
-    pub records: Vec<Record>,
+pub struct BrokerHeartbeatResult {
+    pub records: Vec<MetadataRecord>,
     pub is_caught_up: bool,
     pub is_fenced: bool,
     pub should_shut_down: bool,
@@ -61,10 +59,10 @@ pub struct Beat {
     pub in_controlled_shutdown: bool,
 }
 
-/// What a registered broker does next.
+/// The state change that a heartbeat causes.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Next {
-    Same,
+enum BrokerTransition {
+    Unchanged,
     Fence,
     Unfence,
     BeginShutdown,
@@ -76,16 +74,18 @@ enum Next {
 /// # Errors
 /// BROKER_ID_NOT_REGISTERED, STALE_BROKER_EPOCH.
 pub fn check_broker_epoch(
-    facts: Facts,
+    context: DecisionContext,
     broker: BrokerId,
     epoch: BrokerEpoch,
-) -> Result<(), Refusal> {
-    match facts.image.broker(broker) {
-        None => Err(Refusal::BrokerIdNotRegistered(broker)),
-        Some(registered) if registered.epoch != epoch => Err(Refusal::StaleBrokerEpoch(format!(
-            "Expected broker epoch {}, but got broker epoch {epoch}",
-            registered.epoch
-        ))),
+) -> Result<(), ControllerError> {
+    match context.image.broker(broker) {
+        None => Err(ControllerError::BrokerIdNotRegistered(broker)),
+        Some(registered) if registered.epoch != epoch => {
+            Err(ControllerError::StaleBrokerEpoch(format!(
+                "Expected broker epoch {}, but got broker epoch {epoch}",
+                registered.epoch
+            )))
+        }
         Some(_) => Ok(()),
     }
 }
@@ -97,14 +97,14 @@ pub fn check_broker_epoch(
 /// DUPLICATE_BROKER_REGISTRATION while another incarnation has a valid session and is not stopping,
 /// STALE_BROKER_EPOCH for an incarnation that is over (start a new one), INVALID_REGISTRATION.
 pub fn register(
-    facts: Facts,
+    context: DecisionContext,
     now: Time,
-    sessions: &Sessions,
-    broker: &NewBroker,
+    sessions: &BrokerSessions,
+    broker: &RegistrationInput,
     next: Offset,
-) -> Result<Registered, Refusal> {
-    check_registration(facts, broker)?;
-    let before = facts.image.broker(broker.id);
+) -> Result<RegistrationResult, ControllerError> {
+    check_registration(context, broker)?;
+    let before = context.image.broker(broker.id);
     if let Some(before) = before.filter(|b| b.incarnation == broker.incarnation) {
         let amended = BrokerImage {
             endpoints: broker.endpoints.clone(),
@@ -115,18 +115,18 @@ pub fn register(
         let records = if amended == *before {
             Vec::new()
         } else {
-            vec![Record::RegisterBroker(amended)]
+            vec![MetadataRecord::RegisterBroker(amended)]
         };
-        return Ok(Registered { records, epoch });
+        return Ok(RegistrationResult { records, epoch });
     }
     if let Some(before) = before
         && !before.in_controlled_shutdown
         && sessions.is_valid(now, before.id, before.epoch)
     {
-        return Err(Refusal::DuplicateBrokerRegistration(broker.id));
+        return Err(ControllerError::DuplicateBrokerRegistration(broker.id));
     }
     let epoch = BrokerEpoch(next.0);
-    let mut records = vec![Record::RegisterBroker(BrokerImage {
+    let mut records = vec![MetadataRecord::RegisterBroker(BrokerImage {
         id: broker.id,
         incarnation: broker.incarnation,
         epoch,
@@ -135,17 +135,21 @@ pub fn register(
         fenced: true,
         in_controlled_shutdown: false,
     })];
-    // A directory written before brokers registered has no earlier epoch to know: its logs are taken as they are.
-    let whole = before.is_none_or(|before| before.epoch == broker.previous_epoch);
-    records.extend(without(facts, broker.id, !whole));
-    Ok(Registered { records, epoch })
+    // A directory written before brokers registered has no earlier epoch, so its logs are trusted.
+    let logs_intact = before.is_none_or(|before| before.epoch == broker.previous_epoch);
+    records.extend(remove_from_isrs(context, broker.id, !logs_intact));
+    Ok(RegistrationResult { records, epoch })
 }
 
-/// Decides on the registration of a broker with itself, where there is no other: the records, the first of which must
-/// be appended at `next`. Nobody could lead in its place, so it is never fenced. Its partitions begin new leader
-/// epochs, because a power loss may have taken records of the old ones.
-pub fn register_alone(facts: Facts, broker: &NewBroker, next: Offset) -> Vec<Record> {
-    let mut records = vec![Record::RegisterBroker(BrokerImage {
+/// Registers the only broker of a cluster. The first record must be appended at `next`. No other broker could lead, so
+/// it is never fenced. Its partitions get new leader epochs, because a power loss may have destroyed records of the old
+/// ones.
+pub fn register_alone(
+    context: DecisionContext,
+    broker: &RegistrationInput,
+    next: Offset,
+) -> Vec<MetadataRecord> {
+    let mut records = vec![MetadataRecord::RegisterBroker(BrokerImage {
         id: broker.id,
         incarnation: broker.incarnation,
         epoch: BrokerEpoch(next.0),
@@ -154,32 +158,37 @@ pub fn register_alone(facts: Facts, broker: &NewBroker, next: Offset) -> Vec<Rec
         fenced: false,
         in_controlled_shutdown: false,
     })];
-    let live = Live {
-        coming: Some(broker.id),
-        ..Live::of(facts)
+    let live = LiveBrokers {
+        joining: Some(broker.id),
+        ..LiveBrokers::from_image(context)
     };
-    records.extend(draft_all(
+    records.extend(change_partitions(
         live,
         |partition| partition.leader == Some(broker.id),
-        |draft| draft.renewed = true,
+        |builder| builder.bump_leader_epoch = true,
     ));
-    records.extend(with(facts, broker.id));
+    records.extend(elect_for_returning_broker(context, broker.id));
     records
 }
 
-fn check_registration(facts: Facts, broker: &NewBroker) -> Result<(), Refusal> {
-    let refuse = |why: String| Err(Refusal::InvalidRegistration(why));
+fn check_registration(
+    context: DecisionContext,
+    broker: &RegistrationInput,
+) -> Result<(), ControllerError> {
+    let refuse = |why: String| Err(ControllerError::InvalidRegistration(why));
     if broker.id.0 < 0 {
         return refuse(format!("Broker ids are not negative: {}", broker.id));
     }
     if broker.endpoints.is_empty() {
         return refuse(format!("Broker {} names no listener.", broker.id));
     }
-    if facts.image.broker(broker.id).is_none() && facts.image.brokers().count() >= MAX_BROKERS {
-        return refuse(format!("The cluster has {MAX_BROKERS} brokers: no more."));
+    if context.image.broker(broker.id).is_none() && context.image.brokers().count() >= MAX_BROKERS {
+        return refuse(format!(
+            "The cluster has reached its limit of {MAX_BROKERS} brokers."
+        ));
     }
-    if facts.image.is_retired(broker.id, broker.incarnation) {
-        return Err(Refusal::StaleBrokerEpoch(format!(
+    if context.image.is_retired(broker.id, broker.incarnation) {
+        return Err(ControllerError::StaleBrokerEpoch(format!(
             "Another incarnation of broker {} has registered since.",
             broker.id
         )));
@@ -187,26 +196,25 @@ fn check_registration(facts: Facts, broker: &NewBroker) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Decides on BrokerHeartbeat. `committed` is the metadata log's high watermark (the first offset that is not
-/// committed). Answer once the records are committed, and tell the sessions of it with
-/// [`Sessions::on_heartbeat`] at once.
+/// Decides on BrokerHeartbeat. `committed` is the metadata log's high watermark. Call [`BrokerSessions::on_heartbeat`]
+/// at once, and respond when the records are committed.
 ///
-/// A fenced broker is unfenced when it has applied its own registration. A stopping broker may go when it leads
+/// A fenced broker is unfenced when it has applied its own registration. A stopping broker may shut down when it leads
 /// nothing and every live broker has applied the metadata that says so.
 ///
 /// # Errors
 /// BROKER_ID_NOT_REGISTERED, STALE_BROKER_EPOCH.
 pub fn heartbeat(
-    facts: Facts,
-    sessions: &Sessions,
-    beat: &Heartbeat,
+    context: DecisionContext,
+    sessions: &BrokerSessions,
+    beat: &BrokerHeartbeatInput,
     committed: Offset,
-) -> Result<Beat, Refusal> {
-    check_broker_epoch(facts, beat.broker, beat.epoch)?;
-    let broker = facts.image.broker(beat.broker);
+) -> Result<BrokerHeartbeatResult, ControllerError> {
+    check_broker_epoch(context, beat.broker, beat.epoch)?;
+    let broker = context.image.broker(beat.broker);
     let broker = broker.expect("its epoch was just compared");
-    let next = next_step(facts, sessions, broker, beat);
-    let change = |fenced, in_controlled_shutdown| Record::BrokerChange {
+    let next = next_transition(context, sessions, broker, beat);
+    let change = |fenced, in_controlled_shutdown| MetadataRecord::BrokerChange {
         id: broker.id,
         epoch: broker.epoch,
         fenced,
@@ -214,89 +222,104 @@ pub fn heartbeat(
     };
     let mut records = Vec::new();
     match next {
-        Next::Same => {}
-        Next::Unfence => {
+        BrokerTransition::Unchanged => {}
+        BrokerTransition::Unfence => {
             records.push(change(Some(false), false));
-            records.extend(with(facts, broker.id));
+            records.extend(elect_for_returning_broker(context, broker.id));
         }
-        Next::BeginShutdown => {
+        BrokerTransition::BeginShutdown => {
             records.push(change(None, true));
-            records.extend(without(facts, broker.id, false));
+            records.extend(remove_from_isrs(context, broker.id, false));
         }
-        Next::Fence | Next::ShutDownNow if broker.fenced => {}
-        Next::Fence | Next::ShutDownNow => records.extend(fence(facts, broker.id)),
+        BrokerTransition::Fence | BrokerTransition::ShutDownNow if broker.fenced => {}
+        BrokerTransition::Fence | BrokerTransition::ShutDownNow => {
+            records.extend(fence(context, broker.id))
+        }
     }
-    Ok(Beat {
+    Ok(BrokerHeartbeatResult {
         records,
         is_caught_up: beat.metadata_offset.0 + 1 >= committed.0,
         is_fenced: match next {
-            Next::Same | Next::BeginShutdown => broker.fenced,
-            Next::Unfence => false,
-            Next::Fence | Next::ShutDownNow => true,
+            BrokerTransition::Unchanged | BrokerTransition::BeginShutdown => broker.fenced,
+            BrokerTransition::Unfence => false,
+            BrokerTransition::Fence | BrokerTransition::ShutDownNow => true,
         },
-        should_shut_down: next == Next::ShutDownNow,
-        in_controlled_shutdown: broker.in_controlled_shutdown || next == Next::BeginShutdown,
+        should_shut_down: next == BrokerTransition::ShutDownNow,
+        in_controlled_shutdown: broker.in_controlled_shutdown
+            || next == BrokerTransition::BeginShutdown,
     })
 }
 
-fn next_step(facts: Facts, sessions: &Sessions, broker: &BrokerImage, beat: &Heartbeat) -> Next {
+fn next_transition(
+    context: DecisionContext,
+    sessions: &BrokerSessions,
+    broker: &BrokerImage,
+    beat: &BrokerHeartbeatInput,
+) -> BrokerTransition {
     let leads = || {
-        let mut partitions = facts.image.partitions();
+        let mut partitions = context.image.partitions();
         partitions.any(|(_, _, partition)| partition.leader == Some(broker.id))
     };
     if broker.fenced {
         return match beat {
-            beat if beat.want_shut_down => Next::ShutDownNow,
-            // Only a new incarnation takes a stop back.
-            _ if broker.in_controlled_shutdown => Next::Same,
-            beat if !beat.want_fence && beat.metadata_offset.0 >= broker.epoch.0 => Next::Unfence,
-            _ => Next::Same,
+            beat if beat.want_shut_down => BrokerTransition::ShutDownNow,
+            // Only a new incarnation ends a controlled shutdown.
+            _ if broker.in_controlled_shutdown => BrokerTransition::Unchanged,
+            beat if !beat.want_fence && beat.metadata_offset.0 >= broker.epoch.0 => {
+                BrokerTransition::Unfence
+            }
+            _ => BrokerTransition::Unchanged,
         };
     }
     if broker.in_controlled_shutdown {
-        let known = || sessions.shutdown_is_known(facts.image, broker.id);
+        let known = || sessions.shutdown_is_known(context.image, broker.id);
         return if !leads() && known() {
-            Next::ShutDownNow
+            BrokerTransition::ShutDownNow
         } else {
-            Next::Same
+            BrokerTransition::Unchanged
         };
     }
     match beat {
-        beat if beat.want_shut_down && (beat.want_fence || !leads()) => Next::ShutDownNow,
-        beat if beat.want_shut_down => Next::BeginShutdown,
-        beat if beat.want_fence => Next::Fence,
-        _ => Next::Same,
+        beat if beat.want_shut_down && (beat.want_fence || !leads()) => {
+            BrokerTransition::ShutDownNow
+        }
+        beat if beat.want_shut_down => BrokerTransition::BeginShutdown,
+        beat if beat.want_fence => BrokerTransition::Fence,
+        _ => BrokerTransition::Unchanged,
     }
 }
 
-/// Takes a broker out of use because its session is over: out of every ISR, its leaderships to others. Nothing
-/// if it is fenced already or not registered.
-pub fn fence(facts: Facts, broker: BrokerId) -> Vec<Record> {
-    let Some(registered) = facts.image.broker(broker).filter(|b| !b.fenced) else {
+/// Fences a broker whose session has expired: it leaves every ISR and its partitions get other leaders. Returns no
+/// records if it is already fenced or not registered.
+pub fn fence(context: DecisionContext, broker: BrokerId) -> Vec<MetadataRecord> {
+    let Some(registered) = context.image.broker(broker).filter(|b| !b.fenced) else {
         return Vec::new();
     };
-    let mut records = vec![Record::BrokerChange {
+    let mut records = vec![MetadataRecord::BrokerChange {
         id: broker,
         epoch: registered.epoch,
         fenced: Some(true),
         in_controlled_shutdown: false,
     }];
-    if !planted(Plant::KeepsFenced) {
-        records.extend(without(facts, broker, false));
+    if !is_planted(PlantedBug::KeepsFenced) {
+        records.extend(remove_from_isrs(context, broker, false));
     }
     records
 }
 
-/// Decides on UnregisterBroker: the broker is gone for good. Replicas assigned to it stay assigned until they
-/// are moved; what it held counts as lost.
+/// Decides on UnregisterBroker, which removes a broker permanently. Its replicas stay assigned until they are moved,
+/// and its data counts as lost.
 ///
 /// # Errors
 /// BROKER_ID_NOT_REGISTERED.
-pub fn unregister(facts: Facts, broker: BrokerId) -> Result<Vec<Record>, Refusal> {
-    let registered = facts.image.broker(broker);
-    let registered = registered.ok_or(Refusal::BrokerIdNotRegistered(broker))?;
-    let mut records = without(facts, broker, true);
-    records.push(Record::UnregisterBroker {
+pub fn unregister(
+    context: DecisionContext,
+    broker: BrokerId,
+) -> Result<Vec<MetadataRecord>, ControllerError> {
+    let registered = context.image.broker(broker);
+    let registered = registered.ok_or(ControllerError::BrokerIdNotRegistered(broker))?;
+    let mut records = remove_from_isrs(context, broker, true);
+    records.push(MetadataRecord::UnregisterBroker {
         id: broker,
         epoch: registered.epoch,
     });
@@ -304,32 +327,36 @@ pub fn unregister(facts: Facts, broker: BrokerId) -> Result<Vec<Record>, Refusal
 }
 
 /// Takes a broker out of every ISR, and if it may have lost records out of every ELR.
-fn without(facts: Facts, broker: BrokerId, forgetful: bool) -> Vec<Record> {
-    let live = Live {
-        going: Some(broker),
-        ..Live::of(facts)
+fn remove_from_isrs(
+    context: DecisionContext,
+    broker: BrokerId,
+    lost_records: bool,
+) -> Vec<MetadataRecord> {
+    let live = LiveBrokers {
+        leaving: Some(broker),
+        ..LiveBrokers::from_image(context)
     };
-    draft_all(
+    change_partitions(
         live,
         |partition| {
             partition.isr.contains(&broker)
                 || partition.leader == Some(broker)
-                || (forgetful && partition.elr.contains(&broker))
+                || (lost_records && partition.elr.contains(&broker))
         },
-        |draft| {
-            draft.isr.retain(|member| *member != broker);
-            draft.forgetful = forgetful.then_some(broker);
+        |builder| {
+            builder.isr.retain(|member| *member != broker);
+            builder.lost_records_on = lost_records.then_some(broker);
         },
     )
 }
 
-/// Elections that a broker which may lead again makes possible.
-fn with(facts: Facts, broker: BrokerId) -> Vec<Record> {
-    let live = Live {
-        coming: Some(broker),
-        ..Live::of(facts)
+/// Elects leaders for the leaderless partitions that have a replica on a returning broker.
+fn elect_for_returning_broker(context: DecisionContext, broker: BrokerId) -> Vec<MetadataRecord> {
+    let live = LiveBrokers {
+        joining: Some(broker),
+        ..LiveBrokers::from_image(context)
     };
-    draft_all(
+    change_partitions(
         live,
         |partition| partition.leader.is_none() && partition.replicas.contains(&broker),
         |_| {},

@@ -1,10 +1,10 @@
 //! Changing client quotas and SCRAM credentials.
 
-use super::{Facts, Refusal};
-use crate::metadata::{QuotaEntity, Record};
+use super::{ControllerError, DecisionContext};
+use crate::metadata::{MetadataRecord, QuotaEntity};
 
-/// Entities with quotas, and SCRAM credentials, a cluster keeps.
-const MAX_KEPT: usize = 20_000;
+/// The limit on entities with quotas, and on SCRAM credentials.
+const MAX_ENTRIES: usize = 20_000;
 /// Iterations a SCRAM credential may have (RFC 5802 asks for at least 4096).
 const ITERATIONS: std::ops::RangeInclusive<i32> = 4_096..=16_384;
 
@@ -15,23 +15,23 @@ const IP: &str = "ip";
 pub const QUOTA_ENTITIES: &[&str] = &[USER, CLIENT_ID, IP];
 
 /// Quotas of users and clients, and whether they may have a fraction.
-const OF_CLIENTS: &[(&str, bool)] = &[
+const CLIENT_QUOTAS: &[(&str, bool)] = &[
     ("consumer_byte_rate", false),
     ("controller_mutation_rate", true),
     ("producer_byte_rate", false),
     ("request_percentage", true),
 ];
-const OF_ADDRESSES: &[(&str, bool)] = &[("connection_creation_rate", false)];
+const IP_QUOTAS: &[(&str, bool)] = &[("connection_creation_rate", false)];
 
-/// Decides on the quotas of one entity; `None` takes one away.
+/// Decides on the quotas of one entity; `None` removes a quota.
 ///
 /// # Errors
-/// An entity or a quota Kafka does not have, or a value that is none.
+/// An unknown entity type or quota, or an invalid value.
 pub fn alter_quotas(
-    facts: Facts,
+    context: DecisionContext,
     entity: &QuotaEntity,
     changes: &[(String, Option<f64>)],
-) -> Result<Vec<Record>, Refusal> {
+) -> Result<Vec<MetadataRecord>, ControllerError> {
     let keys = check_entity(entity)?;
     let mut records = Vec::new();
     for (key, value) in changes {
@@ -42,27 +42,27 @@ pub fn alter_quotas(
         if let Some(value) = value {
             check_quota(key, *value, *fraction)?;
         }
-        records.push(Record::ClientQuota {
+        records.push(MetadataRecord::ClientQuota {
             entity: entity.clone(),
             key: key.clone(),
             value: value.map(Into::into),
         });
     }
-    if facts.image.clients().quotas().count() >= MAX_KEPT {
-        Err(Refusal::Policy(format!(
-            "{MAX_KEPT} entities have quotas already."
+    if context.image.clients().quotas().count() >= MAX_ENTRIES {
+        Err(ControllerError::PolicyViolation(format!(
+            "{MAX_ENTRIES} entities have quotas already."
         )))
     } else {
         Ok(records)
     }
 }
 
-fn refuse<T>(why: String) -> Result<T, Refusal> {
-    Err(Refusal::InvalidRequest(why))
+fn refuse<T>(why: String) -> Result<T, ControllerError> {
+    Err(ControllerError::InvalidRequest(why))
 }
 
 /// Finds the quotas an entity may have.
-fn check_entity(entity: &QuotaEntity) -> Result<&'static [(&'static str, bool)], Refusal> {
+fn check_entity(entity: &QuotaEntity) -> Result<&'static [(&'static str, bool)], ControllerError> {
     if entity.is_empty() {
         return refuse("Invalid empty client quota entity".to_owned());
     }
@@ -75,7 +75,7 @@ fn check_entity(entity: &QuotaEntity) -> Result<&'static [(&'static str, bool)],
         }
     }
     let Some(address) = entity.get(IP) else {
-        return Ok(OF_CLIENTS);
+        return Ok(CLIENT_QUOTAS);
     };
     if entity.len() > 1 {
         return refuse(
@@ -88,11 +88,11 @@ fn check_entity(entity: &QuotaEntity) -> Result<&'static [(&'static str, bool)],
         Some(name) if !is_address(name) => {
             refuse(format!("{name} is not a valid IP or resolvable host."))
         }
-        _ => Ok(OF_ADDRESSES),
+        _ => Ok(IP_QUOTAS),
     }
 }
 
-fn check_quota(key: &str, value: f64, fraction: bool) -> Result<(), Refusal> {
+fn check_quota(key: &str, value: f64, fraction: bool) -> Result<(), ControllerError> {
     if !value.is_finite() {
         return refuse(format!("Quota {key} must be a finite number"));
     }
@@ -111,32 +111,32 @@ fn check_quota(key: &str, value: f64, fraction: bool) -> Result<(), Refusal> {
 /// # Errors
 /// UNACCEPTABLE_CREDENTIAL, RESOURCE_NOT_FOUND, UNSUPPORTED_SASL_MECHANISM.
 pub fn alter_scram(
-    facts: Facts,
+    context: DecisionContext,
     user: &str,
     mechanism: i8,
     iterations: Option<i32>,
-) -> Result<Record, Refusal> {
-    let bad = |why: &str| Err(Refusal::UnacceptableCredential(why.to_owned()));
-    let kept = facts.image.clients();
+) -> Result<MetadataRecord, ControllerError> {
+    let bad = |why: &str| Err(ControllerError::UnacceptableCredential(why.to_owned()));
+    let kept = context.image.clients();
     if user.is_empty() {
         return bad("Username must not be empty");
     }
     if !matches!(mechanism, 1 | 2) {
-        return Err(Refusal::UnsupportedMechanism);
+        return Err(ControllerError::UnsupportedMechanism);
     }
     match iterations {
         Some(few) if few < *ITERATIONS.start() => return bad("Too few iterations"),
         Some(many) if many > *ITERATIONS.end() => return bad("Too many iterations"),
-        Some(_) if kept.scram().count() >= MAX_KEPT => {
-            let why = format!("{MAX_KEPT} users have credentials already.");
-            return Err(Refusal::Policy(why));
+        Some(_) if kept.scram().count() >= MAX_ENTRIES => {
+            let why = format!("{MAX_ENTRIES} users have credentials already.");
+            return Err(ControllerError::PolicyViolation(why));
         }
         None if !kept.scram().any(|(u, m, _)| (u, m) == (user, mechanism)) => {
-            return Err(Refusal::NoCredential("delete a user credential"));
+            return Err(ControllerError::NoCredential("delete a user credential"));
         }
         _ => {}
     }
-    Ok(Record::ScramCredential {
+    Ok(MetadataRecord::ScramCredential {
         user: user.to_owned(),
         mechanism,
         iterations,
@@ -145,7 +145,7 @@ pub fn alter_scram(
 
 #[cfg(test)]
 mod tests {
-    use super::super::rig::Rig;
+    use super::super::rig::ControllerFixture;
     use super::*;
 
     fn entity(parts: &[(&str, Option<&str>)]) -> QuotaEntity {
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn quotas_are_refused_in_kafkas_words() {
-        let rig = Rig::with_brokers(1);
+        let rig = ControllerFixture::with_brokers(1);
         for (of, key, value, why) in [
             (
                 &[(USER, Some("a"))][..],
@@ -215,22 +215,22 @@ mod tests {
             ),
         ] {
             let change = [(key.to_owned(), Some(value))];
-            let refused = alter_quotas(rig.facts(), &entity(of), &change).expect_err(why);
+            let refused = alter_quotas(rig.context(), &entity(of), &change).expect_err(why);
             assert!(refused.to_string().contains(why), "{refused}");
         }
         let fine = entity(&[(USER, Some("a")), (CLIENT_ID, None)]);
         let change = [("request_percentage".to_owned(), Some(1.5))];
         assert_eq!(
-            alter_quotas(rig.facts(), &fine, &change).map(|r| r.len()),
+            alter_quotas(rig.context(), &fine, &change).map(|r| r.len()),
             Ok(1)
         );
     }
 
     #[test]
     fn scram_credentials_have_kafkas_limits() {
-        let rig = Rig::with_brokers(1);
+        let rig = ControllerFixture::with_brokers(1);
         let refused = |user: &str, mechanism, iterations| {
-            let refused = alter_scram(rig.facts(), user, mechanism, iterations);
+            let refused = alter_scram(rig.context(), user, mechanism, iterations);
             refused.expect_err("refused").to_string()
         };
         assert_eq!(refused("a", 1, Some(4_095)), "Too few iterations");
@@ -240,6 +240,6 @@ mod tests {
             refused("a", 1, None),
             "Attempt to delete a user credential that does not exist"
         );
-        assert!(alter_scram(rig.facts(), "a", 2, Some(4_096)).is_ok());
+        assert!(alter_scram(rig.context(), "a", 2, Some(4_096)).is_ok());
     }
 }

@@ -4,22 +4,25 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::BrokerId;
 
-use super::{Facts, Refusal};
-use crate::metadata::Resource;
+use super::{ControllerError, DecisionContext};
+use crate::metadata::ConfigResourceId;
 use crate::metadata::configs::{
-    Allowed, BadValue, Change, ConfigType, broker_row, check_value, topic_row,
+    ConfigConstraint, ConfigType, ConfigUpdateMode, InvalidConfigValue, broker_config_def,
+    check_value, topic_config_def,
 };
-use crate::metadata::group_configs::{Behind, GROUP_ROWS, GroupRow, METRICS_ROWS, group_row};
+use crate::metadata::group_configs::{
+    CLIENT_METRICS_CONFIGS, GROUP_CONFIGS, GroupConfigDef, GroupConfigFallback, group_config_def,
+};
 
-/// Names one resource may have set: a broker takes any, as Kafka's does.
+/// How many configurations one resource may have. A broker accepts any name, as Kafka's does.
 const MAX_NAMES: usize = 1_000;
 /// Groups and client metrics subscriptions that may have configurations.
 const MAX_RESOURCES: usize = 20_000;
 /// Bounds in milliseconds of a client metrics subscription's interval.
 const METRICS_INTERVAL_MS: std::ops::RangeInclusive<i32> = 100..=3_600_000;
 
-/// Configurations of which one broker must not have a value: the controller and every leader must see the same.
-pub(super) const ELECTION_RULES: &[&str] =
+/// Configurations that cannot be set for a single broker, because the controller and every leader must agree on them.
+pub(super) const ELECTION_CONFIGS: &[&str] =
     &["min.insync.replicas", "unclean.leader.election.enable"];
 
 /// Security settings Kafka's brokers change for one listener only.
@@ -36,53 +39,61 @@ const PER_LISTENER: &[&str] = &[
     "ssl.truststore.type",
 ];
 
-/// Type and limits of a configuration that may be changed. `None`: any text, of a name only the user knows.
-pub(super) type Changeable = Option<(ConfigType, Allowed)>;
+/// The type and limits of a dynamic configuration. `None` is a custom name, which takes any value.
+pub(super) type ValueRules = Option<(ConfigType, ConfigConstraint)>;
 
 /// Finds what a configuration may be set to.
-pub(super) fn changeable(resource: &Resource, name: &str) -> Result<Changeable, Refusal> {
-    let known = |found: Option<(ConfigType, Allowed)>, unknown: Refusal| match found {
-        Some(found) => Ok(Some(found)),
-        None => Err(unknown),
-    };
+pub(super) fn value_rules(
+    resource: &ConfigResourceId,
+    name: &str,
+) -> Result<ValueRules, ControllerError> {
+    let known =
+        |found: Option<(ConfigType, ConfigConstraint)>, unknown: ControllerError| match found {
+            Some(found) => Ok(Some(found)),
+            None => Err(unknown),
+        };
     match resource {
-        Resource::Topic(_) => known(
-            topic_row(name).map(|row| (row.kind, row.allowed)),
-            Refusal::InvalidConfig(format!("Unknown topic config name: {name}")),
+        ConfigResourceId::Topic(_) => known(
+            topic_config_def(name).map(|row| (row.kind, row.allowed)),
+            ControllerError::InvalidConfig(format!("Unknown topic config name: {name}")),
         ),
-        Resource::Group(_) => known(
-            group_row(name).map(|row| (row.kind, row.allowed)),
-            Refusal::InvalidConfig(format!("Unknown group config name: {name}")),
+        ConfigResourceId::Group(_) => known(
+            group_config_def(name).map(|row| (row.kind, row.allowed)),
+            ControllerError::InvalidConfig(format!("Unknown group config name: {name}")),
         ),
-        Resource::ClientMetrics(_) => known(
-            METRICS_ROWS
+        ConfigResourceId::ClientMetrics(_) => known(
+            CLIENT_METRICS_CONFIGS
                 .iter()
                 .find(|(known, ..)| *known == name)
-                .map(|(_, kind, _)| (*kind, Allowed::Any)),
-            Refusal::InvalidRequest(format!("Unknown client metrics configuration: {name}")),
+                .map(|(_, kind, _)| (*kind, ConfigConstraint::Any)),
+            ControllerError::InvalidRequest(format!(
+                "Unknown client metrics configuration: {name}"
+            )),
         ),
-        Resource::Broker(broker) => changeable_on_broker(*broker, name),
+        ConfigResourceId::Broker(broker) => broker_value_rules(*broker, name),
     }
 }
 
-fn changeable_on_broker(broker: Option<BrokerId>, name: &str) -> Result<Changeable, Refusal> {
+fn broker_value_rules(broker: Option<BrokerId>, name: &str) -> Result<ValueRules, ControllerError> {
     if PER_LISTENER.contains(&name) {
-        return Err(Refusal::InvalidRequest(format!(
+        return Err(ControllerError::InvalidRequest(format!(
             "These security configs can be dynamically updated only per-listener using the listener prefix: [{name}]"
         )));
     }
-    match broker_row(name) {
-        Some(row) if row.change == Change::AtStart => Err(Refusal::InvalidRequest(format!(
-            "Cannot update these configs dynamically: [{name}]"
-        ))),
-        Some(row) if row.change == Change::OneBroker && broker.is_none() => {
-            Err(Refusal::InvalidRequest(format!(
+    match broker_config_def(name) {
+        Some(row) if row.update_mode == ConfigUpdateMode::ReadOnly => {
+            Err(ControllerError::InvalidRequest(format!(
+                "Cannot update these configs dynamically: [{name}]"
+            )))
+        }
+        Some(row) if row.update_mode == ConfigUpdateMode::PerBroker && broker.is_none() => {
+            Err(ControllerError::InvalidRequest(format!(
                 "Cannot update these configs at default cluster level, broker id must be specified: [{name}]"
             )))
         }
         // One broker's own value would let leaders and controller disagree (KIP-966).
-        Some(_) if broker.is_some() && ELECTION_RULES.contains(&name) => {
-            Err(Refusal::InvalidConfig(format!(
+        Some(_) if broker.is_some() && ELECTION_CONFIGS.contains(&name) => {
+            Err(ControllerError::InvalidConfig(format!(
                 "Broker-level {name} cannot be altered while ELR is enabled."
             )))
         }
@@ -91,91 +102,97 @@ fn changeable_on_broker(broker: Option<BrokerId>, name: &str) -> Result<Changeab
 }
 
 /// Refuses a value with the code Kafka has for the resource.
-pub(super) fn check_one(
-    resource: &Resource,
+pub(super) fn check_config(
+    resource: &ConfigResourceId,
     name: &str,
-    changeable: Changeable,
+    rules: ValueRules,
     value: &str,
-) -> Result<(), Refusal> {
-    let Some((kind, allowed)) = changeable else {
+) -> Result<(), ControllerError> {
+    let Some((kind, allowed)) = rules else {
         return Ok(());
     };
-    let refuse = |bad: BadValue| match resource {
-        Resource::Broker(_) | Resource::ClientMetrics(_) => {
-            Refusal::InvalidRequest(bad.to_string())
+    let refuse = |bad: InvalidConfigValue| match resource {
+        ConfigResourceId::Broker(_) | ConfigResourceId::ClientMetrics(_) => {
+            ControllerError::InvalidRequest(bad.to_string())
         }
-        _ => Refusal::InvalidConfig(bad.to_string()),
+        _ => ControllerError::InvalidConfig(bad.to_string()),
     };
     check_value(name, kind, allowed, value).map_err(refuse)
 }
 
 /// Checks everything a resource would have set, as a whole.
-pub(super) fn check_all(
-    facts: Facts,
-    resource: &Resource,
-    wanted: &BTreeMap<String, String>,
-) -> Result<(), Refusal> {
-    if wanted.len() > MAX_NAMES {
-        return Err(Refusal::Policy(format!(
+pub(super) fn check_config_set(
+    context: DecisionContext,
+    resource: &ConfigResourceId,
+    configs: &BTreeMap<String, String>,
+) -> Result<(), ControllerError> {
+    if configs.len() > MAX_NAMES {
+        return Err(ControllerError::PolicyViolation(format!(
             "One resource may have {MAX_NAMES} configurations."
         )));
     }
     match resource {
-        Resource::Topic(_) => check_topic(wanted),
-        Resource::Broker(_) => Ok(()),
-        Resource::Group(_) | Resource::ClientMetrics(_) => {
-            let others = facts.image.other_configs().count();
-            if facts.image.configs_of(resource).is_none() && others >= MAX_RESOURCES {
-                return Err(Refusal::Policy(format!(
+        ConfigResourceId::Topic(_) => check_topic(configs),
+        ConfigResourceId::Broker(_) => Ok(()),
+        ConfigResourceId::Group(_) | ConfigResourceId::ClientMetrics(_) => {
+            let others = context.image.other_configs().count();
+            if context.image.configs_of(resource).is_none() && others >= MAX_RESOURCES {
+                return Err(ControllerError::PolicyViolation(format!(
                     "{MAX_RESOURCES} groups and client metrics subscriptions have configurations already."
                 )));
             }
             match resource {
-                Resource::Group(_) => check_group(facts, wanted),
-                _ => check_metrics(wanted),
+                ConfigResourceId::Group(_) => check_group(context, configs),
+                _ => check_metrics(configs),
             }
         }
     }
 }
 
 /// Checks the configurations a topic overrides against each other, and against what klar has.
-pub(super) fn check_topic(wanted: &BTreeMap<String, String>) -> Result<(), Refusal> {
+pub(super) fn check_topic(configs: &BTreeMap<String, String>) -> Result<(), ControllerError> {
     let is_true = |value: &String| value.trim().eq_ignore_ascii_case("true");
-    if wanted.get("remote.storage.enable").is_some_and(is_true) {
-        return Err(Refusal::InvalidConfig(
+    if configs.get("remote.storage.enable").is_some_and(is_true) {
+        return Err(ControllerError::InvalidConfig(
             "Tiered Storage functionality is disabled in the broker. \
              Topic cannot be configured with remote log storage."
                 .to_owned(),
         ));
     }
-    let number = |name: &str| wanted.get(name)?.trim().parse::<i64>().ok();
+    let number = |name: &str| configs.get(name)?.trim().parse::<i64>().ok();
     let lags = number("min.compaction.lag.ms").zip(number("max.compaction.lag.ms"));
     match lags {
-        Some((min, max)) if min > max => Err(Refusal::InvalidConfig(format!(
+        Some((min, max)) if min > max => Err(ControllerError::InvalidConfig(format!(
             "conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms ({max})"
         ))),
         _ => Ok(()),
     }
 }
 
-/// Holds a group's configurations between the bounds its brokers have.
-fn check_group(facts: Facts, wanted: &BTreeMap<String, String>) -> Result<(), Refusal> {
-    for row in GROUP_ROWS {
-        let Some(value) = wanted.get(row.name) else {
+/// Checks a group's configurations against the brokers' bounds.
+fn check_group(
+    context: DecisionContext,
+    configs: &BTreeMap<String, String>,
+) -> Result<(), ControllerError> {
+    for row in GROUP_CONFIGS {
+        let Some(value) = configs.get(row.name) else {
             continue;
         };
-        if let Some(why) = out_of_bounds(facts, row, value) {
-            return Err(Refusal::InvalidConfig(format!("{} {why}", row.name)));
+        if let Some(why) = out_of_bounds(context, row, value) {
+            return Err(ControllerError::InvalidConfig(format!(
+                "{} {why}",
+                row.name
+            )));
         }
     }
     Ok(())
 }
 
-fn out_of_bounds(facts: Facts, row: &GroupRow, value: &str) -> Option<String> {
-    let bound = |name: &str| facts.settings.number(facts.image, name);
+fn out_of_bounds(context: DecisionContext, row: &GroupConfigDef, value: &str) -> Option<String> {
+    let bound = |name: &str| context.settings.number(context.image, name);
     let (low, high) = row.bounds();
     let number = || value.trim().parse().unwrap_or(0);
-    match (low, high, row.stands_for) {
+    match (low, high, row.fallback) {
         (Some(low), Some(high), _) => {
             let (low, high) = (bound(low.name), bound(high.name));
             let within = (low..=high).contains(&number());
@@ -185,8 +202,11 @@ fn out_of_bounds(facts: Facts, row: &GroupRow, value: &str) -> Option<String> {
             let high = bound(high.name);
             (number() > high).then(|| format!("must be less than or equal to {high}"))
         }
-        (_, _, Behind::FirstOf(list)) => {
-            let known = facts.settings.text(facts.image, list).unwrap_or_default();
+        (_, _, GroupConfigFallback::FirstOf(list)) => {
+            let known = context
+                .settings
+                .text(context.image, list)
+                .unwrap_or_default();
             (!known.split(',').any(|one| one.trim() == value)).then(|| {
                 format!(
                     "'{value}' is not a registered task assignor. Registered assignors are: [{known}]."
@@ -197,7 +217,7 @@ fn out_of_bounds(facts: Facts, row: &GroupRow, value: &str) -> Option<String> {
     }
 }
 
-fn check_metrics(wanted: &BTreeMap<String, String>) -> Result<(), Refusal> {
+fn check_metrics(configs: &BTreeMap<String, String>) -> Result<(), ControllerError> {
     const SELECTORS: &[&str] = &[
         "client_instance_id",
         "client_id",
@@ -206,24 +226,24 @@ fn check_metrics(wanted: &BTreeMap<String, String>) -> Result<(), Refusal> {
         "client_source_address",
         "client_source_port",
     ];
-    if let Some(value) = wanted.get("interval.ms")
+    if let Some(value) = configs.get("interval.ms")
         && !value
             .trim()
             .parse()
             .is_ok_and(|ms| METRICS_INTERVAL_MS.contains(&ms))
     {
-        return Err(Refusal::InvalidRequest(format!(
+        return Err(ControllerError::InvalidRequest(format!(
             "Invalid value {value} for interval.ms, interval must be between 100 and 3600000 (1 hour)"
         )));
     }
-    let matches = wanted.get("match").map(String::as_str).unwrap_or_default();
+    let matches = configs.get("match").map(String::as_str).unwrap_or_default();
     let is_pattern = |pattern: &&str| {
         let selector = pattern.split_once('=').map(|(selector, _)| selector.trim());
         selector.is_some_and(|selector| SELECTORS.contains(&selector))
     };
     let mut patterns = crate::metadata::configs::list_elements(matches);
     match patterns.find(|pattern| !is_pattern(pattern)) {
-        Some(bad) => Err(Refusal::InvalidConfig(format!(
+        Some(bad) => Err(ControllerError::InvalidConfig(format!(
             "Illegal client matching pattern: {bad}"
         ))),
         None => Ok(()),

@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 use klar_base::ids::{PartitionIndex, TopicId};
 
 use super::config_rules::{
-    Changeable, ELECTION_RULES, changeable, check_all, check_one, check_topic,
+    ELECTION_CONFIGS, ValueRules, check_config, check_config_set, check_topic, value_rules,
 };
-use super::elections::settle;
-use super::{Facts, Refusal, check_topic_name};
-use crate::metadata::configs::{ConfigType, broker_row, list_elements, topic_row};
-use crate::metadata::group_configs::group_row;
-use crate::metadata::{PartitionChange, Record, Resource, TopicImage};
+use super::elections::reconcile_partitions;
+use super::{ControllerError, DecisionContext, check_topic_name};
+use crate::metadata::configs::{ConfigType, broker_config_def, list_elements, topic_config_def};
+use crate::metadata::group_configs::group_config_def;
+use crate::metadata::{ConfigResourceId, MetadataRecord, PartitionChange, TopicImage};
 
 /// What to do with one configuration, with the numbers IncrementalAlterConfigs uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,19 +39,19 @@ pub struct ConfigChange {
 /// Unknown topic, broker or name, one that cannot change while the broker runs, a value that is not allowed, a name
 /// twice.
 pub fn alter_configs(
-    facts: Facts,
-    resource: &Resource,
+    context: DecisionContext,
+    resource: &ConfigResourceId,
     changes: &[ConfigChange],
-) -> Result<Vec<Record>, Refusal> {
+) -> Result<Vec<MetadataRecord>, ControllerError> {
     // Apache Kafka edits lists before it looks at the name of a topic or group.
-    let now = configs_now(facts, resource).map_err(|refusal| match resource {
-        Resource::Broker(_) => refusal,
-        _ => check_lists(resource, changes).err().unwrap_or(refusal),
+    let current = current_configs(context, resource).map_err(|error| match resource {
+        ConfigResourceId::Broker(_) => error,
+        _ => check_lists(resource, changes).err().unwrap_or(error),
     })?;
-    let wanted = changed(facts, resource, &now, changes)?;
-    check_known(facts, resource)?;
-    let records = differences(&now, &wanted, resource);
-    Ok(with_elections(facts, records))
+    let wanted = apply_changes(context, resource, &current, changes)?;
+    check_topic_exists(context, resource)?;
+    let records = diff_records(&current, &wanted, resource);
+    Ok(with_elections(context, records))
 }
 
 /// Decides on a whole new set of configurations for a resource; what is not in it goes back to its default.
@@ -59,49 +59,59 @@ pub fn alter_configs(
 /// # Errors
 /// As [`alter_configs`].
 pub fn replace_configs(
-    facts: Facts,
-    resource: &Resource,
+    context: DecisionContext,
+    resource: &ConfigResourceId,
     configs: &[(String, Option<String>)],
-) -> Result<Vec<Record>, Refusal> {
-    let now = configs_now(facts, resource)?;
-    let wanted = changed(facts, resource, &BTreeMap::new(), &sets(configs))?;
-    check_known(facts, resource)?;
-    let records = differences(&now, &wanted, resource);
-    Ok(with_elections(facts, records))
+) -> Result<Vec<MetadataRecord>, ControllerError> {
+    let current = current_configs(context, resource)?;
+    let wanted = apply_changes(
+        context,
+        resource,
+        &BTreeMap::new(),
+        &as_set_operations(configs),
+    )?;
+    check_topic_exists(context, resource)?;
+    let records = diff_records(&current, &wanted, resource);
+    Ok(with_elections(context, records))
 }
 
 /// Checks the configurations a new topic overrides.
-pub(super) fn check_topic_configs(configs: &BTreeMap<String, String>) -> Result<(), Refusal> {
-    let resource = Resource::Topic(String::new());
+pub(super) fn check_topic_configs(
+    configs: &BTreeMap<String, String>,
+) -> Result<(), ControllerError> {
+    let resource = ConfigResourceId::Topic(String::new());
     for (name, value) in configs {
-        check_one(&resource, name, changeable(&resource, name)?, value)?;
+        check_config(&resource, name, value_rules(&resource, name)?, value)?;
     }
     check_topic(configs)
 }
 
-/// What is set for a resource that may be changed.
-fn configs_now(facts: Facts, resource: &Resource) -> Result<BTreeMap<String, String>, Refusal> {
-    if let Resource::Topic(name) = resource
+/// The current overrides of a resource, if it can be altered.
+fn current_configs(
+    context: DecisionContext,
+    resource: &ConfigResourceId,
+) -> Result<BTreeMap<String, String>, ControllerError> {
+    if let ConfigResourceId::Topic(name) = resource
         && !name.is_empty()
     {
         check_topic_name(name)?;
     }
     match resource {
-        Resource::Topic(name) if name.is_empty() => Err(Refusal::InvalidRequest(
+        ConfigResourceId::Topic(name) if name.is_empty() => Err(ControllerError::InvalidRequest(
             "Default topic resources are not allowed.".to_owned(),
         )),
-        Resource::Group(name) if name.is_empty() => Err(Refusal::InvalidRequest(
+        ConfigResourceId::Group(name) if name.is_empty() => Err(ControllerError::InvalidRequest(
             "Default group resources are not allowed.".to_owned(),
         )),
-        Resource::ClientMetrics(name) if name.is_empty() => Err(Refusal::InvalidRequest(
-            "Subscription name can't be empty".to_owned(),
-        )),
-        Resource::Broker(Some(broker)) if facts.image.broker(*broker).is_none() => {
-            Err(Refusal::InvalidRequest(format!(
+        ConfigResourceId::ClientMetrics(name) if name.is_empty() => Err(
+            ControllerError::InvalidRequest("Subscription name can't be empty".to_owned()),
+        ),
+        ConfigResourceId::Broker(Some(broker)) if context.image.broker(*broker).is_none() => {
+            Err(ControllerError::InvalidRequest(format!(
                 "Unexpected broker id, expected one of the registered brokers, but received {broker}"
             )))
         }
-        _ => Ok(facts
+        _ => Ok(context
             .image
             .configs_of(resource)
             .cloned()
@@ -110,59 +120,73 @@ fn configs_now(facts: Facts, resource: &Resource) -> Result<BTreeMap<String, Str
 }
 
 /// Refuses an unknown topic. Apache Kafka checks the values first, so a client sees its wrong value even then.
-fn check_known(facts: Facts, resource: &Resource) -> Result<(), Refusal> {
+fn check_topic_exists(
+    context: DecisionContext,
+    resource: &ConfigResourceId,
+) -> Result<(), ControllerError> {
     match resource {
-        Resource::Topic(name) if facts.image.topic_named(name).is_none() => {
-            Err(Refusal::UnknownTopic)
+        ConfigResourceId::Topic(name) if context.image.topic_by_name(name).is_none() => {
+            Err(ControllerError::UnknownTopic)
         }
         _ => Ok(()),
     }
 }
 
-/// Configuration records, and after them what they make of leaders, ELRs and partition epochs.
-fn with_elections(facts: Facts, mut records: Vec<Record>) -> Vec<Record> {
-    let decides = |record: &Record| match record {
-        Record::Config { name, .. } => ELECTION_RULES.contains(&name.as_str()),
+/// Appends the changes to leaders, ELRs and partition epochs that the configuration records imply.
+fn with_elections(
+    context: DecisionContext,
+    mut records: Vec<MetadataRecord>,
+) -> Vec<MetadataRecord> {
+    let decides = |record: &MetadataRecord| match record {
+        MetadataRecord::Config { name, .. } => ELECTION_CONFIGS.contains(&name.as_str()),
         _ => false,
     };
     if records.iter().any(decides) {
-        let mut image = facts.image.clone();
+        let mut image = context.image.clone();
         for record in &records {
             image.apply(record);
         }
         let image = &image;
-        let after = Facts { image, ..facts };
+        let after = DecisionContext { image, ..context };
         let topic = records.iter().find_map(|record| match record {
-            Record::Config {
-                resource: Resource::Topic(topic),
+            MetadataRecord::Config {
+                resource: ConfigResourceId::Topic(topic),
                 ..
             } => Some(topic.clone()),
             _ => None,
         });
         match topic {
-            Some(topic) => records.extend(told_of_raise(facts, after, image.topic_named(&topic))),
-            None => records.extend(told_of_raise(facts, after, image.topics_by_name())),
+            Some(topic) => records.extend(bump_epochs_for_min_isr_raise(
+                context,
+                after,
+                image.topic_by_name(&topic),
+            )),
+            None => records.extend(bump_epochs_for_min_isr_raise(
+                context,
+                after,
+                image.topics_by_name(),
+            )),
         }
-        records.extend(settle(after));
+        records.extend(reconcile_partitions(after));
     }
     records
 }
 
-/// Gives each partition that needs more in-sync replicas than before a new partition epoch. A leader that has not
-/// heard of the raise commits with fewer: until it has, its AlterPartition must not make those it drops eligible.
-fn told_of_raise<'a>(
-    before: Facts<'a>,
-    after: Facts<'a>,
+/// Bumps the partition epoch wherever min.insync.replicas was raised. A leader that has not seen the change still
+/// commits with fewer replicas, so its AlterPartition must not add those it drops to the ELR.
+fn bump_epochs_for_min_isr_raise<'a>(
+    before: DecisionContext<'a>,
+    after: DecisionContext<'a>,
     topics: impl IntoIterator<Item = &'a TopicImage>,
-) -> Vec<Record> {
-    fn min(facts: Facts, topic: &TopicImage) -> usize {
-        facts.settings.min_insync_replicas(facts.image, topic)
+) -> Vec<MetadataRecord> {
+    fn min(context: DecisionContext, topic: &TopicImage) -> usize {
+        context.settings.min_insync_replicas(context.image, topic)
     }
     let raised = |topic: &&TopicImage| {
         let was = before.image.topic(topic.id);
         was.is_some_and(|was| min(before, was) < min(after, topic))
     };
-    let record = |topic: TopicId, index| Record::PartitionChange {
+    let record = |topic: TopicId, index| MetadataRecord::PartitionChange {
         topic,
         index: PartitionIndex(index),
         change: PartitionChange::default(),
@@ -177,21 +201,23 @@ fn told_of_raise<'a>(
 }
 
 /// The value a list is appended to where the resource has none set.
-fn fallback(facts: Facts, resource: &Resource, name: &str) -> Option<String> {
-    let (image, settings) = (facts.image, facts.settings);
+fn fallback(context: DecisionContext, resource: &ConfigResourceId, name: &str) -> Option<String> {
+    let (image, settings) = (context.image, context.settings);
     let config = match resource {
-        Resource::Topic(topic) => {
-            let topic = image.topic_named(topic)?;
-            settings.topic_config(image, &topic.configs, topic_row(name)?)
+        ConfigResourceId::Topic(topic) => {
+            let topic = image.topic_by_name(topic)?;
+            settings.topic_config(image, &topic.configs, topic_config_def(name)?)
         }
-        Resource::Broker(_) => settings.broker_config(image, broker_row(name)?),
-        Resource::Group(group) => settings.group_config(image, group, group_row(name)?),
-        Resource::ClientMetrics(_) => return None,
+        ConfigResourceId::Broker(_) => settings.broker_config(image, broker_config_def(name)?),
+        ConfigResourceId::Group(group) => {
+            settings.group_config(image, group, group_config_def(name)?)
+        }
+        ConfigResourceId::ClientMetrics(_) => return None,
     };
     config.value
 }
 
-fn sets(configs: &[(String, Option<String>)]) -> Vec<ConfigChange> {
+fn as_set_operations(configs: &[(String, Option<String>)]) -> Vec<ConfigChange> {
     let change = |(name, value): &(String, Option<String>)| ConfigChange {
         name: name.clone(),
         op: ConfigOp::Set,
@@ -201,61 +227,68 @@ fn sets(configs: &[(String, Option<String>)]) -> Vec<ConfigChange> {
 }
 
 /// The configurations after the changes, checked.
-fn changed(
-    facts: Facts,
-    resource: &Resource,
-    now: &BTreeMap<String, String>,
+fn apply_changes(
+    context: DecisionContext,
+    resource: &ConfigResourceId,
+    current: &BTreeMap<String, String>,
     changes: &[ConfigChange],
-) -> Result<BTreeMap<String, String>, Refusal> {
-    let mut wanted = now.clone();
+) -> Result<BTreeMap<String, String>, ControllerError> {
+    let mut wanted = current.clone();
     let mut seen = std::collections::BTreeSet::new();
     for change in changes {
         let name = change.name.as_str();
         if !seen.insert(name) {
-            return Err(Refusal::InvalidRequest(
+            return Err(ControllerError::InvalidRequest(
                 "Error due to duplicate config keys".to_owned(),
             ));
         }
-        // Tools clear what they may have set: that a name is unknown or not set is no error then.
+        // Deleting a name that is unknown or not set is not an error: tools clear whatever they may have set.
         if change.op == ConfigOp::Delete {
             wanted.remove(name);
             continue;
         }
         let Some(value) = &change.value else {
-            return Err(Refusal::InvalidRequest(format!(
+            return Err(ControllerError::InvalidRequest(format!(
                 "Null value not supported for : {name}"
             )));
         };
-        let rules = changeable(resource, name)?;
+        let rules = value_rules(resource, name)?;
         let value = match change.op {
             ConfigOp::Append | ConfigOp::Subtract => {
                 check_is_list(name, change.op, rules)?;
                 let before = wanted.get(name).cloned();
-                let before = before.or_else(|| fallback(facts, resource, name));
+                let before = before.or_else(|| fallback(context, resource, name));
                 edited_list(&before.unwrap_or_default(), change.op, value)
             }
             _ => value.clone(),
         };
-        check_one(resource, name, rules, &value)?;
+        check_config(resource, name, rules, &value)?;
         let value = match rules {
-            Some((kind, _)) => kind.rewritten(&value),
+            Some((kind, _)) => kind.normalize(&value),
             None => value.trim().to_owned(),
         };
         wanted.insert(name.to_owned(), value);
     }
-    check_all(facts, resource, &wanted)?;
+    check_config_set(context, resource, &wanted)?;
     Ok(wanted)
 }
 
 /// Refuses to append to, or subtract from, a configuration that is no list.
-fn check_lists(resource: &Resource, changes: &[ConfigChange]) -> Result<(), Refusal> {
+fn check_lists(
+    resource: &ConfigResourceId,
+    changes: &[ConfigChange],
+) -> Result<(), ControllerError> {
     let edits = |change: &&ConfigChange| matches!(change.op, ConfigOp::Append | ConfigOp::Subtract);
     changes.iter().filter(edits).try_for_each(|change| {
-        check_is_list(&change.name, change.op, changeable(resource, &change.name)?)
+        check_is_list(
+            &change.name,
+            change.op,
+            value_rules(resource, &change.name)?,
+        )
     })
 }
 
-fn check_is_list(name: &str, op: ConfigOp, rules: Changeable) -> Result<(), Refusal> {
+fn check_is_list(name: &str, op: ConfigOp, rules: ValueRules) -> Result<(), ControllerError> {
     let why = match rules {
         Some((ConfigType::List, _)) => return Ok(()),
         Some(_) if op == ConfigOp::Append => {
@@ -264,7 +297,7 @@ fn check_is_list(name: &str, op: ConfigOp, rules: Changeable) -> Result<(), Refu
         Some(_) => format!("Can't SUBTRACT to key {name} because its type is not LIST."),
         None => format!("Unknown config name: {name}"),
     };
-    Err(Refusal::InvalidConfig(why))
+    Err(ControllerError::InvalidConfig(why))
 }
 
 fn edited_list(before: &str, op: ConfigOp, edit: &str) -> String {
@@ -279,19 +312,20 @@ fn edited_list(before: &str, op: ConfigOp, edit: &str) -> String {
     elements.join(",")
 }
 
-fn differences(
-    now: &BTreeMap<String, String>,
+fn diff_records(
+    current: &BTreeMap<String, String>,
     wanted: &BTreeMap<String, String>,
-    resource: &Resource,
-) -> Vec<Record> {
-    let gone = now.keys().filter(|name| !wanted.contains_key(*name));
-    let gone = gone.map(|name| (name, None));
+    resource: &ConfigResourceId,
+) -> Vec<MetadataRecord> {
+    let removed = current.keys().filter(|name| !wanted.contains_key(*name));
+    let removed = removed.map(|name| (name, None));
     let new = wanted
         .iter()
-        .filter(|(name, value)| now.get(*name) != Some(*value));
+        .filter(|(name, value)| current.get(*name) != Some(*value));
     let new = new.map(|(name, value)| (name, Some(value.clone())));
-    gone.chain(new)
-        .map(|(name, value)| Record::Config {
+    removed
+        .chain(new)
+        .map(|(name, value)| MetadataRecord::Config {
             resource: resource.clone(),
             name: name.clone(),
             value,
@@ -304,7 +338,7 @@ mod tests {
     use klar_base::ids::BrokerId;
 
     use super::super::alter_partition;
-    use super::super::rig::{Rig, ids};
+    use super::super::rig::{ControllerFixture, ids};
     use super::*;
 
     fn change(name: &str, op: ConfigOp, value: Option<&str>) -> ConfigChange {
@@ -316,31 +350,31 @@ mod tests {
     }
 
     fn alter_topic(
-        facts: Facts,
+        context: DecisionContext,
         topic: &str,
         changes: &[ConfigChange],
-    ) -> Result<Vec<Record>, Refusal> {
-        alter_configs(facts, &Resource::Topic(topic.to_owned()), changes)
+    ) -> Result<Vec<MetadataRecord>, ControllerError> {
+        alter_configs(context, &ConfigResourceId::Topic(topic.to_owned()), changes)
     }
 
     fn alter_broker(
-        facts: Facts,
+        context: DecisionContext,
         broker: Option<BrokerId>,
         changes: &[ConfigChange],
-    ) -> Result<Vec<Record>, Refusal> {
-        alter_configs(facts, &Resource::Broker(broker), changes)
+    ) -> Result<Vec<MetadataRecord>, ControllerError> {
+        alter_configs(context, &ConfigResourceId::Broker(broker), changes)
     }
 
-    fn with_topic(run: impl Fn(Facts)) {
-        let mut rig = Rig::with_brokers(3);
+    fn with_topic(run: impl Fn(DecisionContext)) {
+        let mut rig = ControllerFixture::with_brokers(3);
         rig.topic("t", &[&[1, 2, 3]], 2);
         rig.set_topic("t", "retention.ms", "5");
-        run(rig.facts());
+        run(rig.context());
     }
 
     #[test]
     fn kip_966_an_elr_goes_when_fewer_replicas_are_enough() {
-        let mut rig = Rig::with_brokers(3);
+        let mut rig = ControllerFixture::with_brokers(3);
         rig.topic("t", &[&[1, 2, 3]], 2);
         rig.fence(3);
         rig.fence(2);
@@ -348,96 +382,103 @@ mod tests {
         let before = rig.new_isr("t", 0, &[1]);
         rig.set_topic("t", "min.insync.replicas", "3");
         assert_eq!(rig.partition("t", 0).elr, ids(&[2]));
-        let unaware = alter_partition(rig.facts(), BrokerId(1), &before);
-        assert_eq!(unaware, Err(Refusal::InvalidUpdateVersion));
+        let unaware = alter_partition(rig.context(), BrokerId(1), &before);
+        assert_eq!(unaware, Err(ControllerError::InvalidUpdateVersion));
         rig.set_topic("t", "min.insync.replicas", "1");
         assert!(rig.partition("t", 0).elr.is_empty());
         let own = [change("min.insync.replicas", ConfigOp::Set, Some("2"))];
-        let refused = alter_broker(rig.facts(), Some(BrokerId(1)), &own);
-        assert!(matches!(refused, Err(Refusal::InvalidConfig(_))));
-        alter_broker(rig.facts(), None, &own).expect("for all of them");
+        let refused = alter_broker(rig.context(), Some(BrokerId(1)), &own);
+        assert!(matches!(refused, Err(ControllerError::InvalidConfig(_))));
+        alter_broker(rig.context(), None, &own).expect("for all of them");
     }
 
     #[test]
     fn single_changes_leave_the_others_and_a_whole_set_does_not() {
-        with_topic(|facts| {
+        with_topic(|context| {
             let set = [change("segment.ms", ConfigOp::Set, Some("9"))];
-            let records = alter_topic(facts, "t", &set).expect("fine");
+            let records = alter_topic(context, "t", &set).expect("fine");
             assert_eq!(records.len(), 1);
             let whole = [
                 ("segment.ms".to_owned(), Some("9".to_owned())),
                 ("min.insync.replicas".to_owned(), Some("2".to_owned())),
             ];
             let records =
-                replace_configs(facts, &Resource::Topic("t".to_owned()), &whole).expect("fine");
+                replace_configs(context, &ConfigResourceId::Topic("t".to_owned()), &whole)
+                    .expect("fine");
             assert_eq!(records.len(), 2);
             let same = [change("retention.ms", ConfigOp::Set, Some("5"))];
-            assert!(alter_topic(facts, "t", &same).expect("fine").is_empty());
+            assert!(alter_topic(context, "t", &same).expect("fine").is_empty());
         });
     }
 
     #[test]
     fn lists_are_appended_to_and_subtracted_from() {
-        with_topic(|facts| {
+        with_topic(|context| {
             for (op, edit, want) in [
                 (ConfigOp::Append, "compact", "delete,compact"),
                 (ConfigOp::Append, "delete", "delete"),
                 (ConfigOp::Subtract, "delete", ""),
             ] {
                 let changes = [change("cleanup.policy", op, Some(edit))];
-                let records = alter_topic(facts, "t", &changes).expect("fine");
-                let Record::Config { value, .. } = &records[0] else {
+                let records = alter_topic(context, "t", &changes).expect("fine");
+                let MetadataRecord::Config { value, .. } = &records[0] else {
                     panic!("a config record");
                 };
                 assert_eq!(value.as_deref(), Some(want));
             }
             let number = [change("retention.ms", ConfigOp::Append, Some("1"))];
             assert!(matches!(
-                alter_topic(facts, "t", &number),
-                Err(Refusal::InvalidConfig(_))
+                alter_topic(context, "t", &number),
+                Err(ControllerError::InvalidConfig(_))
             ));
         });
     }
 
     #[test]
     fn bad_changes_are_refused_as_kafka_does() {
-        with_topic(|facts| {
+        with_topic(|context| {
             use ConfigOp::Set;
             let refused =
-                |changes: &[ConfigChange]| alter_topic(facts, "t", changes).expect_err("refused");
+                |changes: &[ConfigChange]| alter_topic(context, "t", changes).expect_err("refused");
             assert!(matches!(
                 refused(&[change("no.such", Set, Some("1"))]),
-                Refusal::InvalidConfig(_)
+                ControllerError::InvalidConfig(_)
             ));
             assert!(matches!(
                 refused(&[change("retention.ms", Set, Some("x"))]),
-                Refusal::InvalidConfig(_)
+                ControllerError::InvalidConfig(_)
             ));
             assert!(matches!(
                 refused(&[change("retention.ms", Set, None)]),
-                Refusal::InvalidRequest(_)
+                ControllerError::InvalidRequest(_)
             ));
             let twice = [
                 change("retention.ms", Set, Some("1")),
                 change("retention.ms", Set, Some("2")),
             ];
-            assert!(matches!(refused(&twice), Refusal::InvalidRequest(_)));
-            assert_eq!(alter_topic(facts, "u", &[]), Err(Refusal::UnknownTopic));
-            let gone = [change(
+            assert!(matches!(
+                refused(&twice),
+                ControllerError::InvalidRequest(_)
+            ));
+            assert_eq!(
+                alter_topic(context, "u", &[]),
+                Err(ControllerError::UnknownTopic)
+            );
+            let removed = [change(
                 "follower.replication.throttled.replicas",
                 ConfigOp::Delete,
                 None,
             )];
-            assert_eq!(alter_topic(facts, "t", &gone), Ok(Vec::new()));
-            assert_eq!(alter_broker(facts, None, &gone), Ok(Vec::new()));
+            assert_eq!(alter_topic(context, "t", &removed), Ok(Vec::new()));
+            assert_eq!(alter_broker(context, None, &removed), Ok(Vec::new()));
             let fixed = [change("num.partitions", Set, Some("2"))];
             assert!(matches!(
-                alter_broker(facts, None, &fixed),
-                Err(Refusal::InvalidRequest(_))
+                alter_broker(context, None, &fixed),
+                Err(ControllerError::InvalidRequest(_))
             ));
             let live = [change("log.retention.ms", Set, Some("2"))];
-            assert_eq!(alter_broker(facts, None, &live).expect("fine").len(), 1);
-            assert!(alter_broker(facts, Some(BrokerId(9)), &live).is_err());
+            assert_eq!(alter_broker(context, None, &live).expect("fine").len(), 1);
+            assert!(alter_broker(context, Some(BrokerId(9)), &live).is_err());
         });
     }
 }

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 
-use super::draft::{Draft, Election, Live, TopicRules, draft_all};
-use super::{Facts, Refusal};
-use crate::metadata::{PartitionImage, Record};
+use super::change_builder::{
+    ElectionMode, LiveBrokers, PartitionChangeBuilder, TopicElectionConfig, change_partitions,
+};
+use super::{ControllerError, DecisionContext};
+use crate::metadata::{MetadataRecord, PartitionImage};
 
-/// Leaderships one look for imbalance moves; the rest waits for the next look, which may follow at once.
+/// How many leaderships one imbalance check moves. The rest waits for the next check, which may follow at once.
 pub const MAX_REBALANCED_AT_ONCE: usize = 1_000;
 
 /// Which election ElectLeaders asks for, with the protocol's numbers.
@@ -27,61 +29,73 @@ pub enum ElectionType {
 /// UNKNOWN_TOPIC_OR_PARTITION; ELECTION_NOT_NEEDED when the preferred replica leads, or for an unclean one when
 /// any does; PREFERRED_LEADER_NOT_AVAILABLE; ELIGIBLE_LEADERS_NOT_AVAILABLE.
 pub fn elect_leader(
-    facts: Facts,
+    context: DecisionContext,
     topic: &str,
     index: PartitionIndex,
     kind: ElectionType,
-) -> Result<Vec<Record>, Refusal> {
-    let topic = facts
+) -> Result<Vec<MetadataRecord>, ControllerError> {
+    let topic = context
         .image
-        .topic_named(topic)
-        .ok_or(Refusal::UnknownTopic)?;
-    let partition = topic.partition(index).ok_or(Refusal::UnknownTopic)?;
-    let (election, nobody) = match kind {
+        .topic_by_name(topic)
+        .ok_or(ControllerError::UnknownTopic)?;
+    let partition = topic
+        .partition(index)
+        .ok_or(ControllerError::UnknownTopic)?;
+    let (election, unavailable) = match kind {
         ElectionType::Preferred if is_balanced(partition) => {
-            return Err(Refusal::ElectionNotNeeded);
+            return Err(ControllerError::ElectionNotNeeded);
         }
         ElectionType::Unclean if partition.leader.is_some() => {
-            return Err(Refusal::ElectionNotNeeded);
+            return Err(ControllerError::ElectionNotNeeded);
         }
-        ElectionType::Preferred => (Election::Preferred, Refusal::PreferredLeaderNotAvailable),
-        ElectionType::Unclean => (Election::Unclean, Refusal::EligibleLeadersNotAvailable),
+        ElectionType::Preferred => (
+            ElectionMode::Preferred,
+            ControllerError::PreferredLeaderNotAvailable,
+        ),
+        ElectionType::Unclean => (
+            ElectionMode::Unclean,
+            ControllerError::EligibleLeadersNotAvailable,
+        ),
     };
-    let mut draft = Draft::new(Live::of(facts), TopicRules::of(facts, topic), partition);
-    draft.election = election;
-    let change = draft.finish().filter(|change| {
+    let mut builder = PartitionChangeBuilder::new(
+        LiveBrokers::from_image(context),
+        TopicElectionConfig::for_topic(context, topic),
+        partition,
+    );
+    builder.election = election;
+    let change = builder.build().filter(|change| {
         let leader = change.leader.flatten();
         leader.is_some()
-            && (election == Election::Unclean || leader == partition.preferred_leader())
+            && (election == ElectionMode::Unclean || leader == partition.preferred_leader())
     });
-    let change = change.ok_or(nobody)?;
-    Ok(vec![Record::PartitionChange {
+    let change = change.ok_or(unavailable)?;
+    Ok(vec![MetadataRecord::PartitionChange {
         topic: topic.id,
         index,
         change,
     }])
 }
 
-/// Decides what is due when nobody asked: leaders for partitions that have none although somebody may lead them
-/// (unclean where the topic allows it), and ELRs that the topic's present min.insync.replicas no longer bears
-/// out. Call it when a controller becomes active; changes of configurations and brokers bring it with them.
-pub fn settle(facts: Facts) -> Vec<Record> {
-    draft_all(
-        Live::of(facts),
+/// Elects leaders for leaderless partitions that have a candidate (unclean where the topic allows it), and clears ELRs
+/// that the current min.insync.replicas no longer justifies. Call it when a controller becomes active; configuration
+/// and broker changes include it.
+pub fn reconcile_partitions(context: DecisionContext) -> Vec<MetadataRecord> {
+    change_partitions(
+        LiveBrokers::from_image(context),
         |partition| partition.leader.is_none() || !partition.elr.is_empty(),
         |_| {},
     )
 }
 
-/// Decides on the automatic preferred election (every leader.imbalance.check.interval.seconds, if
-/// auto.leader.rebalance.enable): each broker that others lead more than leader.imbalance.per.broker.percentage
-/// of the partitions for gets its leaderships back where it is live and in sync. At most
-/// [`MAX_REBALANCED_AT_ONCE`] records: when there are as many, look again soon.
-pub fn rebalance_leaders(facts: Facts) -> Vec<Record> {
-    let number = |name| facts.settings.number(facts.image, name);
+/// The automatic preferred leader election (every leader.imbalance.check.interval.seconds, if
+/// auto.leader.rebalance.enable). A broker whose imbalance exceeds leader.imbalance.per.broker.percentage gets its
+/// leaderships back where it is live and in sync. Returns at most [`MAX_REBALANCED_AT_ONCE`] records; if that many,
+/// check again soon.
+pub fn rebalance_leaders(context: DecisionContext) -> Vec<MetadataRecord> {
+    let number = |name| context.settings.number(context.image, name);
     let allowed = number("leader.imbalance.per.broker.percentage");
     let mut preferred: BTreeMap<BrokerId, (i64, i64)> = BTreeMap::new();
-    for (_, _, partition) in facts.image.partitions() {
+    for (_, _, partition) in context.image.partitions() {
         if let Some(broker) = partition.preferred_leader() {
             let (all, away) = preferred.entry(broker).or_default();
             *all += 1;
@@ -92,21 +106,25 @@ pub fn rebalance_leaders(facts: Facts) -> Vec<Record> {
         let (all, away) = preferred.get(&broker).copied().unwrap_or_default();
         away * 100 > all * allowed
     };
-    elect_preferred(facts, unbalanced)
+    elect_preferred(context, unbalanced)
 }
 
 /// Gives the brokers that are `wanted` their leaderships back where they are live and in sync. At most
 /// [`MAX_REBALANCED_AT_ONCE`] records.
-pub fn elect_preferred(facts: Facts, wanted: impl Fn(BrokerId) -> bool) -> Vec<Record> {
-    let mut records = draft_all(
-        Live::of(facts),
+pub fn elect_preferred(
+    context: DecisionContext,
+    wanted: impl Fn(BrokerId) -> bool,
+) -> Vec<MetadataRecord> {
+    let mut records = change_partitions(
+        LiveBrokers::from_image(context),
         |partition| {
-            let ready =
-                |broker: &BrokerId| facts.image.is_live(*broker) && partition.isr.contains(broker);
+            let ready = |broker: &BrokerId| {
+                context.image.is_live(*broker) && partition.isr.contains(broker)
+            };
             let preferred = partition.preferred_leader().filter(ready);
             !is_balanced(partition) && preferred.is_some_and(&wanted)
         },
-        |draft| draft.election = Election::Preferred,
+        |builder| builder.election = ElectionMode::Preferred,
     );
     records.truncate(MAX_REBALANCED_AT_ONCE);
     records
@@ -118,25 +136,28 @@ fn is_balanced(partition: &PartitionImage) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::rig::{Rig, id, ids};
+    use super::super::rig::{ControllerFixture, id, ids};
     use super::*;
     use crate::metadata::LeaderRecovery;
 
-    fn elect(rig: &mut Rig, kind: ElectionType) -> Result<(), Refusal> {
-        let records = elect_leader(rig.facts(), "t", PartitionIndex(0), kind)?;
+    fn elect(rig: &mut ControllerFixture, kind: ElectionType) -> Result<(), ControllerError> {
+        let records = elect_leader(rig.context(), "t", PartitionIndex(0), kind)?;
         rig.apply(&records);
         Ok(())
     }
 
     #[test]
     fn a_preferred_leader_takes_over_only_when_in_sync() {
-        let mut rig = Rig::with_brokers(3);
+        let mut rig = ControllerFixture::with_brokers(3);
         rig.topic("t", &[&[1, 2, 3]], 1);
         use ElectionType::Preferred;
-        assert_eq!(elect(&mut rig, Preferred), Err(Refusal::ElectionNotNeeded));
+        assert_eq!(
+            elect(&mut rig, Preferred),
+            Err(ControllerError::ElectionNotNeeded)
+        );
         rig.fence(1);
         assert_eq!(rig.partition("t", 0).leader, Some(id(2)));
-        let unavailable = Err(Refusal::PreferredLeaderNotAvailable);
+        let unavailable = Err(ControllerError::PreferredLeaderNotAvailable);
         assert_eq!(elect(&mut rig, Preferred), unavailable);
         rig.unfence(1);
         assert_eq!(elect(&mut rig, Preferred), unavailable, "not in sync yet");
@@ -146,16 +167,16 @@ mod tests {
         let partition = rig.partition("t", 0);
         assert_eq!(partition.leader, Some(id(1)));
         assert_eq!(partition.leader_epoch.0, before.0 + 1);
-        let unknown = elect_leader(rig.facts(), "u", PartitionIndex(0), Preferred);
-        assert_eq!(unknown, Err(Refusal::UnknownTopic));
+        let unknown = elect_leader(rig.context(), "u", PartitionIndex(0), Preferred);
+        assert_eq!(unknown, Err(ControllerError::UnknownTopic));
     }
 
     #[test]
-    fn e3_an_unclean_election_needs_a_click_and_says_so() {
-        let mut rig = Rig::with_brokers(2);
+    fn e3_an_unclean_election_must_be_requested_and_is_marked() {
+        let mut rig = ControllerFixture::with_brokers(2);
         rig.topic("t", &[&[1, 2]], 1);
         let needless = elect(&mut rig, ElectionType::Unclean);
-        assert_eq!(needless, Err(Refusal::ElectionNotNeeded));
+        assert_eq!(needless, Err(ControllerError::ElectionNotNeeded));
         rig.fence(2);
         rig.fence(1);
         rig.unfence(2);
@@ -169,46 +190,52 @@ mod tests {
         assert!(partition.elr.is_empty(), "1 has another history now");
         assert!(partition.last_known_elr.is_empty());
         rig.fence(2);
-        let nobody = elect(&mut rig, ElectionType::Unclean);
-        assert_eq!(nobody, Err(Refusal::EligibleLeadersNotAvailable));
+        let unavailable = elect(&mut rig, ElectionType::Unclean);
+        assert_eq!(
+            unavailable,
+            Err(ControllerError::EligibleLeadersNotAvailable)
+        );
     }
 
     #[test]
     fn a_topic_that_allows_unclean_elections_gets_them_by_itself() {
-        let mut rig = Rig::with_brokers(2);
+        let mut rig = ControllerFixture::with_brokers(2);
         rig.topic("t", &[&[1, 2]], 1);
         rig.fence(2);
         rig.fence(1);
         rig.unfence(2);
-        assert!(settle(rig.facts()).is_empty());
+        assert!(reconcile_partitions(rig.context()).is_empty());
         rig.set_topic("t", "unclean.leader.election.enable", "true");
         assert_eq!(rig.partition("t", 0).leader, Some(id(2)));
         assert_eq!(rig.partition("t", 0).recovery, LeaderRecovery::Recovering);
     }
 
     #[test]
-    fn leadership_goes_back_when_enough_of_it_is_away() {
-        let mut rig = Rig::with_brokers(2);
+    fn leaders_are_rebalanced_above_the_imbalance_threshold() {
+        let mut rig = ControllerFixture::with_brokers(2);
         rig.topic("t", &[&[1, 2], &[1, 2], &[2, 1]], 1);
-        assert!(rebalance_leaders(rig.facts()).is_empty());
+        assert!(rebalance_leaders(rig.context()).is_empty());
         rig.fence(1);
         rig.unfence(1);
         assert!(
-            rebalance_leaders(rig.facts()).is_empty(),
+            rebalance_leaders(rig.context()).is_empty(),
             "1 is not in sync"
         );
         for index in 0..3 {
             rig.isr("t", index, &[2, 1]).expect("it caught up");
         }
-        let records = rebalance_leaders(rig.facts());
+        let records = rebalance_leaders(rig.context());
         assert_eq!(records.len(), 2);
         rig.apply(&records);
         assert_eq!(rig.partition("t", 1).leader, Some(id(1)));
-        assert!(rebalance_leaders(rig.facts()).is_empty());
+        assert!(rebalance_leaders(rig.context()).is_empty());
         rig.set("leader.imbalance.per.broker.percentage", "100");
         rig.fence(1);
         rig.unfence(1);
         rig.isr("t", 0, &[2, 1]).expect("it caught up");
-        assert!(rebalance_leaders(rig.facts()).is_empty(), "all may be away");
+        assert!(
+            rebalance_leaders(rig.context()).is_empty(),
+            "all may be away"
+        );
     }
 }

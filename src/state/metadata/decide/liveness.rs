@@ -1,88 +1,87 @@
 //! Broker liveness: the controller's record of heartbeats.
 //!
-//! This is soft state. A controller creates it when it becomes active and drops it when it resigns; state that must survive
-//! is in records. A new controller gives every registered broker one whole session timeout before it fences it, but a
-//! session is valid only once its broker has been heard from, so a broker that restarts registers with a new controller at
-//! once.
+//! This is soft state. A controller creates it when it becomes active and drops it when it resigns; state that must
+//! survive is in records. A new controller gives every registered broker a whole session timeout before it fences it.
+//! But a session is valid only after the broker's first contact, so a restarted broker can register with a new
+//! controller at once.
 //!
-//! A broker whose connection is lost is given only a part of the session timeout to make another: a process that
-//! ends resets its connections, and then there is nothing to wait for (Apache Kafka waits the whole timeout).
+//! A broker whose connection is lost gets only a fraction of the session timeout to reconnect: a process that exits
+//! resets its connections, and then there is nothing to wait for (Apache Kafka waits the whole timeout).
 //!
-//! When the controller itself did not run for a while, it extends all sessions by that time: its own pause must not look
-//! like everybody's death.
+//! If the controller itself was paused, it extends all sessions by that time, so that its pause does not fence every
+//! broker.
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, ConnectionId, Offset, Time};
 
-use super::brokers::{Beat, Heartbeat};
-use crate::metadata::Image;
+use super::brokers::{BrokerHeartbeatInput, BrokerHeartbeatResult};
+use crate::metadata::MetadataImage;
 
-/// A broker whose connection is lost has this part of the session timeout to be heard again.
-const LOST_SHARE: i64 = 3;
+/// A broker whose connection is lost has the session timeout divided by this to reconnect.
+const DISCONNECT_TIMEOUT_DIVISOR: i64 = 3;
 
 /// The heartbeats a controller remembers.
 #[derive(Debug, Clone)]
-pub struct Sessions {
+pub struct BrokerSessions {
     timeout_ms: i64,
-    brokers: BTreeMap<BrokerId, Session>,
-    /// When the controller last did anything with them.
-    looked: Time,
+    brokers: BTreeMap<BrokerId, BrokerSession>,
+    /// When the controller last used the sessions.
+    last_active: Time,
 }
 
-/// How long nothing has been heard of a broker, and how long that may be.
+/// Since when a broker has been silent, and for how long it may be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Silence {
+pub struct BrokerSilence {
     pub since: Time,
     /// When its connection was lost, if that is how it began.
-    pub lost: Option<Time>,
+    pub disconnected_at: Option<Time>,
     /// broker.session.timeout.ms.
     pub timeout_ms: i64,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Session {
+struct BrokerSession {
     epoch: BrokerEpoch,
-    /// It is over at this moment if nothing is heard before.
-    ends: Time,
-    heard: Option<Time>,
-    /// Its connection was lost then, and nothing was heard since.
-    lost: Option<Time>,
-    /// What its last heartbeat came on.
+    expires_at: Time,
+    last_contact: Option<Time>,
+    /// When its connection was lost, if there has been no contact since.
+    disconnected_at: Option<Time>,
+    /// The connection of its last heartbeat.
     connection: Option<ConnectionId>,
     metadata_offset: Offset,
     /// End of the metadata log when its controlled shutdown was decided.
     shutdown_at: Option<Offset>,
 }
 
-impl Sessions {
+impl BrokerSessions {
     /// What a controller begins with. `timeout_ms` is broker.session.timeout.ms.
-    pub fn new(now: Time, image: &Image, timeout_ms: i64) -> Sessions {
-        let session = |epoch| Session {
+    pub fn new(now: Time, image: &MetadataImage, timeout_ms: i64) -> BrokerSessions {
+        let session = |epoch| BrokerSession {
             epoch,
-            ends: now.plus_ms(timeout_ms),
-            heard: None,
-            lost: None,
+            expires_at: now.plus_ms(timeout_ms),
+            last_contact: None,
+            disconnected_at: None,
             connection: None,
             metadata_offset: Offset::NONE,
             shutdown_at: None,
         };
-        Sessions {
+        BrokerSessions {
             timeout_ms,
             brokers: image.brokers().map(|b| (b.id, session(b.epoch))).collect(),
-            looked: now,
+            last_active: now,
         }
     }
 
-    /// A registration was accepted: call it when it is answered with this epoch.
+    /// Call when a registration is accepted with this epoch.
     pub fn on_registered(&mut self, now: Time, broker: BrokerId, epoch: BrokerEpoch) {
-        self.look(now);
+        self.account_for_pause(now);
         let known = self.brokers.get(&broker).filter(|s| s.epoch == epoch);
-        let session = Session {
+        let session = BrokerSession {
             epoch,
-            ends: now.plus_ms(self.timeout_ms),
-            heard: Some(now),
-            lost: None,
+            expires_at: now.plus_ms(self.timeout_ms),
+            last_contact: Some(now),
+            disconnected_at: None,
             connection: None,
             metadata_offset: known.map_or(Offset::NONE, |s| s.metadata_offset),
             shutdown_at: known.and_then(|s| s.shutdown_at),
@@ -91,16 +90,22 @@ impl Sessions {
     }
 
     /// A heartbeat was accepted and decided on. `log_end` is the end of the metadata log after its records.
-    pub fn on_heartbeat(&mut self, now: Time, beat: &Heartbeat, decided: &Beat, log_end: Offset) {
-        self.look(now);
+    pub fn on_heartbeat(
+        &mut self,
+        now: Time,
+        beat: &BrokerHeartbeatInput,
+        decided: &BrokerHeartbeatResult,
+        log_end: Offset,
+    ) {
+        self.account_for_pause(now);
         let known = self.brokers.get(&beat.broker);
         let known = known.filter(|session| session.epoch == beat.epoch);
         let shutdown_at = known.and_then(|session| session.shutdown_at);
-        let session = Session {
+        let session = BrokerSession {
             epoch: beat.epoch,
-            ends: now.plus_ms(self.timeout_ms),
-            heard: Some(now),
-            lost: None,
+            expires_at: now.plus_ms(self.timeout_ms),
+            last_contact: Some(now),
+            disconnected_at: None,
             connection: known.and_then(|session| session.connection),
             metadata_offset: beat.metadata_offset,
             shutdown_at: shutdown_at.or(decided.in_controlled_shutdown.then_some(log_end)),
@@ -108,48 +113,48 @@ impl Sessions {
         self.brokers.insert(beat.broker, session);
     }
 
-    /// The heartbeats of a broker come on this connection.
-    pub fn on_heard(&mut self, broker: BrokerId, connection: ConnectionId) {
+    /// Records the connection that a broker's heartbeats arrive on.
+    pub fn set_connection(&mut self, broker: BrokerId, connection: ConnectionId) {
         if let Some(session) = self.brokers.get_mut(&broker) {
             session.connection = Some(connection);
         }
     }
 
-    /// A connection from somebody is gone. Call it for every one; those of brokers count.
+    /// Call for every closed connection; only those of brokers have an effect.
     pub fn on_disconnected(&mut self, now: Time, connection: ConnectionId) {
         let mut brokers = self.brokers.iter();
         let whose = brokers.find(|(_, session)| session.connection == Some(connection));
         if let Some(broker) = whose.map(|(broker, _)| *broker) {
-            self.on_lost(now, broker);
+            self.on_broker_unreachable(now, broker);
         }
     }
 
-    /// A connection to or from a broker is lost or cannot be made: it must be heard again soon.
-    pub fn on_lost(&mut self, now: Time, broker: BrokerId) {
-        self.look(now);
-        let ends = now.plus_ms(self.timeout_ms / LOST_SHARE);
+    /// Shortens a broker's session after a connection to or from it is lost or fails.
+    pub fn on_broker_unreachable(&mut self, now: Time, broker: BrokerId) {
+        self.account_for_pause(now);
+        let ends = now.plus_ms(self.timeout_ms / DISCONNECT_TIMEOUT_DIVISOR);
         if let Some(session) = self.brokers.get_mut(&broker) {
             session.connection = None;
-            session.lost = session.lost.or(Some(now));
-            session.ends = session.ends.min(ends);
+            session.disconnected_at = session.disconnected_at.or(Some(now));
+            session.expires_at = session.expires_at.min(ends);
         }
     }
 
     /// Extends every session by so much.
     pub fn postpone_deadlines(&mut self, by_us: u64) {
         for session in self.brokers.values_mut() {
-            session.ends = session.ends.plus_us(by_us);
+            session.expires_at = session.expires_at.plus_us(by_us);
         }
-        self.looked = self.looked.plus_us(by_us);
+        self.last_active = self.last_active.plus_us(by_us);
     }
 
     /// Renews the sessions of brokers that wait for a response of this controller: they cannot send a heartbeat meanwhile,
     /// however long a busy disk takes to commit their request.
     pub fn renew_waiting(&mut self, now: Time, waits: impl Fn(ConnectionId) -> bool) {
-        self.look(now);
+        self.account_for_pause(now);
         for session in self.brokers.values_mut() {
             if session.connection.is_some_and(&waits) {
-                session.ends = session.ends.max(now.plus_ms(self.timeout_ms));
+                session.expires_at = session.expires_at.max(now.plus_ms(self.timeout_ms));
             }
         }
     }
@@ -159,60 +164,67 @@ impl Sessions {
         self.brokers.remove(&broker);
     }
 
-    /// Whether this registration of a broker has been heard within the timeout.
+    /// Whether this registration of a broker has made contact within the timeout.
     pub fn is_valid(&self, now: Time, broker: BrokerId, epoch: BrokerEpoch) -> bool {
         let session = self.brokers.get(&broker);
-        session.is_some_and(|s| s.epoch == epoch && s.heard.is_some() && now < s.ends)
+        session.is_some_and(|s| s.epoch == epoch && s.last_contact.is_some() && now < s.expires_at)
     }
 
-    /// Unfenced brokers whose session is over: give each to [`super::fence`].
-    pub fn due(&mut self, now: Time, image: &Image) -> Vec<BrokerId> {
-        self.look(now);
+    /// The unfenced brokers whose session has expired. Pass each to [`super::fence`].
+    pub fn expired(&mut self, now: Time, image: &MetadataImage) -> Vec<BrokerId> {
+        self.account_for_pause(now);
         let unfenced = image.brokers().filter(|broker| !broker.fenced);
         let over = unfenced.filter(|broker| {
             let session = self.brokers.get(&broker.id);
-            session.is_none_or(|session| session.ends <= now)
+            session.is_none_or(|session| session.expires_at <= now)
         });
         over.map(|broker| broker.id).collect()
     }
 
-    /// When [`Sessions::due`] can first have something to say.
-    pub fn next_wakeup(&self, image: &Image) -> Option<Time> {
+    /// When the next session expires.
+    pub fn next_wakeup(&self, image: &MetadataImage) -> Option<Time> {
         let unfenced = image.brokers().filter(|broker| !broker.fenced);
         unfenced
-            .map(|broker| self.brokers.get(&broker.id).map_or(self.looked, |s| s.ends))
+            .map(|broker| {
+                self.brokers
+                    .get(&broker.id)
+                    .map_or(self.last_active, |s| s.expires_at)
+            })
             .min()
     }
 
-    /// What a broker is given up for, if it is.
-    pub fn silence(&self, broker: BrokerId) -> Option<Silence> {
+    /// Describes a broker's silence, to explain why it is fenced.
+    pub fn silence(&self, broker: BrokerId) -> Option<BrokerSilence> {
         let session = self.brokers.get(&broker)?;
         let began = Time(
             session
-                .ends
+                .expires_at
                 .0
                 .saturating_sub(self.timeout_ms.saturating_mul(1_000)),
         );
-        Some(Silence {
-            since: session.lost.or(session.heard).unwrap_or(began),
-            lost: session.lost,
+        Some(BrokerSilence {
+            since: session
+                .disconnected_at
+                .or(session.last_contact)
+                .unwrap_or(began),
+            disconnected_at: session.disconnected_at,
             timeout_ms: self.timeout_ms,
         })
     }
 
-    /// When a broker was last heard, for pictures.
-    pub fn last_heard(&self, broker: BrokerId) -> Option<Time> {
-        self.brokers.get(&broker)?.heard
+    /// When a broker last made contact.
+    pub fn last_contact(&self, broker: BrokerId) -> Option<Time> {
+        self.brokers.get(&broker)?.last_contact
     }
 
-    /// The last metadata record a broker said to have applied; [`Offset::NONE`] before its first heartbeat.
+    /// The last metadata record that a broker reported as applied; [`Offset::NONE`] before its first heartbeat.
     pub fn metadata_offset(&self, broker: BrokerId) -> Option<Offset> {
         Some(self.brokers.get(&broker)?.metadata_offset)
     }
 
     /// Whether every live broker knows that this one is stopping. A controller that took over since asks for
     /// all it knows itself at the broker's next heartbeat.
-    pub(super) fn shutdown_is_known(&self, image: &Image, stopping: BrokerId) -> bool {
+    pub(super) fn shutdown_is_known(&self, image: &MetadataImage, stopping: BrokerId) -> bool {
         let Some(at) = self.brokers.get(&stopping).and_then(|s| s.shutdown_at) else {
             return false;
         };
@@ -221,20 +233,20 @@ impl Sessions {
             .all(|session| session.is_some_and(|s| s.metadata_offset + 1 >= at))
     }
 
-    /// Gives everybody the time the controller was away itself.
-    fn look(&mut self, now: Time) {
-        let away_us = now.since_us(self.looked);
-        let ordinary_us = u64::try_from(self.timeout_ms).unwrap_or(0) * 1000 / 2;
-        if away_us > ordinary_us {
-            self.postpone_deadlines(away_us);
+    /// Extends all sessions if the controller itself was paused.
+    fn account_for_pause(&mut self, now: Time) {
+        let paused_us = now.since_us(self.last_active);
+        let threshold_us = u64::try_from(self.timeout_ms).unwrap_or(0) * 1000 / 2;
+        if paused_us > threshold_us {
+            self.postpone_deadlines(paused_us);
         }
-        self.looked = self.looked.max(now);
+        self.last_active = self.last_active.max(now);
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::rig::{Rig, id};
+    use super::super::rig::{ControllerFixture, id};
     use super::*;
 
     const TIMEOUT_MS: i64 = 700;
@@ -243,8 +255,8 @@ mod tests {
         Time::from_ms(ms)
     }
 
-    fn beat(rig: &Rig, broker: i32) -> Heartbeat {
-        Heartbeat {
+    fn beat(rig: &ControllerFixture, broker: i32) -> BrokerHeartbeatInput {
+        BrokerHeartbeatInput {
             broker: id(broker),
             epoch: rig.epoch(broker),
             metadata_offset: Offset(100),
@@ -253,8 +265,8 @@ mod tests {
         }
     }
 
-    fn nothing() -> Beat {
-        Beat {
+    fn nothing() -> BrokerHeartbeatResult {
+        BrokerHeartbeatResult {
             records: Vec::new(),
             is_caught_up: true,
             is_fenced: false,
@@ -265,24 +277,24 @@ mod tests {
 
     #[test]
     fn a_silent_broker_is_due_after_its_timeout_and_others_are_not() {
-        let rig = Rig::with_brokers(3);
-        let mut sessions = Sessions::new(at(0), rig.image(), TIMEOUT_MS);
+        let rig = ControllerFixture::with_brokers(3);
+        let mut sessions = BrokerSessions::new(at(0), rig.image(), TIMEOUT_MS);
         assert_eq!(sessions.next_wakeup(rig.image()), Some(at(TIMEOUT_MS)));
         for ms in (0..1000).step_by(100) {
             for broker in [1, 3] {
                 sessions.on_heartbeat(at(ms), &beat(&rig, broker), &nothing(), Offset(0));
             }
-            let due = sessions.due(at(ms), rig.image());
+            let due = sessions.expired(at(ms), rig.image());
             assert_eq!(due, if ms < 700 { vec![] } else { vec![id(2)] }, "{ms}");
         }
-        assert_eq!(sessions.last_heard(id(3)), Some(at(900)));
-        assert_eq!(sessions.last_heard(id(2)), None);
+        assert_eq!(sessions.last_contact(id(3)), Some(at(900)));
+        assert_eq!(sessions.last_contact(id(2)), None);
     }
 
     #[test]
-    fn a_session_is_valid_only_once_it_was_heard_under_the_same_epoch() {
-        let rig = Rig::with_brokers(1);
-        let mut sessions = Sessions::new(at(0), rig.image(), TIMEOUT_MS);
+    fn a_session_is_valid_only_after_contact_under_the_same_epoch() {
+        let rig = ControllerFixture::with_brokers(1);
+        let mut sessions = BrokerSessions::new(at(0), rig.image(), TIMEOUT_MS);
         let epoch = rig.epoch(1);
         assert!(!sessions.is_valid(at(1), id(1), epoch));
         sessions.on_heartbeat(at(10), &beat(&rig, 1), &nothing(), Offset(0));
@@ -292,51 +304,51 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_whose_connection_is_lost_is_due_early_unless_it_is_heard_again() {
-        let rig = Rig::with_brokers(3);
-        let mut sessions = Sessions::new(at(0), rig.image(), 700);
+    fn a_disconnected_broker_expires_early_unless_it_reconnects() {
+        let rig = ControllerFixture::with_brokers(3);
+        let mut sessions = BrokerSessions::new(at(0), rig.image(), 700);
         for broker in 1..=3 {
             sessions.on_heartbeat(at(10), &beat(&rig, broker), &nothing(), Offset(0));
-            sessions.on_heard(id(broker), ConnectionId(u64::from(broker.unsigned_abs())));
+            sessions.set_connection(id(broker), ConnectionId(u64::from(broker.unsigned_abs())));
         }
         sessions.on_disconnected(at(20), ConnectionId(2));
         sessions.on_disconnected(at(20), ConnectionId(9));
-        sessions.on_lost(at(20), id(3));
+        sessions.on_broker_unreachable(at(20), id(3));
         assert_eq!(sessions.next_wakeup(rig.image()), Some(at(253)));
         sessions.on_heartbeat(at(100), &beat(&rig, 3), &nothing(), Offset(0));
         let silence = |broker| {
             sessions
                 .silence(id(broker))
-                .map(|one| (one.since, one.lost))
+                .map(|one| (one.since, one.disconnected_at))
         };
         assert_eq!(silence(2), Some((at(20), Some(at(20)))));
         assert_eq!(silence(3), Some((at(100), None)), "it was heard again");
-        assert_eq!(sessions.due(at(252), rig.image()), []);
-        assert_eq!(sessions.due(at(253), rig.image()), [id(2)]);
-        assert_eq!(sessions.due(at(709), rig.image()), [id(2)]);
+        assert_eq!(sessions.expired(at(252), rig.image()), []);
+        assert_eq!(sessions.expired(at(253), rig.image()), [id(2)]);
+        assert_eq!(sessions.expired(at(709), rig.image()), [id(2)]);
     }
 
     #[test]
-    fn a_connection_left_behind_says_nothing() {
-        let rig = Rig::with_brokers(1);
-        let mut sessions = Sessions::new(at(0), rig.image(), 700);
+    fn closing_an_old_connection_does_not_shorten_the_session() {
+        let rig = ControllerFixture::with_brokers(1);
+        let mut sessions = BrokerSessions::new(at(0), rig.image(), 700);
         sessions.on_heartbeat(at(10), &beat(&rig, 1), &nothing(), Offset(0));
-        sessions.on_heard(id(1), ConnectionId(1));
-        sessions.on_heard(id(1), ConnectionId(2));
+        sessions.set_connection(id(1), ConnectionId(1));
+        sessions.set_connection(id(1), ConnectionId(2));
         sessions.on_disconnected(at(20), ConnectionId(1));
         assert_eq!(sessions.next_wakeup(rig.image()), Some(at(710)));
     }
 
     #[test]
-    fn a_controller_that_slept_blames_nobody_for_it() {
-        let rig = Rig::with_brokers(2);
-        let mut sessions = Sessions::new(at(0), rig.image(), TIMEOUT_MS);
-        assert_eq!(sessions.due(at(5_000), rig.image()), []);
+    fn a_controller_pause_expires_no_session() {
+        let rig = ControllerFixture::with_brokers(2);
+        let mut sessions = BrokerSessions::new(at(0), rig.image(), TIMEOUT_MS);
+        assert_eq!(sessions.expired(at(5_000), rig.image()), []);
         let ends = sessions.next_wakeup(rig.image()).expect("two are unfenced");
         assert_eq!(ends, at(5_700));
         for ms in (5_000..=5_700).step_by(100) {
-            sessions.due(at(ms), rig.image());
+            sessions.expired(at(ms), rig.image());
         }
-        assert_eq!(sessions.due(ends, rig.image()), [id(1), id(2)]);
+        assert_eq!(sessions.expired(ends, rig.image()), [id(1), id(2)]);
     }
 }

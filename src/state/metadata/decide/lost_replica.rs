@@ -5,44 +5,55 @@
 
 use klar_base::ids::{BrokerId, PartitionIndex, TopicId};
 
-use super::draft::{Draft, Election, Live, TopicRules};
-use super::{Facts, Refusal};
-use crate::metadata::Record;
+use super::change_builder::{
+    ElectionMode, LiveBrokers, PartitionChangeBuilder, TopicElectionConfig,
+};
+use super::{ControllerError, DecisionContext};
+use crate::metadata::MetadataRecord;
 
-/// Decides on one replica of AssignReplicasToDirs whose directory is lost, told by its own broker, whose epoch
-/// [`super::check_broker_epoch`] has compared. No records where nobody else live is in sync: then the copy there is,
-/// damaged or not, is the best one.
+/// Decides on one replica that its broker reports as lost with AssignReplicasToDirs, after
+/// [`super::check_broker_epoch`]. Returns no records if no other live replica is in sync, because then this copy is the
+/// best one, even if damaged.
 ///
 /// # Errors
 /// UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION, INVALID_REQUEST when the broker has no replica of it.
 pub fn lose_replica(
-    facts: Facts,
+    context: DecisionContext,
     broker: BrokerId,
     topic: TopicId,
     index: PartitionIndex,
-) -> Result<Vec<Record>, Refusal> {
-    let image = facts.image.topic(topic).ok_or(Refusal::UnknownTopicId)?;
-    let partition = image.partition(index).ok_or(Refusal::UnknownTopic)?;
+) -> Result<Vec<MetadataRecord>, ControllerError> {
+    let image = context
+        .image
+        .topic(topic)
+        .ok_or(ControllerError::UnknownTopicId)?;
+    let partition = image
+        .partition(index)
+        .ok_or(ControllerError::UnknownTopic)?;
     if !partition.replicas.contains(&broker) {
         let why = format!("Broker {broker} has no replica of the partition.");
-        return Err(Refusal::InvalidRequest(why));
+        return Err(ControllerError::InvalidRequest(why));
     }
     let others = partition.isr.iter().filter(|member| **member != broker);
-    let mut others = others.filter(|member| facts.image.is_live(**member));
+    let mut others = others.filter(|member| context.image.is_live(**member));
     if others.next().is_none() {
         return Ok(Vec::new());
     }
-    let live = Live {
-        going: Some(broker),
-        ..Live::of(facts)
+    let live = LiveBrokers {
+        leaving: Some(broker),
+        ..LiveBrokers::from_image(context)
     };
-    let mut draft = Draft::new(live, TopicRules::of(facts, image), partition);
-    draft.isr.retain(|member| *member != broker);
-    draft.election = Election::Needed;
-    draft.forgetful = Some(broker);
-    draft.renewed = true;
-    let change = draft.finish().unwrap_or_default();
-    Ok(vec![Record::PartitionChange {
+    let mut builder = PartitionChangeBuilder::new(
+        live,
+        TopicElectionConfig::for_topic(context, image),
+        partition,
+    );
+    builder.isr.retain(|member| *member != broker);
+    builder.election = ElectionMode::Needed;
+    builder.lost_records_on = Some(broker);
+    builder.bump_leader_epoch = true;
+    let change = builder.build().unwrap_or_default();
+    Ok(vec![MetadataRecord::PartitionChange {
         topic,
         index,
         change,
@@ -51,25 +62,25 @@ pub fn lose_replica(
 
 #[cfg(test)]
 mod tests {
-    use super::super::rig::{Rig, id, ids};
+    use super::super::rig::{ControllerFixture, id, ids};
     use super::*;
 
-    fn lose(rig: &mut Rig, broker: i32) -> usize {
-        let topic = rig.image().topic_named("t").expect("made").id;
-        let records = lose_replica(rig.facts(), id(broker), topic, PartitionIndex(0));
+    fn lose(rig: &mut ControllerFixture, broker: i32) -> usize {
+        let topic = rig.image().topic_by_name("t").expect("made").id;
+        let records = lose_replica(rig.context(), id(broker), topic, PartitionIndex(0));
         let records = records.expect("it has a replica");
         rig.apply(&records);
         records.len()
     }
 
-    fn rig() -> Rig {
-        let mut rig = Rig::with_brokers(4);
+    fn rig() -> ControllerFixture {
+        let mut rig = ControllerFixture::with_brokers(4);
         rig.topic("t", &[&[1, 2, 3]], 2);
         rig
     }
 
     #[test]
-    fn a_follower_that_lost_its_records_counts_no_more_and_neither_does_what_it_fetched() {
+    fn a_follower_that_lost_its_records_leaves_the_isr_in_a_new_leader_epoch() {
         let mut rig = rig();
         lose(&mut rig, 2);
         let partition = rig.partition("t", 0);
@@ -109,12 +120,12 @@ mod tests {
     }
 
     #[test]
-    fn who_has_no_replica_is_refused() {
+    fn a_broker_without_a_replica_is_rejected() {
         let rig = rig();
-        let topic = rig.image().topic_named("t").expect("made").id;
-        let refused = lose_replica(rig.facts(), id(4), topic, PartitionIndex(0));
-        assert!(matches!(refused, Err(Refusal::InvalidRequest(_))));
-        let refused = lose_replica(rig.facts(), id(1), topic, PartitionIndex(5));
-        assert_eq!(refused, Err(Refusal::UnknownTopic));
+        let topic = rig.image().topic_by_name("t").expect("made").id;
+        let refused = lose_replica(rig.context(), id(4), topic, PartitionIndex(0));
+        assert!(matches!(refused, Err(ControllerError::InvalidRequest(_))));
+        let refused = lose_replica(rig.context(), id(1), topic, PartitionIndex(5));
+        assert_eq!(refused, Err(ControllerError::UnknownTopic));
     }
 }

@@ -1,33 +1,33 @@
-//! What the controller answers to requests that change metadata.
+//! The controller's decisions on requests that change metadata.
 //!
-//! Each function reads the image and returns the records that carry the change out, or why it refuses.
-//! It changes nothing: the caller writes the records to the metadata log as one batch and applies them. An answer
+//! Each function reads the image and returns the records that make the change, or an error.
+//! It changes nothing: the caller writes the records to the metadata log as one batch and applies them. A decision
 //! about one topic never depends on another topic of the same request except through limits and duplicates,
 //! which the caller sees by applying as it goes.
 //!
-//! | what happens | ask | then |
+//! | event | call | then |
 //! |---|---|---|
-//! | a controller becomes active | [`Sessions::new`], [`settle`] | look at `next_wakeup` |
-//! | BrokerRegistration | [`register`] with the log's end | [`Sessions::on_registered`] |
+//! | a controller becomes active | [`BrokerSessions::new`], [`reconcile_partitions`] | look at `next_wakeup` |
+//! | BrokerRegistration | [`register`] with the log's end | [`BrokerSessions::on_registered`] |
 //! | a lone broker starts | [`register_alone`] with the log's end | |
-//! | BrokerHeartbeat | [`heartbeat`] | [`Sessions::on_heartbeat`] |
-//! | `Sessions::next_wakeup` | [`Sessions::due`], [`fence`] for each | apply before the next one |
-//! | UnregisterBroker | [`unregister`] | [`Sessions::on_unregistered`] |
-//! | AlterPartition | [`check_broker_epoch`], [`alter_partition`] for each | answer once committed |
+//! | BrokerHeartbeat | [`heartbeat`] | [`BrokerSessions::on_heartbeat`] |
+//! | `BrokerSessions::next_wakeup` | [`BrokerSessions::expired`], [`fence`] for each | apply before the next one |
+//! | UnregisterBroker | [`unregister`] | [`BrokerSessions::on_unregistered`] |
+//! | AlterPartition | [`check_broker_epoch`], [`alter_partition`] for each | respond once committed |
 //! | AssignReplicasToDirs | [`check_broker_epoch`], [`lose_replica`] for each | |
 //! | AllocateProducerIds | [`check_broker_epoch`], [`next_producer_ids`] | |
 //! | ElectLeaders | [`elect_leader`] for each | |
 //! | leader.imbalance.check.interval.seconds | [`rebalance_leaders`] | again at once if it was full |
 //! | Alter- and ListPartitionReassignments | [`reassign`] for each, [`reassignments`] | |
 //!
-//! Changes to existing partitions all go through `draft`, which has the election rules.
+//! Changes to existing partitions all go through `change_builder`, which has the election rules.
 
 mod alter_partition;
 mod brokers;
+mod change_builder;
 mod clients;
 mod config_rules;
 mod configs;
-mod draft;
 mod elections;
 mod liveness;
 mod lost_replica;
@@ -41,48 +41,50 @@ mod rig;
 mod tests;
 mod topics;
 
-pub use alter_partition::{Altered, NewIsr, alter_partition};
+pub use alter_partition::{AlterPartitionResult, ProposedIsr, alter_partition};
 pub use brokers::{
-    Beat, Heartbeat, NewBroker, Registered, check_broker_epoch, fence, heartbeat, register,
-    register_alone, unregister,
+    BrokerHeartbeatInput, BrokerHeartbeatResult, RegistrationInput, RegistrationResult,
+    check_broker_epoch, fence, heartbeat, register, register_alone, unregister,
 };
 pub use clients::{QUOTA_ENTITIES, alter_quotas, alter_scram};
 pub use configs::{ConfigChange, ConfigOp, alter_configs, replace_configs};
 pub use elections::{
-    ElectionType, MAX_REBALANCED_AT_ONCE, elect_leader, elect_preferred, rebalance_leaders, settle,
+    ElectionType, MAX_REBALANCED_AT_ONCE, elect_leader, elect_preferred, rebalance_leaders,
+    reconcile_partitions,
 };
 use klar_base::ids::BrokerId;
-pub use liveness::Sessions;
+pub use liveness::BrokerSessions;
 pub use lost_replica::lose_replica;
-pub use partitions::{MorePartitions, add_partitions};
+pub use partitions::{PartitionIncrease, add_partitions};
 pub use producer_ids::{PRODUCER_IDS_PER_BLOCK, next_producer_ids};
-pub use reassign::{Reassignment, reassign, reassignments};
+pub use reassign::{OngoingReassignment, reassign, reassignments};
 pub use topics::{
     MAX_PARTITIONS, NewTopic, check_topic_name, create_topic, delete_topic, is_internal,
 };
 
-use super::{BrokerSettings, Image};
+use super::{BrokerSettings, MetadataImage};
 
-/// What a decision may read. On a controller `image` includes records that are written but not committed yet.
+/// What a decision may read. On a controller, `image` includes records that are written but not committed yet.
 #[derive(Clone, Copy)]
-pub struct Facts<'a> {
-    pub image: &'a Image,
+pub struct DecisionContext<'a> {
+    pub image: &'a MetadataImage,
     pub settings: &'a BrokerSettings,
-    /// Whether topics that differ only in upper and lower case would share their directories.
-    pub folds_case: bool,
+    /// Whether the file system ignores case, so that topics that differ only in case would share their directories.
+    pub case_insensitive_fs: bool,
 }
 
-impl<'a> Facts<'a> {
+impl<'a> DecisionContext<'a> {
     /// Brokers that are registered, unfenced and not stopping, in the order of their ids.
-    pub fn brokers(self) -> impl Iterator<Item = BrokerId> + 'a {
+    pub fn live_brokers(self) -> impl Iterator<Item = BrokerId> + 'a {
         let live = self.image.brokers().filter(|broker| broker.is_live());
         live.map(|broker| broker.id)
     }
 }
 
-/// Why a request is refused, with the sentence Kafka's controller gives. `broker::api` finds the code.
+/// Why the controller rejects a request, with the message that Kafka's controller gives. `broker::api` maps it to an
+/// error code.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum ControllerError {
     #[error("{0}")]
     InvalidTopicName(String),
     #[error("Topic '{0}' already exists.")]
@@ -102,7 +104,7 @@ pub enum Refusal {
     #[error("{0}")]
     InvalidRequest(String),
     #[error("{0}")]
-    Policy(String),
+    PolicyViolation(String),
     #[error("Topic deletion is disabled.")]
     DeletionDisabled,
     #[error("Broker ID {0} is not currently registered")]
@@ -115,9 +117,9 @@ pub enum Refusal {
     InvalidRegistration(String),
     #[error("The leader knows a later state of the partition than this controller.")]
     NotController,
-    #[error("The leader epoch is over.")]
+    #[error("The leader epoch is older than the current one.")]
     FencedLeaderEpoch,
-    #[error("The partition has changed since.")]
+    #[error("The partition epoch is older than the current one.")]
     InvalidUpdateVersion,
     #[error("{0}")]
     IneligibleReplica(String),

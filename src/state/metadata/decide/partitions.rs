@@ -2,14 +2,14 @@
 
 use klar_base::ids::BrokerId;
 
-use super::placement::Stripes;
-use super::topics::{check_assignment, check_room, check_topic_size, partition_records};
-use super::{Facts, Refusal};
-use crate::metadata::Record;
+use super::placement::StripedPlacer;
+use super::topics::{check_assignment, check_partition_limit, check_topic_size, partition_records};
+use super::{ControllerError, DecisionContext};
+use crate::metadata::MetadataRecord;
 
-/// More partitions somebody asks for.
+/// A request to add partitions to a topic.
 #[derive(Debug, Clone, Default)]
-pub struct MorePartitions {
+pub struct PartitionIncrease {
     pub topic: String,
     /// How many the topic shall have in all.
     pub total: i32,
@@ -21,42 +21,45 @@ pub struct MorePartitions {
 ///
 /// # Errors
 /// The topic is unknown, would not grow, or the assignment does not fit.
-pub fn add_partitions(facts: Facts, more: &MorePartitions) -> Result<Vec<Record>, Refusal> {
-    let topic = facts
+pub fn add_partitions(
+    context: DecisionContext,
+    request: &PartitionIncrease,
+) -> Result<Vec<MetadataRecord>, ControllerError> {
+    let topic = context
         .image
-        .topic_named(&more.topic)
-        .ok_or(Refusal::UnknownTopic)?;
-    let have = i32::try_from(topic.partitions.len()).expect("partitions are limited");
-    if more.total == have {
-        let why = format!("Topic already has {have} partition(s).");
-        return Err(Refusal::InvalidPartitions(why));
+        .topic_by_name(&request.topic)
+        .ok_or(ControllerError::UnknownTopic)?;
+    let current = i32::try_from(topic.partitions.len()).expect("partitions are limited");
+    if request.total == current {
+        let why = format!("Topic already has {current} partition(s).");
+        return Err(ControllerError::InvalidPartitions(why));
     }
-    if more.total < have {
-        return Err(Refusal::InvalidPartitions(format!(
-            "The topic {} currently has {have} partition(s); {} would not be an increase.",
-            topic.name, more.total
+    if request.total < current {
+        return Err(ControllerError::InvalidPartitions(format!(
+            "The topic {} currently has {current} partition(s); {} would not be an increase.",
+            topic.name, request.total
         )));
     }
-    let added = usize::try_from(more.total - have).expect("checked above");
-    check_topic_size(more.total)?;
-    check_room(facts, added)?;
+    let added = usize::try_from(request.total - current).expect("checked above");
+    check_topic_size(request.total)?;
+    check_partition_limit(context, added)?;
     let factor = topic.partitions.first().map_or(1, |p| p.replicas.len());
-    let replicas = match &more.assignments {
+    let replicas = match &request.assignments {
         None => {
             let factor = i64::try_from(factor).unwrap_or(i64::MAX);
-            Stripes::new(facts, topic.id).place(have, more.total, factor)?
+            StripedPlacer::new(context, topic.id).place(current, request.total, factor)?
         }
         Some(assignments) => {
             if assignments.len() != added {
-                return Err(Refusal::InvalidAssignment(format!(
+                return Err(ControllerError::InvalidAssignment(format!(
                     "Attempted to add {added} additional partition(s), but {} assignment(s) were specified.",
                     assignments.len()
                 )));
             }
             for replicas in assignments {
-                check_assignment(facts, replicas)?;
+                check_assignment(context, replicas)?;
                 if replicas.len() != factor {
-                    return Err(Refusal::InvalidAssignment(format!(
+                    return Err(ControllerError::InvalidAssignment(format!(
                         "The manual partition assignment includes a partition with {} replica(s), but this is not consistent with previous partitions, which have {factor} replica(s).",
                         replicas.len()
                     )));
@@ -65,45 +68,51 @@ pub fn add_partitions(facts: Facts, more: &MorePartitions) -> Result<Vec<Record>
             assignments.clone()
         }
     };
-    partition_records(facts, topic.id, have, replicas)
+    partition_records(context, topic.id, current, replicas)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::rig::Rig;
+    use super::super::rig::ControllerFixture;
     use super::*;
 
     #[test]
     fn a_topic_grows_and_never_shrinks() {
-        let mut rig = Rig::with_brokers(1);
+        let mut rig = ControllerFixture::with_brokers(1);
         rig.topic("t", &[&[1], &[1]], 1);
-        let facts = rig.facts();
+        let context = rig.context();
         let grow = |name: &str, total, assignments| {
-            let more = MorePartitions {
+            let request = PartitionIncrease {
                 topic: name.to_owned(),
                 total,
                 assignments,
             };
-            add_partitions(facts, &more)
+            add_partitions(context, &request)
         };
         assert_eq!(grow("t", 5, None).expect("fine").len(), 3);
         assert!(matches!(
             grow("t", 2, None),
-            Err(Refusal::InvalidPartitions(_))
+            Err(ControllerError::InvalidPartitions(_))
         ));
         assert!(matches!(
             grow("t", i32::MIN, None),
-            Err(Refusal::InvalidPartitions(_))
+            Err(ControllerError::InvalidPartitions(_))
         ));
-        assert!(matches!(grow("t", i32::MAX, None), Err(Refusal::Policy(_))));
+        assert!(matches!(
+            grow("t", i32::MAX, None),
+            Err(ControllerError::PolicyViolation(_))
+        ));
         // The limit of one topic holds however it grows, not only when it is made.
-        assert!(matches!(grow("t", 10_001, None), Err(Refusal::Policy(_))));
+        assert!(matches!(
+            grow("t", 10_001, None),
+            Err(ControllerError::PolicyViolation(_))
+        ));
         assert_eq!(grow("t", 10_000, None).expect("fine").len(), 9_998);
-        assert_eq!(grow("u", 3, None), Err(Refusal::UnknownTopic));
+        assert_eq!(grow("u", 3, None), Err(ControllerError::UnknownTopic));
         let one = Some(vec![vec![BrokerId(1)]]);
         assert!(matches!(
             grow("t", 4, one.clone()),
-            Err(Refusal::InvalidAssignment(_))
+            Err(ControllerError::InvalidAssignment(_))
         ));
         assert_eq!(grow("t", 3, one).expect("fine").len(), 1);
     }

@@ -9,30 +9,33 @@
 
 use klar_base::ids::{BrokerId, TopicId};
 
-use super::{Facts, Refusal};
+use super::{ControllerError, DecisionContext};
 
 /// The brokers new replicas may go to, in the order they are taken.
-pub(super) struct Stripes {
+pub(super) struct StripedPlacer {
     /// Live brokers, neighbours in different racks where possible.
-    ring: Vec<Place>,
-    fenced: Vec<Place>,
+    ring: Vec<PlacementCandidate>,
+    fenced: Vec<PlacementCandidate>,
     /// Where the topic's first partition begins.
     start: usize,
 }
 
 #[derive(Clone, Copy)]
-struct Place {
+struct PlacementCandidate {
     broker: BrokerId,
     /// Number of its rack; brokers that name none stand in one rack together.
     rack: usize,
 }
 
-impl Stripes {
+impl StripedPlacer {
     /// The stripes of one topic.
-    pub fn new(facts: Facts, topic: TopicId) -> Stripes {
+    pub fn new(context: DecisionContext, topic: TopicId) -> StripedPlacer {
         let mut racks: Vec<Option<&str>> = Vec::new();
         let (mut live, mut fenced) = (Vec::new(), Vec::new());
-        let usable = facts.image.brokers().filter(|b| !b.in_controlled_shutdown);
+        let usable = context
+            .image
+            .brokers()
+            .filter(|b| !b.in_controlled_shutdown);
         for broker in usable {
             let name = broker.rack.as_deref();
             let known = racks.iter().position(|rack| *rack == name);
@@ -40,7 +43,7 @@ impl Stripes {
                 racks.push(name);
                 racks.len() - 1
             });
-            let place = Place {
+            let place = PlacementCandidate {
                 broker: broker.id,
                 rack,
             };
@@ -53,8 +56,8 @@ impl Stripes {
         // The last bytes of an id are random in every form of it.
         let [.., a, b, c, d] = topic.0;
         let start = u32::from_be_bytes([a, b, c, d]);
-        Stripes {
-            ring: alternating(live),
+        StripedPlacer {
+            ring: alternate_racks(live),
             fenced,
             start: usize::try_from(start).expect("32 bits fit"),
         }
@@ -64,18 +67,23 @@ impl Stripes {
     ///
     /// # Errors
     /// Fewer brokers than replicas, or none that is live.
-    pub fn place(&self, from: i32, to: i32, factor: i64) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+    pub fn place(
+        &self,
+        from: i32,
+        to: i32,
+        factor: i64,
+    ) -> Result<Vec<Vec<BrokerId>>, ControllerError> {
         let all = self.ring.len() + self.fenced.len();
         let factor = match usize::try_from(factor) {
             Ok(factor) if (1..=all).contains(&factor) => factor,
             _ => {
-                return Err(Refusal::InvalidReplicationFactor(format!(
+                return Err(ControllerError::InvalidReplicationFactor(format!(
                     "Unable to replicate the partition {factor} time(s): The target replication factor of {factor} cannot be reached because only {all} broker(s) are registered."
                 )));
             }
         };
         if self.ring.is_empty() {
-            return Err(Refusal::InvalidReplicationFactor(format!(
+            return Err(ControllerError::InvalidReplicationFactor(format!(
                 "Unable to replicate the partition {factor} time(s): All brokers are currently fenced."
             )));
         }
@@ -94,7 +102,8 @@ impl Stripes {
             _ => (at / live) % (live - 1),
         };
         let followers = (0..live - 1).map(|i| 1 + (i + shift) % (live - 1));
-        let mut candidates: Vec<Place> = followers.map(|i| self.ring[(at + i) % live]).collect();
+        let mut candidates: Vec<PlacementCandidate> =
+            followers.map(|i| self.ring[(at + i) % live]).collect();
         let mut chosen = vec![leader];
         let mut last = self.fenced.clone();
         while chosen.len() < factor {
@@ -111,9 +120,9 @@ impl Stripes {
     }
 }
 
-/// The brokers so that racks take turns.
-fn alternating(places: Vec<Place>) -> Vec<Place> {
-    let mut turns: Vec<(usize, usize, Place)> = Vec::with_capacity(places.len());
+/// Orders the brokers so that their racks alternate.
+fn alternate_racks(places: Vec<PlacementCandidate>) -> Vec<PlacementCandidate> {
+    let mut turns: Vec<(usize, usize, PlacementCandidate)> = Vec::with_capacity(places.len());
     for place in places {
         let turn = turns.iter().filter(|(_, rack, _)| *rack == place.rack);
         turns.push((turn.count(), place.rack, place));
@@ -126,12 +135,17 @@ fn alternating(places: Vec<Place>) -> Vec<Place> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::super::rig::{self, Rig};
+    use super::super::rig::{self, ControllerFixture};
     use super::*;
-    use crate::metadata::Record;
+    use crate::metadata::MetadataRecord;
 
-    fn placed(rig: &Rig, topic: u8, partitions: i32, factor: i64) -> Vec<Vec<BrokerId>> {
-        let stripes = Stripes::new(rig.facts(), TopicId([topic; 16]));
+    fn placed(
+        rig: &ControllerFixture,
+        topic: u8,
+        partitions: i32,
+        factor: i64,
+    ) -> Vec<Vec<BrokerId>> {
+        let stripes = StripedPlacer::new(rig.context(), TopicId([topic; 16]));
         stripes
             .place(0, partitions, factor)
             .expect("enough brokers")
@@ -140,7 +154,7 @@ mod tests {
     #[test]
     fn leaders_and_replicas_spread_evenly() {
         for brokers in 1..=5 {
-            let rig = Rig::with_brokers(brokers);
+            let rig = ControllerFixture::with_brokers(brokers);
             let factor = i64::from(brokers.min(3));
             let partitions = brokers * 12;
             let all = placed(&rig, 9, partitions, factor);
@@ -161,7 +175,7 @@ mod tests {
 
     #[test]
     fn replicas_stand_in_different_racks_while_there_are_enough() {
-        let mut rig = Rig::default();
+        let mut rig = ControllerFixture::default();
         for (id, rack) in [(1, "a"), (2, "a"), (3, "b"), (4, "b"), (5, "c"), (6, "c")] {
             rig.register_live(id, Some(rack));
         }
@@ -181,7 +195,7 @@ mod tests {
 
     #[test]
     fn fenced_brokers_come_last_and_never_lead() {
-        let mut rig = Rig::with_brokers(3);
+        let mut rig = ControllerFixture::with_brokers(3);
         rig.fence(2);
         for replicas in placed(&rig, 3, 12, 2) {
             assert!(!replicas.contains(&BrokerId(2)));
@@ -191,10 +205,10 @@ mod tests {
         }
         rig.fence(1);
         rig.fence(3);
-        let refused = Stripes::new(rig.facts(), TopicId([1; 16])).place(0, 1, 1);
+        let refused = StripedPlacer::new(rig.context(), TopicId([1; 16])).place(0, 1, 1);
         let refused = refused.expect_err("nobody could lead");
         assert!(refused.to_string().contains("currently fenced"));
-        let too_many = Stripes::new(rig.facts(), TopicId([1; 16])).place(0, 1, 4);
+        let too_many = StripedPlacer::new(rig.context(), TopicId([1; 16])).place(0, 1, 4);
         assert!(
             too_many
                 .expect_err("three only")
@@ -205,8 +219,8 @@ mod tests {
 
     #[test]
     fn partitions_added_later_go_on_where_the_first_ended() {
-        let rig = Rig::with_brokers(4);
-        let stripes = Stripes::new(rig.facts(), TopicId([5; 16]));
+        let rig = ControllerFixture::with_brokers(4);
+        let stripes = StripedPlacer::new(rig.context(), TopicId([5; 16]));
         let whole = stripes.place(0, 9, 2).expect("enough");
         let mut parts = stripes.place(0, 4, 2).expect("enough");
         parts.extend(stripes.place(4, 9, 2).expect("enough"));
@@ -215,12 +229,12 @@ mod tests {
 
     #[test]
     fn topics_of_one_partition_begin_at_different_brokers() {
-        let rig = Rig::with_brokers(3);
+        let rig = ControllerFixture::with_brokers(3);
         let leaders: std::collections::BTreeSet<BrokerId> = (0..20)
             .map(|topic| placed(&rig, topic, 1, 1)[0][0])
             .collect();
         assert_eq!(leaders.len(), 3);
-        let gone = Record::BrokerChange {
+        let gone = MetadataRecord::BrokerChange {
             id: BrokerId(1),
             epoch: rig.epoch(1),
             fenced: None,

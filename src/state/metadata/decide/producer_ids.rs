@@ -4,33 +4,33 @@ use std::ops::Range;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, ProducerId};
 
-use super::Facts;
-use crate::metadata::Record;
+use super::DecisionContext;
+use crate::metadata::MetadataRecord;
 
 /// Ids a broker gets at once; what it has not used when it stops is never used.
 pub const PRODUCER_IDS_PER_BLOCK: i64 = 1_000;
 
-/// Ids beyond those that were given which are believed when a log names them: more blocks than are given
-/// between two syncs, and few enough that a client that makes ids up does not use them all up.
-const BELIEVED_BEYOND: i64 = 1_000 * PRODUCER_IDS_PER_BLOCK;
+/// How far beyond the allocated range a producer id in a log is trusted. It covers more blocks than are allocated
+/// between two syncs, but not enough for a client that invents ids to exhaust them.
+const MAX_TRUSTED_GAP: i64 = 1_000 * PRODUCER_IDS_PER_BLOCK;
 
-/// The next block for a broker, or `None` when all 2⁶³ ids are gone. `in_logs` are the ids logs know: a power
-/// loss may take the record of a block and leave what its producers wrote, so a block begins behind those.
+/// The next block for a broker, or `None` if all 2⁶³ ids are used. `in_logs` are the ids found in logs. The block
+/// begins after those, because a power loss may destroy a block's record but not what its producers wrote.
 pub fn next_producer_ids(
-    facts: Facts,
+    context: DecisionContext,
     broker: BrokerId,
     in_logs: impl Iterator<Item = ProducerId>,
-) -> Option<(Range<i64>, Record)> {
-    let given = facts.image.next_producer_id().0;
-    let believed = given..given.saturating_add(BELIEVED_BEYOND);
+) -> Option<(Range<i64>, MetadataRecord)> {
+    let allocated = context.image.next_producer_id().0;
+    let trusted = allocated..allocated.saturating_add(MAX_TRUSTED_GAP);
     let highest = in_logs
         .map(|id| id.0)
-        .filter(|id| believed.contains(id))
+        .filter(|id| trusted.contains(id))
         .max();
-    let first = highest.map_or(given, |id| id + 1);
+    let first = highest.map_or(allocated, |id| id + 1);
     let next = first.checked_add(PRODUCER_IDS_PER_BLOCK)?;
-    let registered = facts.image.broker(broker);
-    let record = Record::ProducerIds {
+    let registered = context.image.broker(broker);
+    let record = MetadataRecord::ProducerIds {
         broker,
         epoch: registered.map_or(BrokerEpoch::NONE, |registered| registered.epoch),
         next: ProducerId(next),

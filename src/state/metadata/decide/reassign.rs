@@ -1,19 +1,21 @@
-//! Replicas move to other brokers.
+//! Partition reassignment: moves replicas to other brokers.
 //!
-//! A reassignment first adds: the partition has old and new replicas until every added one is in the ISR. The
-//! AlterPartition (or whatever else changes the partition) that brings that about takes the old ones away; see
-//! `draft`. Until then it can be cancelled or replaced by another.
+//! A reassignment first adds replicas: the partition has the old and the new ones until every added one is in the ISR.
+//! The change that brings that about, usually an AlterPartition, removes the old ones; see `change_builder`. Until then
+//! it can be cancelled or replaced by another.
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 
-use super::draft::{Draft, Election, Live, TopicRules};
+use super::change_builder::{
+    ElectionMode, LiveBrokers, PartitionChangeBuilder, TopicElectionConfig,
+};
 use super::topics::check_assignment;
-use super::{Facts, Refusal};
-use crate::metadata::{Image, PartitionImage, Record};
+use super::{ControllerError, DecisionContext};
+use crate::metadata::{MetadataImage, MetadataRecord, PartitionImage};
 
-/// One partition whose replicas are on their way, as ListPartitionReassignments tells it.
+/// A partition that is being reassigned, for ListPartitionReassignments.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reassignment<'a> {
+pub struct OngoingReassignment<'a> {
     pub topic: &'a str,
     pub index: PartitionIndex,
     pub partition: &'a PartitionImage,
@@ -26,38 +28,46 @@ pub struct Reassignment<'a> {
 /// UNKNOWN_TOPIC_OR_PARTITION, INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR,
 /// NO_REASSIGNMENT_IN_PROGRESS for a cancellation of nothing.
 pub fn reassign(
-    facts: Facts,
+    context: DecisionContext,
     topic: &str,
     index: PartitionIndex,
     replicas: Option<&[BrokerId]>,
     may_change_factor: bool,
-) -> Result<Vec<Record>, Refusal> {
-    let topic = facts
+) -> Result<Vec<MetadataRecord>, ControllerError> {
+    let topic = context
         .image
-        .topic_named(topic)
-        .ok_or(Refusal::UnknownTopic)?;
-    let partition = topic.partition(index).ok_or(Refusal::UnknownTopic)?;
-    let mut draft = Draft::new(Live::of(facts), TopicRules::of(facts, topic), partition);
+        .topic_by_name(topic)
+        .ok_or(ControllerError::UnknownTopic)?;
+    let partition = topic
+        .partition(index)
+        .ok_or(ControllerError::UnknownTopic)?;
+    let mut builder = PartitionChangeBuilder::new(
+        LiveBrokers::from_image(context),
+        TopicElectionConfig::for_topic(context, topic),
+        partition,
+    );
     match replicas {
         Some(target) => {
-            check_assignment(facts, target)?;
-            let have = settled(partition).len();
+            check_assignment(context, target)?;
+            let have = original_replicas(partition).len();
             if !may_change_factor && target.len() != have {
-                return Err(Refusal::InvalidReplicationFactor(format!(
+                return Err(ControllerError::InvalidReplicationFactor(format!(
                     "The replication factor is changed from {have} to {}",
                     target.len()
                 )));
             }
-            begin(&mut draft, partition, target);
+            begin(&mut builder, partition, target);
         }
-        None if !partition.is_moving() => return Err(Refusal::NoReassignmentInProgress),
-        None => cancel(&mut draft, partition),
+        None if !partition.is_reassigning() => {
+            return Err(ControllerError::NoReassignmentInProgress);
+        }
+        None => cancel(&mut builder, partition),
     }
-    if loses_candidates(&draft, partition) {
-        give_up_isr(facts, &mut draft, topic, index)?;
+    if loses_candidates(&builder, partition) {
+        require_unclean_election(context, &mut builder, topic, index)?;
     }
-    let change = draft.finish();
-    let record = change.map(|change| Record::PartitionChange {
+    let change = builder.build();
+    let record = change.map(|change| MetadataRecord::PartitionChange {
         topic: topic.id,
         index,
         change,
@@ -66,9 +76,9 @@ pub fn reassign(
 }
 
 /// Every reassignment under way, in the order of topics' names.
-pub fn reassignments(image: &Image) -> impl Iterator<Item = Reassignment<'_>> {
-    let moving = image.partitions().filter(|(_, _, p)| p.is_moving());
-    moving.map(|(topic, index, partition)| Reassignment {
+pub fn reassignments(image: &MetadataImage) -> impl Iterator<Item = OngoingReassignment<'_>> {
+    let moving = image.partitions().filter(|(_, _, p)| p.is_reassigning());
+    moving.map(|(topic, index, partition)| OngoingReassignment {
         topic: &topic.name,
         index,
         partition,
@@ -76,75 +86,79 @@ pub fn reassignments(image: &Image) -> impl Iterator<Item = Reassignment<'_>> {
 }
 
 /// The replicas without those a reassignment is adding: where the partition is if it is cancelled.
-fn settled(partition: &PartitionImage) -> Vec<BrokerId> {
+fn original_replicas(partition: &PartitionImage) -> Vec<BrokerId> {
     let mut replicas = partition.replicas.clone();
     replicas.retain(|replica| !partition.adding.contains(replica));
     replicas
 }
 
-fn begin(draft: &mut Draft, partition: &PartitionImage, target: &[BrokerId]) {
-    let from = settled(partition);
+fn begin(builder: &mut PartitionChangeBuilder, partition: &PartitionImage, target: &[BrokerId]) {
+    let from = original_replicas(partition);
     let mut leaving = from.clone();
     leaving.retain(|replica| !target.contains(replica));
     let mut coming = target.to_vec();
     coming.retain(|replica| !from.contains(replica));
-    draft.replicas = target.to_vec();
-    draft.replicas.extend(&leaving);
-    draft.adding = coming;
-    draft.removing = leaving;
+    builder.replicas = target.to_vec();
+    builder.replicas.extend(&leaving);
+    builder.adding = coming;
+    builder.removing = leaving;
     // Another reassignment may have been adding replicas that this one does not want.
-    let replicas = draft.replicas.clone();
-    draft.isr.retain(|member| replicas.contains(member));
+    let replicas = builder.replicas.clone();
+    builder.isr.retain(|member| replicas.contains(member));
 }
 
-fn cancel(draft: &mut Draft, partition: &PartitionImage) {
-    draft.replicas = settled(partition);
-    draft
+fn cancel(builder: &mut PartitionChangeBuilder, partition: &PartitionImage) {
+    builder.replicas = original_replicas(partition);
+    builder
         .isr
         .retain(|member| !partition.adding.contains(member));
-    draft.adding.clear();
-    draft.removing.clear();
+    builder.adding.clear();
+    builder.removing.clear();
 }
 
-/// Whether everybody goes who would be elected first: of those in sync, else of the ELR, else of who led last (KIP-966).
-fn loses_candidates(draft: &Draft, partition: &PartitionImage) -> bool {
+/// Whether the change removes all of the best leader candidates: the ISR, or else the ELR, or else the last known
+/// leader (KIP-966).
+fn loses_candidates(builder: &PartitionChangeBuilder, partition: &PartitionImage) -> bool {
     let ranks = [&partition.isr, &partition.elr, &partition.last_known_elr];
     let first = ranks.into_iter().find(|rank| !rank.is_empty());
-    first.is_some_and(|rank| !rank.iter().any(|broker| draft.replicas.contains(broker)))
+    first.is_some_and(|rank| !rank.iter().any(|broker| builder.replicas.contains(broker)))
 }
 
-/// Every replica that would be elected first goes: without them records may be lost, which the topic must allow.
-fn give_up_isr(
-    facts: Facts,
-    draft: &mut Draft,
+/// Switches to an unclean election, if the topic allows it.
+fn require_unclean_election(
+    context: DecisionContext,
+    builder: &mut PartitionChangeBuilder,
     topic: &crate::metadata::TopicImage,
     index: PartitionIndex,
-) -> Result<(), Refusal> {
-    if !facts.settings.allows_unclean_election(facts.image, topic) {
-        return Err(Refusal::InvalidAssignment(format!(
+) -> Result<(), ControllerError> {
+    if !context
+        .settings
+        .allows_unclean_election(context.image, topic)
+    {
+        return Err(ControllerError::InvalidAssignment(format!(
             "Unable to revert partition assignment for {}-{index} because it would require an unclean leader election.",
             topic.name
         )));
     }
-    draft.election = Election::Unclean;
+    builder.election = ElectionMode::Unclean;
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::rig::{Rig, id, ids};
+    use super::super::rig::{ControllerFixture, id, ids};
     use super::*;
 
-    fn moved(rig: &mut Rig, replicas: Option<&[i32]>) -> Result<(), Refusal> {
+    fn moved(rig: &mut ControllerFixture, replicas: Option<&[i32]>) -> Result<(), ControllerError> {
         let replicas = replicas.map(ids);
         let zero = PartitionIndex(0);
-        let records = reassign(rig.facts(), "t", zero, replicas.as_deref(), true)?;
+        let records = reassign(rig.context(), "t", zero, replicas.as_deref(), true)?;
         rig.apply(&records);
         Ok(())
     }
 
-    fn rig() -> Rig {
-        let mut rig = Rig::with_brokers(5);
+    fn rig() -> ControllerFixture {
+        let mut rig = ControllerFixture::with_brokers(5);
         rig.topic("t", &[&[1, 2, 3]], 2);
         rig
     }
@@ -165,7 +179,7 @@ mod tests {
         );
         assert_eq!(reassignments(rig.image()).count(), 1);
         rig.isr("t", 0, &[1, 2, 3, 4]).expect("4 caught up");
-        assert!(rig.partition("t", 0).is_moving());
+        assert!(rig.partition("t", 0).is_reassigning());
         let last = rig.isr("t", 0, &[1, 2, 3, 4, 5]).expect("5 caught up");
         assert!(last.new_leader, "1 is gone");
         let partition = rig.partition("t", 0);
@@ -202,7 +216,7 @@ mod tests {
         let mut rig = rig();
         assert_eq!(
             moved(&mut rig, None),
-            Err(Refusal::NoReassignmentInProgress)
+            Err(ControllerError::NoReassignmentInProgress)
         );
         moved(&mut rig, Some(&[4, 5])).expect("fine");
         rig.isr("t", 0, &[1, 2, 3, 4]).expect("4 caught up");
@@ -217,7 +231,7 @@ mod tests {
         moved(&mut rig, None).expect("fine");
         let partition = rig.partition("t", 0);
         assert_eq!(partition.replicas, ids(&[1, 2, 3]));
-        assert!(!partition.is_moving());
+        assert!(!partition.is_reassigning());
     }
 
     #[test]
@@ -229,7 +243,7 @@ mod tests {
         rig.fence(1);
         assert_eq!(rig.partition("t", 0).leader, Some(id(4)));
         let refused = moved(&mut rig, None).expect_err("only 4 has everything");
-        assert!(matches!(refused, Refusal::InvalidAssignment(_)));
+        assert!(matches!(refused, ControllerError::InvalidAssignment(_)));
         rig.set_topic("t", "unclean.leader.election.enable", "true");
         moved(&mut rig, None).expect("the topic allows it");
         let partition = rig.partition("t", 0);
@@ -240,10 +254,10 @@ mod tests {
         );
     }
 
-    /// Nobody was in sync any more, so nobody seemed to be lost with the only replica that had everything.
+    /// Regression: with an empty ISR, removing the only replica that had everything looked harmless.
     #[test]
     fn kip_966_cancelling_never_loses_the_last_eligible_replica() {
-        let mut rig = Rig::with_brokers(5);
+        let mut rig = ControllerFixture::with_brokers(5);
         rig.topic("t", &[&[1, 2, 3]], 1);
         moved(&mut rig, Some(&[4, 5, 1])).expect("fine");
         rig.isr("t", 0, &[1, 4])
@@ -255,7 +269,7 @@ mod tests {
         for replicas in [None, Some(&[1, 2, 3][..])] {
             let refused = moved(&mut rig, replicas).expect_err("only 4 has everything");
             assert!(
-                matches!(refused, Refusal::InvalidAssignment(_)),
+                matches!(refused, ControllerError::InvalidAssignment(_)),
                 "{refused}"
             );
         }
@@ -267,14 +281,17 @@ mod tests {
         for bad in [&[][..], &[1, 1], &[9]] {
             let refused = moved(&mut rig, Some(bad)).expect_err("refused");
             assert!(
-                matches!(refused, Refusal::InvalidAssignment(_)),
+                matches!(refused, ControllerError::InvalidAssignment(_)),
                 "{refused}"
             );
         }
         let two = ids(&[1, 2]);
-        let refused = reassign(rig.facts(), "t", PartitionIndex(0), Some(&two), false);
-        assert!(matches!(refused, Err(Refusal::InvalidReplicationFactor(_))));
-        let unknown = reassign(rig.facts(), "t", PartitionIndex(1), Some(&two), true);
-        assert_eq!(unknown, Err(Refusal::UnknownTopic));
+        let refused = reassign(rig.context(), "t", PartitionIndex(0), Some(&two), false);
+        assert!(matches!(
+            refused,
+            Err(ControllerError::InvalidReplicationFactor(_))
+        ));
+        let unknown = reassign(rig.context(), "t", PartitionIndex(1), Some(&two), true);
+        assert_eq!(unknown, Err(ControllerError::UnknownTopic));
     }
 }

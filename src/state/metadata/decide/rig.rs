@@ -1,19 +1,20 @@
-//! A cluster for the tests here: an image and what is decided on it, applied at once.
+//! A test fixture: a metadata image to which decisions are applied at once.
 
 use klar_base::ids::{BrokerEpoch, BrokerId, IncarnationId, Offset, PartitionIndex, Time, TopicId};
 
 use super::configs::{ConfigChange, ConfigOp, alter_configs};
 use super::{
-    Altered, Facts, Heartbeat, NewBroker, NewIsr, Refusal, Sessions, alter_partition, fence,
-    heartbeat, register,
+    AlterPartitionResult, BrokerHeartbeatInput, BrokerSessions, ControllerError, DecisionContext,
+    ProposedIsr, RegistrationInput, alter_partition, fence, heartbeat, register,
 };
 use crate::metadata::{
-    BrokerSettings, Endpoint, Image, LeaderRecovery, PartitionImage, Record, Resource,
+    BrokerSettings, ConfigResourceId, LeaderRecovery, MetadataImage, MetadataRecord,
+    PartitionImage, RegisteredEndpoint,
 };
 
 /// The image, and where the metadata log would end.
-pub(super) struct Rig {
-    image: Image,
+pub(super) struct ControllerFixture {
+    image: MetadataImage,
     settings: BrokerSettings,
     pub end: Offset,
     incarnations: u8,
@@ -27,10 +28,10 @@ pub(super) fn ids(brokers: &[i32]) -> Vec<BrokerId> {
     brokers.iter().copied().map(BrokerId).collect()
 }
 
-impl Default for Rig {
-    fn default() -> Rig {
-        Rig {
-            image: Image::default(),
+impl Default for ControllerFixture {
+    fn default() -> ControllerFixture {
+        ControllerFixture {
+            image: MetadataImage::default(),
             settings: BrokerSettings::new(BrokerId(1), []).expect("nothing is set"),
             end: Offset(10),
             incarnations: 0,
@@ -38,24 +39,24 @@ impl Default for Rig {
     }
 }
 
-impl Rig {
-    pub fn with_brokers(count: i32) -> Rig {
-        let mut rig = Rig::default();
+impl ControllerFixture {
+    pub fn with_brokers(count: i32) -> ControllerFixture {
+        let mut rig = ControllerFixture::default();
         for broker in 1..=count {
             rig.register_live(broker, None);
         }
         rig
     }
 
-    pub fn facts(&self) -> Facts<'_> {
-        Facts {
+    pub fn context(&self) -> DecisionContext<'_> {
+        DecisionContext {
             image: &self.image,
             settings: &self.settings,
-            folds_case: false,
+            case_insensitive_fs: false,
         }
     }
 
-    pub fn image(&self) -> &Image {
+    pub fn image(&self) -> &MetadataImage {
         &self.image
     }
 
@@ -64,25 +65,28 @@ impl Rig {
     }
 
     /// Applies one decision, and checks what must hold after it.
-    pub fn apply(&mut self, records: &[Record]) {
-        let ignored = self.image.ignored();
+    pub fn apply(&mut self, records: &[MetadataRecord]) {
+        let ignored = self.image.ignored_records();
         for record in records {
             let bytes = record.encode().expect("it fits");
-            assert_eq!(&Record::decode(&bytes).expect("it is whole"), record);
+            assert_eq!(
+                &MetadataRecord::decode(&bytes).expect("it is whole"),
+                record
+            );
             self.image.apply(record);
             self.end += 1;
         }
-        self.image.check();
-        assert_eq!(self.image.ignored(), ignored, "{records:?}");
+        self.image.check_invariants();
+        assert_eq!(self.image.ignored_records(), ignored, "{records:?}");
     }
 
-    /// A broker in a life nobody has seen before.
-    pub fn newcomer(&mut self, broker: i32, rack: Option<&str>) -> NewBroker {
+    /// A registration with a new incarnation id.
+    pub fn new_incarnation(&mut self, broker: i32, rack: Option<&str>) -> RegistrationInput {
         self.incarnations += 1;
-        NewBroker {
+        RegistrationInput {
             id: id(broker),
             incarnation: IncarnationId([self.incarnations; 16]),
-            endpoints: vec![Endpoint {
+            endpoints: vec![RegisteredEndpoint {
                 name: "PLAINTEXT".to_owned(),
                 host: "127.0.0.1".to_owned(),
                 port: 40_092,
@@ -92,27 +96,27 @@ impl Rig {
         }
     }
 
-    /// Registers at a controller that has heard nobody.
-    pub fn register(&mut self, broker: &NewBroker) -> Result<BrokerEpoch, Refusal> {
-        let sessions = Sessions::new(Time(0), &self.image, 1);
-        let registered = register(self.facts(), Time(0), &sessions, broker, self.end)?;
+    /// Registers with a controller that has no sessions.
+    pub fn register(&mut self, broker: &RegistrationInput) -> Result<BrokerEpoch, ControllerError> {
+        let sessions = BrokerSessions::new(Time(0), &self.image, 1);
+        let registered = register(self.context(), Time(0), &sessions, broker, self.end)?;
         self.apply(&registered.records);
         Ok(registered.epoch)
     }
 
     pub fn register_live(&mut self, broker: i32, rack: Option<&str>) {
-        let newcomer = self.newcomer(broker, rack);
+        let newcomer = self.new_incarnation(broker, rack);
         self.register(&newcomer).expect("nobody is in its way");
         self.unfence(broker);
     }
 
     pub fn fence(&mut self, broker: i32) {
-        let records = fence(self.facts(), id(broker));
+        let records = fence(self.context(), id(broker));
         self.apply(&records);
     }
 
-    pub fn beat(&self, broker: i32) -> Heartbeat {
-        Heartbeat {
+    pub fn beat(&self, broker: i32) -> BrokerHeartbeatInput {
+        BrokerHeartbeatInput {
             broker: id(broker),
             epoch: self.epoch(broker),
             metadata_offset: self.end + -1,
@@ -122,9 +126,9 @@ impl Rig {
     }
 
     pub fn unfence(&mut self, broker: i32) {
-        let sessions = Sessions::new(Time(0), &self.image, 1);
+        let sessions = BrokerSessions::new(Time(0), &self.image, 1);
         let beat = self.beat(broker);
-        let decided = heartbeat(self.facts(), &sessions, &beat, self.end).expect("registered");
+        let decided = heartbeat(self.context(), &sessions, &beat, self.end).expect("registered");
         self.apply(&decided.records);
         assert!(self.image.is_live(id(broker)));
     }
@@ -147,7 +151,7 @@ impl Rig {
             )],
         };
         let number = u8::try_from(self.image.topic_count() + 1).expect("few topics");
-        let records = super::create_topic(self.facts(), &topic, TopicId([number; 16]));
+        let records = super::create_topic(self.context(), &topic, TopicId([number; 16]));
         self.apply(&records.expect("it is fine"));
     }
 
@@ -157,26 +161,30 @@ impl Rig {
             op: ConfigOp::Set,
             value: Some(value.to_owned()),
         };
-        let records = alter_configs(self.facts(), &Resource::Topic(topic.to_owned()), &[change])
-            .expect("allowed");
+        let records = alter_configs(
+            self.context(),
+            &ConfigResourceId::Topic(topic.to_owned()),
+            &[change],
+        )
+        .expect("allowed");
         self.apply(&records);
     }
 
     pub fn partition(&self, topic: &str, index: i32) -> PartitionImage {
-        let topic = self.image.topic_named(topic).expect("it was made");
+        let topic = self.image.topic_by_name(topic).expect("it was made");
         let partition = topic.partition(PartitionIndex(index));
         partition.expect("it was made").clone()
     }
 
     /// What a leader that knows everything would ask for.
-    pub fn new_isr(&self, topic: &str, index: i32, isr: &[i32]) -> NewIsr {
+    pub fn new_isr(&self, topic: &str, index: i32, isr: &[i32]) -> ProposedIsr {
         let now = self.partition(topic, index);
         let known = |broker: &i32| {
             let registered = self.image.broker(id(*broker));
             registered.map_or(BrokerEpoch::NONE, |broker| broker.epoch)
         };
-        NewIsr {
-            topic: self.image.topic_named(topic).expect("it was made").id,
+        ProposedIsr {
+            topic: self.image.topic_by_name(topic).expect("it was made").id,
             index: PartitionIndex(index),
             leader_epoch: now.leader_epoch,
             partition_epoch: now.partition_epoch,
@@ -189,10 +197,15 @@ impl Rig {
     }
 
     /// The leader changes its ISR.
-    pub fn isr(&mut self, topic: &str, index: i32, isr: &[i32]) -> Result<Altered, Refusal> {
+    pub fn isr(
+        &mut self,
+        topic: &str,
+        index: i32,
+        isr: &[i32],
+    ) -> Result<AlterPartitionResult, ControllerError> {
         let leader = self.partition(topic, index).leader.expect("somebody leads");
         let asked = self.new_isr(topic, index, isr);
-        let altered = alter_partition(self.facts(), leader, &asked)?;
+        let altered = alter_partition(self.context(), leader, &asked)?;
         self.apply(&altered.records);
         assert_eq!(self.partition(topic, index), altered.partition);
         Ok(altered)

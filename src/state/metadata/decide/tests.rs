@@ -1,20 +1,26 @@
-//! Brokers coming and going, and a model: what is elected has everything that was committed (D1, E3).
+//! Tests of broker registration and fencing, and a model that checks that every elected leader has all committed
+//! records (D1, E3).
 
 use klar_base::ids::{BrokerEpoch, BrokerId, Offset, PartitionIndex, Time};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use super::rig::{Rig, id, ids};
+use super::rig::{ControllerFixture, id, ids};
 use super::*;
-use crate::metadata::{LeaderRecovery, PartitionImage, Record, Resource};
+use crate::metadata::{ConfigResourceId, LeaderRecovery, MetadataRecord, PartitionImage};
 
 fn at(ms: i64) -> Time {
     Time::from_ms(ms)
 }
 
 /// A heartbeat at a controller with these sessions, decided, applied and remembered.
-fn beat(rig: &mut Rig, sessions: &mut Sessions, now: Time, beat: &Heartbeat) -> Beat {
-    let decided = heartbeat(rig.facts(), sessions, beat, rig.end).expect("registered");
+fn beat(
+    rig: &mut ControllerFixture,
+    sessions: &mut BrokerSessions,
+    now: Time,
+    beat: &BrokerHeartbeatInput,
+) -> BrokerHeartbeatResult {
+    let decided = heartbeat(rig.context(), sessions, beat, rig.end).expect("registered");
     rig.apply(&decided.records);
     sessions.on_heartbeat(now, beat, &decided, rig.end);
     decided
@@ -22,16 +28,16 @@ fn beat(rig: &mut Rig, sessions: &mut Sessions, now: Time, beat: &Heartbeat) -> 
 
 #[test]
 fn a_broker_registers_fenced_and_is_unfenced_once_it_knows_of_its_registration() {
-    let mut rig = Rig::default();
-    let newcomer = rig.newcomer(1, Some("a"));
+    let mut rig = ControllerFixture::default();
+    let newcomer = rig.new_incarnation(1, Some("a"));
     let epoch = rig.register(&newcomer).expect("nobody is there");
     assert_eq!(epoch, BrokerEpoch(10));
-    let mut sessions = Sessions::new(at(0), rig.image(), 700);
+    let mut sessions = BrokerSessions::new(at(0), rig.image(), 700);
     let mut behind = rig.beat(1);
     behind.metadata_offset = Offset(9);
     let decided = beat(&mut rig, &mut sessions, at(0), &behind);
     assert!(decided.is_fenced && !decided.is_caught_up && decided.records.is_empty());
-    let wanted = Heartbeat {
+    let wanted = BrokerHeartbeatInput {
         want_fence: true,
         ..rig.beat(1)
     };
@@ -40,13 +46,13 @@ fn a_broker_registers_fenced_and_is_unfenced_once_it_knows_of_its_registration()
     let decided = beat(&mut rig, &mut sessions, at(0), &caught_up);
     assert!(!decided.is_fenced && decided.is_caught_up);
     assert!(rig.image().is_live(id(1)));
-    assert_eq!(rig.facts().brokers().collect::<Vec<_>>(), ids(&[1]));
+    assert_eq!(rig.context().live_brokers().collect::<Vec<_>>(), ids(&[1]));
 }
 
 #[test]
 fn registering_twice_is_one_registration() {
-    let mut rig = Rig::with_brokers(1);
-    let mut newcomer = rig.newcomer(2, None);
+    let mut rig = ControllerFixture::with_brokers(1);
+    let mut newcomer = rig.new_incarnation(2, None);
     let first = rig.register(&newcomer).expect("nobody is there");
     let end = rig.end;
     assert_eq!(rig.register(&newcomer), Ok(first));
@@ -59,33 +65,36 @@ fn registering_twice_is_one_registration() {
 
 #[test]
 fn e6_a_second_broker_with_the_same_id_waits_and_a_stale_incarnation_never_returns() {
-    let mut rig = Rig::default();
-    let old = rig.newcomer(1, None);
+    let mut rig = ControllerFixture::default();
+    let old = rig.new_incarnation(1, None);
     rig.register(&old).expect("nobody is there");
     rig.unfence(1);
-    let mut sessions = Sessions::new(at(0), rig.image(), 700);
+    let mut sessions = BrokerSessions::new(at(0), rig.image(), 700);
     let heard = rig.beat(1);
     beat(&mut rig, &mut sessions, at(0), &heard);
-    let new = rig.newcomer(1, None);
-    let early = register(rig.facts(), at(600), &sessions, &new, rig.end);
-    assert_eq!(early, Err(Refusal::DuplicateBrokerRegistration(id(1))));
+    let new = rig.new_incarnation(1, None);
+    let early = register(rig.context(), at(600), &sessions, &new, rig.end);
+    assert_eq!(
+        early,
+        Err(ControllerError::DuplicateBrokerRegistration(id(1)))
+    );
     let late =
-        register(rig.facts(), at(700), &sessions, &new, rig.end).expect("its session is over");
+        register(rig.context(), at(700), &sessions, &new, rig.end).expect("its session is over");
     rig.apply(&late.records);
     assert_eq!(rig.epoch(1), late.epoch);
-    let stale = register(rig.facts(), at(9_000), &sessions, &old, rig.end);
-    assert!(matches!(stale, Err(Refusal::StaleBrokerEpoch(_))));
-    let stale = heartbeat(rig.facts(), &sessions, &heard, rig.end);
-    assert!(matches!(stale, Err(Refusal::StaleBrokerEpoch(_))));
-    let stranger = check_broker_epoch(rig.facts(), id(7), BrokerEpoch(1));
-    assert_eq!(stranger, Err(Refusal::BrokerIdNotRegistered(id(7))));
+    let stale = register(rig.context(), at(9_000), &sessions, &old, rig.end);
+    assert!(matches!(stale, Err(ControllerError::StaleBrokerEpoch(_))));
+    let stale = heartbeat(rig.context(), &sessions, &heard, rig.end);
+    assert!(matches!(stale, Err(ControllerError::StaleBrokerEpoch(_))));
+    let stranger = check_broker_epoch(rig.context(), id(7), BrokerEpoch(1));
+    assert_eq!(stranger, Err(ControllerError::BrokerIdNotRegistered(id(7))));
 }
 
 #[test]
 fn e5_a_broker_that_registers_anew_leaves_every_isr_and_its_leaderships() {
-    let mut rig = Rig::with_brokers(3);
+    let mut rig = ControllerFixture::with_brokers(3);
     rig.topic("t", &[&[1, 2, 3], &[2, 1, 3]], 1);
-    let again = rig.newcomer(1, None);
+    let again = rig.new_incarnation(1, None);
     rig.register(&again)
         .expect("its controller has not heard it");
     for index in 0..2 {
@@ -100,7 +109,7 @@ fn e5_a_broker_that_registers_anew_leaves_every_isr_and_its_leaderships() {
 #[test]
 fn kip_966_a_broker_with_whole_logs_stays_eligible_and_another_does_not() {
     for whole in [true, false] {
-        let mut rig = Rig::with_brokers(3);
+        let mut rig = ControllerFixture::with_brokers(3);
         rig.topic("t", &[&[1, 2, 3]], 2);
         rig.fence(3);
         rig.fence(2);
@@ -108,7 +117,7 @@ fn kip_966_a_broker_with_whole_logs_stays_eligible_and_another_does_not() {
         let partition = rig.partition("t", 0);
         assert_eq!((partition.leader, partition.isr.len()), (None, 0));
         assert_eq!(partition.elr, ids(&[1, 2]));
-        let mut again = rig.newcomer(2, None);
+        let mut again = rig.new_incarnation(2, None);
         if whole {
             again.previous_epoch = rig.epoch(2);
         }
@@ -123,10 +132,10 @@ fn kip_966_a_broker_with_whole_logs_stays_eligible_and_another_does_not() {
 
 #[test]
 fn the_last_leader_leads_again_when_nobody_has_whole_logs_and_says_so() {
-    let mut rig = Rig::with_brokers(2);
+    let mut rig = ControllerFixture::with_brokers(2);
     rig.topic("t", &[&[1, 2]], 1);
     for broker in [2, 1] {
-        let again = rig.newcomer(broker, None);
+        let again = rig.new_incarnation(broker, None);
         rig.register(&again).expect("nobody was heard");
     }
     let partition = rig.partition("t", 0);
@@ -146,14 +155,14 @@ fn the_last_leader_leads_again_when_nobody_has_whole_logs_and_says_so() {
 
 #[test]
 fn a_controlled_shutdown_hands_over_first_and_ends_when_everybody_knows() {
-    let mut rig = Rig::with_brokers(3);
+    let mut rig = ControllerFixture::with_brokers(3);
     rig.topic("t", &[&[1, 2, 3]], 1);
-    let mut sessions = Sessions::new(at(0), rig.image(), 700);
+    let mut sessions = BrokerSessions::new(at(0), rig.image(), 700);
     for broker in 1..=3 {
         let heard = rig.beat(broker);
         beat(&mut rig, &mut sessions, at(0), &heard);
     }
-    let stopping = |rig: &Rig| Heartbeat {
+    let stopping = |rig: &ControllerFixture| BrokerHeartbeatInput {
         want_shut_down: true,
         ..rig.beat(1)
     };
@@ -183,36 +192,42 @@ fn a_controlled_shutdown_hands_over_first_and_ends_when_everybody_knows() {
 
 #[test]
 fn an_unregistered_broker_is_in_no_isr_and_no_elr() {
-    let mut rig = Rig::with_brokers(3);
+    let mut rig = ControllerFixture::with_brokers(3);
     rig.topic("t", &[&[1, 2, 3]], 2);
     rig.fence(3);
     rig.fence(2);
     for broker in [1, 2] {
-        let records = unregister(rig.facts(), id(broker)).expect("registered");
+        let records = unregister(rig.context(), id(broker)).expect("registered");
         rig.apply(&records);
     }
     let partition = rig.partition("t", 0);
     assert!(partition.isr.is_empty() && partition.elr.is_empty());
     assert_eq!(partition.replicas.len(), 3);
-    let twice = unregister(rig.facts(), id(1));
-    assert_eq!(twice, Err(Refusal::BrokerIdNotRegistered(id(1))));
+    let twice = unregister(rig.context(), id(1));
+    assert_eq!(twice, Err(ControllerError::BrokerIdNotRegistered(id(1))));
 }
 
 #[test]
 fn registrations_have_limits() {
-    let mut rig = Rig::with_brokers(100);
-    let one_more = rig.newcomer(101, None);
+    let mut rig = ControllerFixture::with_brokers(100);
+    let one_more = rig.new_incarnation(101, None);
     let refused = rig.register(&one_more);
-    assert!(matches!(refused, Err(Refusal::InvalidRegistration(_))));
-    let mut nameless = rig.newcomer(1, None);
+    assert!(matches!(
+        refused,
+        Err(ControllerError::InvalidRegistration(_))
+    ));
+    let mut nameless = rig.new_incarnation(1, None);
     nameless.endpoints.clear();
     let refused = rig.register(&nameless);
-    assert!(matches!(refused, Err(Refusal::InvalidRegistration(_))));
+    assert!(matches!(
+        refused,
+        Err(ControllerError::InvalidRegistration(_))
+    ));
 }
 
 #[test]
-fn new_partitions_are_led_by_who_lives() {
-    let mut rig = Rig::with_brokers(3);
+fn new_partitions_are_led_by_live_brokers() {
+    let mut rig = ControllerFixture::with_brokers(3);
     rig.fence(1);
     rig.topic("t", &[&[1, 2, 3]], 1);
     let partition = rig.partition("t", 0);
@@ -227,8 +242,11 @@ fn new_partitions_are_led_by_who_lives() {
         assignments: vec![(0, ids(&[1]))],
         ..NewTopic::default()
     };
-    let refused = create_topic(rig.facts(), &topic, klar_base::ids::TopicId([8; 16]));
-    assert!(matches!(refused, Err(Refusal::InvalidAssignment(_))));
+    let refused = create_topic(rig.context(), &topic, klar_base::ids::TopicId([8; 16]));
+    assert!(matches!(
+        refused,
+        Err(ControllerError::InvalidAssignment(_))
+    ));
 }
 
 /// Brokers of the model.
@@ -236,7 +254,7 @@ const BROKERS: i32 = 5;
 
 /// Logs of one partition as far as it matters here: how many committed records each broker has.
 struct Model {
-    rig: Rig,
+    rig: ControllerFixture,
     random: SmallRng,
     /// By broker id − 1.
     has: Vec<u64>,
@@ -247,7 +265,7 @@ struct Model {
     eligible_elections: u32,
 }
 
-/// What the leader knows, which may be long over.
+/// The leader's view, which may be stale.
 struct Leader {
     id: BrokerId,
     partition: PartitionImage,
@@ -257,7 +275,7 @@ struct Leader {
 impl Model {
     fn new(seed: u64) -> Model {
         let mut random = SmallRng::seed_from_u64(seed);
-        let mut rig = Rig::with_brokers(BROKERS);
+        let mut rig = ControllerFixture::with_brokers(BROKERS);
         rig.topic("t", &[&[1, 2, 3]], random.random_range(1..=3));
         if random.random_bool(0.2) {
             rig.set_topic("t", "unclean.leader.election.enable", "true");
@@ -279,7 +297,7 @@ impl Model {
     }
 
     /// Applies a decision and looks at the election in it, if there is one.
-    fn decide(&mut self, records: &[Record]) {
+    fn decide(&mut self, records: &[MetadataRecord]) {
         let before = self.rig.partition("t", 0);
         self.rig.apply(records);
         let after = self.rig.partition("t", 0);
@@ -293,8 +311,8 @@ impl Model {
         let Some(leader) = after.leader.filter(|_| after.leader != before.leader) else {
             return;
         };
-        let says_unclean = |record: &Record| match record {
-            Record::PartitionChange { change, .. } => {
+        let says_unclean = |record: &MetadataRecord| match record {
+            MetadataRecord::PartitionChange { change, .. } => {
                 change.recovery == Some(LeaderRecovery::Recovering)
             }
             _ => false,
@@ -318,8 +336,8 @@ impl Model {
     /// The leader learns what the controller has decided by now.
     fn learn(&mut self) {
         let partition = self.rig.partition("t", 0);
-        let topic = self.rig.image().topic_named("t").expect("it was made");
-        let facts = self.rig.facts();
+        let topic = self.rig.image().topic_by_name("t").expect("it was made");
+        let facts = self.rig.context();
         let min_insync = facts.settings.min_insync_replicas(facts.image, topic);
         self.leader = partition.leader.map(|id| Leader {
             id,
@@ -368,7 +386,7 @@ impl Model {
         let mut asked = self.rig.new_isr("t", 0, &numbers);
         asked.leader_epoch = known.leader_epoch;
         asked.partition_epoch = known.partition_epoch;
-        let Ok(altered) = alter_partition(self.rig.facts(), id, &asked) else {
+        let Ok(altered) = alter_partition(self.rig.context(), id, &asked) else {
             return;
         };
         // Whoever joins has caught up with the leader.
@@ -384,7 +402,7 @@ impl Model {
     }
 
     fn restart(&mut self, broker: i32) {
-        let mut again = self.rig.newcomer(broker, None);
+        let mut again = self.rig.new_incarnation(broker, None);
         let whole = self.random.random_bool(0.5);
         if whole {
             again.previous_epoch = self.rig.epoch(broker)
@@ -399,8 +417,8 @@ impl Model {
         {
             self.leader = None;
         }
-        let sessions = Sessions::new(Time(0), self.rig.image(), 1);
-        let facts = self.rig.facts();
+        let sessions = BrokerSessions::new(Time(0), self.rig.image(), 1);
+        let facts = self.rig.context();
         let registered = register(facts, Time(0), &sessions, &again, self.rig.end);
         self.decide(&registered.expect("nobody was heard").records);
     }
@@ -411,16 +429,16 @@ impl Model {
         let target: Vec<BrokerId> = (0..count).map(|i| id((first + i) % BROKERS + 1)).collect();
         let target = self.random.random_bool(0.8).then_some(target);
         let zero = PartitionIndex(0);
-        if let Ok(records) = reassign(self.rig.facts(), "t", zero, target.as_deref(), true) {
+        if let Ok(records) = reassign(self.rig.context(), "t", zero, target.as_deref(), true) {
             self.decide(&records);
         }
     }
 
     fn beat(&mut self, broker: i32) {
-        let sessions = Sessions::new(Time(0), self.rig.image(), 1);
+        let sessions = BrokerSessions::new(Time(0), self.rig.image(), 1);
         let mut asked = self.rig.beat(broker);
         asked.want_shut_down = self.random.random_bool(0.1);
-        let decided = heartbeat(self.rig.facts(), &sessions, &asked, self.rig.end);
+        let decided = heartbeat(self.rig.context(), &sessions, &asked, self.rig.end);
         self.decide(&decided.expect("registered").records);
     }
 
@@ -430,7 +448,7 @@ impl Model {
         } else {
             ElectionType::Preferred
         };
-        if let Ok(records) = elect_leader(self.rig.facts(), "t", PartitionIndex(0), kind) {
+        if let Ok(records) = elect_leader(self.rig.context(), "t", PartitionIndex(0), kind) {
             self.decide(&records);
         }
     }
@@ -442,8 +460,8 @@ impl Model {
             value: Some(self.random.random_range(1..=3).to_string()),
         };
         let records = alter_configs(
-            self.rig.facts(),
-            &Resource::Topic("t".to_owned()),
+            self.rig.context(),
+            &ConfigResourceId::Topic("t".to_owned()),
             &[change],
         );
         self.decide(&records.expect("allowed"));
@@ -456,7 +474,7 @@ impl Model {
             4..=5 => self.change_isr(),
             6..=8 => self.learn(),
             9 => {
-                let records = fence(self.rig.facts(), id(broker));
+                let records = fence(self.rig.context(), id(broker));
                 self.decide(&records);
             }
             10..=11 => self.beat(broker),
@@ -488,12 +506,12 @@ fn d1_e1_e2_e3_e5_whoever_is_elected_cleanly_has_everything_committed() {
 }
 
 #[test]
-fn a_lone_broker_that_starts_again_leads_on_in_new_leader_epochs() {
-    let mut rig = Rig::with_brokers(1);
+fn a_restarted_single_broker_leads_in_new_leader_epochs() {
+    let mut rig = ControllerFixture::with_brokers(1);
     rig.topic("t", &[&[1], &[1]], 1);
     let before = rig.partition("t", 1);
-    let newcomer = rig.newcomer(1, None);
-    let records = register_alone(rig.facts(), &newcomer, rig.end);
+    let newcomer = rig.new_incarnation(1, None);
+    let records = register_alone(rig.context(), &newcomer, rig.end);
     rig.apply(&records);
     let after = rig.partition("t", 1);
     assert_eq!((after.leader, after.isr), (before.leader, before.isr));

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::{BrokerId, PartitionIndex, TopicId};
 
 use super::configs::check_topic_configs;
-use super::placement::Stripes;
-use super::{Facts, Refusal};
-use crate::metadata::{PartitionImage, Record, Resource};
+use super::placement::StripedPlacer;
+use super::{ControllerError, DecisionContext};
+use crate::metadata::{ConfigResourceId, MetadataRecord, PartitionImage};
 
 /// Partitions one cluster holds; more would outgrow what one machine's memory and files allow.
 pub const MAX_PARTITIONS: usize = 100_000;
@@ -24,7 +24,7 @@ const INTERNAL_TOPICS: &[&str] = &[
     "__transaction_state",
 ];
 
-/// A topic somebody asks for.
+/// A request to create a topic.
 #[derive(Debug, Clone, Default)]
 pub struct NewTopic {
     pub name: String,
@@ -46,8 +46,8 @@ pub fn is_internal(name: &str) -> bool {
 ///
 /// # Errors
 /// The sentence clients know.
-pub fn check_topic_name(name: &str) -> Result<(), Refusal> {
-    let refuse = |why: String| Err(Refusal::InvalidTopicName(why));
+pub fn check_topic_name(name: &str) -> Result<(), ControllerError> {
+    let refuse = |why: String| Err(ControllerError::InvalidTopicName(why));
     if name.is_empty() {
         return refuse("Topic name is invalid: the empty string is not allowed".to_owned());
     }
@@ -77,51 +77,59 @@ fn shortened(name: &str) -> String {
 ///
 /// # Errors
 /// Everything Kafka refuses, and more partitions than [`MAX_PARTITIONS`].
-pub fn create_topic(facts: Facts, topic: &NewTopic, id: TopicId) -> Result<Vec<Record>, Refusal> {
+pub fn create_topic(
+    context: DecisionContext,
+    topic: &NewTopic,
+    id: TopicId,
+) -> Result<Vec<MetadataRecord>, ControllerError> {
     check_topic_name(&topic.name)?;
     if topic.name == METADATA_TOPIC {
         let why = format!("Creation of internal topic {METADATA_TOPIC} is prohibited.");
-        return Err(Refusal::InvalidTopicName(why));
+        return Err(ControllerError::InvalidTopicName(why));
     }
-    if facts.image.topic_named(&topic.name).is_some() {
-        return Err(Refusal::TopicExists(topic.name.clone()));
+    if context.image.topic_by_name(&topic.name).is_some() {
+        return Err(ControllerError::TopicExists(topic.name.clone()));
     }
-    check_collision(facts, &topic.name)?;
+    check_collision(context, &topic.name)?;
     let configs = checked_configs(&topic.configs)?;
     let replicas = if topic.assignments.is_empty() {
-        chosen_replicas(facts, topic, id)?
+        chosen_replicas(context, topic, id)?
     } else {
-        assigned_replicas(facts, topic)?
+        assigned_replicas(context, topic)?
     };
-    check_room(facts, replicas.len())?;
+    check_partition_limit(context, replicas.len())?;
 
-    let mut records = vec![Record::Topic {
+    let mut records = vec![MetadataRecord::Topic {
         name: topic.name.clone(),
         id,
     }];
-    records.extend(configs.into_iter().map(|(name, value)| Record::Config {
-        resource: Resource::Topic(topic.name.clone()),
-        name,
-        value: Some(value),
-    }));
-    records.extend(partition_records(facts, id, 0, replicas)?);
+    records.extend(
+        configs
+            .into_iter()
+            .map(|(name, value)| MetadataRecord::Config {
+                resource: ConfigResourceId::Topic(topic.name.clone()),
+                name,
+                value: Some(value),
+            }),
+    );
+    records.extend(partition_records(context, id, 0, replicas)?);
     Ok(records)
 }
 
 /// A name that differs from another only in `.` and `_` would share its metric names; one that differs only in case would
 /// share its directories on some file systems.
-fn check_collision(facts: Facts, name: &str) -> Result<(), Refusal> {
+fn check_collision(context: DecisionContext, name: &str) -> Result<(), ControllerError> {
     let refuse = |other: &str, why: &str| {
         let why = format!("Topic '{name}' collides with existing topic: {other}{why}");
-        Err(Refusal::InvalidTopicName(why))
+        Err(ControllerError::InvalidTopicName(why))
     };
     if name.contains(['.', '_'])
-        && let Some(other) = facts.image.topic_like(name)
+        && let Some(other) = context.image.colliding_topic(name)
     {
         return refuse(&other.name, "");
     }
-    let mut names = facts.image.topics_by_name().map(|topic| &topic.name);
-    match names.find(|other| facts.folds_case && other.eq_ignore_ascii_case(name)) {
+    let mut names = context.image.topics_by_name().map(|topic| &topic.name);
+    match names.find(|other| context.case_insensitive_fs && other.eq_ignore_ascii_case(name)) {
         Some(other) => refuse(
             other,
             " (the file system of the data directory does not tell upper from lower case)",
@@ -132,12 +140,12 @@ fn check_collision(facts: Facts, name: &str) -> Result<(), Refusal> {
 
 fn checked_configs(
     configs: &[(String, Option<String>)],
-) -> Result<BTreeMap<String, String>, Refusal> {
+) -> Result<BTreeMap<String, String>, ControllerError> {
     let mut checked = BTreeMap::new();
     for (name, value) in configs {
         let Some(value) = value else {
             let why = format!("Null value not supported for topic configs: {name}");
-            return Err(Refusal::InvalidConfig(why));
+            return Err(ControllerError::InvalidConfig(why));
         };
         checked.insert(name.clone(), value.clone());
     }
@@ -146,21 +154,21 @@ fn checked_configs(
 }
 
 fn chosen_replicas(
-    facts: Facts,
+    context: DecisionContext,
     topic: &NewTopic,
     id: TopicId,
-) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+) -> Result<Vec<Vec<BrokerId>>, ControllerError> {
     if topic.replication_factor == 0 || topic.replication_factor < -1 {
-        return Err(Refusal::InvalidReplicationFactor(
+        return Err(ControllerError::InvalidReplicationFactor(
             "Replication factor must be larger than 0, or -1 to use the default value.".to_owned(),
         ));
     }
     if topic.partitions == 0 || topic.partitions < -1 {
-        return Err(Refusal::InvalidPartitions(
+        return Err(ControllerError::InvalidPartitions(
             "Number of partitions was set to an invalid non-positive value.".to_owned(),
         ));
     }
-    let default = |name| facts.settings.number(facts.image, name);
+    let default = |name| context.settings.number(context.image, name);
     let partitions = match topic.partitions {
         -1 => i32::try_from(default("num.partitions")).unwrap_or(i32::MAX),
         given => given,
@@ -170,15 +178,18 @@ fn chosen_replicas(
         given => i64::from(given),
     };
     check_topic_size(partitions)?;
-    Stripes::new(facts, id).place(0, partitions, factor)
+    StripedPlacer::new(context, id).place(0, partitions, factor)
 }
 
-fn assigned_replicas(facts: Facts, topic: &NewTopic) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+fn assigned_replicas(
+    context: DecisionContext,
+    topic: &NewTopic,
+) -> Result<Vec<Vec<BrokerId>>, ControllerError> {
     if topic.replication_factor != -1 {
-        return Err(Refusal::InvalidRequest("A manual partition assignment was specified, but replication factor was not set to -1.".to_owned()));
+        return Err(ControllerError::InvalidRequest("A manual partition assignment was specified, but replication factor was not set to -1.".to_owned()));
     }
     if topic.partitions != -1 {
-        return Err(Refusal::InvalidRequest(
+        return Err(ControllerError::InvalidRequest(
             "A manual partition assignment was specified, but numPartitions was not set to -1."
                 .to_owned(),
         ));
@@ -188,19 +199,19 @@ fn assigned_replicas(facts: Facts, topic: &NewTopic) -> Result<Vec<Vec<BrokerId>
     for (index, replicas) in &topic.assignments {
         if by_index.insert(*index, replicas).is_some() {
             let why = format!("Found multiple manual partition assignments for partition {index}");
-            return Err(Refusal::InvalidAssignment(why));
+            return Err(ControllerError::InvalidAssignment(why));
         }
-        check_assignment(facts, replicas)?;
+        check_assignment(context, replicas)?;
     }
     let consecutive = by_index.keys().copied().eq((0..).take(by_index.len()));
     if !consecutive {
-        return Err(Refusal::InvalidAssignment(
+        return Err(ControllerError::InvalidAssignment(
             "partitions should be a consecutive 0-based integer sequence".to_owned(),
         ));
     }
     let factors: BTreeSet<usize> = by_index.values().map(|r| r.len()).collect();
     if factors.len() > 1 {
-        return Err(Refusal::InvalidAssignment(
+        return Err(ControllerError::InvalidAssignment(
             "The manual partition assignment has partitions with different replication factors."
                 .to_owned(),
         ));
@@ -209,21 +220,24 @@ fn assigned_replicas(facts: Facts, topic: &NewTopic) -> Result<Vec<Vec<BrokerId>
 }
 
 /// One partition's replicas as a client gave them: some, known, none twice.
-pub(super) fn check_assignment(facts: Facts, replicas: &[BrokerId]) -> Result<(), Refusal> {
+pub(super) fn check_assignment(
+    context: DecisionContext,
+    replicas: &[BrokerId],
+) -> Result<(), ControllerError> {
     if replicas.is_empty() {
-        return Err(Refusal::InvalidAssignment(
+        return Err(ControllerError::InvalidAssignment(
             "The manual partition assignment includes an empty replica list.".to_owned(),
         ));
     }
     let mut seen = BTreeSet::new();
     for replica in replicas {
-        if facts.image.broker(*replica).is_none() {
-            return Err(Refusal::InvalidAssignment(format!(
+        if context.image.broker(*replica).is_none() {
+            return Err(ControllerError::InvalidAssignment(format!(
                 "The manual partition assignment includes broker {replica}, but no such broker is registered."
             )));
         }
         if !seen.insert(replica) {
-            return Err(Refusal::InvalidAssignment(format!(
+            return Err(ControllerError::InvalidAssignment(format!(
                 "The manual partition assignment includes the broker {replica} more than once."
             )));
         }
@@ -232,9 +246,9 @@ pub(super) fn check_assignment(facts: Facts, replicas: &[BrokerId]) -> Result<()
 }
 
 /// Refuses a topic of more than [`MAX_PARTITIONS_PER_TOPIC`].
-pub(super) fn check_topic_size(partitions: i32) -> Result<(), Refusal> {
+pub(super) fn check_topic_size(partitions: i32) -> Result<(), ControllerError> {
     if partitions > MAX_PARTITIONS_PER_TOPIC {
-        Err(Refusal::Policy(format!(
+        Err(ControllerError::PolicyViolation(format!(
             "A topic has at most {MAX_PARTITIONS_PER_TOPIC} partitions."
         )))
     } else {
@@ -243,11 +257,14 @@ pub(super) fn check_topic_size(partitions: i32) -> Result<(), Refusal> {
 }
 
 /// Refuses what would go over [`MAX_PARTITIONS`].
-pub(super) fn check_room(facts: Facts, more: usize) -> Result<(), Refusal> {
-    if facts.image.partition_count().saturating_add(more) > MAX_PARTITIONS {
-        return Err(Refusal::Policy(format!(
+pub(super) fn check_partition_limit(
+    context: DecisionContext,
+    more: usize,
+) -> Result<(), ControllerError> {
+    if context.image.partition_count().saturating_add(more) > MAX_PARTITIONS {
+        return Err(ControllerError::PolicyViolation(format!(
             "The cluster holds at most {MAX_PARTITIONS} partitions and has {}.",
-            facts.image.partition_count()
+            context.image.partition_count()
         )));
     }
     Ok(())
@@ -255,20 +272,20 @@ pub(super) fn check_room(facts: Facts, more: usize) -> Result<(), Refusal> {
 
 /// Records that make partitions `from..` of a topic: in sync is who is live, and the first of them leads.
 pub(super) fn partition_records(
-    facts: Facts,
+    context: DecisionContext,
     topic: TopicId,
     from: i32,
     replicas: Vec<Vec<BrokerId>>,
-) -> Result<Vec<Record>, Refusal> {
+) -> Result<Vec<MetadataRecord>, ControllerError> {
     let record = |(index, replicas): (i32, Vec<BrokerId>)| {
-        let live = |broker: &BrokerId| facts.image.is_live(*broker);
+        let live = |broker: &BrokerId| context.image.is_live(*broker);
         let isr: Vec<BrokerId> = replicas.iter().copied().filter(live).collect();
         if isr.is_empty() {
-            return Err(Refusal::InvalidAssignment(format!(
+            return Err(ControllerError::InvalidAssignment(format!(
                 "All brokers specified in the manual partition assignment for partition {index} are fenced or in controlled shutdown."
             )));
         }
-        Ok(Record::Partition {
+        Ok(MetadataRecord::Partition {
             topic,
             index: PartitionIndex(index),
             partition: PartitionImage::new(replicas, isr),
@@ -281,35 +298,41 @@ pub(super) fn partition_records(
 ///
 /// # Errors
 /// The topic is unknown, or `delete.topic.enable` is false.
-pub fn delete_topic(facts: Facts, id: TopicId) -> Result<Vec<Record>, Refusal> {
-    if !facts.settings.flag(facts.image, "delete.topic.enable") {
-        return Err(Refusal::DeletionDisabled);
+pub fn delete_topic(
+    context: DecisionContext,
+    id: TopicId,
+) -> Result<Vec<MetadataRecord>, ControllerError> {
+    if !context.settings.flag(context.image, "delete.topic.enable") {
+        return Err(ControllerError::DeletionDisabled);
     }
-    if facts.image.topic(id).is_none() {
-        return Err(Refusal::UnknownTopicId);
+    if context.image.topic(id).is_none() {
+        return Err(ControllerError::UnknownTopicId);
     }
-    Ok(vec![Record::RemoveTopic { id }])
+    Ok(vec![MetadataRecord::RemoveTopic { id }])
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::rig::Rig;
+    use super::super::rig::ControllerFixture;
     use super::*;
-    use crate::metadata::{BrokerSettings, Image};
+    use crate::metadata::{BrokerSettings, MetadataImage};
 
-    fn three_brokers() -> Image {
-        Rig::with_brokers(3).image().clone()
+    fn three_brokers() -> MetadataImage {
+        ControllerFixture::with_brokers(3).image().clone()
     }
 
-    fn decide(image: &Image, topic: &NewTopic) -> Result<Vec<Record>, Refusal> {
+    fn decide(
+        image: &MetadataImage,
+        topic: &NewTopic,
+    ) -> Result<Vec<MetadataRecord>, ControllerError> {
         let set = [("num.partitions", "3"), ("default.replication.factor", "2")];
         let settings = BrokerSettings::new(BrokerId(1), set).expect("allowed");
-        let facts = Facts {
+        let context = DecisionContext {
             image,
             settings: &settings,
-            folds_case: false,
+            case_insensitive_fs: false,
         };
-        create_topic(facts, topic, TopicId([7; 16]))
+        create_topic(context, topic, TopicId([7; 16]))
     }
 
     fn named(name: &str) -> NewTopic {
@@ -347,15 +370,15 @@ mod tests {
         for record in decide(&image, &named("orders")).expect("it is fine") {
             image.apply(&record);
         }
-        image.check();
-        let topic = image.topic_named("orders").expect("it was made");
+        image.check_invariants();
+        let topic = image.topic_by_name("orders").expect("it was made");
         assert_eq!(topic.partitions.len(), 3);
         assert!(topic.partitions.iter().all(|p| p.replicas.len() == 2));
         let leaders: BTreeSet<_> = topic.partitions.iter().map(|p| p.leader).collect();
         assert_eq!(leaders.len(), 3);
         assert_eq!(
             decide(&image, &named("orders")),
-            Err(Refusal::TopicExists("orders".to_owned()))
+            Err(ControllerError::TopicExists("orders".to_owned()))
         );
     }
 
@@ -376,15 +399,15 @@ mod tests {
 
     #[test]
     fn names_that_differ_in_case_only_collide_where_their_directories_would() {
-        let mut rig = Rig::with_brokers(1);
-        let records = create_topic(rig.facts(), &named("Orders"), TopicId([1; 16]));
+        let mut rig = ControllerFixture::with_brokers(1);
+        let records = create_topic(rig.context(), &named("Orders"), TopicId([1; 16]));
         rig.apply(&records.expect("it is fine"));
-        let second = |folds_case| {
-            let facts = Facts {
-                folds_case,
-                ..rig.facts()
+        let second = |case_insensitive_fs| {
+            let context = DecisionContext {
+                case_insensitive_fs,
+                ..rig.context()
             };
-            create_topic(facts, &named("orders"), TopicId([2; 16]))
+            create_topic(context, &named("orders"), TopicId([2; 16]))
         };
         second(false).expect("they are two names");
         let refused = second(true).expect_err("it collides").to_string();
@@ -393,7 +416,7 @@ mod tests {
 
     #[test]
     fn hostile_numbers_are_refused() {
-        use Refusal::*;
+        use ControllerError::*;
         let image = three_brokers();
         let refused = |partitions: i32, replication_factor: i16| {
             let topic = NewTopic {
@@ -405,7 +428,7 @@ mod tests {
         };
         assert!(matches!(refused(0, 1), InvalidPartitions(_)));
         assert!(matches!(refused(i32::MIN, 1), InvalidPartitions(_)));
-        assert!(matches!(refused(i32::MAX, 1), Policy(_)));
+        assert!(matches!(refused(i32::MAX, 1), PolicyViolation(_)));
         assert!(matches!(refused(1, 0), InvalidReplicationFactor(_)));
         assert!(matches!(refused(1, 4), InvalidReplicationFactor(_)));
         assert!(matches!(refused(1, i16::MAX), InvalidReplicationFactor(_)));
@@ -435,7 +458,7 @@ mod tests {
             vec![(0, vec![1]), (1, vec![1, 2])],
         ] {
             let refused = with(bad).expect_err("refused");
-            assert!(matches!(refused, Refusal::InvalidAssignment(_)));
+            assert!(matches!(refused, ControllerError::InvalidAssignment(_)));
         }
     }
 }

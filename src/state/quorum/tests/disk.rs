@@ -10,15 +10,15 @@ use crate::quorum::{LogView, SnapshotId};
 
 /// One record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Entry {
+pub struct TestRecord {
     pub epoch: LeaderEpoch,
     pub value: u64,
 }
 
 /// What a broker keeps across crashes.
 #[derive(Debug, Clone, Default)]
-pub struct Disk {
-    pub log: Vec<Entry>,
+pub struct TestLog {
+    pub log: Vec<TestRecord>,
     pub synced: usize,
     /// The log begins here: all before it is in every snapshot.
     pub start: usize,
@@ -36,17 +36,17 @@ pub fn index(offset: Offset) -> usize {
     usize::try_from(offset.0).unwrap()
 }
 
-impl Disk {
-    pub fn of(epochs: &[i32]) -> Disk {
-        let entry = |(value, epoch): (usize, &i32)| Entry {
+impl TestLog {
+    pub fn with_epochs(epochs: &[i32]) -> TestLog {
+        let entry = |(value, epoch): (usize, &i32)| TestRecord {
             epoch: LeaderEpoch(*epoch),
             value: value as u64,
         };
-        let log: Vec<Entry> = epochs.iter().enumerate().map(entry).collect();
-        Disk {
+        let log: Vec<TestRecord> = epochs.iter().enumerate().map(entry).collect();
+        TestLog {
             synced: log.len(),
             log,
-            ..Disk::default()
+            ..TestLog::default()
         }
     }
 
@@ -94,11 +94,11 @@ impl Disk {
         while bytes.has_remaining() {
             let epoch = LeaderEpoch(bytes.get_i32());
             let value = bytes.get_u64();
-            self.append(Entry { epoch, value });
+            self.append(TestRecord { epoch, value });
         }
     }
 
-    pub fn append(&mut self, entry: Entry) {
+    pub fn append(&mut self, entry: TestRecord) {
         assert!(
             entry.epoch >= self.last_epoch(),
             "D5: epochs never decrease"
@@ -107,7 +107,7 @@ impl Disk {
     }
 }
 
-fn encoded<'a>(entries: impl Iterator<Item = &'a Entry>) -> Bytes {
+fn encoded<'a>(entries: impl Iterator<Item = &'a TestRecord>) -> Bytes {
     let mut bytes = BytesMut::new();
     for entry in entries {
         bytes.extend_from_slice(&entry.epoch.0.to_be_bytes());
@@ -116,7 +116,7 @@ fn encoded<'a>(entries: impl Iterator<Item = &'a Entry>) -> Bytes {
     bytes.freeze()
 }
 
-impl LogView for Disk {
+impl LogView for TestLog {
     fn start(&self) -> Offset {
         offset(self.start)
     }

@@ -1,12 +1,12 @@
 //! Named cases of elections, on a calm network.
 
 use klar_base::ids::{BrokerId, Time};
-use klar_base::plants::{Plant, plant};
+use klar_base::plants::{PlantedBug, plant_bug};
 
-use super::network::{Link, Network, Weather};
-use crate::quorum::{Quorum, QuorumConfig, RoleName};
+use super::network::{Link, Network, NetworkConditions};
+use crate::quorum::{QuorumConfig, QuorumNode, QuorumRoleName};
 
-fn started(seed: u64, weather: Weather) -> Network {
+fn started(seed: u64, weather: NetworkConditions) -> Network {
     let mut network = Network::new(seed, weather);
     network.start_all();
     let took = network.run_until(1_000, Network::is_settled);
@@ -16,7 +16,7 @@ fn started(seed: u64, weather: Weather) -> Network {
 
 #[test]
 fn a_sole_voter_leads_at_once() {
-    let mut network = Network::new(1, Weather::calm(1));
+    let mut network = Network::new(1, NetworkConditions::calm(1));
     network.start_all();
     assert_eq!(network.leaders(), [BrokerId(1)]);
     let took = network.run_until(100, Network::is_settled);
@@ -27,13 +27,13 @@ fn a_sole_voter_leads_at_once() {
 fn a_leader_killed_is_replaced_in_a_quarter_of_a_second() {
     let mut times = Vec::new();
     for seed in 0..40 {
-        let mut network = started(seed, Weather::calm(3));
+        let mut network = started(seed, NetworkConditions::calm(3));
         network.run_ms(1_000);
         let leader = network.leaders()[0];
         network.kill(leader, false);
         let took = network.run_until(2_000, Network::is_settled);
         times.push(took.expect("a new leader"));
-        assert!(network.watch.violation.is_none());
+        assert!(network.checker.violation.is_none());
     }
     times.sort();
     println!("failover after a kill, ms: {times:?}");
@@ -44,7 +44,7 @@ fn a_leader_killed_is_replaced_in_a_quarter_of_a_second() {
 fn a_leader_that_falls_silent_is_replaced_within_a_second() {
     let mut times = Vec::new();
     for seed in 0..20 {
-        let mut network = started(seed, Weather::calm(3));
+        let mut network = started(seed, NetworkConditions::calm(3));
         let leader = network.leaders()[0];
         network.pause(leader);
         let new = |network: &Network| network.leaders().iter().any(|id| *id != leader);
@@ -59,7 +59,7 @@ fn a_leader_that_falls_silent_is_replaced_within_a_second() {
 #[test]
 fn a_leader_that_resigns_hands_over_at_once() {
     for seed in 0..20 {
-        let mut network = started(seed, Weather::calm(3));
+        let mut network = started(seed, NetworkConditions::calm(3));
         let leader = network.leaders()[0];
         network.resign_leaders();
         let took = network.run_until(500, Network::is_settled);
@@ -68,9 +68,9 @@ fn a_leader_that_resigns_hands_over_at_once() {
     }
 }
 
-/// KIP-996: one that alone cannot hear the leader does not unseat it. True if the leader stays.
-fn leader_stays_when_one_cannot_hear_it() -> bool {
-    let mut network = started(7, Weather::calm(3));
+/// KIP-996: a single voter that cannot reach the leader does not unseat it. Returns whether the leader stays.
+fn leader_survives_one_isolated_voter() -> bool {
+    let mut network = started(7, NetworkConditions::calm(3));
     let leader = network.leaders()[0];
     let epoch = network.nodes[&leader].epoch();
     let deaf = network.ids().into_iter().find(|id| *id != leader).unwrap();
@@ -84,15 +84,15 @@ fn leader_stays_when_one_cannot_hear_it() -> bool {
 }
 
 #[test]
-fn one_that_cannot_hear_the_leader_does_not_unseat_it() {
-    assert!(leader_stays_when_one_cannot_hear_it());
-    let _planted = plant(Plant::IgnoresLeader);
-    assert!(!leader_stays_when_one_cannot_hear_it());
+fn an_isolated_voter_does_not_unseat_the_leader() {
+    assert!(leader_survives_one_isolated_voter());
+    let _planted = plant_bug(PlantedBug::IgnoresLeader);
+    assert!(!leader_survives_one_isolated_voter());
 }
 
 #[test]
 fn a_leader_without_its_majority_steps_down() {
-    let mut network = started(3, Weather::calm(3));
+    let mut network = started(3, NetworkConditions::calm(3));
     let leader = network.leaders()[0];
     for id in network.ids().into_iter().filter(|id| *id != leader) {
         network.set_links(leader, id, Link::Silent);
@@ -104,7 +104,7 @@ fn a_leader_without_its_majority_steps_down() {
 
 #[test]
 fn a_cluster_restarted_as_a_whole_comes_back() {
-    let mut network = started(5, Weather::calm(5));
+    let mut network = started(5, NetworkConditions::calm(5));
     let leader = network.leaders()[0];
     (0..20).for_each(|_| network.append(leader));
     network.run_ms(100);
@@ -120,7 +120,7 @@ fn a_cluster_restarted_as_a_whole_comes_back() {
 
 #[test]
 fn a_restarted_voter_joins_without_an_election() {
-    let mut network = started(9, Weather::calm(3));
+    let mut network = started(9, NetworkConditions::calm(3));
     let leader = network.leaders()[0];
     let epoch = network.nodes[&leader].epoch();
     let other = network.ids().into_iter().find(|id| *id != leader).unwrap();
@@ -135,9 +135,9 @@ fn a_restarted_voter_joins_without_an_election() {
 
 #[test]
 fn observers_find_the_leader_and_never_vote() {
-    let weather = Weather {
+    let weather = NetworkConditions {
         observers: 2,
-        ..Weather::calm(3)
+        ..NetworkConditions::calm(3)
     };
     let mut network = started(4, weather);
     network.run_ms(200);
@@ -157,8 +157,8 @@ fn observers_find_the_leader_and_never_vote() {
 }
 
 #[test]
-fn a_quorum_at_rest_says_little() {
-    let mut network = started(6, Weather::calm(3));
+fn an_idle_quorum_sends_few_requests() {
+    let mut network = started(6, NetworkConditions::calm(3));
     let before = network.sent;
     network.run_ms(10_000);
     // Two followers, one fetch each tenth of a second.
@@ -168,9 +168,9 @@ fn a_quorum_at_rest_says_little() {
 #[test]
 fn what_a_broker_knows_is_described() {
     let config = QuorumConfig::new(BrokerId(1), "klar", [BrokerId(1), BrokerId(2)].into());
-    let quorum = Quorum::new(config, None, 1, Time(0));
-    let view = quorum.describe(Time(0), &super::disk::Disk::of(&[1, 1]));
-    assert_eq!(view.role, RoleName::Unattached);
+    let quorum = QuorumNode::new(config, None, 1, Time(0));
+    let view = quorum.describe(Time(0), &super::disk::TestLog::with_epochs(&[1, 1]));
+    assert_eq!(view.role, QuorumRoleName::Unattached);
     assert_eq!((view.leader, view.high_watermark), (None, None));
     assert_eq!(view.voters[0].log_end.map(|end| end.0), Some(2));
     assert_eq!(view.voters[1].log_end, None);

@@ -1,7 +1,7 @@
 //! Quorum members with a simulated network and disks, in virtual time, from one seed.
 //!
-//! Connections behave like the brokers': requests of a lane wait for each other, a loss is reported once, a hangup makes
-//! late answers vanish. Messages of an open connection may also be swallowed, as by a peer that hangs.
+//! Connections behave like the brokers': the requests of a channel are sequential, a loss is reported once, and a
+//! disconnect discards late responses. Messages on an open connection may also be dropped, as by a peer that hangs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,30 +12,30 @@ use klar_wire::messages::end_quorum_epoch::EndQuorumEpochResponse;
 use klar_wire::messages::fetch::{FetchRequest, FetchResponse};
 use klar_wire::messages::fetch_snapshot::{FetchSnapshotRequest, FetchSnapshotResponse};
 use klar_wire::messages::vote::VoteResponse;
-use klar_wire::{ErrorCode, Reader, RecordRanges, Writer};
+use klar_wire::{ErrorCode, RecordRanges, WireReader, WireWriter};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use super::disk::{Disk, Entry, offset};
-use super::watch::Watch;
+use super::disk::{TestLog, TestRecord, offset};
+use super::invariants::QuorumChecker;
 use crate::quorum::{
-    Action, ElectionState, FetchAsked, FetchTold, FetchVerdict, FollowerStep, LogView, Quorum,
-    QuorumConfig, QuorumLane, QuorumRequest, SnapshotAsked, SnapshotId, SnapshotPiece,
-    SnapshotTold, SnapshotVerdict,
+    ElectionState, FollowerStep, LogView, QuorumAction, QuorumChannel, QuorumConfig,
+    QuorumFetchDecision, QuorumFetchRequest, QuorumFetchResponse, QuorumNode, QuorumRequest,
+    SnapshotChunk, SnapshotChunkRequest, SnapshotChunkResponse, SnapshotFetchDecision, SnapshotId,
 };
 
-/// A cluster's shape and weather.
+/// A cluster's size and network conditions.
 #[derive(Debug, Clone)]
-pub struct Weather {
+pub struct NetworkConditions {
     pub voters: i32,
     pub observers: i32,
-    /// Bounds of a message's way, in microseconds.
+    /// Bounds of a message's latency, in microseconds.
     pub delay_us: (i64, i64),
     /// Bounds of a sync, in microseconds.
     pub sync_us: (i64, i64),
-    /// Messages of a thousand that vanish.
-    pub swallowed: u32,
-    /// Lists of actions of a thousand in whose midst the broker loses power.
+    /// Dropped messages per thousand.
+    pub dropped_per_mille: u32,
+    /// How many action lists per thousand are interrupted by a power loss.
     pub midway_crashes: u32,
     /// Messages pass through the protocol's bytes.
     pub encoded: bool,
@@ -43,14 +43,14 @@ pub struct Weather {
     pub snapshot_every: Option<i64>,
 }
 
-impl Weather {
-    pub fn calm(voters: i32) -> Weather {
-        Weather {
+impl NetworkConditions {
+    pub fn calm(voters: i32) -> NetworkConditions {
+        NetworkConditions {
             voters,
             observers: 0,
             delay_us: (50, 300),
             sync_us: (1_000, 5_000),
-            swallowed: 0,
+            dropped_per_mille: 0,
             midway_crashes: 0,
             encoded: true,
             snapshot_every: None,
@@ -73,7 +73,7 @@ pub enum Link {
 }
 
 #[derive(Debug, Clone)]
-pub enum Answer {
+pub enum QuorumResponse {
     Vote(VoteResponse),
     Begin(BeginQuorumEpochResponse),
     End(EndQuorumEpochResponse),
@@ -81,57 +81,58 @@ pub enum Answer {
     Snapshot(FetchSnapshotResponse),
 }
 
-type Wire = (BrokerId, BrokerId, QuorumLane);
+type ChannelKey = (BrokerId, BrokerId, QuorumChannel);
 
 #[derive(Debug)]
 enum Event {
     Wake(BrokerId),
-    Asked(Wire, u64, QuorumRequest),
-    Answered(Wire, u64, Answer),
-    Lost(Wire, u64),
+    Request(ChannelKey, u64, QuorumRequest),
+    Response(ChannelKey, u64, QuorumResponse),
+    Lost(ChannelKey, u64),
     Synced(BrokerId, u32, usize),
-    HeldEnough(BrokerId, u32),
+    FetchWaitExpired(BrokerId, u32),
     Planned(usize),
 }
 
-struct Held {
-    wire: Wire,
+struct DelayedFetch {
+    channel_key: ChannelKey,
     connection: u64,
-    asked: FetchAsked,
+    request: QuorumFetchRequest,
     until: Time,
 }
 
 /// One broker.
 pub struct Node {
-    pub quorum: Option<Quorum>,
-    pub disk: Disk,
-    /// Counts starts, so that what was meant for an earlier life is not given to a later one.
-    life: u32,
+    pub quorum: Option<QuorumNode>,
+    pub disk: TestLog,
+    /// Counts starts, so that events for an earlier incarnation do not reach a later one.
+    incarnation: u32,
     pub high_watermark: Option<Offset>,
-    held: Vec<Held>,
-    /// What has come of a snapshot.
+    delayed_fetches: Vec<DelayedFetch>,
+    /// The received part of a snapshot.
     pieces: (Option<SnapshotId>, BytesMut),
     paused: Option<Vec<Event>>,
     wake: Option<Time>,
     syncing: bool,
     /// It began a clean stop.
     stopping: bool,
-    /// As leader: when each voter was last heard, for the watch.
-    heard: BTreeMap<BrokerId, Time>,
+    /// As leader: when each voter last fetched, for the invariant checker.
+    last_fetches: BTreeMap<BrokerId, Time>,
 }
 
-/// The world. Steps are planned before the run and looked up by number.
+/// The simulated cluster. Steps are planned before the run and looked up by number.
 pub struct Network {
     pub now: Time,
     pub nodes: BTreeMap<BrokerId, Node>,
-    pub watch: Watch,
+    pub checker: QuorumChecker,
     pub random: SmallRng,
-    weather: Weather,
+    conditions: NetworkConditions,
     queue: BTreeMap<(Time, u64), Event>,
     number: u64,
-    connections: BTreeMap<Wire, u64>,
-    /// Losses not told yet: what is sent meanwhile is lost with them, and none is told after a hangup.
-    lost: BTreeMap<Wire, u64>,
+    connections: BTreeMap<ChannelKey, u64>,
+    /// Connection losses that are not reported yet. Requests sent meanwhile are lost too, and a disconnect cancels the
+    /// report.
+    lost: BTreeMap<ChannelKey, u64>,
     links: BTreeMap<(BrokerId, BrokerId), Link>,
     values: u64,
     /// Requests sent so far.
@@ -142,19 +143,19 @@ pub struct Network {
 /// Puts a message through the bytes it would be on a wire.
 macro_rules! through_bytes {
     ($message:expr, $type:ty, $version:expr) => {{
-        let mut writer = Writer::new();
+        let mut writer = WireWriter::new();
         $message.encode(&mut writer, $version).unwrap();
-        let mut reader = Reader::new(writer.finish_value());
+        let mut reader = WireReader::new(writer.finish_value());
         <$type>::decode(&mut reader, $version).unwrap()
     }};
 }
 
 impl Network {
-    pub fn new(seed: u64, weather: Weather) -> Network {
+    pub fn new(seed: u64, conditions: NetworkConditions) -> Network {
         let mut network = Network {
             now: Time(1_000_000),
             nodes: BTreeMap::new(),
-            watch: Watch::default(),
+            checker: QuorumChecker::default(),
             random: SmallRng::seed_from_u64(seed),
             queue: BTreeMap::new(),
             number: 0,
@@ -164,12 +165,12 @@ impl Network {
             values: 0,
             sent: 0,
             trace: std::env::var_os("KLAR_QUORUM_TRACE").is_some(),
-            weather,
+            conditions,
         };
-        for id in 1..=network.weather.voters + network.weather.observers {
+        for id in 1..=network.conditions.voters + network.conditions.observers {
             network
                 .nodes
-                .insert(BrokerId(id), Node::new(Disk::default()));
+                .insert(BrokerId(id), Node::new(TestLog::default()));
         }
         network
     }
@@ -185,7 +186,7 @@ impl Network {
     }
 
     pub fn voters(&self) -> BTreeSet<BrokerId> {
-        (1..=self.weather.voters).map(BrokerId).collect()
+        (1..=self.conditions.voters).map(BrokerId).collect()
     }
 
     pub fn majority(&self) -> usize {
@@ -202,7 +203,7 @@ impl Network {
 
     /// Those that believe to lead.
     pub fn leaders(&self) -> Vec<BrokerId> {
-        let leads = |node: &Node| node.quorum.as_ref().is_some_and(Quorum::is_leader);
+        let leads = |node: &Node| node.quorum.as_ref().is_some_and(QuorumNode::is_leader);
         let nodes = self.nodes.iter();
         nodes
             .filter(|(_, node)| leads(node))
@@ -225,20 +226,20 @@ impl Network {
         let node = self.node(id);
         let saved = node.disk.state.as_deref();
         let saved = saved.map(|file| ElectionState::decode(file).unwrap());
-        node.quorum = Some(Quorum::new(config, saved, seed, now));
-        node.life += 1;
+        node.quorum = Some(QuorumNode::new(config, saved, seed, now));
+        node.incarnation += 1;
         node.high_watermark = None;
         node.wake = None;
         node.paused = None;
         node.syncing = false;
         node.stopping = false;
-        node.held.clear();
+        node.delayed_fetches.clear();
         node.pieces = Default::default();
-        node.heard.clear();
-        self.say(|| format!("{id} starts with {saved:?}"));
+        node.last_fetches.clear();
+        self.log_trace(|| format!("{id} starts with {saved:?}"));
         // What a crash left unsynced is synced before it counts.
         self.sync(id);
-        self.verb(id, |quorum, now, disk| quorum.on_tick(now, disk));
+        self.call(id, |quorum, now, disk| quorum.on_tick(now, disk));
     }
 
     /// The program ends; what was written stays, what was not synced stays only without `power_loss`.
@@ -246,7 +247,7 @@ impl Network {
         if !self.alive(id) {
             return;
         }
-        self.say(|| format!("{id} is killed, power loss {power_loss}"));
+        self.log_trace(|| format!("{id} is killed, power loss {power_loss}"));
         let (synced, end) = (self.nodes[&id].disk.synced, self.nodes[&id].disk.log.len());
         let kept = if power_loss {
             self.random.random_range(synced..=end)
@@ -256,15 +257,15 @@ impl Network {
         let node = self.node(id);
         node.quorum = None;
         node.paused = None;
-        node.held.clear();
+        node.delayed_fetches.clear();
         node.disk.log.truncate(kept);
-        self.lost.retain(|wire, _| wire.0 != id);
-        let wires: Vec<Wire> = self.connections.keys().copied().collect();
-        for wire in wires {
-            if wire.0 == id {
-                self.connections.remove(&wire);
-            } else if wire.1 == id {
-                self.break_connection(wire);
+        self.lost.retain(|channel_key, _| channel_key.0 != id);
+        let wires: Vec<ChannelKey> = self.connections.keys().copied().collect();
+        for channel_key in wires {
+            if channel_key.0 == id {
+                self.connections.remove(&channel_key);
+            } else if channel_key.1 == id {
+                self.break_connection(channel_key);
             }
         }
     }
@@ -272,7 +273,7 @@ impl Network {
     /// Stops taking input and time.
     pub fn pause(&mut self, id: BrokerId) {
         if self.alive(id) {
-            self.say(|| format!("{id} is paused"));
+            self.log_trace(|| format!("{id} is paused"));
             self.node(id).paused.get_or_insert_with(Vec::new);
         }
     }
@@ -281,24 +282,24 @@ impl Network {
         let Some(missed) = self.node(id).paused.take() else {
             return;
         };
-        self.say(|| format!("{id} goes on"));
-        // The time is told with the first input; the watch begins anew.
-        self.node(id).heard.clear();
+        self.log_trace(|| format!("{id} goes on"));
+        // The first input brings the current time, and the checker starts over.
+        self.node(id).last_fetches.clear();
         for event in missed {
-            self.happen(event);
+            self.handle_event(event);
         }
-        self.verb(id, |quorum, now, disk| quorum.on_tick(now, disk));
+        self.call(id, |quorum, now, disk| quorum.on_tick(now, disk));
     }
 
     pub fn set_link(&mut self, from: BrokerId, to: BrokerId, link: Link) {
-        self.say(|| format!("link {from}>{to}: {link:?}"));
+        self.log_trace(|| format!("link {from}>{to}: {link:?}"));
         self.links.insert((from, to), link);
         if link == Link::Cut {
-            let wires: Vec<Wire> = self.connections.keys().copied().collect();
+            let wires: Vec<ChannelKey> = self.connections.keys().copied().collect();
             let pair = BTreeSet::from([from, to]);
-            for wire in wires {
-                if BTreeSet::from([wire.0, wire.1]) == pair {
-                    self.break_connection(wire);
+            for channel_key in wires {
+                if BTreeSet::from([channel_key.0, channel_key.1]) == pair {
+                    self.break_connection(channel_key);
                 }
             }
         }
@@ -322,8 +323,8 @@ impl Network {
     /// No more faults: links are open, everybody is up.
     pub fn heal(&mut self) {
         self.links.clear();
-        self.weather.swallowed = 0;
-        self.weather.midway_crashes = 0;
+        self.conditions.dropped_per_mille = 0;
+        self.conditions.midway_crashes = 0;
         for id in self.ids() {
             self.resume(id);
             self.start(id);
@@ -344,17 +345,17 @@ impl Network {
     fn append_entry(&mut self, id: BrokerId, epoch: LeaderEpoch) {
         self.values += 1;
         let value = self.values;
-        self.node(id).disk.append(Entry { epoch, value });
+        self.node(id).disk.append(TestRecord { epoch, value });
         self.sync(id);
-        self.verb(id, |quorum, now, disk| quorum.on_log_changed(now, disk));
+        self.call(id, |quorum, now, disk| quorum.on_log_changed(now, disk));
     }
 
     /// Leaders begin a clean stop.
     pub fn resign_leaders(&mut self) {
         for id in self.leaders() {
             if self.nodes[&id].paused.is_none() {
-                self.verb(id, |quorum, now, disk| quorum.resign(now, disk));
-                self.watch.saw("a leader resigned");
+                self.call(id, |quorum, now, disk| quorum.resign(now, disk));
+                self.checker.count_event("a leader resigned");
                 self.node(id).stopping = true;
             }
         }
@@ -366,7 +367,7 @@ impl Network {
 
     /// Runs until `until` or the first violation; planned steps are given to `planned`.
     pub fn run(&mut self, until: Time, planned: &mut dyn FnMut(&mut Network, usize)) {
-        while self.watch.violation.is_none() {
+        while self.checker.violation.is_none() {
             let Some(entry) = self.queue.first_entry() else {
                 break;
             };
@@ -378,7 +379,7 @@ impl Network {
             self.now = at;
             match event {
                 Event::Planned(step) => planned(self, step),
-                event => self.happen(event),
+                event => self.handle_event(event),
             }
         }
         self.now = self.now.max(until);
@@ -391,7 +392,7 @@ impl Network {
     /// Runs until `done`, for at most `ms`; how long it took.
     pub fn run_until(&mut self, ms: i64, done: impl Fn(&Network) -> bool) -> Option<i64> {
         let began = self.now;
-        while self.watch.violation.is_none() && !done(self) {
+        while self.checker.violation.is_none() && !done(self) {
             let next = self.queue.first_key_value().map(|((at, _), _)| *at);
             let next = next.filter(|at| *at <= began.plus_ms(ms))?;
             self.run(next, &mut |_, _| {});
@@ -399,7 +400,7 @@ impl Network {
         done(self).then_some((self.now.0 - began.0) / 1000)
     }
 
-    fn say(&self, what: impl FnOnce() -> String) {
+    fn log_trace(&self, what: impl FnOnce() -> String) {
         if self.trace {
             println!("{:>10} {}", self.now.0, what());
         }
@@ -414,11 +415,11 @@ impl Network {
         Time(self.now.0 + self.random.random_range(from_us..=to_us))
     }
 
-    fn happen(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         let to = match &event {
-            Event::Wake(id) | Event::Synced(id, ..) | Event::HeldEnough(id, _) => *id,
-            Event::Asked(wire, ..) => wire.1,
-            Event::Answered(wire, ..) | Event::Lost(wire, _) => wire.0,
+            Event::Wake(id) | Event::Synced(id, ..) | Event::FetchWaitExpired(id, _) => *id,
+            Event::Request(channel_key, ..) => channel_key.1,
+            Event::Response(channel_key, ..) | Event::Lost(channel_key, _) => channel_key.0,
             Event::Planned(_) => unreachable!(),
         };
         let node = self.nodes.get_mut(&to).unwrap();
@@ -433,65 +434,65 @@ impl Network {
             Event::Wake(id) => {
                 if self.node(id).wake.is_some_and(|at| at <= self.now) {
                     self.node(id).wake = None;
-                    self.verb(id, |quorum, now, disk| quorum.on_tick(now, disk));
+                    self.call(id, |quorum, now, disk| quorum.on_tick(now, disk));
                 }
             }
-            Event::Asked(wire, connection, request) => {
-                if self.connections.get(&wire) == Some(&connection) {
-                    self.say(|| format!("{wire:?} {request:?}"));
-                    self.take_request(wire, connection, request);
+            Event::Request(channel_key, connection, request) => {
+                if self.connections.get(&channel_key) == Some(&connection) {
+                    self.log_trace(|| format!("{channel_key:?} {request:?}"));
+                    self.take_request(channel_key, connection, request);
                 }
             }
-            Event::Answered(wire, connection, answer) => {
-                if self.connections.get(&wire) == Some(&connection) {
-                    self.say(|| format!("answer to {wire:?} {answer:?}"));
-                    self.take_answer(wire, answer);
+            Event::Response(channel_key, connection, answer) => {
+                if self.connections.get(&channel_key) == Some(&connection) {
+                    self.log_trace(|| format!("answer to {channel_key:?} {answer:?}"));
+                    self.take_response(channel_key, answer);
                 }
             }
-            Event::Lost(wire, number) => {
-                let (at, peer, lane) = wire;
-                if self.lost.get(&wire) != Some(&number) {
+            Event::Lost(channel_key, number) => {
+                let (at, peer, channel) = channel_key;
+                if self.lost.get(&channel_key) != Some(&number) {
                     return;
                 }
-                self.lost.remove(&wire);
-                self.say(|| format!("{at} lost {peer} {lane:?}"));
-                self.verb(at, |quorum, now, disk| {
-                    quorum.on_peer_lost(now, disk, peer, lane)
+                self.lost.remove(&channel_key);
+                self.log_trace(|| format!("{at} lost {peer} {channel:?}"));
+                self.call(at, |quorum, now, disk| {
+                    quorum.on_peer_lost(now, disk, peer, channel)
                 });
             }
             Event::Synced(id, life, upto) => {
-                if self.nodes[&id].life == life {
+                if self.nodes[&id].incarnation == life {
                     self.take_synced(id, upto);
                 }
             }
-            Event::HeldEnough(id, life) => {
-                if self.nodes[&id].life == life {
-                    self.answer_held(id);
+            Event::FetchWaitExpired(id, life) => {
+                if self.nodes[&id].incarnation == life {
+                    self.complete_delayed_fetches(id);
                 }
             }
             Event::Planned(_) => unreachable!(),
         }
     }
 
-    /// One verb with everything that follows from it.
-    fn verb<T>(
+    /// Makes one call on a member and executes the resulting actions.
+    fn call<T>(
         &mut self,
         id: BrokerId,
-        verb: impl FnOnce(&mut Quorum, Time, &Disk) -> T,
+        verb: impl FnOnce(&mut QuorumNode, Time, &TestLog) -> T,
     ) -> Option<T> {
         let now = self.now;
         let node = self.nodes.get_mut(&id).unwrap();
         let quorum = node.quorum.as_mut()?;
         let told = verb(quorum, now, &node.disk);
-        quorum.check();
-        let actions = quorum.actions();
-        if !self.carry_out(id, actions) {
+        quorum.check_invariants();
+        let actions = quorum.take_actions();
+        if !self.execute(id, actions) {
             return None;
         }
-        self.answer_held(id);
-        self.watch_patience(id);
+        self.complete_delayed_fetches(id);
+        self.check_leader_timeout(id);
         let node = self.nodes.get_mut(&id).unwrap();
-        let next = node.quorum.as_ref().and_then(Quorum::next_wakeup);
+        let next = node.quorum.as_ref().and_then(QuorumNode::next_wakeup);
         if let Some(at) = next
             && node.wake.is_none_or(|wake| at < wake)
         {
@@ -502,51 +503,59 @@ impl Network {
         Some(told)
     }
 
-    fn watch_patience(&mut self, id: BrokerId) {
+    fn check_leader_timeout(&mut self, id: BrokerId) {
         let node = &self.nodes[&id];
         let Some(quorum) = node.quorum.as_ref().filter(|quorum| quorum.is_leader()) else {
             return;
         };
         let patience_ms = quorum.config().fetch_timeout_ms * 3 / 2 + 1;
-        let heard = node.heard.iter().map(|(id, at)| (*at, *id)).collect();
+        let heard = node
+            .last_fetches
+            .iter()
+            .map(|(id, at)| (*at, *id))
+            .collect();
         let needed = self.majority() - 1;
-        if node.heard.len() >= needed {
-            self.watch.heard(id, self.now, &heard, needed, patience_ms);
+        if node.last_fetches.len() >= needed {
+            self.checker
+                .check_majority_contact(id, self.now, &heard, needed, patience_ms);
         }
     }
 
-    /// Carries actions out; false if the broker died meanwhile.
-    fn carry_out(&mut self, id: BrokerId, actions: Vec<Action>) -> bool {
-        let crashes = self.random.random_ratio(self.weather.midway_crashes, 1000);
+    /// Executes actions; returns false if the broker died meanwhile.
+    fn execute(&mut self, id: BrokerId, actions: Vec<QuorumAction>) -> bool {
+        let crashes = self
+            .random
+            .random_ratio(self.conditions.midway_crashes, 1000);
         let dies_at = self.random.random_range(0..=actions.len());
         for (at, action) in actions.into_iter().enumerate() {
             if crashes && at == dies_at {
-                self.watch.saw("power lost between actions");
+                self.checker.count_event("power lost between actions");
                 self.kill(id, true);
                 return false;
             }
-            self.say(|| format!("{id} {action:?}"));
+            self.log_trace(|| format!("{id} {action:?}"));
             match action {
-                Action::Persist(state) => self.node(id).disk.state = Some(state.encode()),
-                Action::Send { to, request } => self.send(id, to, request),
-                Action::Hangup { to, lane } => {
-                    self.connections.remove(&(id, to, lane));
-                    self.lost.remove(&(id, to, lane));
+                QuorumAction::Persist(state) => self.node(id).disk.state = Some(state.encode()),
+                QuorumAction::Send { to, request } => self.send(id, to, request),
+                QuorumAction::Disconnect { to, channel } => {
+                    self.connections.remove(&(id, to, channel));
+                    self.lost.remove(&(id, to, channel));
                 }
-                Action::LeaderChanged { .. } => {}
-                Action::BecameLeader { epoch, .. } => self.take_leadership(id, epoch),
-                Action::HighWatermark(to) => self.take_high_watermark(id, to),
+                QuorumAction::LeaderChanged { .. } => {}
+                QuorumAction::BecameLeader { epoch, .. } => self.take_leadership(id, epoch),
+                QuorumAction::HighWatermark(to) => self.take_high_watermark(id, to),
             }
         }
         self.alive(id)
     }
 
     fn take_leadership(&mut self, id: BrokerId, epoch: LeaderEpoch) {
-        self.watch.saw("elected");
-        self.watch.led(id, epoch, &self.nodes[&id].disk);
+        self.checker.count_event("elected");
+        self.checker
+            .check_new_leader(id, epoch, &self.nodes[&id].disk);
         let (now, voters) = (self.now, self.voters());
-        self.node(id).heard = voters.into_iter().map(|id| (id, now)).collect();
-        self.node(id).heard.remove(&id);
+        self.node(id).last_fetches = voters.into_iter().map(|id| (id, now)).collect();
+        self.node(id).last_fetches.remove(&id);
         self.append_entry(id, epoch);
     }
 
@@ -559,11 +568,12 @@ impl Network {
         };
         let before = node.high_watermark;
         let epoch = quorum.epoch();
-        self.watch.committed(id, epoch, before, to, &node.disk);
+        self.checker
+            .check_committed(id, epoch, before, to, &node.disk);
         if quorum.is_leader() {
             let disks = voters.iter().map(|voter| &self.nodes[voter].disk);
-            self.watch
-                .leader_committed(epoch, to, &node.disk, disks, majority);
+            self.checker
+                .check_leader_committed(epoch, to, &node.disk, disks, majority);
         }
         self.node(id).high_watermark = Some(to);
         self.snapshot_if_due(id);
@@ -571,7 +581,7 @@ impl Network {
 
     /// A broker makes a snapshot of what is committed and synced there.
     fn snapshot_if_due(&mut self, id: BrokerId) {
-        let Some(every) = self.weather.snapshot_every else {
+        let Some(every) = self.conditions.snapshot_every else {
             return;
         };
         let node = self.node(id);
@@ -582,7 +592,7 @@ impl Network {
         let last = node.disk.snapshot().map_or(Offset::ZERO, |id| id.end);
         if end.0 - last.0 >= every {
             node.disk.take_snapshot(end);
-            self.watch.saw("a snapshot was made");
+            self.checker.count_event("a snapshot was made");
         }
     }
 
@@ -592,8 +602,11 @@ impl Network {
 
     /// When a message arrives; `None` if it never does.
     fn arrival(&mut self, from: BrokerId, to: BrokerId) -> Option<Time> {
-        let at = self.later(self.weather.delay_us);
-        if self.random.random_ratio(self.weather.swallowed, 1000) {
+        let at = self.later(self.conditions.delay_us);
+        if self
+            .random
+            .random_ratio(self.conditions.dropped_per_mille, 1000)
+        {
             return None;
         }
         match self.link(from, to) {
@@ -605,95 +618,101 @@ impl Network {
 
     fn send(&mut self, from: BrokerId, to: BrokerId, request: QuorumRequest) {
         self.sent += 1;
-        let wire = (from, to, request.lane());
-        if self.lost.contains_key(&wire) {
+        let channel_key = (from, to, request.channel());
+        if self.lost.contains_key(&channel_key) {
             return;
         }
         let broken =
             !self.alive(to) || self.link(from, to) == Link::Cut || self.link(to, from) == Link::Cut;
         if broken {
-            self.connections.remove(&wire);
-            return self.lose(wire);
+            self.connections.remove(&channel_key);
+            return self.lose(channel_key);
         }
         self.number += 1;
         let fresh = self.number;
-        let connection = *self.connections.entry(wire).or_insert(fresh);
-        let request = if self.weather.encoded {
+        let connection = *self.connections.entry(channel_key).or_insert(fresh);
+        let request = if self.conditions.encoded {
             encoded(request)
         } else {
             request
         };
         if let Some(at) = self.arrival(from, to) {
-            self.push(at, Event::Asked(wire, connection, request));
+            self.push(at, Event::Request(channel_key, connection, request));
         }
     }
 
-    fn break_connection(&mut self, wire: Wire) {
-        if self.connections.remove(&wire).is_some() {
-            self.lose(wire);
+    fn break_connection(&mut self, channel_key: ChannelKey) {
+        if self.connections.remove(&channel_key).is_some() {
+            self.lose(channel_key);
         }
     }
 
-    fn lose(&mut self, wire: Wire) {
+    fn lose(&mut self, channel_key: ChannelKey) {
         let at = self.later((20, 400));
         self.number += 1;
-        self.lost.insert(wire, self.number);
-        self.push(at, Event::Lost(wire, self.number));
+        self.lost.insert(channel_key, self.number);
+        self.push(at, Event::Lost(channel_key, self.number));
     }
 
-    fn take_request(&mut self, wire: Wire, connection: u64, request: QuorumRequest) {
-        let id = wire.1;
+    fn take_request(&mut self, channel_key: ChannelKey, connection: u64, request: QuorumRequest) {
+        let id = channel_key.1;
         let answer = match request {
             QuorumRequest::Vote(request) => self
-                .verb(id, |quorum, now, disk| quorum.on_vote(now, disk, &request))
-                .map(Answer::Vote),
-            QuorumRequest::Begin(request) => self
-                .verb(id, |quorum, now, disk| {
+                .call(id, |quorum, now, disk| quorum.on_vote(now, disk, &request))
+                .map(QuorumResponse::Vote),
+            QuorumRequest::BeginEpoch(request) => self
+                .call(id, |quorum, now, disk| {
                     quorum.on_begin_quorum_epoch(now, disk, &request)
                 })
-                .map(Answer::Begin),
-            QuorumRequest::End(request) => self
-                .verb(id, |quorum, now, disk| {
+                .map(QuorumResponse::Begin),
+            QuorumRequest::EndEpoch(request) => self
+                .call(id, |quorum, now, disk| {
                     quorum.on_end_quorum_epoch(now, disk, &request)
                 })
-                .map(Answer::End),
+                .map(QuorumResponse::End),
             QuorumRequest::Fetch(request) => {
-                return self.take_fetch(wire, connection, &request);
+                return self.take_fetch(channel_key, connection, &request);
             }
-            QuorumRequest::Snapshot(request) => {
-                self.take_fetch_snapshot(id, &request).map(Answer::Snapshot)
-            }
+            QuorumRequest::Snapshot(request) => self
+                .take_fetch_snapshot(id, &request)
+                .map(QuorumResponse::Snapshot),
         };
         if let Some(answer) = answer {
-            self.reply(wire, connection, answer);
+            self.reply(channel_key, connection, answer);
         }
     }
 
-    fn take_fetch(&mut self, wire: Wire, connection: u64, request: &FetchRequest) {
-        let id = wire.1;
-        let asked = FetchAsked::from_request(request).unwrap();
-        let verdict = self.verb(id, |quorum, now, disk| quorum.on_fetch(now, disk, &asked));
+    fn take_fetch(&mut self, channel_key: ChannelKey, connection: u64, request: &FetchRequest) {
+        let id = channel_key.1;
+        let asked = QuorumFetchRequest::from_request(request).unwrap();
+        let verdict = self.call(id, |quorum, now, disk| quorum.on_fetch(now, disk, &asked));
         let Some(verdict) = verdict else {
             return;
         };
         let now = self.now;
-        if !matches!(verdict, FetchVerdict::Refused { .. })
-            && let Some(heard) = self.node(id).heard.get_mut(&asked.replica)
+        if !matches!(verdict, QuorumFetchDecision::Refused { .. })
+            && let Some(heard) = self.node(id).last_fetches.get_mut(&asked.replica)
         {
             *heard = now;
         }
-        if matches!(verdict, FetchVerdict::Read { news: false, .. }) {
+        if matches!(
+            verdict,
+            QuorumFetchDecision::Read {
+                has_updates: false,
+                ..
+            }
+        ) {
             let until = now.plus_ms(i64::from(request.max_wait_ms));
-            let life = self.nodes[&id].life;
-            self.node(id).held.push(Held {
-                wire,
+            let life = self.nodes[&id].incarnation;
+            self.node(id).delayed_fetches.push(DelayedFetch {
+                channel_key,
                 connection,
-                asked,
+                request: asked,
                 until,
             });
-            return self.push(until, Event::HeldEnough(id, life));
+            return self.push(until, Event::FetchWaitExpired(id, life));
         }
-        self.answer_fetch(wire, connection, verdict);
+        self.respond_to_fetch(channel_key, connection, verdict);
     }
 
     fn take_fetch_snapshot(
@@ -701,13 +720,13 @@ impl Network {
         id: BrokerId,
         request: &FetchSnapshotRequest,
     ) -> Option<FetchSnapshotResponse> {
-        let asked = SnapshotAsked::from_request(request).unwrap();
-        let verdict = self.verb(id, |quorum, now, disk| {
+        let asked = SnapshotChunkRequest::from_request(request).unwrap();
+        let verdict = self.call(id, |quorum, now, disk| {
             quorum.on_fetch_snapshot(now, disk, request.cluster_id.as_deref(), &asked)
         })?;
         let now = self.now;
-        if matches!(verdict, SnapshotVerdict::Read { .. })
-            && let Some(heard) = self.node(id).heard.get_mut(&asked.replica)
+        if matches!(verdict, SnapshotFetchDecision::Read { .. })
+            && let Some(heard) = self.node(id).last_fetches.get_mut(&asked.replica)
         {
             *heard = now;
         }
@@ -716,77 +735,88 @@ impl Network {
         let piece = whole.ok_or(ErrorCode::SnapshotNotFound).map(|whole| {
             let from = usize::try_from(asked.position).unwrap();
             let below = whole.len().min(from + most);
-            SnapshotPiece {
+            SnapshotChunk {
                 size: whole.len() as u64,
                 bytes: RecordRanges::from(whole.slice(from..below)),
             }
         });
-        Some(asked.response(id, verdict, piece))
+        Some(asked.to_response(id, verdict, piece))
     }
 
-    fn answer_fetch(&mut self, wire: Wire, connection: u64, verdict: FetchVerdict) {
+    fn respond_to_fetch(
+        &mut self,
+        channel_key: ChannelKey,
+        connection: u64,
+        verdict: QuorumFetchDecision,
+    ) {
         let most = self.random.random_range(1..64);
-        let disk = &self.nodes[&wire.1].disk;
+        let disk = &self.nodes[&channel_key.1].disk;
         let records = match verdict {
-            FetchVerdict::Read { from, .. } => disk.read(from, most),
+            QuorumFetchDecision::Read { from, .. } => disk.read(from, most),
             _ => Bytes::new(),
         };
-        let response = verdict.response(disk.start(), RecordRanges::from(records));
-        self.reply(wire, connection, Answer::Fetch(response));
+        let response = verdict.to_response(disk.start(), RecordRanges::from(records));
+        self.reply(channel_key, connection, QuorumResponse::Fetch(response));
     }
 
-    /// Answers held fetches for which there is news, or that waited long enough.
-    fn answer_held(&mut self, id: BrokerId) {
+    /// Completes delayed fetches that have updates or have waited long enough.
+    fn complete_delayed_fetches(&mut self, id: BrokerId) {
         let now = self.now;
         let node = self.nodes.get_mut(&id).unwrap();
-        let held = std::mem::take(&mut node.held);
+        let held = std::mem::take(&mut node.delayed_fetches);
         for fetch in held {
             let node = self.nodes.get_mut(&id).unwrap();
             let Some(quorum) = &node.quorum else {
                 return;
             };
-            let verdict = quorum.judge_fetch(&node.disk, &fetch.asked);
-            let quiet = matches!(verdict, FetchVerdict::Read { news: false, .. });
+            let verdict = quorum.evaluate_fetch(&node.disk, &fetch.request);
+            let quiet = matches!(
+                verdict,
+                QuorumFetchDecision::Read {
+                    has_updates: false,
+                    ..
+                }
+            );
             if quiet && fetch.until > now {
-                node.held.push(fetch);
+                node.delayed_fetches.push(fetch);
             } else {
-                self.answer_fetch(fetch.wire, fetch.connection, verdict);
+                self.respond_to_fetch(fetch.channel_key, fetch.connection, verdict);
             }
         }
     }
 
-    fn reply(&mut self, wire: Wire, connection: u64, answer: Answer) {
-        let answer = if self.weather.encoded {
-            answer_encoded(answer)
+    fn reply(&mut self, channel_key: ChannelKey, connection: u64, answer: QuorumResponse) {
+        let answer = if self.conditions.encoded {
+            response_encoded(answer)
         } else {
             answer
         };
-        if let Some(at) = self.arrival(wire.1, wire.0) {
-            self.push(at, Event::Answered(wire, connection, answer));
+        if let Some(at) = self.arrival(channel_key.1, channel_key.0) {
+            self.push(at, Event::Response(channel_key, connection, answer));
         }
     }
 
-    fn take_answer(&mut self, wire: Wire, answer: Answer) {
-        let (id, from, _) = wire;
+    fn take_response(&mut self, channel_key: ChannelKey, answer: QuorumResponse) {
+        let (id, from, _) = channel_key;
         match answer {
-            Answer::Vote(response) => {
-                self.verb(id, |quorum, now, disk| {
+            QuorumResponse::Vote(response) => {
+                self.call(id, |quorum, now, disk| {
                     quorum.on_vote_response(now, disk, from, &response)
                 });
             }
-            Answer::Begin(response) => {
-                self.verb(id, |quorum, now, disk| {
+            QuorumResponse::Begin(response) => {
+                self.call(id, |quorum, now, disk| {
                     quorum.on_begin_response(now, disk, from, &response)
                 });
             }
-            Answer::End(response) => {
-                self.verb(id, |quorum, now, disk| {
+            QuorumResponse::End(response) => {
+                self.call(id, |quorum, now, disk| {
                     quorum.on_end_response(now, disk, from, &response)
                 });
             }
-            Answer::Fetch(response) => {
-                let told = FetchTold::from_response(&response);
-                let step = self.verb(id, |quorum, now, disk| {
+            QuorumResponse::Fetch(response) => {
+                let told = QuorumFetchResponse::from_response(&response);
+                let step = self.call(id, |quorum, now, disk| {
                     quorum.on_fetch_response(now, disk, from, &told)
                 });
                 let records = response.responses.first();
@@ -796,9 +826,9 @@ impl Network {
                     self.take_step(id, step, records);
                 }
             }
-            Answer::Snapshot(response) => {
-                let told = SnapshotTold::from_response(&response);
-                let step = self.verb(id, |quorum, now, disk| {
+            QuorumResponse::Snapshot(response) => {
+                let told = SnapshotChunkResponse::from_response(&response);
+                let step = self.call(id, |quorum, now, disk| {
                     quorum.on_snapshot_response(now, disk, from, &told)
                 });
                 if let Some(step) = step {
@@ -812,30 +842,31 @@ impl Network {
         match step {
             FollowerStep::Nothing => return,
             FollowerStep::Append => self.node(id).disk.append_bytes(bytes),
-            FollowerStep::Keep {
+            FollowerStep::StoreSnapshotChunk {
                 id: snapshot,
                 position,
-                whole,
+                complete,
             } => {
                 self.keep(id, snapshot, position, &bytes);
-                if !whole {
+                if !complete {
                     return;
                 }
                 self.restore(id, snapshot);
             }
             FollowerStep::Truncate(at) => {
                 let node = &self.nodes[&id];
-                self.watch.cut(id, at, node.high_watermark, &node.disk);
+                self.checker
+                    .check_truncation(id, at, node.high_watermark, &node.disk);
                 self.node(id).disk.truncate(at);
             }
-            FollowerStep::Contradicted { .. } => {
+            FollowerStep::TruncatesCommitted { .. } => {
                 return self
-                    .watch
+                    .checker
                     .violated(format!("K2: {id} is to cut what is committed"));
             }
         }
         self.sync(id);
-        self.verb(id, |quorum, now, disk| quorum.on_log_changed(now, disk));
+        self.call(id, |quorum, now, disk| quorum.on_log_changed(now, disk));
     }
 
     /// Keeps a piece of a snapshot.
@@ -854,20 +885,22 @@ impl Network {
         let fails = self.random.random_ratio(1, 8);
         let (_, pieces) = std::mem::take(&mut self.node(id).pieces);
         if fails {
-            return self.watch.saw("a snapshot could not be put in place");
+            return self
+                .checker
+                .count_event("a snapshot could not be put in place");
         }
-        self.watch.saw("a snapshot was fetched");
+        self.checker.count_event("a snapshot was fetched");
         self.node(id).disk.restore(snapshot, pieces.freeze());
     }
 
     fn sync(&mut self, id: BrokerId) {
-        let at = self.later(self.weather.sync_us);
+        let at = self.later(self.conditions.sync_us);
         let node = self.node(id);
         if node.syncing || node.disk.synced == node.disk.log.len() {
             return;
         }
         node.syncing = true;
-        let (life, upto) = (node.life, node.disk.log.len());
+        let (life, upto) = (node.incarnation, node.disk.log.len());
         self.push(at, Event::Synced(id, life, upto));
     }
 
@@ -876,7 +909,7 @@ impl Network {
         node.syncing = false;
         node.disk.synced = upto.min(node.disk.log.len()).max(node.disk.synced);
         self.sync(id);
-        self.verb(id, |quorum, now, disk| quorum.on_log_changed(now, disk));
+        self.call(id, |quorum, now, disk| quorum.on_log_changed(now, disk));
     }
 
     /// Whether everybody alive follows one leader and has committed everything it has.
@@ -885,7 +918,7 @@ impl Network {
             return false;
         };
         let leading = &self.nodes[&leader];
-        let epoch = leading.quorum.as_ref().map(Quorum::epoch);
+        let epoch = leading.quorum.as_ref().map(QuorumNode::epoch);
         self.nodes
             .values()
             .filter_map(|node| Some((node, node.quorum.as_ref()?)))
@@ -899,19 +932,19 @@ impl Network {
 }
 
 impl Node {
-    fn new(disk: Disk) -> Node {
+    fn new(disk: TestLog) -> Node {
         Node {
             quorum: None,
             disk,
-            life: 0,
+            incarnation: 0,
             high_watermark: None,
-            held: Vec::new(),
+            delayed_fetches: Vec::new(),
             pieces: Default::default(),
             paused: None,
             wake: None,
             syncing: false,
             stopping: false,
-            heard: BTreeMap::new(),
+            last_fetches: BTreeMap::new(),
         }
     }
 
@@ -927,12 +960,12 @@ fn encoded(request: QuorumRequest) -> QuorumRequest {
         QuorumRequest::Vote(r) => {
             QuorumRequest::Vote(through_bytes!(r, m::vote::VoteRequest, version))
         }
-        QuorumRequest::Begin(r) => QuorumRequest::Begin(through_bytes!(
+        QuorumRequest::BeginEpoch(r) => QuorumRequest::BeginEpoch(through_bytes!(
             r,
             m::begin_quorum_epoch::BeginQuorumEpochRequest,
             version
         )),
-        QuorumRequest::End(r) => QuorumRequest::End(through_bytes!(
+        QuorumRequest::EndEpoch(r) => QuorumRequest::EndEpoch(through_bytes!(
             r,
             m::end_quorum_epoch::EndQuorumEpochRequest,
             version
@@ -944,12 +977,16 @@ fn encoded(request: QuorumRequest) -> QuorumRequest {
     }
 }
 
-fn answer_encoded(answer: Answer) -> Answer {
+fn response_encoded(answer: QuorumResponse) -> QuorumResponse {
     match answer {
-        Answer::Vote(r) => Answer::Vote(through_bytes!(r, VoteResponse, 2)),
-        Answer::Begin(r) => Answer::Begin(through_bytes!(r, BeginQuorumEpochResponse, 1)),
-        Answer::End(r) => Answer::End(through_bytes!(r, EndQuorumEpochResponse, 1)),
-        Answer::Fetch(r) => Answer::Fetch(through_bytes!(r, FetchResponse, 18)),
-        Answer::Snapshot(r) => Answer::Snapshot(through_bytes!(r, FetchSnapshotResponse, 1)),
+        QuorumResponse::Vote(r) => QuorumResponse::Vote(through_bytes!(r, VoteResponse, 2)),
+        QuorumResponse::Begin(r) => {
+            QuorumResponse::Begin(through_bytes!(r, BeginQuorumEpochResponse, 1))
+        }
+        QuorumResponse::End(r) => QuorumResponse::End(through_bytes!(r, EndQuorumEpochResponse, 1)),
+        QuorumResponse::Fetch(r) => QuorumResponse::Fetch(through_bytes!(r, FetchResponse, 18)),
+        QuorumResponse::Snapshot(r) => {
+            QuorumResponse::Snapshot(through_bytes!(r, FetchSnapshotResponse, 1))
+        }
     }
 }

@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
-use super::faults::{SETTLE_MS, TROUBLE_MS, carry_out, schedule, weather};
+use super::faults::{FAULT_PHASE_MS, SETTLE_MS, execute, random_conditions, schedule};
 use super::network::Network;
 
 /// Seeds of a plain test run; `KLAR_QUORUM_SEEDS` asks for more, `KLAR_QUORUM_FROM` for others.
@@ -31,7 +31,7 @@ pub fn run(seed: u64) -> Outcome {
 
 fn run_unguarded(seed: u64) -> Outcome {
     let mut random = SmallRng::seed_from_u64(seed);
-    let weather = weather(&mut random);
+    let weather = random_conditions(&mut random);
     let brokers = weather.voters + weather.observers;
     let mut network = Network::new(seed ^ 0x5eed, weather);
     network.start_all();
@@ -39,20 +39,20 @@ fn run_unguarded(seed: u64) -> Outcome {
     for (number, (at, _)) in steps.iter().enumerate() {
         network.plan(*at, number);
     }
-    let until = network.now.plus_ms(TROUBLE_MS + 1_000);
+    let until = network.now.plus_ms(FAULT_PHASE_MS + 1_000);
     network.run(until, &mut |network, number| {
-        carry_out(network, steps[number].1)
+        execute(network, steps[number].1)
     });
     network.restart_the_resigned();
     network.heal();
     let settled = network.run_until(SETTLE_MS, Network::is_settled);
-    if let Some(violation) = network.watch.violation {
+    if let Some(violation) = network.checker.violation {
         return Err(violation);
     }
     if settled.is_none() {
         return Err(format!("not settled {SETTLE_MS} ms after the last fault"));
     }
-    Ok(network.watch.sometimes)
+    Ok(network.checker.sometimes)
 }
 
 #[test]

@@ -14,11 +14,11 @@ const TIMEOUT_MS: i32 = 60_000;
 const OLD: i16 = 0;
 
 /// A shard, the time, and everything it ever wrote.
-pub(super) struct World {
-    pub shard: Shard,
+pub(super) struct TxnFixture {
+    pub shard: TxnShard,
     pub now: Time,
-    pub written: Vec<Record>,
-    pub news: Vec<News>,
+    pub written: Vec<TxnRecord>,
+    pub events: Vec<TxnNotice>,
     /// Decided transactions whose markers nobody has sent yet.
     pub decided: Vec<String>,
     next_id: i64,
@@ -33,108 +33,124 @@ pub(super) fn config() -> Arc<TransactionConfig> {
     })
 }
 
-pub(super) fn begins() -> Init {
-    Init {
+pub(super) fn init_params() -> InitProducerParams {
+    InitProducerParams {
         timeout_ms: TIMEOUT_MS,
-        was: None,
+        previous: None,
         two_phase_commit: false,
         next_epoch_may_be_used: false,
     }
 }
 
-pub(super) fn partition(index: i32) -> Partitions {
-    Partitions::from([("t".to_owned(), [index].into())])
+pub(super) fn partition(index: i32) -> TxnPartitions {
+    TxnPartitions::from([("t".to_owned(), [index].into())])
 }
 
-impl World {
-    pub fn new() -> World {
+impl TxnFixture {
+    pub fn new() -> TxnFixture {
         let now = Time::from_ms(1_000_000);
-        let mut shard = Shard::new(config());
-        shard.begin(now);
-        World {
+        let mut shard = TxnShard::new(config());
+        shard.activate(now);
+        TxnFixture {
             shard,
             now,
             written: Vec::new(),
-            news: Vec::new(),
+            events: Vec::new(),
             decided: Vec::new(),
             next_id: 100,
         }
     }
 
-    /// Carries a verb out, with a producer id at hand.
-    pub fn call<T>(&mut self, verb: impl FnOnce(&mut Shard, &mut Turn, &Caller) -> T) -> T {
-        let caller = Caller {
+    /// Runs an operation with a spare producer id.
+    pub fn call<T>(
+        &mut self,
+        operation: impl FnOnce(&mut TxnShard, &mut TxnOutput, &TxnCaller) -> T,
+    ) -> T {
+        let caller = TxnCaller {
             now: self.now,
             client_id: "app",
-            spare: Some(ProducerId(self.next_id)),
+            spare_producer_id: Some(ProducerId(self.next_id)),
         };
-        let mut turn = Turn::default();
-        let result = verb(&mut self.shard, &mut turn, &caller);
-        self.take(turn);
+        let mut output = TxnOutput::default();
+        let result = operation(&mut self.shard, &mut output, &caller);
+        self.record_output(output);
         result
     }
 
-    pub fn take(&mut self, turn: Turn) {
-        self.next_id += i64::from(turn.took_spare);
-        self.written.extend(turn.records);
-        self.news.extend(turn.news);
-        self.decided.extend(turn.decided);
-        self.shard.check();
+    pub fn record_output(&mut self, output: TxnOutput) {
+        self.next_id += i64::from(output.took_spare);
+        self.written.extend(output.records);
+        self.events.extend(output.events);
+        self.decided.extend(output.decided);
+        self.shard.check_invariants();
     }
 
-    pub fn init(&mut self) -> Result<Producer, Refusal> {
-        self.call(|shard, turn, caller| shard.init(turn, caller, "x", begins()))
+    pub fn init(&mut self) -> Result<TxnProducer, TxnError> {
+        self.call(|shard, output, caller| {
+            shard.init_producer_id(output, caller, "x", init_params())
+        })
     }
 
-    pub fn init_after(&mut self, was: Producer) -> Result<Producer, Refusal> {
-        let init = Init {
-            was: Some(was),
-            ..begins()
+    pub fn init_after(&mut self, was: TxnProducer) -> Result<TxnProducer, TxnError> {
+        let init = InitProducerParams {
+            previous: Some(was),
+            ..init_params()
         };
-        self.call(|shard, turn, caller| shard.init(turn, caller, "x", init))
+        self.call(|shard, output, caller| shard.init_producer_id(output, caller, "x", init))
     }
 
-    pub fn add(&mut self, by: Producer, index: i32, version: i16) -> Result<(), Refusal> {
+    pub fn add(&mut self, by: TxnProducer, index: i32, version: i16) -> Result<(), TxnError> {
         let partitions = partition(index);
-        self.call(|shard, turn, caller| shard.add(turn, caller, ("x", by), &partitions, version))
+        self.call(|shard, output, caller| {
+            shard.add_partitions(output, caller, ("x", by), &partitions, version)
+        })
     }
 
-    pub fn end(&mut self, by: Producer, commits: bool, version: i16) -> Result<Producer, Refusal> {
-        self.call(|shard, turn, caller| shard.end(turn, caller, ("x", by), commits, version))
+    pub fn end(
+        &mut self,
+        by: TxnProducer,
+        commits: bool,
+        version: i16,
+    ) -> Result<TxnProducer, TxnError> {
+        self.call(|shard, output, caller| {
+            shard.end_transaction(output, caller, ("x", by), commits, version)
+        })
     }
 
     /// Every partition has the markers of what is decided.
     pub fn complete(&mut self) {
         for id in std::mem::take(&mut self.decided) {
-            self.call(|shard, turn, caller| shard.complete(turn, caller.now, &id));
+            self.call(|shard, output, caller| shard.complete(output, caller.now, &id));
         }
     }
 
-    pub fn pass_ms(&mut self, ms: i64) {
+    pub fn advance_ms(&mut self, ms: i64) {
         self.now = self.now.plus_ms(ms);
-        self.call(|shard, turn, caller| shard.on_tick(turn, caller.now, caller.spare));
+        self.call(|shard, output, caller| {
+            shard.on_tick(output, caller.now, caller.spare_producer_id)
+        });
     }
 
-    pub fn state(&self) -> TransactionState {
+    pub fn state(&self) -> TxnState {
         self.shard.ids()["x"].transaction.state
     }
 
     /// Another coordinator reads what this one wrote.
-    pub fn move_on(&mut self) {
-        self.shard = Shard::new(config());
+    pub fn replace_coordinator(&mut self) {
+        self.shard = TxnShard::new(config());
         for record in &self.written {
             let (key, value) = record.encode().unwrap();
-            let read = Record::decode(&key, value.as_deref()).unwrap().unwrap();
+            let read = TxnRecord::decode(&key, value.as_deref()).unwrap().unwrap();
             self.shard.apply(&read);
         }
-        self.shard.begin(self.now);
+        self.shard.activate(self.now);
         self.decided = self.shard.ending().map(str::to_owned).collect();
-        self.shard.check();
+        self.shard.check_invariants();
     }
 }
 
-pub(super) fn producer(id: i64, epoch: i16) -> Producer {
-    Producer {
+pub(super) fn producer(id: i64, epoch: i16) -> TxnProducer {
+    TxnProducer {
         id: ProducerId(id),
         epoch: ProducerEpoch(epoch),
     }
@@ -142,181 +158,205 @@ pub(super) fn producer(id: i64, epoch: i16) -> Producer {
 
 #[test]
 fn a_transaction_commits_and_its_producer_goes_on_with_a_new_epoch() {
-    let mut world = World::new();
-    let first = world.init().unwrap();
+    let mut fixture = TxnFixture::new();
+    let first = fixture.init().unwrap();
     assert_eq!(first, producer(100, 0));
-    assert_eq!(world.add(first, 0, BUMPS_EPOCHS), Ok(()));
-    assert_eq!(world.add(first, 1, BUMPS_EPOCHS), Ok(()));
-    let second = world.end(first, true, BUMPS_EPOCHS).unwrap();
+    assert_eq!(fixture.add(first, 0, EPOCH_BUMP_VERSION), Ok(()));
+    assert_eq!(fixture.add(first, 1, EPOCH_BUMP_VERSION), Ok(()));
+    let second = fixture.end(first, true, EPOCH_BUMP_VERSION).unwrap();
     assert_eq!(second, producer(100, 1));
-    assert_eq!(world.state(), TransactionState::PrepareCommit);
+    assert_eq!(fixture.state(), TxnState::PrepareCommit);
     assert_eq!(
-        world.add(second, 0, BUMPS_EPOCHS),
-        Err(Refusal::StillEnding)
+        fixture.add(second, 0, EPOCH_BUMP_VERSION),
+        Err(TxnError::ConcurrentTransactions)
     );
-    world.complete();
-    assert_eq!(world.state(), TransactionState::CompleteCommit);
-    assert_eq!(world.add(first, 0, BUMPS_EPOCHS), Err(Refusal::Fenced));
-    assert_eq!(world.add(second, 0, BUMPS_EPOCHS), Ok(()));
+    fixture.complete();
+    assert_eq!(fixture.state(), TxnState::CompleteCommit);
+    assert_eq!(
+        fixture.add(first, 0, EPOCH_BUMP_VERSION),
+        Err(TxnError::Fenced)
+    );
+    assert_eq!(fixture.add(second, 0, EPOCH_BUMP_VERSION), Ok(()));
 }
 
 #[test]
 fn an_old_client_keeps_its_epoch() {
-    let mut world = World::new();
-    let by = world.init().unwrap();
-    assert_eq!(world.end(by, true, OLD), Err(Refusal::InvalidState));
+    let mut fixture = TxnFixture::new();
+    let by = fixture.init().unwrap();
+    assert_eq!(fixture.end(by, true, OLD), Err(TxnError::InvalidState));
     for commits in [true, false] {
-        assert_eq!(world.add(by, 0, OLD), Ok(()));
-        assert_eq!(world.end(by, commits, OLD), Ok(by));
-        assert_eq!(world.end(by, commits, OLD), Err(Refusal::StillEnding));
-        world.complete();
-        // Its answer was lost.
-        assert_eq!(world.end(by, commits, OLD), Ok(by));
-        assert_eq!(world.end(by, !commits, OLD), Err(Refusal::InvalidState));
+        assert_eq!(fixture.add(by, 0, OLD), Ok(()));
+        assert_eq!(fixture.end(by, commits, OLD), Ok(by));
+        assert_eq!(
+            fixture.end(by, commits, OLD),
+            Err(TxnError::ConcurrentTransactions)
+        );
+        fixture.complete();
+        // Its response was lost.
+        assert_eq!(fixture.end(by, commits, OLD), Ok(by));
+        assert_eq!(fixture.end(by, !commits, OLD), Err(TxnError::InvalidState));
     }
 }
 
 #[test]
 fn a_transaction_that_is_open_for_too_long_is_aborted_and_its_producer_fenced() {
-    let mut world = World::new();
-    let by = world.init().unwrap();
-    world.add(by, 0, OLD).unwrap();
-    world.pass_ms(i64::from(TIMEOUT_MS) - 1);
-    assert_eq!(world.state(), TransactionState::Ongoing);
-    world.pass_ms(1);
-    assert_eq!(world.state(), TransactionState::PrepareAbort);
+    let mut fixture = TxnFixture::new();
+    let by = fixture.init().unwrap();
+    fixture.add(by, 0, OLD).unwrap();
+    fixture.advance_ms(i64::from(TIMEOUT_MS) - 1);
+    assert_eq!(fixture.state(), TxnState::Ongoing);
+    fixture.advance_ms(1);
+    assert_eq!(fixture.state(), TxnState::PrepareAbort);
     assert!(matches!(
-        world.news[..],
-        [News::TimedOut { partitions: 1, .. }]
+        fixture.events[..],
+        [TxnNotice::TimedOut { partitions: 1, .. }]
     ));
-    world.complete();
-    assert_eq!(world.end(by, true, OLD), Err(Refusal::Fenced));
-    assert_eq!(world.add(by, 0, OLD), Err(Refusal::Fenced));
+    fixture.complete();
+    assert_eq!(fixture.end(by, true, OLD), Err(TxnError::Fenced));
+    assert_eq!(fixture.add(by, 0, OLD), Err(TxnError::Fenced));
 }
 
 #[test]
 fn another_producer_takes_over_once_the_open_transaction_is_aborted() {
-    let mut world = World::new();
-    let old = world.init().unwrap();
-    world.add(old, 0, BUMPS_EPOCHS).unwrap();
-    assert_eq!(world.init(), Err(Refusal::StillEnding));
-    assert_eq!(world.init(), Err(Refusal::StillEnding));
-    world.complete();
-    let new = world.init().unwrap();
+    let mut fixture = TxnFixture::new();
+    let old = fixture.init().unwrap();
+    fixture.add(old, 0, EPOCH_BUMP_VERSION).unwrap();
+    assert_eq!(fixture.init(), Err(TxnError::ConcurrentTransactions));
+    assert_eq!(fixture.init(), Err(TxnError::ConcurrentTransactions));
+    fixture.complete();
+    let new = fixture.init().unwrap();
     assert_eq!(new, producer(100, 2));
-    let fenced = News::Fenced {
+    let fenced = TxnNotice::Fenced {
         transactional_id: "x".to_owned(),
         producer_id: old.id,
         epoch: new.epoch,
         partitions: 1,
     };
-    assert_eq!(world.news, [fenced], "it is reported once");
-    assert_eq!(world.add(old, 0, BUMPS_EPOCHS), Err(Refusal::Fenced));
-    let late = world.end(old, true, BUMPS_EPOCHS);
-    assert_eq!(late, Err(Refusal::Fenced));
+    assert_eq!(fixture.events, [fenced], "it is reported once");
+    assert_eq!(
+        fixture.add(old, 0, EPOCH_BUMP_VERSION),
+        Err(TxnError::Fenced)
+    );
+    let late = fixture.end(old, true, EPOCH_BUMP_VERSION);
+    assert_eq!(late, Err(TxnError::Fenced));
 }
 
 #[test]
 fn an_id_expires_only_when_nothing_of_it_is_open() {
-    let mut world = World::new();
-    let by = world.init().unwrap();
-    world.add(by, 0, BUMPS_EPOCHS).unwrap();
-    world.end(by, true, BUMPS_EPOCHS).unwrap();
-    world.pass_ms(2_000_000);
-    assert_eq!(world.state(), TransactionState::PrepareCommit);
-    world.complete();
-    world.pass_ms(999_000);
-    assert_eq!(world.state(), TransactionState::CompleteCommit);
-    world.pass_ms(1_000);
-    assert!(world.shard.ids().is_empty());
-    world.move_on();
-    assert!(world.shard.ids().is_empty());
+    let mut fixture = TxnFixture::new();
+    let by = fixture.init().unwrap();
+    fixture.add(by, 0, EPOCH_BUMP_VERSION).unwrap();
+    fixture.end(by, true, EPOCH_BUMP_VERSION).unwrap();
+    fixture.advance_ms(2_000_000);
+    assert_eq!(fixture.state(), TxnState::PrepareCommit);
+    fixture.complete();
+    fixture.advance_ms(999_000);
+    assert_eq!(fixture.state(), TxnState::CompleteCommit);
+    fixture.advance_ms(1_000);
+    assert!(fixture.shard.ids().is_empty());
+    fixture.replace_coordinator();
+    assert!(fixture.shard.ids().is_empty());
 }
 
 #[test]
 fn the_next_coordinator_finishes_what_was_decided() {
-    let mut world = World::new();
-    let by = world.init().unwrap();
-    world.add(by, 3, BUMPS_EPOCHS).unwrap();
-    let next = world.end(by, true, BUMPS_EPOCHS).unwrap();
-    world.move_on();
-    assert_eq!(world.decided, ["x"]);
-    let known = &world.shard.ids()["x"].transaction;
+    let mut fixture = TxnFixture::new();
+    let by = fixture.init().unwrap();
+    fixture.add(by, 3, EPOCH_BUMP_VERSION).unwrap();
+    let next = fixture.end(by, true, EPOCH_BUMP_VERSION).unwrap();
+    fixture.replace_coordinator();
+    assert_eq!(fixture.decided, ["x"]);
+    let known = &fixture.shard.ids()["x"].transaction;
     assert_eq!(known.partitions, partition(3));
     assert_eq!(known.producer, next, "the markers have the new epoch");
-    world.complete();
-    assert_eq!(world.end(by, true, BUMPS_EPOCHS), Ok(next), "asked again");
-    world.move_on();
-    assert!(world.decided.is_empty());
-    assert_eq!(world.add(next, 0, BUMPS_EPOCHS), Ok(()));
+    fixture.complete();
+    assert_eq!(
+        fixture.end(by, true, EPOCH_BUMP_VERSION),
+        Ok(next),
+        "asked again"
+    );
+    fixture.replace_coordinator();
+    assert!(fixture.decided.is_empty());
+    assert_eq!(fixture.add(next, 0, EPOCH_BUMP_VERSION), Ok(()));
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
-    let mut world = World::new();
-    let init = |timeout_ms, two_phase_commit| Init {
+fn invalid_requests_are_rejected() {
+    let mut fixture = TxnFixture::new();
+    let init = |timeout_ms, two_phase_commit| InitProducerParams {
         timeout_ms,
         two_phase_commit,
-        ..begins()
+        ..init_params()
     };
     for (id, init, refusal) in [
-        ("", begins(), Refusal::InvalidId),
-        ("x", init(0, false), Refusal::InvalidTimeout),
-        ("x", init(900_001, false), Refusal::InvalidTimeout),
-        ("x", init(1, true), Refusal::TwoPhaseDisabled),
+        ("", init_params(), TxnError::InvalidId),
+        ("x", init(0, false), TxnError::InvalidTimeout),
+        ("x", init(900_001, false), TxnError::InvalidTimeout),
+        ("x", init(1, true), TxnError::TwoPhaseDisabled),
     ] {
-        let begun = world.call(|shard, turn, caller| shard.init(turn, caller, id, init));
+        let begun =
+            fixture.call(|shard, output, caller| shard.init_producer_id(output, caller, id, init));
         assert_eq!(begun, Err(refusal));
     }
     let nobody = producer(1, 0);
-    assert_eq!(world.add(nobody, 0, OLD), Err(Refusal::NotItsProducer));
-    let by = world.init().unwrap();
+    assert_eq!(
+        fixture.add(nobody, 0, OLD),
+        Err(TxnError::InvalidProducerIdMapping)
+    );
+    let by = fixture.init().unwrap();
     let stranger = producer(by.id.0 + 1, 0);
-    assert_eq!(world.end(stranger, true, OLD), Err(Refusal::NotItsProducer));
-    assert!(world.written.len() == 1);
+    assert_eq!(
+        fixture.end(stranger, true, OLD),
+        Err(TxnError::InvalidProducerIdMapping)
+    );
+    assert!(fixture.written.len() == 1);
 }
 
 #[test]
-fn a_marker_that_was_on_its_way_when_its_decision_was_read_anew_counts() {
-    let mut world = World::new();
-    let by = world.init().unwrap();
-    world.add(by, 3, BUMPS_EPOCHS).unwrap();
-    world.end(by, true, BUMPS_EPOCHS).unwrap();
-    let decided = world.shard.ids()["x"].transaction.clone();
+fn a_marker_in_flight_during_a_reload_still_counts() {
+    let mut fixture = TxnFixture::new();
+    let by = fixture.init().unwrap();
+    fixture.add(by, 3, EPOCH_BUMP_VERSION).unwrap();
+    fixture.end(by, true, EPOCH_BUMP_VERSION).unwrap();
+    let decided = fixture.shard.ids()["x"].transaction.clone();
     let (epoch, leader) = (klar_base::ids::LeaderEpoch(1), klar_base::ids::BrokerId(2));
-    let mut markers = Markers::default();
-    let led = |_: &Target| Led::By(leader);
+    let mut markers = MarkerQueue::default();
+    let led = |_: &MarkerTarget| MarkerDestination::Leader(leader);
     markers.add(0, epoch, "x", &decided);
-    let sent = markers.take_due(world.now, led, |_| true);
+    let sent = markers.take_due(fixture.now, led, |_| true);
     let marker = &sent[&leader][0];
     assert_eq!((marker.commits, marker.targets.len()), (true, 1));
     markers.forget(0);
     markers.add(0, epoch, "x", &decided);
     markers.on_written(marker, &marker.targets[0]);
-    markers.check();
-    assert!(markers.take_due(world.now, led, |_| true).is_empty());
+    markers.check_invariants();
+    assert!(markers.take_due(fixture.now, led, |_| true).is_empty());
     assert_eq!(markers.take_ended(|_| true)[&0], ["x"]);
 }
 
 #[test]
 fn a_deleted_topic_needs_no_marker_and_a_partition_without_a_leader_waits_for_one() {
-    let mut world = World::new();
-    let by = world.init().unwrap();
-    world.add(by, 3, BUMPS_EPOCHS).unwrap();
-    world.end(by, false, BUMPS_EPOCHS).unwrap();
-    let decided = world.shard.ids()["x"].transaction.clone();
-    let mut markers = Markers::default();
+    let mut fixture = TxnFixture::new();
+    let by = fixture.init().unwrap();
+    fixture.add(by, 3, EPOCH_BUMP_VERSION).unwrap();
+    fixture.end(by, false, EPOCH_BUMP_VERSION).unwrap();
+    let decided = fixture.shard.ids()["x"].transaction.clone();
+    let mut markers = MarkerQueue::default();
     markers.add(0, klar_base::ids::LeaderEpoch(1), "x", &decided);
-    let now = world.now;
+    let now = fixture.now;
     assert!(
         markers
-            .take_due(now, |_| Led::ByNobody, |_| true)
+            .take_due(now, |_| MarkerDestination::NoLeader, |_| true)
             .is_empty()
     );
     assert!(!markers.has_ended());
     let again = markers.next_wakeup().unwrap();
     assert!(again > now);
-    assert!(markers.take_due(again, |_| Led::Gone, |_| true).is_empty());
-    markers.check();
+    assert!(
+        markers
+            .take_due(again, |_| MarkerDestination::TopicDeleted, |_| true)
+            .is_empty()
+    );
+    markers.check_invariants();
     assert_eq!(markers.take_ended(|_| true)[&0], ["x"]);
 }

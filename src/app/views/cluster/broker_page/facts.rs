@@ -3,42 +3,50 @@
 use egui::{Align, Layout as Place, RichText, Role, Ui, WidgetInfo, vec2};
 use klar_inspect::BrokerSnapshot;
 
-use super::super::head;
-use crate::inspector::broker::{in_cluster, no_log_dir, state};
-use crate::query::links::{Link, Look};
-use crate::query::replicas::{state_since, state_word};
-use crate::scene::Scene;
-use crate::state::Selection;
-use crate::theme::{Theme, size, space};
+use super::super::card_header;
+use crate::inspector::broker::{add_cluster_facts, no_log_dir_text, state_label};
+use crate::query::links::{BrokerPairLink, LinkAppearance};
+use crate::query::replicas::{broker_state_label, state_since};
+use crate::state::SelectedItem;
+use crate::theme::{ColorTheme, size, space};
+use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
-/// What the three columns have of the width.
-const SHARES: [f32; 3] = [0.33, 0.37, 0.3];
-/// With less room the first two stand above each other, points.
-const THREE_FROM: f32 = 700.0;
-/// What those two have of the width then.
+/// The share of the width that each of the three columns gets.
+const COLUMN_SHARES: [f32; 3] = [0.33, 0.37, 0.3];
+/// Below this width, in points, the first two columns are stacked.
+const THREE_COLUMNS_MIN_WIDTH: f32 = 700.0;
+/// The share of the width that the two stacked columns get.
 const STACKED_SHARE: f32 = 0.62;
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot) {
-    let several = scene.picture.brokers.len() > 1;
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnapshot) {
+    let several = view.snapshot.brokers.len() > 1;
     let room = ui.available_width() - 2.0 * space::L;
     ui.horizontal_top(|ui| {
         ui.spacing_mut().item_spacing.x = space::L;
-        if room < THREE_FROM {
+        if room < THREE_COLUMNS_MIN_WIDTH {
             column(ui, room * STACKED_SHARE, |ui| {
-                to_cluster(ui, scene, broker);
+                draw_cluster_facts(ui, view, broker);
                 ui.add_space(space::XS);
-                by_itself(ui, scene, broker);
+                draw_local_facts(ui, view, broker);
             });
             if several {
-                column(ui, ui.available_width(), |ui| others(ui, scene, broker));
+                column(ui, ui.available_width(), |ui| {
+                    draw_peer_links(ui, view, broker)
+                });
             }
             return;
         }
-        column(ui, room * SHARES[0], |ui| to_cluster(ui, scene, broker));
-        column(ui, room * SHARES[1], |ui| by_itself(ui, scene, broker));
+        column(ui, room * COLUMN_SHARES[0], |ui| {
+            draw_cluster_facts(ui, view, broker)
+        });
+        column(ui, room * COLUMN_SHARES[1], |ui| {
+            draw_local_facts(ui, view, broker)
+        });
         if several {
-            column(ui, room * SHARES[2], |ui| others(ui, scene, broker));
+            column(ui, room * COLUMN_SHARES[2], |ui| {
+                draw_peer_links(ui, view, broker)
+            });
         }
     });
 }
@@ -52,31 +60,33 @@ fn column(ui: &mut Ui, width: f32, content: impl FnOnce(&mut Ui)) {
     });
 }
 
-/// Its state, since when, and its part in the cluster.
-fn to_cluster(ui: &mut Ui, scene: &Scene<'_>, broker: &BrokerSnapshot) {
-    let theme = Theme::of(ui);
+/// Draws the broker's state, when it entered that state, and its role in the cluster.
+fn draw_cluster_facts(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnapshot) {
+    let theme = ColorTheme::of(ui);
     widgets::heading(ui, "In the cluster");
-    widgets::facts(ui, |facts| {
-        let (words, color) = state(&broker.state, theme);
-        facts.coloured("State", words, color);
-        if let Some(since) = state_since(scene.picture, broker) {
-            facts.mono("Since", &format::short_moment(scene.now, since.as_ms()));
+    widgets::property_list(ui, |facts| {
+        let (text, color) = state_label(&broker.state, theme);
+        facts.coloured("State", text, color);
+        if let Some(since) = state_since(view.snapshot, broker) {
+            facts.mono("Since", &format::short_moment(view.now, since.as_ms()));
         }
-        if scene.picture.brokers.len() > 1 {
-            in_cluster(facts, scene.picture, broker, theme);
+        if view.snapshot.brokers.len() > 1 {
+            add_cluster_facts(facts, view.snapshot, broker, theme);
         }
     });
 }
 
-/// Where it listens and where its logs lie.
-fn by_itself(ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot) {
+/// Draws the broker's listeners and its log directory.
+fn draw_local_facts(ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnapshot) {
     let address = format!("{}:{}", broker.host, broker.port);
     let mut copied = false;
     widgets::heading(ui, "By itself");
-    widgets::facts(ui, |facts| {
-        facts.custom("Listens on", |ui| copied = with_copy(ui, &address));
-        let others = scene
-            .picture
+    widgets::property_list(ui, |facts| {
+        facts.custom("Listens on", |ui| {
+            copied = draw_copyable_address(ui, &address)
+        });
+        let others = view
+            .snapshot
             .listeners
             .iter()
             .filter(|l| !l.between_brokers);
@@ -87,21 +97,21 @@ fn by_itself(ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot) {
                 facts.mono(&listener.name, &address);
             }
         }
-        let dir = scene.picture.log_dir(broker.id);
+        let dir = view.snapshot.log_dir(broker.id);
         match dir {
             Some(dir) => facts.path("Log directory", &dir),
-            None => facts.text("Log directory", no_log_dir(scene.picture.durability)),
+            None => facts.text("Log directory", no_log_dir_text(view.snapshot.durability)),
         }
         facts.mono("Log size", &format::bytes(broker.log_bytes));
         facts.one_line("Last start", &broker.recovery);
     });
     if copied {
-        scene.copy(address, "Address copied");
+        view.copy(address, "Address copied");
     }
 }
 
-/// An address with a way to copy it; true when that was taken.
-fn with_copy(ui: &mut Ui, address: &str) -> bool {
+/// Draws an address with a copy link. Returns true if the link was clicked.
+fn draw_copyable_address(ui: &mut Ui, address: &str) -> bool {
     ui.spacing_mut().interact_size.y = 0.0;
     ui.spacing_mut().button_padding.y = 0.0;
     let line = ui.horizontal(|ui| {
@@ -113,46 +123,50 @@ fn with_copy(ui: &mut Ui, address: &str) -> bool {
     line.inner
 }
 
-/// The other brokers, each with its state and what its link to this one lets through.
-fn others(ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot) {
-    let picture = scene.picture.clone();
+/// Draws the other brokers, each with its state and the condition of its link to this broker.
+fn draw_peer_links(ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnapshot) {
+    let snapshot = view.snapshot.clone();
     widgets::heading(ui, "Links to the others");
     let spacing = ui.spacing_mut();
     (spacing.item_spacing.y, spacing.button_padding.y) = (0.0, 0.0);
     spacing.interact_size.y = 0.0;
     let row = vec2(ui.available_width(), size::LINK_ROW);
-    for other in picture.brokers.iter().filter(|other| other.id != broker.id) {
+    for other in snapshot
+        .brokers
+        .iter()
+        .filter(|other| other.id != broker.id)
+    {
         let left_to_right = Place::left_to_right(Align::Center);
         ui.allocate_ui_with_layout(row, left_to_right, |ui| {
-            head::mark(ui, scene, other);
+            card_header::draw_state_icon(ui, view, other);
             let page = widgets::link(ui, &format!("Broker {}", other.id));
             if page.on_hover_text("Open its page").clicked() {
-                scene.state.open_broker(other.id);
+                view.state.open_broker(other.id);
             }
-            widgets::small(ui, state_word(&other.state));
-            let link = Link::between(&picture, broker.id, other.id);
+            widgets::small(ui, broker_state_label(&other.state));
+            let link = BrokerPairLink::between(&snapshot, broker.id, other.id);
             ui.with_layout(Place::right_to_left(Align::Center), |ui| {
-                link_button(ui, scene, &link);
+                link_button(ui, view, &link);
             });
         });
     }
 }
 
-/// What a link lets through, in a word or two; a click selects it.
-fn link_button(ui: &mut Ui, scene: &mut Scene<'_>, link: &Link) {
-    let theme = Theme::of(ui);
-    let (plain, color) = match link.look() {
-        Look::Good => ("link good", theme.muted),
-        Look::Down => ("down", theme.muted),
-        Look::Slow => ("slow", theme.warning),
-        Look::Cut => ("cut", theme.bad),
+/// Draws a link's condition in a word or two. A click selects the link.
+fn link_button(ui: &mut Ui, view: &mut ViewContext<'_>, link: &BrokerPairLink) {
+    let theme = ColorTheme::of(ui);
+    let (plain, color) = match link.appearance() {
+        LinkAppearance::Healthy => ("link good", theme.muted),
+        LinkAppearance::Down => ("down", theme.muted),
+        LinkAppearance::Slow => ("slow", theme.warning),
+        LinkAppearance::Cut => ("cut", theme.bad),
     };
-    let words = link.label().unwrap_or_else(|| plain.to_owned());
-    let words = RichText::new(words).color(color);
-    let button = ui.add(egui::Button::new(words).frame(false));
-    let name = link.sentence();
+    let text = link.label().unwrap_or_else(|| plain.to_owned());
+    let text = RichText::new(text).color(color);
+    let button = ui.add(egui::Button::new(text).frame(false));
+    let name = link.description();
     button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
     if button.on_hover_text(name).clicked() {
-        scene.state.select(Selection::Link(link.a, link.b));
+        view.state.select(SelectedItem::Link(link.a, link.b));
     }
 }

@@ -1,36 +1,44 @@
-//! The files that a broker left on disk: each directory with its files, as read after the broker ended.
+//! The Files tab: the directories and files that a broker left on disk, read after it stopped.
 
 use egui::Ui;
 use klar_base::ids::PartitionIndex;
 use klar_inspect::{
-    BrokerFiles, BrokerSnapshot, BrokerState, DirectoryFiles, Durability, FileKind, LeftFile,
+    BrokerFile, BrokerFiles, BrokerSnapshot, BrokerState, DirectoryFiles, Durability, FileKind,
 };
 
 use crate::format;
-use crate::query::nothing::filtered;
+use crate::query::empty_state::no_filter_match;
 use crate::query::replicas::is_up;
-use crate::scene::Scene;
-use crate::state::Selection;
-use crate::theme::{Theme, size};
-use crate::widgets::{self, Cell, Column, DataTable};
+use crate::state::SelectedItem;
+use crate::theme::{ColorTheme, size};
+use crate::view_context::ViewContext;
+use crate::widgets::{self, DataTable, TableCell, TableColumn};
 
-const COLUMNS: &[Column] = &[
-    Column::text("file"),
-    Column::fixed("kind", 132.0),
-    Column::number("offsets", 160.0),
-    Column::number("size", 72.0),
+const COLUMNS: &[TableColumn] = &[
+    TableColumn::text("file"),
+    TableColumn::fixed("kind", 132.0),
+    TableColumn::number("offsets", 160.0),
+    TableColumn::number("size", 72.0),
 ];
 
-/// One row: a directory, one of its files, or how many are not listed.
-enum Line<'a> {
+/// A row of the table: a directory, one of its files, or the number of files that are not listed.
+enum FileTableRow<'a> {
     Directory(&'a DirectoryFiles),
-    File(&'a DirectoryFiles, &'a LeftFile),
-    LeftOut(&'a DirectoryFiles),
+    File(&'a DirectoryFiles, &'a BrokerFile),
+    Omitted(&'a DirectoryFiles),
 }
 
-pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot, wanted: &str) -> bool {
-    let picture = scene.picture.clone();
-    let files = picture.files.as_ref().filter(|one| one.broker == broker.id);
+pub fn draw(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    broker: &BrokerSnapshot,
+    wanted: &str,
+) -> bool {
+    let snapshot = view.snapshot.clone();
+    let files = snapshot
+        .files
+        .as_ref()
+        .filter(|one| one.broker == broker.id);
     let sentence = match (files, &broker.state) {
         _ if is_up(&broker.state) => {
             "It runs, so its files change all the time: they are listed once it has ended. What its logs hold now is on each topic's Segments tab."
@@ -38,26 +46,26 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot, wanted:
         (_, BrokerState::Starting | BrokerState::Paused) => {
             "Its files are listed once it has ended."
         }
-        _ if picture.durability == Durability::Memory => {
+        _ if snapshot.durability == Durability::Memory => {
             "This cluster keeps its records in memory: nothing of it is in files."
         }
-        (None, _) if scene.present.is_some() => {
+        (None, _) if view.present.is_some() => {
             "The window did not list its files then, so they are not kept."
         }
         (None, _) => "Its files are being read …",
         (Some(files), _) => match &files.trouble {
             Some(trouble) => trouble,
-            None => return list(ui, scene, files, wanted),
+            None => return draw_table(ui, view, files, wanted),
         },
     };
-    widgets::empty(ui, sentence, None);
+    widgets::placeholder(ui, sentence, None);
     false
 }
 
-fn list(ui: &mut Ui, scene: &mut Scene<'_>, files: &BrokerFiles, wanted: &str) -> bool {
-    let lines = lines(files, wanted);
+fn draw_table(ui: &mut Ui, view: &mut ViewContext<'_>, files: &BrokerFiles, wanted: &str) -> bool {
+    let lines = matching_rows(files, wanted);
     if lines.is_empty() {
-        return widgets::nothing(ui, &filtered("file", wanted, "its name"), true);
+        return widgets::empty_state(ui, &no_filter_match("file", wanted, "its name"), true);
     }
     if files.left_out > 0 {
         let more = format::counted_as(files.left_out, "more directory is", "more directories are");
@@ -65,120 +73,124 @@ fn list(ui: &mut Ui, scene: &mut Scene<'_>, files: &BrokerFiles, wanted: &str) -
     }
     DataTable::plain(COLUMNS).header(ui);
     widgets::rows(ui, "files", lines.len(), size::ROW, None, |ui, index| {
-        line(ui, scene, &lines[index]);
+        draw_row(ui, view, &lines[index]);
     });
     false
 }
 
-/// The directories whose names match and all their files; of others the files that match.
-fn lines<'a>(files: &'a BrokerFiles, wanted: &str) -> Vec<Line<'a>> {
+/// All files of the directories whose names match, and the matching files of the other directories.
+fn matching_rows<'a>(files: &'a BrokerFiles, wanted: &str) -> Vec<FileTableRow<'a>> {
     let matches = |name: &str| wanted.is_empty() || name.to_lowercase().contains(wanted);
     let mut lines = Vec::new();
     for directory in &files.directories {
         let all = matches(&directory.name);
         let within = directory.files.iter();
-        let within: Vec<&LeftFile> = within.filter(|f| all || matches(&f.name)).collect();
+        let within: Vec<&BrokerFile> = within.filter(|f| all || matches(&f.name)).collect();
         if !all && within.is_empty() {
             continue;
         }
-        lines.push(Line::Directory(directory));
-        lines.extend(within.into_iter().map(|file| Line::File(directory, file)));
+        lines.push(FileTableRow::Directory(directory));
+        lines.extend(
+            within
+                .into_iter()
+                .map(|file| FileTableRow::File(directory, file)),
+        );
         if directory.left_out > 0 {
-            lines.push(Line::LeftOut(directory));
+            lines.push(FileTableRow::Omitted(directory));
         }
     }
     lines
 }
 
-/// What a directory is called: the broker's own has no name in itself.
-fn name(directory: &DirectoryFiles) -> &str {
+/// The label of a directory. The broker's top-level directory has an empty name.
+fn directory_label(directory: &DirectoryFiles) -> &str {
     match directory.name.as_str() {
         "" => "beside the logs",
         name => name,
     }
 }
 
-fn line(ui: &mut Ui, scene: &mut Scene<'_>, line: &Line<'_>) {
-    let theme = Theme::of(ui);
-    let (cells, said, directory) = match line {
-        Line::Directory(one) => {
-            let (cells, said) = directory_cells(one, theme);
-            (cells, said, *one)
+fn draw_row(ui: &mut Ui, view: &mut ViewContext<'_>, line: &FileTableRow<'_>) {
+    let theme = ColorTheme::of(ui);
+    let (cells, label, directory) = match line {
+        FileTableRow::Directory(one) => {
+            let (cells, label) = directory_cells(one, theme);
+            (cells, label, *one)
         }
-        Line::File(one, file) => {
-            let (cells, said) = file_cells(file, theme);
-            (cells, format!("{}/{said}", name(one)), *one)
+        FileTableRow::File(one, file) => {
+            let (cells, label) = file_cells(file, theme);
+            (cells, format!("{}/{label}", directory_label(one)), *one)
         }
-        Line::LeftOut(one) => {
+        FileTableRow::Omitted(one) => {
             let more = format::counted_as(one.left_out, "more file is", "more files are");
-            let words = format!("{more} not listed");
-            let cells = vec![Cell::text(format!("    {words}")).color(theme.muted)];
-            (cells, format!("{}: {words}", name(one)), *one)
+            let text = format!("{more} not listed");
+            let cells = vec![TableCell::text(format!("    {text}")).color(theme.muted)];
+            (cells, format!("{}: {text}", directory_label(one)), *one)
         }
     };
     if DataTable::plain(COLUMNS)
-        .row(ui, &cells, false, &said)
+        .row(ui, &cells, false, &label)
         .clicked()
-        && let Some(selection) = partition(scene, directory)
+        && let Some(selection) = partition_selection(view, directory)
     {
-        scene.state.select(selection);
+        view.state.select(selection);
     }
 }
 
-fn directory_cells(directory: &DirectoryFiles, theme: &Theme) -> (Vec<Cell>, String) {
+fn directory_cells(directory: &DirectoryFiles, theme: &ColorTheme) -> (Vec<TableCell>, String) {
     let count = directory.files.len() as u64 + directory.left_out;
-    let count = format::counted(count, "file");
-    let taken = format::bytes(directory.bytes);
+    let count = format::pluralize(count, "file");
+    let size = format::bytes(directory.bytes);
     if let Some(trouble) = &directory.trouble {
-        let cells = vec![Cell::text(trouble).color(theme.bad)];
+        let cells = vec![TableCell::text(trouble).color(theme.bad)];
         return (cells, trouble.clone());
     }
-    let said = format!("{}, {count}, {taken}", name(directory));
+    let label = format!("{}, {count}, {size}", directory_label(directory));
     let cells = vec![
-        Cell::text(name(directory)),
-        Cell::text(count).color(theme.muted),
-        Cell::mono(""),
-        Cell::mono(taken),
+        TableCell::text(directory_label(directory)),
+        TableCell::text(count).color(theme.muted),
+        TableCell::mono(""),
+        TableCell::mono(size),
     ];
-    (cells, said)
+    (cells, label)
 }
 
-fn file_cells(file: &LeftFile, theme: &Theme) -> (Vec<Cell>, String) {
-    let word = file.kind.word();
+fn file_cells(file: &BrokerFile, theme: &ColorTheme) -> (Vec<TableCell>, String) {
+    let word = file.kind.label();
     if let Some(trouble) = &file.trouble {
         let cells = vec![
-            Cell::text(format!("    {trouble}")).color(theme.bad),
-            Cell::text(word).color(theme.muted),
+            TableCell::text(format!("    {trouble}")).color(theme.bad),
+            TableCell::text(word).color(theme.muted),
         ];
         return (cells, trouble.clone());
     }
-    let (offsets, taken) = (
-        file.offsets_words(format::signed),
+    let (offsets, size) = (
+        file.format_offsets(format::signed),
         format::bytes(file.bytes),
     );
     let of_records = match offsets.as_str() {
         "" => String::new(),
         offsets => format!(", offsets {offsets}"),
     };
-    let said = format!("{}, {word}{of_records}, {taken}", file.name);
-    let ink = match file.kind {
+    let label = format!("{}, {word}{of_records}, {size}", file.name);
+    let color = match file.kind {
         FileKind::Segment => theme.text,
         _ => theme.muted,
     };
     let cells = vec![
-        Cell::mono(format!("    {}", file.name)).color(ink),
-        Cell::text(word).color(theme.muted),
-        Cell::mono(offsets),
-        Cell::mono(taken).color(ink),
+        TableCell::mono(format!("    {}", file.name)).color(color),
+        TableCell::text(word).color(theme.muted),
+        TableCell::mono(offsets),
+        TableCell::mono(size).color(color),
     ];
-    (cells, said)
+    (cells, label)
 }
 
 /// The partition whose log a directory holds, if the cluster still has it.
-fn partition(scene: &Scene<'_>, directory: &DirectoryFiles) -> Option<Selection> {
+fn partition_selection(view: &ViewContext<'_>, directory: &DirectoryFiles) -> Option<SelectedItem> {
     let (topic, index) = directory.name.rsplit_once('-')?;
     let index = PartitionIndex(index.parse().ok()?);
-    let found = scene.topic(topic)?;
+    let found = view.topic(topic)?;
     let known = found.partition(index).is_some();
-    known.then(|| Selection::Partition(topic.to_owned(), index))
+    known.then(|| SelectedItem::Partition(topic.to_owned(), index))
 }

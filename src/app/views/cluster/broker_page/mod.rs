@@ -4,14 +4,14 @@
 use egui::{Align, Layout as Place, Ui};
 use klar_inspect::{BrokerSnapshot, BrokerState, ConnectionSnapshot};
 
-use super::head;
+use super::card_header;
 use crate::actions::faults::perform;
+use crate::query::empty_state::no_filter_match;
 use crate::query::faults;
-use crate::query::nothing::filtered;
 use crate::query::replicas::is_up;
-use crate::scene::Scene;
-use crate::state::{BrokerTab, Dialog};
-use crate::theme::{Theme, space};
+use crate::state::{BrokerTab, DialogKind};
+use crate::theme::{ColorTheme, space};
+use crate::view_context::ViewContext;
 use crate::views::clients;
 use crate::{format, widgets};
 
@@ -25,68 +25,73 @@ mod settings;
 #[derive(Default)]
 pub struct BrokerPage {
     filter: String,
-    places: remote::Places,
+    replica_index: remote::BrokerReplicaIndex,
 }
 
 impl BrokerPage {
     /// Draws the page of the open broker into the rest of the space.
-    pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot) {
-        if scene.is_remote() {
-            return self.remote(ui, scene, broker);
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnapshot) {
+        if view.is_remote() {
+            return self.draw_remote(ui, view, broker);
         }
         if !is_up(&broker.state) {
-            scene.focus.files = Some(broker.id);
+            view.focus.files = Some(broker.id);
         }
-        page_head(ui, scene, broker);
-        remains(ui, scene, broker);
+        draw_page_header(ui, view, broker);
+        draw_offline_notice(ui, view, broker);
         ui.add_space(space::S);
-        facts::draw(ui, scene, broker);
+        facts::draw(ui, view, broker);
         ui.add_space(space::S);
-        self.tabs(ui, scene, broker);
+        self.draw_tabs(ui, view, broker);
         ui.add_space(space::XS);
         let wanted = self.filter.trim().to_lowercase();
-        let clear = match scene.state.broker_tab {
-            BrokerTab::Replicas => replicas::draw(ui, scene, broker, &wanted),
+        let clear = match view.state.broker_tab {
+            BrokerTab::Replicas => replicas::draw(ui, view, broker, &wanted),
             BrokerTab::Settings => settings::draw(ui, broker, &wanted),
-            BrokerTab::Connections => connections(ui, scene, broker, &wanted),
-            BrokerTab::Files => files::draw(ui, scene, broker, &wanted),
+            BrokerTab::Connections => draw_connections(ui, view, broker, &wanted),
+            BrokerTab::Files => files::draw(ui, view, broker, &wanted),
         };
         if clear {
             self.filter.clear();
         }
     }
 
-    fn tabs(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot) {
-        let partitions = scene.picture.partitions();
-        let (_, holds) = crate::query::replicas::held_by(partitions, broker.id);
+    fn draw_tabs(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnapshot) {
+        let partitions = view.snapshot.partitions();
+        let (_, holds) = crate::query::replicas::leader_and_replica_counts(partitions, broker.id);
         let name = |name: &str, number: usize| format!("{name} {}", format::count(number as u64));
-        let connections = scene.picture.connections.iter();
+        let connections = view.snapshot.connections.iter();
         let connections = connections.filter(|c| c.broker == broker.id).count();
         let all = [
             (BrokerTab::Replicas, name("Replicas", holds)),
             (BrokerTab::Settings, name("Settings", broker.settings.len())),
             (BrokerTab::Connections, name("Connections", connections)),
-            (BrokerTab::Files, files_tab(scene, broker)),
+            (BrokerTab::Files, files_tab_label(view, broker)),
         ];
-        self.tab_line(ui, scene, &all);
+        self.draw_tab_bar(ui, view, &all);
     }
 
-    fn tab_line(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, all: &[(BrokerTab, String)]) {
+    fn draw_tab_bar(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        all: &[(BrokerTab, String)],
+    ) {
         ui.horizontal(|ui| {
-            if widgets::tabs(ui, &mut scene.state.broker_tab, all) {
+            if widgets::tabs(ui, &mut view.state.broker_tab, all) {
                 self.filter.clear();
             }
-            let hint = match scene.state.broker_tab {
+            let hint = match view.state.broker_tab {
                 BrokerTab::Replicas => "Filter by topic",
                 BrokerTab::Settings => "Filter settings",
                 BrokerTab::Connections => "Filter by client",
-                BrokerTab::Files if scene.is_remote() => "Filter by path",
+                BrokerTab::Files if view.is_remote() => "Filter by path",
                 BrokerTab::Files => "Filter files",
             };
             ui.with_layout(Place::right_to_left(Align::Center), |ui| {
                 let width = (ui.available_width() - space::L).clamp(0.0, 180.0);
                 let field = widgets::search_field(ui, &mut self.filter, hint, width);
-                if std::mem::take(&mut scene.state.focus_filter) {
+                if std::mem::take(&mut view.state.focus_filter) {
                     field.request_focus();
                 }
             });
@@ -94,48 +99,48 @@ impl BrokerPage {
     }
 }
 
-/// `Files 42` once they were read.
-fn files_tab(scene: &Scene<'_>, broker: &BrokerSnapshot) -> String {
-    let read = scene.picture.files.as_ref();
+/// The label of the Files tab, with the count (`Files 42`) once the files have been read.
+fn files_tab_label(view: &ViewContext<'_>, broker: &BrokerSnapshot) -> String {
+    let read = view.snapshot.files.as_ref();
     match read.filter(|files| files.broker == broker.id && files.trouble.is_none()) {
         Some(files) => format!("Files {}", format::count(files.count())),
         None => "Files".to_owned(),
     }
 }
 
-/// The way back, its name and state, and the one thing most wanted of it.
-fn page_head(ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot) {
+/// Draws the back link, the broker's name and state, and its primary action.
+fn draw_page_header(ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnapshot) {
     ui.horizontal(|ui| {
         let back = widgets::link(ui, "Cluster");
         if back.on_hover_text("Back to all brokers (Esc)").clicked() {
-            scene.state.open_broker = None;
+            view.state.open_broker = None;
         }
         widgets::muted(ui, "/");
-        head::mark(ui, scene, broker);
+        card_header::draw_state_icon(ui, view, broker);
         widgets::title(ui, &format!("Broker {}", broker.id));
-        head::role(ui, scene, broker, true);
-        head::state(ui, scene, broker, |ui, scene| {
-            let offers = faults::on_broker(scene.picture, broker.id);
-            let offer = offers.first().filter(|_| scene.abilities.break_things);
+        card_header::draw_controller_role(ui, view, broker, true);
+        card_header::draw_state_text(ui, view, broker, |ui, view| {
+            let offers = faults::on_broker(view.snapshot, broker.id);
+            let offer = offers.first().filter(|_| view.abilities.break_things);
             let Some(offer) = offer else {
                 return;
             };
-            let button = if offer.breaks() {
-                widgets::danger_button(ui, &offer.name)
+            let button = if offer.is_destructive() {
+                widgets::danger_button(ui, &offer.label)
             } else {
-                widgets::primary_button(ui, &offer.name)
+                widgets::primary_button(ui, &offer.label)
             };
             if button.clicked() {
-                perform(scene, offer);
+                perform(view, offer);
             }
         });
     });
 }
 
-/// What is left of a broker that does not run: its last word, and where what is shown comes from.
-fn remains(ui: &mut Ui, scene: &Scene<'_>, broker: &BrokerSnapshot) {
+/// For a broker that is down, draws its crash message and says where the page's data comes from.
+fn draw_offline_notice(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnapshot) {
     if let BrokerState::Crashed { message } = &broker.state {
-        let theme = Theme::of(ui);
+        let theme = ColorTheme::of(ui);
         ui.add_space(space::XS);
         widgets::card(ui, |ui| {
             ui.set_width(ui.available_width());
@@ -148,35 +153,44 @@ fn remains(ui: &mut Ui, scene: &Scene<'_>, broker: &BrokerSnapshot) {
     if is_up(&broker.state) || matches!(broker.state, BrokerState::Starting | BrokerState::Paused) {
         return;
     }
-    let partitions = scene.picture.partitions();
+    let partitions = view.snapshot.partitions();
     let mut held = partitions.flat_map(|partition| &partition.replicas);
     let read = held.any(|replica| replica.broker == broker.id && replica.from_files);
-    let words = if read {
+    let notice = if read {
         "It does not run: its logs are read from its files, the rest is its last report."
     } else {
         "It does not run: this page shows its last report."
     };
-    widgets::small(ui, words);
+    widgets::small(ui, notice);
 }
 
-/// The connections; true when the filter is to be cleared, as with every tab.
-fn connections(ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot, wanted: &str) -> bool {
-    let picture = scene.picture.clone();
-    let own = picture.connections.iter().filter(|c| c.broker == broker.id);
-    let shown: Vec<&ConnectionSnapshot> = own.filter(|c| clients::matches(c, wanted)).collect();
+/// Draws the Connections tab. Like every tab, it returns true if the filter should be cleared.
+fn draw_connections(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    broker: &BrokerSnapshot,
+    wanted: &str,
+) -> bool {
+    let snapshot = view.snapshot.clone();
+    let own = snapshot
+        .connections
+        .iter()
+        .filter(|c| c.broker == broker.id);
+    let shown: Vec<&ConnectionSnapshot> =
+        own.filter(|c| clients::matches_filter(c, wanted)).collect();
     match shown.is_empty() {
         true if !wanted.is_empty() => {
-            let reason = filtered("client", wanted, "its name, software or address");
-            return widgets::nothing(ui, &reason, true);
+            let reason = no_filter_match("client", wanted, "its name, software or address");
+            return widgets::empty_state(ui, &reason, true);
         }
         true => {
             let sentence = "Nobody is connected to this broker.";
-            let helps = (!scene.is_recording()).then_some("Connect a client");
-            if widgets::empty(ui, sentence, helps) {
-                scene.state.dialog = Some(Dialog::Connect);
+            let helps = (!view.is_recording()).then_some("Connect a client");
+            if widgets::placeholder(ui, sentence, helps) {
+                view.state.dialog = Some(DialogKind::Connect);
             }
         }
-        false => clients::connections(ui, scene, &shown),
+        false => clients::draw_connections(ui, view, &shown),
     }
     false
 }

@@ -2,53 +2,59 @@
 
 use egui::Ui;
 use klar_base::ids::BrokerId;
-use klar_inspect::{BrokerSnapshot, Fact, one_line};
+use klar_inspect::{BrokerSnapshot, FactKind, one_line};
 
-use super::{BrokerPage, page_head, settings};
+use super::{BrokerPage, draw_page_header, settings};
 use crate::format;
-use crate::inspector::remote::trouble;
-use crate::query::nothing::filtered;
+use crate::inspector::remote::draw_broker_problem;
+use crate::query::empty_state::no_filter_match;
 use crate::query::replicas::is_up;
 use crate::query::reported;
-use crate::scene::Scene;
 use crate::state::BrokerTab;
+use crate::view_context::ViewContext;
 use crate::views::log_dirs;
-use crate::views::partitions::{self, About};
+use crate::views::partitions::{self, PartitionTableKind};
 use crate::widgets;
 
-/// Where a broker's replicas are in the picture, searched again only when the placement or the filter changes.
+/// The positions of a broker's replicas in the snapshot. They are recomputed only when the placement or the filter
+/// changes.
 #[derive(Debug, Default)]
-pub struct Places {
-    found_for: Option<(BrokerId, u64, String)>,
-    places: Vec<(usize, usize)>,
+pub struct BrokerReplicaIndex {
+    cache_key: Option<(BrokerId, u64, String)>,
+    positions: Vec<(usize, usize)>,
 }
 
 impl BrokerPage {
-    pub(super) fn remote(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot) {
-        page_head(ui, scene, broker);
+    pub(super) fn draw_remote(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        broker: &BrokerSnapshot,
+    ) {
+        draw_page_header(ui, view, broker);
         if let Some(address) = reported::address(broker) {
             widgets::paragraph(ui, &one_line(&address));
         }
-        trouble(ui, scene.picture, broker);
-        if scene.state.broker_tab == BrokerTab::Connections {
-            scene.state.broker_tab = BrokerTab::Replicas;
+        draw_broker_problem(ui, view.snapshot, broker);
+        if view.state.broker_tab == BrokerTab::Connections {
+            view.state.broker_tab = BrokerTab::Replicas;
         }
-        let held = format::signed(scene.census().held(broker.id).replicas);
+        let held = format::signed(view.partition_stats().replicas_on(broker.id).replicas);
         let all = [
             (BrokerTab::Replicas, format!("Replicas {held}")),
             (BrokerTab::Settings, "Settings".to_owned()),
             (BrokerTab::Files, "Log directories".to_owned()),
         ];
-        self.tab_line(ui, scene, &all);
+        self.draw_tab_bar(ui, view, &all);
         let wanted = self.filter.trim().to_lowercase();
-        scene.sight.settings |= scene.state.broker_tab == BrokerTab::Settings;
-        let clear = match scene.state.broker_tab {
+        view.visible_rows.settings |= view.state.broker_tab == BrokerTab::Settings;
+        let clear = match view.state.broker_tab {
             BrokerTab::Settings if broker.settings.is_empty() => {
-                missing(ui, scene, broker, Fact::BrokerSettings)
+                draw_missing_fact(ui, view, broker, FactKind::BrokerSettings)
             }
             BrokerTab::Settings => settings::draw(ui, broker, &wanted),
-            BrokerTab::Files => directories(ui, scene, broker, &wanted),
-            _ => self.places.draw(ui, scene, broker.id, &wanted),
+            BrokerTab::Files => draw_log_dirs(ui, view, broker, &wanted),
+            _ => self.replica_index.draw(ui, view, broker.id, &wanted),
         };
         if clear {
             self.filter.clear();
@@ -56,74 +62,99 @@ impl BrokerPage {
     }
 }
 
-fn missing(ui: &mut Ui, scene: &Scene<'_>, broker: &BrokerSnapshot, fact: Fact) -> bool {
-    let sentence = if is_up(&broker.state) && !reported::is_unreachable(scene.picture, broker) {
-        reported::missing(scene.picture, fact)
+fn draw_missing_fact(
+    ui: &mut Ui,
+    view: &ViewContext<'_>,
+    broker: &BrokerSnapshot,
+    fact: FactKind,
+) -> bool {
+    let sentence = if is_up(&broker.state) && !reported::is_unreachable(view.snapshot, broker) {
+        reported::missing_reason(view.snapshot, fact)
     } else {
         "Only the broker itself reports this, and it does not answer.".to_owned()
     };
-    widgets::empty(ui, &sentence, None)
+    widgets::placeholder(ui, &sentence, None)
 }
 
-fn directories(ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot, wanted: &str) -> bool {
-    scene.sight(|sight| sight.sizes = true);
+fn draw_log_dirs(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    broker: &BrokerSnapshot,
+    wanted: &str,
+) -> bool {
+    view.mark_visible(|sight| sight.sizes = true);
     let all =
-        reported::remote_broker(scene.picture, broker.id).map_or(&[][..], |one| &one.log_dirs);
+        reported::remote_broker(view.snapshot, broker.id).map_or(&[][..], |one| &one.log_dirs);
     if all.is_empty() || !is_up(&broker.state) {
-        return missing(ui, scene, broker, Fact::LogSizes);
+        return draw_missing_fact(ui, view, broker, FactKind::LogSizes);
     }
     let shown = all
         .iter()
         .filter(|dir| dir.path.to_lowercase().contains(wanted));
     let shown: Vec<_> = shown.map(|dir| (broker.id, dir)).collect();
     if shown.is_empty() {
-        return widgets::nothing(ui, &filtered("log directory", wanted, "its path"), true);
+        return widgets::empty_state(
+            ui,
+            &no_filter_match("log directory", wanted, "its path"),
+            true,
+        );
     }
-    log_dirs::directories(ui, scene, &shown);
+    log_dirs::draw_directories(ui, view, &shown);
     false
 }
 
-impl Places {
-    fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, broker: BrokerId, wanted: &str) -> bool {
-        let topics = &scene.picture.topics;
-        let asked = Some((broker, scene.census().placement, wanted.to_owned()));
-        if self.found_for != asked {
-            self.found_for = asked;
+impl BrokerReplicaIndex {
+    fn draw(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        broker: BrokerId,
+        wanted: &str,
+    ) -> bool {
+        let topics = &view.snapshot.topics;
+        let key = Some((
+            broker,
+            view.partition_stats().placement_hash,
+            wanted.to_owned(),
+        ));
+        if self.cache_key != key {
+            self.cache_key = key;
             let mut shown: Vec<_> = topics.iter().enumerate().collect();
             shown.retain(|(_, topic)| topic.name.to_lowercase().contains(wanted));
             shown.sort_by_key(|(_, topic)| topic.internal);
-            self.places.clear();
-            for (place, topic) in shown {
+            self.positions.clear();
+            for (topic_index, topic) in shown {
                 let held = topic
                     .partitions
                     .iter()
                     .enumerate()
                     .filter(|(_, p)| p.replica(broker).is_some());
-                self.places.extend(held.map(|(nth, _)| (place, nth)));
+                self.positions
+                    .extend(held.map(|(nth, _)| (topic_index, nth)));
             }
         }
-        if self.places.is_empty() {
+        if self.positions.is_empty() {
             return match wanted {
-                "" => widgets::empty(
+                "" => widgets::placeholder(
                     ui,
                     "This broker holds no replica of the listed topics.",
                     None,
                 ),
-                _ => widgets::nothing(
+                _ => widgets::empty_state(
                     ui,
-                    &filtered("topic on this broker", wanted, "its name"),
+                    &no_filter_match("topic on this broker", wanted, "its name"),
                     true,
                 ),
             };
         }
         partitions::draw(
             ui,
-            scene,
-            About::Broker(broker),
-            self.places.len(),
+            view,
+            PartitionTableKind::Broker(broker),
+            self.positions.len(),
             |index| {
-                let (place, nth) = self.places[index];
-                let topic = topics.get(place)?;
+                let (topic_index, nth) = self.positions[index];
+                let topic = topics.get(topic_index)?;
                 Some((topic.name.as_str(), topic.partitions.get(nth)?))
             },
         );

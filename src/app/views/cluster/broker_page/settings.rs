@@ -3,46 +3,46 @@
 use egui::Ui;
 use klar_inspect::BrokerSnapshot;
 
-use crate::query::nothing::filtered;
-use crate::theme::{Theme, size};
-use crate::widgets::{self, Cell, Column, DataTable};
+use crate::query::empty_state::no_filter_match;
+use crate::theme::{ColorTheme, size};
+use crate::widgets::{self, DataTable, TableCell, TableColumn};
 
-const COLUMNS: &[Column] = &[
-    Column::text("setting"),
-    Column::text("value"),
-    Column::fixed("from", 64.0),
+const COLUMNS: &[TableColumn] = &[
+    TableColumn::text("setting"),
+    TableColumn::text("value"),
+    TableColumn::fixed("from", 64.0),
 ];
 
 pub fn draw(ui: &mut Ui, broker: &BrokerSnapshot, wanted: &str) -> bool {
-    let theme = Theme::of(ui);
+    let theme = ColorTheme::of(ui);
     let settings = broker.settings.iter();
     let shown: Vec<_> = settings
         .filter(|(name, value, _)| name.contains(wanted) || value.to_lowercase().contains(wanted))
         .collect();
     if shown.is_empty() {
         if !broker.settings.is_empty() {
-            let reason = filtered("setting", wanted, "its name or value");
-            return widgets::nothing(ui, &reason, true);
+            let reason = no_filter_match("setting", wanted, "its name or value");
+            return widgets::empty_state(ui, &reason, true);
         }
-        widgets::empty(ui, "This broker has not reported its settings yet.", None);
+        widgets::placeholder(ui, "This broker has not reported its settings yet.", None);
         return false;
     }
     DataTable::plain(COLUMNS).header(ui);
     let len = shown.len();
     widgets::rows(ui, "settings", len, size::ROW, None, |ui, index| {
         let (name, value, default) = shown[index];
-        let (from, ink) = if *default {
+        let (from, color) = if *default {
             ("default", theme.muted)
         } else {
             ("set", theme.text)
         };
         let cells = [
-            Cell::mono(name).color(ink),
-            Cell::mono(value),
-            Cell::text(from).color(ink),
+            TableCell::mono(name).color(color),
+            TableCell::mono(value),
+            TableCell::text(from).color(color),
         ];
-        let said = format!("{name}: {value}, {from}");
-        DataTable::plain(COLUMNS).row(ui, &cells, false, &said);
+        let label = format!("{name}: {value}, {from}");
+        DataTable::plain(COLUMNS).row(ui, &cells, false, &label);
     });
     false
 }

@@ -2,103 +2,106 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::super::{Plan, partitions};
-use super::Claims;
-use crate::consumer::Place;
+use super::super::{AssignmentPlan, partitions};
+use super::OwnershipClaims;
+use crate::consumer::PartitionKey;
 
 pub(super) fn assign(
     topics: &BTreeMap<String, i32>,
-    claims: Claims,
-) -> (Plan, BTreeMap<Place, String>) {
+    claims: OwnershipClaims,
+) -> (AssignmentPlan, BTreeMap<PartitionKey, String>) {
     let total: usize = topics
         .values()
         .map(|n| usize::try_from(*n).unwrap_or(0))
         .sum();
     let members = claims.owned.len();
-    let mut sharing = Sharing {
-        least: total / members,
-        most: total.div_ceil(members),
-        larger_left: total % members,
-        plan: Plan::new(),
-        below: Vec::new(),
-        at_least: VecDeque::new(),
-        given_up: BTreeMap::new(),
+    let mut builder = ConstrainedAssignmentBuilder {
+        min_quota: total / members,
+        max_quota: total.div_ceil(members),
+        max_quota_slots: total % members,
+        plan: AssignmentPlan::new(),
+        under_min_quota: Vec::new(),
+        at_min_quota: VecDeque::new(),
+        revoked: BTreeMap::new(),
         disputed: claims.disputed,
         transferring: BTreeMap::new(),
     };
     for (id, owned) in claims.owned {
-        sharing.keep(id, owned);
+        builder.keep(id, owned);
     }
-    let kept: BTreeSet<Place> = sharing.plan.values().flatten().cloned().collect();
+    let kept: BTreeSet<PartitionKey> = builder.plan.values().flatten().cloned().collect();
     let all = topics
         .iter()
         .flat_map(|(topic, count)| partitions(topic, *count));
-    let rest: Vec<Place> = all.filter(|place| !kept.contains(place)).collect();
-    sharing.share_out(rest);
-    (sharing.plan, sharing.transferring)
+    let rest: Vec<PartitionKey> = all.filter(|partition| !kept.contains(partition)).collect();
+    builder.assign_remaining(rest);
+    (builder.plan, builder.transferring)
 }
 
-struct Sharing {
-    /// Everybody gets at least so many …
-    least: usize,
-    /// … and at most so many.
-    most: usize,
-    /// How many members may still get more than the least.
-    larger_left: usize,
-    plan: Plan,
-    /// Members that have less than the least, in order.
-    below: Vec<String>,
-    /// Members that have the least and may get one more.
-    at_least: VecDeque<String>,
-    given_up: BTreeMap<Place, String>,
-    disputed: BTreeSet<Place>,
-    transferring: BTreeMap<Place, String>,
+struct ConstrainedAssignmentBuilder {
+    min_quota: usize,
+    max_quota: usize,
+    /// How many more members may get `max_quota` partitions.
+    max_quota_slots: usize,
+    plan: AssignmentPlan,
+    /// The members below `min_quota`, in order.
+    under_min_quota: Vec<String>,
+    /// The members at `min_quota` that may get one more partition.
+    at_min_quota: VecDeque<String>,
+    revoked: BTreeMap<PartitionKey, String>,
+    disputed: BTreeSet<PartitionKey>,
+    transferring: BTreeMap<PartitionKey, String>,
 }
 
-impl Sharing {
+impl ConstrainedAssignmentBuilder {
     /// A member keeps what it owns, up to its share.
-    fn keep(&mut self, id: String, mut owned: Vec<Place>) {
+    fn keep(&mut self, id: String, mut owned: Vec<PartitionKey>) {
         owned.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
-        owned.retain(|place| !self.disputed.contains(place));
-        if owned.len() < self.least {
-            self.below.push(id.clone());
+        owned.retain(|partition| !self.disputed.contains(partition));
+        if owned.len() < self.min_quota {
+            self.under_min_quota.push(id.clone());
         } else {
-            let larger = owned.len() >= self.most && self.larger_left > 0;
-            let share = if larger { self.most } else { self.least };
-            for place in owned.split_off(share) {
-                self.given_up.insert(place, id.clone());
+            let larger = owned.len() >= self.max_quota && self.max_quota_slots > 0;
+            let share = if larger {
+                self.max_quota
+            } else {
+                self.min_quota
+            };
+            for partition in owned.split_off(share) {
+                self.revoked.insert(partition, id.clone());
             }
             if larger {
-                self.larger_left -= 1;
-                if self.larger_left == 0 {
-                    self.at_least.clear();
+                self.max_quota_slots -= 1;
+                if self.max_quota_slots == 0 {
+                    self.at_min_quota.clear();
                 }
-            } else if self.larger_left > 0 {
-                self.at_least.push_back(id.clone());
+            } else if self.max_quota_slots > 0 {
+                self.at_min_quota.push_back(id.clone());
             }
         }
         self.plan.insert(id, owned);
     }
 
-    /// What nobody keeps goes round those below the least, then one each to those that may have more.
-    fn share_out(&mut self, rest: Vec<Place>) {
+    /// Assigns the remaining partitions round-robin to members below `min_quota`, then one each to those that may have
+    /// more.
+    fn assign_remaining(&mut self, rest: Vec<PartitionKey>) {
         let mut turn = 0;
-        for place in rest {
-            if turn >= self.below.len() {
+        for partition in rest {
+            if turn >= self.under_min_quota.len() {
                 turn = 0;
             }
-            let id = match self.below.get(turn) {
+            let id = match self.under_min_quota.get(turn) {
                 Some(id) => id.clone(),
-                None => match self.at_least.pop_front() {
+                None => match self.at_min_quota.pop_front() {
                     Some(id) => id,
                     None => return,
                 },
             };
-            let count = self.give(place, &id);
-            if self.below.get(turn) == Some(&id) {
-                if count == self.least {
-                    self.below.remove(turn);
-                    self.at_least.push_back(id);
+            let count = self.assign_to(partition, &id);
+            if self.under_min_quota.get(turn) == Some(&id) {
+                if count == self.min_quota {
+                    self.under_min_quota.remove(turn);
+                    self.at_min_quota.push_back(id);
                 } else {
                     turn += 1;
                 }
@@ -106,14 +109,14 @@ impl Sharing {
         }
     }
 
-    /// How many the member has now.
-    fn give(&mut self, place: Place, id: &str) -> usize {
-        let others = self.given_up.get(&place).is_some_and(|from| from != id);
-        if others || self.disputed.contains(&place) {
-            self.transferring.insert(place.clone(), id.to_owned());
+    /// Assigns a partition and returns the member's new partition count.
+    fn assign_to(&mut self, partition: PartitionKey, id: &str) -> usize {
+        let others = self.revoked.get(&partition).is_some_and(|from| from != id);
+        if others || self.disputed.contains(&partition) {
+            self.transferring.insert(partition.clone(), id.to_owned());
         }
-        let places = self.plan.entry(id.to_owned()).or_default();
-        places.push(place);
-        places.len()
+        let assigned = self.plan.entry(id.to_owned()).or_default();
+        assigned.push(partition);
+        assigned.len()
     }
 }

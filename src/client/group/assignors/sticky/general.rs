@@ -2,47 +2,51 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::{Plan, Subscriber, partitions};
-use super::movements::Movements;
-use super::{Claims, NO_GENERATION};
-use crate::consumer::Place;
+use super::super::{AssignmentPlan, MemberSubscription, partitions};
+use super::movements::PartitionMovements;
+use super::{NO_GENERATION, OwnershipClaims};
+use crate::consumer::PartitionKey;
 
-/// Moves after which the plan is taken as it is, so that computing it ends in time whatever the group.
+/// The most moves before the plan is accepted as it is. This bounds the running time for any group.
 const MAX_MOVES: usize = 10_000;
 
 pub(super) fn assign(
     topics: &BTreeMap<String, i32>,
-    members: &[Subscriber],
-    claims: Claims,
-) -> Plan {
-    let mut general = General::new(topics, members, claims);
-    let rest = general.unowned();
-    general.balance(rest);
-    general.plan
+    members: &[MemberSubscription],
+    claims: OwnershipClaims,
+) -> AssignmentPlan {
+    let mut builder = GeneralAssignmentBuilder::new(topics, members, claims);
+    let rest = builder.unowned();
+    builder.balance(rest);
+    builder.plan
 }
 
-struct General {
+struct GeneralAssignmentBuilder {
     topics: BTreeMap<String, i32>,
-    plan: Plan,
-    owners: BTreeMap<Place, String>,
-    /// Members by how much they have.
+    plan: AssignmentPlan,
+    owners: BTreeMap<PartitionKey, String>,
+    /// The members, sorted by partition count.
     sorted: BTreeSet<(usize, String)>,
     topics_of: BTreeMap<String, BTreeSet<String>>,
-    readers_of: BTreeMap<String, Vec<String>>,
-    /// All partitions; those of topics with few readers first.
-    all: Vec<Place>,
+    consumers_of: BTreeMap<String, Vec<String>>,
+    /// All partitions, those of topics with few subscribers first.
+    all: Vec<PartitionKey>,
     /// Owners in the generation before the last.
-    former: BTreeMap<Place, (String, i32)>,
-    movements: Movements,
+    former: BTreeMap<PartitionKey, (String, i32)>,
+    movements: PartitionMovements,
     moves: usize,
-    /// Somebody owns what it does not subscribe to.
+    /// Whether a member owns a partition that it no longer subscribes to.
     revocation: bool,
 }
 
-impl General {
-    fn new(topics: &BTreeMap<String, i32>, members: &[Subscriber], claims: Claims) -> General {
+impl GeneralAssignmentBuilder {
+    fn new(
+        topics: &BTreeMap<String, i32>,
+        members: &[MemberSubscription],
+        claims: OwnershipClaims,
+    ) -> GeneralAssignmentBuilder {
         let mut topics_of = BTreeMap::new();
-        let mut readers_of: BTreeMap<String, Vec<String>> = topics
+        let mut consumers_of: BTreeMap<String, Vec<String>> = topics
             .keys()
             .map(|topic| (topic.clone(), Vec::new()))
             .collect();
@@ -53,7 +57,7 @@ impl General {
                 .filter(|topic| topics.contains_key(*topic));
             let reads: BTreeSet<String> = known.cloned().collect();
             for topic in &reads {
-                readers_of
+                consumers_of
                     .entry(topic.clone())
                     .or_default()
                     .push(member.id.clone());
@@ -61,42 +65,45 @@ impl General {
             topics_of.insert(member.id.clone(), reads);
         }
         let mut order: Vec<&String> = topics.keys().collect();
-        order.sort_by_key(|topic| (readers_of[*topic].len(), *topic));
+        order.sort_by_key(|topic| (consumers_of[*topic].len(), *topic));
         let all = order
             .iter()
             .flat_map(|topic| partitions(topic, topics[*topic]));
-        let mut general = General {
+        let mut builder = GeneralAssignmentBuilder {
             all: all.collect(),
             topics: topics.clone(),
             plan: claims.owned,
             owners: BTreeMap::new(),
             sorted: BTreeSet::new(),
             topics_of,
-            readers_of,
+            consumers_of,
             former: former_owners(members),
-            movements: Movements::default(),
+            movements: PartitionMovements::default(),
             moves: 0,
             revocation: false,
         };
-        general.keep();
-        general
+        builder.keep();
+        builder
     }
 
     /// Members keep what they still subscribe to.
     fn keep(&mut self) {
-        for (id, places) in &mut self.plan {
+        for (id, assigned) in &mut self.plan {
             let reads = &self.topics_of[id];
-            let before = places.len();
-            places.retain(|place| reads.contains(&place.0));
-            self.revocation |= places.len() < before;
-            self.owners
-                .extend(places.iter().map(|place| (place.clone(), id.clone())));
-            self.sorted.insert((places.len(), id.clone()));
+            let before = assigned.len();
+            assigned.retain(|partition| reads.contains(&partition.0));
+            self.revocation |= assigned.len() < before;
+            self.owners.extend(
+                assigned
+                    .iter()
+                    .map(|partition| (partition.clone(), id.clone())),
+            );
+            self.sorted.insert((assigned.len(), id.clone()));
         }
     }
 
-    fn unowned(&self) -> Vec<Place> {
-        let free = |place: &&Place| !self.owners.contains_key(*place);
+    fn unowned(&self) -> Vec<PartitionKey> {
+        let free = |partition: &&PartitionKey| !self.owners.contains_key(*partition);
         self.all.iter().filter(free).cloned().collect()
     }
 
@@ -104,38 +111,38 @@ impl General {
         self.plan.get(id).map_or(0, Vec::len)
     }
 
-    /// Whoever has least among those who read the topic.
-    fn least_reader(&self, topic: &str) -> Option<String> {
+    /// The subscriber of the topic with the fewest partitions.
+    fn least_loaded_consumer(&self, topic: &str) -> Option<String> {
         let reads = |id: &str| self.topics_of[id].contains(topic);
         let (_, id) = self.sorted.iter().find(|(_, id)| reads(id))?;
         Some(id.clone())
     }
 
-    fn give(&mut self, place: Place, id: String) {
-        let places = self.plan.entry(id.clone()).or_default();
-        self.sorted.remove(&(places.len(), id.clone()));
-        places.push(place.clone());
-        self.sorted.insert((places.len(), id.clone()));
-        self.owners.insert(place, id);
+    fn assign_to(&mut self, partition: PartitionKey, id: String) {
+        let assigned = self.plan.entry(id.clone()).or_default();
+        self.sorted.remove(&(assigned.len(), id.clone()));
+        assigned.push(partition.clone());
+        self.sorted.insert((assigned.len(), id.clone()));
+        self.owners.insert(partition, id);
     }
 
-    fn balance(&mut self, mut rest: Vec<Place>) {
+    fn balance(&mut self, mut rest: Vec<PartitionKey>) {
         let fresh = self.sorted.last().is_none_or(|(size, _)| *size == 0);
-        for place in &rest {
-            if let Some(id) = self.least_reader(&place.0) {
-                self.give(place.clone(), id);
+        for partition in &rest {
+            if let Some(id) = self.least_loaded_consumer(&partition.0) {
+                self.assign_to(partition.clone(), id);
             }
         }
-        // Only what two members could read can move, and only between members that could read more or less.
+        // Only partitions with at least two subscribers can move, and only between members whose load can change.
         let movable: BTreeSet<String> = self
-            .readers_of
+            .consumers_of
             .iter()
-            .filter(|(_, readers)| readers.len() >= 2)
+            .filter(|(_, consumers)| consumers.len() >= 2)
             .map(|(topic, _)| topic.clone())
             .collect();
-        rest.retain(|place| movable.contains(&place.0));
+        rest.retain(|partition| movable.contains(&partition.0));
         let mut all = std::mem::take(&mut self.all);
-        all.retain(|place| movable.contains(&place.0));
+        all.retain(|partition| movable.contains(&partition.0));
         let fixed = self.set_fixed_aside(&movable);
         let before = (self.plan.clone(), self.score());
         if !self.revocation {
@@ -148,15 +155,15 @@ impl General {
         self.plan.extend(fixed);
     }
 
-    /// Takes out the members that have all they can have, of which nothing can move.
-    fn set_fixed_aside(&mut self, movable: &BTreeSet<String>) -> Plan {
+    /// Removes the members that already have every partition they could get, none of which can move.
+    fn set_fixed_aside(&mut self, movable: &BTreeSet<String>) -> AssignmentPlan {
         let is_fixed = |id: &String| {
             let reads = &self.topics_of[id];
             let could: usize = reads
                 .iter()
                 .map(|t| usize::try_from(self.topics[t]).unwrap_or(0))
                 .sum();
-            let moves = |place: &Place| movable.contains(&place.0);
+            let moves = |partition: &PartitionKey| movable.contains(&partition.0);
             self.size(id) >= could && !self.plan[id].iter().any(moves)
         };
         let ids: Vec<String> = self
@@ -165,11 +172,11 @@ impl General {
             .filter(|id| is_fixed(id))
             .cloned()
             .collect();
-        let mut fixed = Plan::new();
+        let mut fixed = AssignmentPlan::new();
         for id in ids {
-            let places = self.plan.remove(&id).unwrap_or_default();
-            self.sorted.remove(&(places.len(), id.clone()));
-            fixed.insert(id, places);
+            let assigned = self.plan.remove(&id).unwrap_or_default();
+            self.sorted.remove(&(assigned.len(), id.clone()));
+            fixed.insert(id, assigned);
         }
         fixed
     }
@@ -185,19 +192,19 @@ impl General {
         score
     }
 
-    /// Moves partitions of the list while that helps; whether any moved.
-    fn even_out(&mut self, places: &[Place]) -> bool {
+    /// Moves partitions from the list while that improves the balance. Returns whether any moved.
+    fn even_out(&mut self, assigned: &[PartitionKey]) -> bool {
         let (mut any, mut balanced) = (false, self.is_balanced());
         loop {
             let mut moved = false;
-            for place in places {
+            for partition in assigned {
                 if balanced || self.moves >= MAX_MOVES {
                     return any;
                 }
-                let Some(to) = self.better_owner(place) else {
+                let Some(to) = self.better_owner(partition) else {
                     continue;
                 };
-                self.shift(place, &to);
+                self.move_partition(partition, &to);
                 (any, moved) = (true, true);
                 balanced = self.is_balanced();
             }
@@ -207,40 +214,40 @@ impl General {
         }
     }
 
-    /// Who should rather have the partition, if anybody.
-    fn better_owner(&self, place: &Place) -> Option<String> {
-        let size = self.size(self.owners.get(place)?);
-        if let Some((former, _)) = self.former.get(place)
+    /// A member that should get the partition instead, if there is one.
+    fn better_owner(&self, partition: &PartitionKey) -> Option<String> {
+        let size = self.size(self.owners.get(partition)?);
+        if let Some((former, _)) = self.former.get(partition)
             && self.plan.contains_key(former)
-            && self.topics_of[former].contains(&place.0)
+            && self.topics_of[former].contains(&partition.0)
             && size > self.size(former) + 1
         {
             return Some(former.clone());
         }
-        let poorer = |id: &String| size > self.size(id) + 1;
-        let any = self.readers_of[&place.0].iter().any(poorer);
-        self.least_reader(&place.0).filter(|_| any)
+        let has_fewer = |id: &String| size > self.size(id) + 1;
+        let any = self.consumers_of[&partition.0].iter().any(has_fewer);
+        self.least_loaded_consumer(&partition.0).filter(|_| any)
     }
 
-    fn shift(&mut self, place: &Place, to: &str) {
-        let from = self.owners[place].clone();
-        let place = self.movements.instead_of(place, &from, to);
-        let from = self.owners[&place].clone();
+    fn move_partition(&mut self, partition: &PartitionKey, to: &str) {
+        let from = self.owners[partition].clone();
+        let partition = self.movements.partition_to_move(partition, &from, to);
+        let from = self.owners[&partition].clone();
         if from == to {
             self.moves = MAX_MOVES;
             return;
         }
         self.moves += 1;
-        self.movements.add(&place, &from, to);
-        if let Some(places) = self.plan.get_mut(&from) {
-            self.sorted.remove(&(places.len(), from.clone()));
-            places.retain(|other| *other != place);
-            self.sorted.insert((places.len(), from));
+        self.movements.add(&partition, &from, to);
+        if let Some(assigned) = self.plan.get_mut(&from) {
+            self.sorted.remove(&(assigned.len(), from.clone()));
+            assigned.retain(|other| *other != partition);
+            self.sorted.insert((assigned.len(), from));
         }
-        self.give(place, to.to_owned());
+        self.assign_to(partition, to.to_owned());
     }
 
-    /// Whether nobody could take a partition of somebody who has two more.
+    /// Whether no member could take a partition from one that has at least two more.
     fn is_balanced(&self) -> bool {
         let (Some(least), Some(most)) = (self.sorted.first(), self.sorted.last()) else {
             return true;
@@ -249,32 +256,40 @@ impl General {
             return true;
         }
         let mut most_of: BTreeMap<&str, usize> = BTreeMap::new();
-        for (id, places) in &self.plan {
-            for (topic, _) in places {
+        for (id, assigned) in &self.plan {
+            for (topic, _) in assigned {
                 let most = most_of.entry(topic.as_str()).or_default();
                 *most = (*most).max(self.size(id));
             }
         }
         let could_have = |(size, id): &(usize, String)| {
-            let richer = |t: &String| most_of.get(t.as_str()).is_some_and(|most| size + 1 < *most);
-            self.topics_of[id].iter().any(richer)
+            let has_more =
+                |t: &String| most_of.get(t.as_str()).is_some_and(|most| size + 1 < *most);
+            self.topics_of[id].iter().any(has_more)
         };
         !self.sorted.iter().any(could_have)
     }
 }
 
 /// Who owned what according to members that are not in the last generation.
-fn former_owners(members: &[Subscriber]) -> BTreeMap<Place, (String, i32)> {
-    let of = |member: &Subscriber| member.generation.unwrap_or(NO_GENERATION);
-    let last = members.iter().map(of).max().unwrap_or(NO_GENERATION);
-    let mut former: BTreeMap<Place, (String, i32)> = BTreeMap::new();
-    for member in members.iter().filter(|member| of(member) < last) {
-        for place in &member.owned {
+fn former_owners(members: &[MemberSubscription]) -> BTreeMap<PartitionKey, (String, i32)> {
+    let generation_of = |member: &MemberSubscription| member.generation.unwrap_or(NO_GENERATION);
+    let last = members
+        .iter()
+        .map(generation_of)
+        .max()
+        .unwrap_or(NO_GENERATION);
+    let mut former: BTreeMap<PartitionKey, (String, i32)> = BTreeMap::new();
+    for member in members.iter().filter(|member| generation_of(member) < last) {
+        for partition in &member.owned {
             if former
-                .get(place)
-                .is_none_or(|(_, generation)| of(member) > *generation)
+                .get(partition)
+                .is_none_or(|(_, generation)| generation_of(member) > *generation)
             {
-                former.insert(place.clone(), (member.id.clone(), of(member)));
+                former.insert(
+                    partition.clone(),
+                    (member.id.clone(), generation_of(member)),
+                );
             }
         }
     }

@@ -1,7 +1,7 @@
-//! `sticky`: as even as it can be, and moving as little as it can (Kafka's `AbstractStickyAssignor`).
+//! `sticky`: as balanced as possible, with as few moves as possible (Kafka's `AbstractStickyAssignor`).
 //!
-//! Where all members read the same topics the answer is computed in one pass ([`constrained`]); else partitions are
-//! moved one by one while that evens things out ([`general`]).
+//! If all members subscribe to the same topics, the assignment is computed in one pass ([`constrained`]). Otherwise
+//! partitions are moved one by one while that improves the balance ([`general`]).
 
 mod constrained;
 mod general;
@@ -9,39 +9,46 @@ mod movements;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Plan, Subscriber};
-use crate::consumer::Place;
+use super::{AssignmentPlan, MemberSubscription};
+use crate::consumer::PartitionKey;
 
 /// The generation of a member that names none.
 const NO_GENERATION: i32 = -1;
 
-pub(super) fn assign(topics: &BTreeMap<String, i32>, members: &[Subscriber]) -> Plan {
+pub(super) fn assign(
+    topics: &BTreeMap<String, i32>,
+    members: &[MemberSubscription],
+) -> AssignmentPlan {
     assign_and_transfer(topics, members).0
 }
 
-/// `cooperative-sticky` (KIP-429): what must be given up by one member first is given to nobody yet.
-pub(super) fn assign_cooperatively(topics: &BTreeMap<String, i32>, members: &[Subscriber]) -> Plan {
+/// `cooperative-sticky` (KIP-429): a partition that its owner must revoke first stays unassigned in this round.
+pub(super) fn assign_cooperatively(
+    topics: &BTreeMap<String, i32>,
+    members: &[MemberSubscription],
+) -> AssignmentPlan {
     let (mut plan, transferring) = assign_and_transfer(topics, members);
-    for (place, to) in transferring {
-        if let Some(places) = plan.get_mut(&to) {
-            places.retain(|other| *other != place);
+    for (partition, to) in transferring {
+        if let Some(assigned) = plan.get_mut(&to) {
+            assigned.retain(|other| *other != partition);
         }
     }
     plan
 }
 
-/// The plan, and which partitions go from one member to another in it.
+/// Returns the plan, and the partitions that change owner with their new owners.
 fn assign_and_transfer(
     topics: &BTreeMap<String, i32>,
-    members: &[Subscriber],
-) -> (Plan, BTreeMap<Place, String>) {
+    members: &[MemberSubscription],
+) -> (AssignmentPlan, BTreeMap<PartitionKey, String>) {
     let Some(first) = members.first() else {
-        return (Plan::new(), BTreeMap::new());
+        return (AssignmentPlan::new(), BTreeMap::new());
     };
-    let of = |member: &Subscriber| member.topics.iter().cloned().collect::<BTreeSet<_>>();
-    let reads = of(first);
-    let claims = Claims::of(topics, members);
-    if members.iter().all(|member| of(member) == reads) {
+    let topics_of =
+        |member: &MemberSubscription| member.topics.iter().cloned().collect::<BTreeSet<_>>();
+    let subscribed = topics_of(first);
+    let claims = OwnershipClaims::resolve(topics, members);
+    if members.iter().all(|member| topics_of(member) == subscribed) {
         return constrained::assign(topics, claims);
     }
     let plan = general::assign(topics, members, claims);
@@ -49,44 +56,51 @@ fn assign_and_transfer(
     (plan, transferring)
 }
 
-/// Partitions that are new to one member and not any more another's.
-fn transferring(plan: &Plan, members: &[Subscriber]) -> BTreeMap<Place, String> {
+/// The partitions that are revoked from one member and added to another.
+fn transferring(
+    plan: &AssignmentPlan,
+    members: &[MemberSubscription],
+) -> BTreeMap<PartitionKey, String> {
     let mut added = BTreeMap::new();
     let mut revoked = BTreeSet::new();
     for member in members {
-        let owned: BTreeSet<&Place> = member.owned.iter().collect();
-        let given: BTreeSet<&Place> = plan.get(&member.id).into_iter().flatten().collect();
+        let owned: BTreeSet<&PartitionKey> = member.owned.iter().collect();
+        let given: BTreeSet<&PartitionKey> = plan.get(&member.id).into_iter().flatten().collect();
         let new = given.difference(&owned);
-        added.extend(new.map(|place| ((*place).clone(), member.id.clone())));
-        revoked.extend(owned.difference(&given).map(|place| (*place).clone()));
+        added.extend(new.map(|partition| ((*partition).clone(), member.id.clone())));
+        revoked.extend(
+            owned
+                .difference(&given)
+                .map(|partition| (*partition).clone()),
+        );
     }
-    added.retain(|place, _| revoked.contains(place));
+    added.retain(|partition, _| revoked.contains(partition));
     added
 }
 
-/// What members say they own.
-struct Claims {
-    owned: BTreeMap<String, Vec<Place>>,
-    /// Claimed by two members of one generation, so by neither.
-    disputed: BTreeSet<Place>,
+/// The partitions that members claim to own.
+struct OwnershipClaims {
+    owned: BTreeMap<String, Vec<PartitionKey>>,
+    /// Partitions that two members of the same generation claim. Neither keeps them.
+    disputed: BTreeSet<PartitionKey>,
 }
 
-impl Claims {
+impl OwnershipClaims {
     /// Of two members that claim a partition the one in the later generation has it.
-    fn of(topics: &BTreeMap<String, i32>, members: &[Subscriber]) -> Claims {
-        let mut owned: BTreeMap<String, Vec<Place>> = BTreeMap::new();
+    fn resolve(topics: &BTreeMap<String, i32>, members: &[MemberSubscription]) -> OwnershipClaims {
+        let mut owned: BTreeMap<String, Vec<PartitionKey>> = BTreeMap::new();
         let mut disputed = BTreeSet::new();
-        let mut owners: BTreeMap<Place, (String, i32)> = BTreeMap::new();
-        let mut sorted: Vec<&Subscriber> = members.iter().collect();
+        let mut owners: BTreeMap<PartitionKey, (String, i32)> = BTreeMap::new();
+        let mut sorted: Vec<&MemberSubscription> = members.iter().collect();
         sorted.sort_by(|a, b| a.id.cmp(&b.id));
         for member in sorted {
             let generation = member.generation.unwrap_or(NO_GENERATION);
             owned.entry(member.id.clone()).or_default();
-            for place in &member.owned {
+            for partition in &member.owned {
                 let known = topics
-                    .get(&place.0)
-                    .is_some_and(|n| (0..*n).contains(&place.1.0));
-                let former = owners.get(place).cloned();
+                    .get(&partition.0)
+                    .is_some_and(|n| (0..*n).contains(&partition.1.0));
+                let former = owners.get(partition).cloned();
                 if !known || former.as_ref().is_some_and(|(id, _)| *id == member.id) {
                     continue;
                 }
@@ -94,20 +108,23 @@ impl Claims {
                     if generation < theirs {
                         continue;
                     }
-                    owned.entry(id).or_default().retain(|other| other != place);
+                    owned
+                        .entry(id)
+                        .or_default()
+                        .retain(|other| other != partition);
                     if generation == theirs {
-                        disputed.insert(place.clone());
+                        disputed.insert(partition.clone());
                     }
                 }
-                if !disputed.contains(place) {
+                if !disputed.contains(partition) {
                     owned
                         .entry(member.id.clone())
                         .or_default()
-                        .push(place.clone());
+                        .push(partition.clone());
                 }
-                owners.insert(place.clone(), (member.id.clone(), generation));
+                owners.insert(partition.clone(), (member.id.clone(), generation));
             }
         }
-        Claims { owned, disputed }
+        OwnershipClaims { owned, disputed }
     }
 }

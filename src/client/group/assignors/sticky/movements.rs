@@ -2,38 +2,44 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::consumer::Place;
+use crate::consumer::PartitionKey;
 
-/// From one member to another.
-type Pair = (String, String);
+/// The source and destination member of a move.
+type MemberPair = (String, String);
 
 #[derive(Default)]
-pub(super) struct Movements {
-    by_topic: BTreeMap<String, BTreeMap<Pair, BTreeSet<Place>>>,
-    by_place: BTreeMap<Place, Pair>,
+pub(super) struct PartitionMovements {
+    by_topic: BTreeMap<String, BTreeMap<MemberPair, BTreeSet<PartitionKey>>>,
+    by_partition: BTreeMap<PartitionKey, MemberPair>,
 }
 
-impl Movements {
-    /// The partition to move instead of `place`: one that came the other way goes back rather.
-    pub fn instead_of(&self, place: &Place, from: &str, to: &str) -> Place {
+impl PartitionMovements {
+    /// Chooses the partition to actually move. If one of the same topic moved the other way earlier, that one is moved
+    /// back instead.
+    pub fn partition_to_move(
+        &self,
+        partition: &PartitionKey,
+        from: &str,
+        to: &str,
+    ) -> PartitionKey {
         let origin = self
-            .by_place
-            .get(place)
+            .by_partition
+            .get(partition)
             .map_or(from, |(origin, _)| origin.as_str());
         let back = (to.to_owned(), origin.to_owned());
         let came = self
             .by_topic
-            .get(&place.0)
+            .get(&partition.0)
             .and_then(|pairs| pairs.get(&back));
-        came.and_then(|places| places.first())
-            .unwrap_or(place)
+        came.and_then(|moved| moved.first())
+            .unwrap_or(partition)
             .clone()
     }
 
-    pub fn add(&mut self, place: &Place, from: &str, to: &str) {
+    pub fn add(&mut self, partition: &PartitionKey, from: &str, to: &str) {
         let mut origin = from.to_owned();
-        if let Some(former) = self.by_place.remove(place) {
-            self.forget(place, &former);
+        if let Some(former) = self.by_partition.remove(partition) {
+            self.forget(partition, &former);
             origin = former.0;
             if origin == to {
                 // It is back where it was.
@@ -41,17 +47,17 @@ impl Movements {
             }
         }
         let pair = (origin, to.to_owned());
-        self.by_place.insert(place.clone(), pair.clone());
-        let pairs = self.by_topic.entry(place.0.clone()).or_default();
-        pairs.entry(pair).or_default().insert(place.clone());
+        self.by_partition.insert(partition.clone(), pair.clone());
+        let pairs = self.by_topic.entry(partition.0.clone()).or_default();
+        pairs.entry(pair).or_default().insert(partition.clone());
     }
 
-    fn forget(&mut self, place: &Place, pair: &Pair) {
-        if let Some(pairs) = self.by_topic.get_mut(&place.0)
-            && let Some(places) = pairs.get_mut(pair)
+    fn forget(&mut self, partition: &PartitionKey, pair: &MemberPair) {
+        if let Some(pairs) = self.by_topic.get_mut(&partition.0)
+            && let Some(moved) = pairs.get_mut(pair)
         {
-            places.remove(place);
-            if places.is_empty() {
+            moved.remove(partition);
+            if moved.is_empty() {
                 pairs.remove(pair);
             }
         }

@@ -4,239 +4,260 @@ use super::*;
 
 #[test]
 fn epochs_that_are_not_a_members_own_are_fenced_but_a_lost_answer_is_forgiven() {
-    let mut world = World::new(4);
+    let mut fixture = ConsumerFixture::new(4);
     let mut all = ["a", "b"].map(Consumer::new);
-    world.settle(&mut all);
+    fixture.settle(&mut all);
     let [a, _] = all;
     let ahead = Consumer {
         epoch: a.epoch + 1,
         ..a.clone()
     };
-    assert_eq!(world.ask(&ahead.request()), Err(Refusal::FencedMemberEpoch));
-    // It says what it said before it was told of this epoch.
+    assert_eq!(
+        fixture.ask(&ahead.request()),
+        Err(GroupError::FencedMemberEpoch)
+    );
+    // It sends the epoch that it had before this one.
     let late = Consumer {
         epoch: a.epoch - 1,
-        whole: true,
+        send_full_request: true,
         ..a.clone()
     };
-    let heard = world.ask(&late.request()).unwrap();
+    let heard = fixture.ask(&late.request()).unwrap();
     assert_eq!(
         (heard.epoch, heard.assignment),
-        (a.epoch, Some(a.told.clone()))
+        (a.epoch, Some(a.assigned.clone()))
     );
-    // With more than it may own, or without a word of that, it is not believed.
+    // It is fenced if it reports partitions outside its assignment, or omits them.
     let greedy = Consumer {
         owned: some("t", &[0, 1, 2, 3]),
         ..late.clone()
     };
     assert_eq!(
-        world.ask(&greedy.request()),
-        Err(Refusal::FencedMemberEpoch)
+        fixture.ask(&greedy.request()),
+        Err(GroupError::FencedMemberEpoch)
     );
     let silent = ConsumerGroupHeartbeatRequest {
         topic_partitions: None,
         ..late.request()
     };
-    assert_eq!(world.ask(&silent), Err(Refusal::FencedMemberEpoch));
+    assert_eq!(fixture.ask(&silent), Err(GroupError::FencedMemberEpoch));
     let stranger = Consumer {
         id: "x".to_owned(),
         ..a
     };
-    assert_eq!(world.ask(&stranger.request()), Err(Refusal::UnknownMember));
+    assert_eq!(
+        fixture.ask(&stranger.request()),
+        Err(GroupError::UnknownMember)
+    );
 }
 
 #[test]
-fn who_was_fenced_joins_again_under_its_id_and_goes_on_with_what_is_its_own() {
-    let mut world = World::new(4);
+fn a_fenced_member_rejoins_with_its_id_and_keeps_its_assignment() {
+    let mut fixture = ConsumerFixture::new(4);
     let mut all = ["a", "b"].map(Consumer::new);
-    world.settle(&mut all);
+    fixture.settle(&mut all);
     let before = all[0].clone();
     all[0].epoch = 0;
-    all[0].owned = Partitions::default();
-    world.beat(&mut all[0]).unwrap();
-    assert_eq!((all[0].epoch, &all[0].told), (before.epoch, &before.told));
-    assert_eq!(world.group().epoch(), before.epoch, "nobody else notices");
+    all[0].owned = PartitionSet::default();
+    fixture.heartbeat(&mut all[0]).unwrap();
+    assert_eq!(
+        (all[0].epoch, &all[0].assigned),
+        (before.epoch, &before.assigned)
+    );
+    assert_eq!(fixture.group().epoch(), before.epoch, "nobody else notices");
 }
 
 #[test]
-fn who_is_not_heard_for_its_session_is_out() {
-    let mut world = World::new(2);
+fn a_member_is_removed_when_its_session_expires() {
+    let mut fixture = ConsumerFixture::new(2);
     let mut all = ["a", "b"].map(Consumer::new);
-    world.settle(&mut all);
+    fixture.settle(&mut all);
     let [mut a, mut b] = all;
     for _ in 0..8 {
-        world.pass(5_000);
-        world.beat(&mut a).unwrap();
+        fixture.advance_ms(5_000);
+        fixture.heartbeat(&mut a).unwrap();
     }
-    assert_eq!(world.state(), "Stable");
-    world.pass(5_000);
-    assert_eq!(world.state(), "Assigning");
-    assert!(world.group().why().contains("client was not heard"));
-    assert_eq!(world.beat(&mut b), Err(Refusal::UnknownMember));
-    world.beat(&mut a).unwrap();
-    assert_eq!(a.told, some("t", &[0, 1]));
-    world.pass(SESSION_MS);
+    assert_eq!(fixture.state(), "Stable");
+    fixture.advance_ms(5_000);
+    assert_eq!(fixture.state(), "Assigning");
     assert!(
-        world.shard.groups().is_empty(),
+        fixture
+            .group()
+            .rebalance_reason()
+            .contains("client was not heard")
+    );
+    assert_eq!(fixture.heartbeat(&mut b), Err(GroupError::UnknownMember));
+    fixture.heartbeat(&mut a).unwrap();
+    assert_eq!(a.assigned, some("t", &[0, 1]));
+    fixture.advance_ms(SESSION_MS);
+    assert!(
+        fixture.shard.groups().is_empty(),
         "nobody and nothing is left"
     );
 }
 
 #[test]
-fn who_does_not_give_up_its_partitions_in_time_is_out() {
-    let mut world = World::new(2);
+fn a_member_that_does_not_revoke_in_time_is_removed() {
+    let mut fixture = ConsumerFixture::new(2);
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
-    world.beat(&mut a).unwrap();
-    a.obey();
-    world.beat(&mut b).unwrap();
+    fixture.heartbeat(&mut a).unwrap();
+    a.adopt_assignment();
+    fixture.heartbeat(&mut b).unwrap();
     for _ in 0..11 {
         // It lives, and holds on to what it has.
-        world.beat(&mut a).unwrap();
-        world.beat(&mut b).unwrap();
-        world.pass(5_000);
+        fixture.heartbeat(&mut a).unwrap();
+        fixture.heartbeat(&mut b).unwrap();
+        fixture.advance_ms(5_000);
     }
-    assert_eq!(b.told.len(), 0);
-    world.beat(&mut b).unwrap();
-    world.pass(5_000);
-    assert_eq!(world.beat(&mut a), Err(Refusal::UnknownMember));
-    assert!(world.group().why().contains("did not give up"));
-    world.beat(&mut b).unwrap();
-    assert_eq!(b.told.len(), 2);
+    assert_eq!(b.assigned.len(), 0);
+    fixture.heartbeat(&mut b).unwrap();
+    fixture.advance_ms(5_000);
+    assert_eq!(fixture.heartbeat(&mut a), Err(GroupError::UnknownMember));
+    assert!(
+        fixture
+            .group()
+            .rebalance_reason()
+            .contains("did not give up")
+    );
+    fixture.heartbeat(&mut b).unwrap();
+    assert_eq!(b.assigned.len(), 2);
 }
 
 #[test]
 fn a_member_that_gave_up_in_time_is_not_thrown_out_later() {
-    let mut world = World::new(2);
+    let mut fixture = ConsumerFixture::new(2);
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
-    world.beat(&mut a).unwrap();
-    a.obey();
-    world.beat(&mut b).unwrap();
-    world.beat(&mut a).unwrap();
-    a.obey();
-    world.beat(&mut a).unwrap();
+    fixture.heartbeat(&mut a).unwrap();
+    a.adopt_assignment();
+    fixture.heartbeat(&mut b).unwrap();
+    fixture.heartbeat(&mut a).unwrap();
+    a.adopt_assignment();
+    fixture.heartbeat(&mut a).unwrap();
     for _ in 0..20 {
-        world.pass(5_000);
-        world.beat(&mut a).unwrap();
-        world.beat(&mut b).unwrap();
-        b.obey();
+        fixture.advance_ms(5_000);
+        fixture.heartbeat(&mut a).unwrap();
+        fixture.heartbeat(&mut b).unwrap();
+        b.adopt_assignment();
     }
-    assert_eq!(world.state(), "Stable");
+    assert_eq!(fixture.state(), "Stable");
 }
 
 #[test]
-fn a_coordinator_that_cannot_write_hears_its_members_all_the_same() {
-    let mut world = World::new(1);
+fn a_coordinator_that_cannot_write_still_renews_sessions() {
+    let mut fixture = ConsumerFixture::new(1);
     let mut a = Consumer::new("a");
-    world.beat(&mut a).unwrap();
+    fixture.heartbeat(&mut a).unwrap();
     for _ in 0..4 {
-        world.pass(SESSION_MS - 1_000);
-        let caller = Caller {
-            now: world.now,
+        fixture.advance_ms(SESSION_MS - 1_000);
+        let caller = GroupCaller {
+            now: fixture.now,
             connection: ConnectionId(0),
             client_id: "",
             client_host: "",
-            fresh: 0,
-            topics: &world.topics,
+            unique_id: 0,
+            topics: &fixture.topics,
         };
-        let turn = world.shard.consumer_heard(&caller, "g", "a");
+        let turn = fixture.shard.keep_session_alive(&caller, "g", "a");
         assert!(turn.records.is_empty() && turn.replies.is_empty());
     }
-    world.beat(&mut a).unwrap();
+    fixture.heartbeat(&mut a).unwrap();
 }
 
 #[test]
 fn only_members_in_their_epoch_commit_and_fetch() {
-    let mut world = World::new(2);
+    let mut fixture = ConsumerFixture::new(2);
     let mut all = ["a", "b"].map(Consumer::new);
-    world.settle(&mut all);
+    fixture.settle(&mut all);
     let [mut a, b] = all;
-    assert_eq!(world.commit(&a, a.epoch), Ok(()));
-    assert_eq!(world.committed(), Some(5));
-    assert_eq!(world.commit(&a, 0), Err(Refusal::StaleMemberEpoch));
+    assert_eq!(fixture.commit(&a, a.epoch), Ok(()));
+    assert_eq!(fixture.committed(), Some(5));
+    assert_eq!(fixture.commit(&a, 0), Err(GroupError::StaleMemberEpoch));
     let stranger = Consumer::new("x");
-    assert_eq!(world.commit(&stranger, 1), Err(Refusal::UnknownMember));
+    assert_eq!(fixture.commit(&stranger, 1), Err(GroupError::UnknownMember));
     assert_eq!(
-        world.commit(&Consumer::new(""), -1),
-        Err(Refusal::UnknownMember),
+        fixture.commit(&Consumer::new(""), -1),
+        Err(GroupError::UnknownMember),
         "nobody commits by hand while there are members"
     );
-    let old = CommitAs {
+    let old = CommitIdentity {
         member_id: &a.id,
-        instance: None,
+        instance_id: None,
         epoch: a.epoch,
-        knows_epochs: false,
+        supports_member_epochs: false,
     };
-    assert_eq!(world.commit_as(old), Err(Refusal::OldVersion));
-    let may = |world: &World, member, epoch| world.shard.may_fetch("g", member, epoch);
-    assert_eq!(may(&world, None, -1), Ok(()));
-    assert_eq!(may(&world, Some(""), -1), Err(Refusal::UnknownMember));
-    assert_eq!(may(&world, Some("a"), a.epoch), Ok(()));
+    assert_eq!(fixture.commit_as(old), Err(GroupError::OldVersion));
+    let may = |fixture: &ConsumerFixture, member, epoch| {
+        fixture.shard.validate_offset_fetch("g", member, epoch)
+    };
+    assert_eq!(may(&fixture, None, -1), Ok(()));
+    assert_eq!(may(&fixture, Some(""), -1), Err(GroupError::UnknownMember));
+    assert_eq!(may(&fixture, Some("a"), a.epoch), Ok(()));
     assert_eq!(
-        may(&world, Some("a"), a.epoch - 1),
-        Err(Refusal::StaleMemberEpoch)
+        may(&fixture, Some("a"), a.epoch - 1),
+        Err(GroupError::StaleMemberEpoch)
     );
-    assert_eq!(may(&world, Some("x"), 1), Err(Refusal::UnknownMember));
-    world.leave(&mut a, -1).unwrap();
+    assert_eq!(may(&fixture, Some("x"), 1), Err(GroupError::UnknownMember));
+    fixture.leave(&mut a, -1).unwrap();
     let mut b = b;
-    world.leave(&mut b, -1).unwrap();
-    assert_eq!(world.commit(&Consumer::new(""), -1), Ok(()));
+    fixture.leave(&mut b, -1).unwrap();
+    assert_eq!(fixture.commit(&Consumer::new(""), -1), Ok(()));
 }
 
 /// KIP-1251: a commit may be under way while its member goes on to the next epoch.
 #[test]
 fn an_older_epoch_commits_what_was_the_members_own_since_then() {
-    let mut world = World::new(2);
+    let mut fixture = ConsumerFixture::new(2);
     let mut a = Consumer::new("a");
-    world.beat(&mut a).unwrap();
-    a.obey();
+    fixture.heartbeat(&mut a).unwrap();
+    a.adopt_assignment();
     let first = a.epoch;
     let mut all = [a, Consumer::new("b")];
-    world.settle(&mut all);
+    fixture.settle(&mut all);
     let [a, b] = all;
     assert!(a.epoch > first);
     assert_eq!(a.owned, some("t", &[0]), "it keeps what is committed here");
-    assert_eq!(world.commit(&a, first), Ok(()));
-    assert_eq!(world.commit(&b, first), Err(Refusal::StaleMemberEpoch));
+    assert_eq!(fixture.commit(&a, first), Ok(()));
+    assert_eq!(fixture.commit(&b, first), Err(GroupError::StaleMemberEpoch));
     for other in [0, a.epoch + 1] {
-        let refused = world.commit(&a, other);
-        assert_eq!(refused, Err(Refusal::StaleMemberEpoch), "{other}");
+        let refused = fixture.commit(&a, other);
+        assert_eq!(refused, Err(GroupError::StaleMemberEpoch), "{other}");
     }
     // The next coordinator knows it, too.
-    let mut next = world.read_again();
-    next.begin(world.now);
-    world.shard = next;
-    assert_eq!(world.commit(&a, first), Ok(()));
+    let mut next = fixture.reload();
+    next.activate(fixture.now);
+    fixture.shard = next;
+    assert_eq!(fixture.commit(&a, first), Ok(()));
 }
 
 #[test]
-fn a_groups_configured_times_stand_before_those_of_all_groups() {
-    let own = OwnTimes {
+fn a_groups_timeouts_override_the_brokers() {
+    let own = GroupTimeoutOverrides {
         session_timeout_ms: Some(50_000),
         heartbeat_interval_ms: Some(6_000),
     };
     let config = GroupConfig {
-        own: [("g".to_owned(), own)].into(),
+        overrides: [("g".to_owned(), own)].into(),
         ..config()
     };
-    let mut world = World::with(config, 1);
+    let mut fixture = ConsumerFixture::with(config, 1);
     let mut a = Consumer::new("a");
-    world.beat(&mut a).unwrap();
-    let heard = world.ask(&a.request()).unwrap();
+    fixture.heartbeat(&mut a).unwrap();
+    let heard = fixture.ask(&a.request()).unwrap();
     assert_eq!(heard.heartbeat_interval_ms, 6_000);
-    world.pass(SESSION_MS + 1_000);
-    assert_eq!(world.group().members().len(), 1);
-    world.pass(5_000);
-    assert!(world.shard.groups().is_empty());
+    fixture.advance_ms(SESSION_MS + 1_000);
+    assert_eq!(fixture.group().members().len(), 1);
+    fixture.advance_ms(5_000);
+    assert!(fixture.shard.groups().is_empty());
 }
 
 #[test]
 fn a_stall_of_the_coordinator_extends_sessions_by_its_length() {
-    let mut world = World::new(2);
+    let mut fixture = ConsumerFixture::new(2);
     let mut all = [Consumer::new("a")];
-    world.settle(&mut all);
-    world.shard.postpone_deadlines(60_000_000);
-    world.pass(60_000 + SESSION_MS - 1);
-    assert_eq!(world.state(), "Stable");
-    world.pass(1);
-    assert!(world.shard.groups().is_empty());
+    fixture.settle(&mut all);
+    fixture.shard.postpone_deadlines(60_000_000);
+    fixture.advance_ms(60_000 + SESSION_MS - 1);
+    assert_eq!(fixture.state(), "Stable");
+    fixture.advance_ms(1);
+    assert!(fixture.shard.groups().is_empty());
 }

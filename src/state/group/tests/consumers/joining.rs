@@ -3,19 +3,19 @@
 use super::*;
 
 #[test]
-fn a_lone_member_gets_everything_at_once_and_hears_of_it_once() {
-    let mut world = World::new(3);
+fn a_single_member_gets_all_partitions_in_one_response() {
+    let mut fixture = ConsumerFixture::new(3);
     let mut a = Consumer::new("a");
-    world.beat(&mut a).unwrap();
+    fixture.heartbeat(&mut a).unwrap();
     // As in Apache Kafka the first epoch is nobody's.
-    assert_eq!((a.epoch, &a.told), (2, &some("t", &[0, 1, 2])));
-    assert_eq!(world.state(), "Stable");
-    a.obey();
-    let heard = world.ask(&a.request()).unwrap();
+    assert_eq!((a.epoch, &a.assigned), (2, &some("t", &[0, 1, 2])));
+    assert_eq!(fixture.state(), "Stable");
+    a.adopt_assignment();
+    let heard = fixture.ask(&a.request()).unwrap();
     assert_eq!((heard.epoch, heard.assignment), (2, None));
     assert_eq!(heard.heartbeat_interval_ms, 5_000);
-    a.whole = true;
-    let told = world.ask(&a.request()).unwrap().assignment;
+    a.send_full_request = true;
+    let told = fixture.ask(&a.request()).unwrap().assignment;
     assert_eq!(
         told,
         Some(some("t", &[0, 1, 2])),
@@ -25,69 +25,69 @@ fn a_lone_member_gets_everything_at_once_and_hears_of_it_once() {
 
 #[test]
 fn a_partition_is_handed_over_only_after_its_owner_said_that_it_gave_it_up() {
-    let mut world = World::new(4);
+    let mut fixture = ConsumerFixture::new(4);
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
-    world.beat(&mut a).unwrap();
-    a.obey();
-    world.beat(&mut b).unwrap();
+    fixture.heartbeat(&mut a).unwrap();
+    a.adopt_assignment();
+    fixture.heartbeat(&mut b).unwrap();
     assert_eq!(
-        (b.epoch, b.told.len()),
+        (b.epoch, b.assigned.len()),
         (3, 0),
         "it is in the epoch, and waits"
     );
-    assert_eq!(world.state(), "Reconciling");
+    assert_eq!(fixture.state(), "Reconciling");
     let before = a.owned.clone();
-    world.beat(&mut a).unwrap();
+    fixture.heartbeat(&mut a).unwrap();
     assert_eq!(
-        (a.epoch, a.told.len()),
+        (a.epoch, a.assigned.len()),
         (2, 2),
         "first it is to give up some"
     );
-    world.beat(&mut b).unwrap();
-    world.beat(&mut a).unwrap();
-    world.beat(&mut b).unwrap();
-    assert_eq!(b.told.len(), 0, "the first still owns {:?}", a.owned);
+    fixture.heartbeat(&mut b).unwrap();
+    fixture.heartbeat(&mut a).unwrap();
+    fixture.heartbeat(&mut b).unwrap();
+    assert_eq!(b.assigned.len(), 0, "the first still owns {:?}", a.owned);
     assert_eq!(a.owned, before);
-    a.obey();
-    world.beat(&mut a).unwrap();
+    a.adopt_assignment();
+    fixture.heartbeat(&mut a).unwrap();
     assert_eq!(a.epoch, 3);
-    world.beat(&mut b).unwrap();
-    assert_eq!(b.told.len(), 2);
-    assert!(!a.owned.overlaps(&b.told));
-    assert_eq!(world.state(), "Stable");
+    fixture.heartbeat(&mut b).unwrap();
+    assert_eq!(b.assigned.len(), 2);
+    assert!(!a.owned.overlaps(&b.assigned));
+    assert_eq!(fixture.state(), "Stable");
 }
 
 #[test]
-fn who_leaves_frees_what_it_had_and_the_others_share_it() {
-    let mut world = World::new(6);
+fn a_leaving_members_partitions_go_to_the_others() {
+    let mut fixture = ConsumerFixture::new(6);
     let mut all = ["a", "b", "c"].map(Consumer::new);
-    world.settle(&mut all);
+    fixture.settle(&mut all);
     assert!(all.iter().all(|consumer| consumer.count() == 2));
     let [mut a, b, c] = all;
-    world.leave(&mut a, -1).unwrap();
-    assert_eq!(world.state(), "Assigning");
+    fixture.leave(&mut a, -1).unwrap();
+    assert_eq!(fixture.state(), "Assigning");
     let kept = (b.owned.clone(), c.owned.clone());
     let mut rest = [b, c];
-    world.settle(&mut rest);
+    fixture.settle(&mut rest);
     assert!(rest.iter().all(|consumer| consumer.count() == 3));
-    assert!(kept.0.is_within(&rest[0].owned) && kept.1.is_within(&rest[1].owned));
+    assert!(kept.0.is_subset(&rest[0].owned) && kept.1.is_subset(&rest[1].owned));
     assert_eq!(
-        world.ask(&a.request()).unwrap().epoch,
+        fixture.ask(&a.request()).unwrap().epoch,
         6,
         "it may come back"
     );
 }
 
 #[test]
-fn states_are_told_as_they_come() {
-    let mut world = World::new(2);
+fn every_state_change_is_reported() {
+    let mut fixture = ConsumerFixture::new(2);
     let mut all = ["a", "b"].map(Consumer::new);
-    world.settle(&mut all);
+    fixture.settle(&mut all);
     for consumer in &mut all {
-        world.leave(consumer, -1).unwrap();
+        fixture.leave(consumer, -1).unwrap();
     }
-    let news = world.news.iter().map(|news| {
-        let News::StateChanged { from, to, .. } = news;
+    let news = fixture.events.iter().map(|news| {
+        let GroupNotice::StateChanged { from, to, .. } = news;
         (*from, *to)
     });
     let wanted = [
@@ -98,55 +98,55 @@ fn states_are_told_as_they_come() {
         ("Assigning", "Empty"),
     ];
     assert_eq!(news.collect::<Vec<_>>(), wanted);
-    let listed = world.shard.list();
+    let listed = fixture.shard.list();
     assert_eq!(
         (listed[0].state, listed[0].kind, &*listed[0].protocol_type),
         ("Empty", "consumer", "consumer")
     );
-    assert_eq!(world.shard.describe("g"), None, "it is no classic group");
+    assert_eq!(fixture.shard.describe("g"), None, "it is no classic group");
 }
 
 #[test]
 fn the_assignor_most_want_is_used_and_unknown_ones_are_refused() {
-    let mut world = World::new(4);
+    let mut fixture = ConsumerFixture::new(4);
     let mut a = Consumer {
         assignor: Some("range".to_owned()),
         ..Consumer::new("a")
     };
-    world.beat(&mut a).unwrap();
-    let name = |world: &World| world.shard.assignor_of(world.group()).name();
-    assert_eq!(name(&world), "range");
+    fixture.heartbeat(&mut a).unwrap();
+    let name = |fixture: &ConsumerFixture| fixture.shard.assignor_of(fixture.group()).name();
+    assert_eq!(name(&fixture), "range");
     for id in ["b", "c"] {
         let mut other = Consumer {
             assignor: Some("uniform".to_owned()),
             ..Consumer::new(id)
         };
-        world.beat(&mut other).unwrap();
+        fixture.heartbeat(&mut other).unwrap();
     }
-    assert_eq!(name(&world), "uniform");
+    assert_eq!(name(&fixture), "uniform");
     let other = Consumer {
         assignor: Some("sticky".to_owned()),
         ..Consumer::new("d")
     };
     assert_eq!(
-        world.ask(&other.request()),
-        Err(Refusal::UnsupportedAssignor)
+        fixture.ask(&other.request()),
+        Err(GroupError::UnsupportedAssignor)
     );
 }
 
 #[test]
 fn version_0_members_are_given_an_id() {
-    let mut world = World::new(1);
+    let mut fixture = ConsumerFixture::new(1);
     let request = Consumer::new("").request();
     let mut ask = |version| {
-        world.on_shard(|shard, caller| shard.consumer_heartbeat(caller, &request, version))
+        fixture.on_shard(|shard, caller| shard.consumer_heartbeat(caller, &request, version))
     };
     match ask(0) {
-        Reply::ConsumerHeartbeat(Ok(heard)) => assert_eq!(heard.member_id.len(), 22),
+        GroupReply::ConsumerHeartbeat(Ok(heard)) => assert_eq!(heard.member_id.len(), 22),
         other => panic!("{other:?}"),
     }
-    let refused = Refusal::InvalidRequest("MemberId can't be empty.");
-    assert_eq!(ask(1), Reply::ConsumerHeartbeat(Err(refused)));
+    let refused = GroupError::InvalidRequest("MemberId can't be empty.");
+    assert_eq!(ask(1), GroupReply::ConsumerHeartbeat(Err(refused)));
 }
 
 #[test]
@@ -155,16 +155,19 @@ fn a_full_group_takes_nobody_more() {
         consumer_max_size: 1,
         ..config()
     };
-    let mut world = World::with(config, 1);
+    let mut fixture = ConsumerFixture::with(config, 1);
     let mut a = Consumer::new("a");
-    world.beat(&mut a).unwrap();
-    assert_eq!(world.beat(&mut Consumer::new("b")), Err(Refusal::GroupFull));
-    world.beat(&mut a).unwrap();
+    fixture.heartbeat(&mut a).unwrap();
+    assert_eq!(
+        fixture.heartbeat(&mut Consumer::new("b")),
+        Err(GroupError::GroupFull)
+    );
+    fixture.heartbeat(&mut a).unwrap();
 }
 
 #[test]
-fn what_makes_no_sense_is_refused_and_leaves_nothing_behind() {
-    let mut world = World::new(1);
+fn invalid_requests_are_rejected_and_change_nothing() {
+    let mut fixture = ConsumerFixture::new(1);
     let join = Consumer::new("a").request();
     let bad = [
         ConsumerGroupHeartbeatRequest {
@@ -197,9 +200,9 @@ fn what_makes_no_sense_is_refused_and_leaves_nothing_behind() {
         },
     ];
     for request in bad {
-        let refused = world.ask(&request);
+        let refused = fixture.ask(&request);
         assert!(
-            matches!(refused, Err(Refusal::InvalidRequest(_))),
+            matches!(refused, Err(GroupError::InvalidRequest(_))),
             "{request:?}"
         );
     }
@@ -208,7 +211,7 @@ fn what_makes_no_sense_is_refused_and_leaves_nothing_behind() {
             member_epoch: epoch,
             ..join.clone()
         };
-        assert_eq!(world.ask(&request), Err(Refusal::GroupNotFound));
+        assert_eq!(fixture.ask(&request), Err(GroupError::GroupNotFound));
     }
-    assert!(world.shard.groups().is_empty() && world.written.is_empty());
+    assert!(fixture.shard.groups().is_empty() && fixture.written.is_empty());
 }

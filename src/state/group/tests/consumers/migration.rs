@@ -1,7 +1,7 @@
 //! Both protocols in one group: upgrade and downgrade with live members.
 
 use bytes::Bytes;
-use klar_wire::Writer;
+use klar_wire::WireWriter;
 use klar_wire::messages::consumer_protocol_assignment::{
     ConsumerProtocolAssignment, TopicPartition,
 };
@@ -26,7 +26,7 @@ pub(super) struct ClassicConsumer {
     pub cooperative: bool,
     pub generation: i32,
     /// What it reads.
-    pub owned: Partitions,
+    pub owned: PartitionSet,
     /// It is to join (again).
     pub joins: bool,
     /// Where it waits for the others.
@@ -48,7 +48,7 @@ impl ClassicConsumer {
         ["range", "cooperative-sticky"][usize::from(self.cooperative)]
     }
 
-    fn join(&self, names: &Image) -> JoinGroupRequest {
+    fn join(&self, names: &MetadataImage) -> JoinGroupRequest {
         let owned = |(id, indexes): (_, &std::collections::BTreeSet<i32>)| Owned {
             topic: names.topic(id).map(|t| t.name.clone()).unwrap_or_default(),
             partitions: indexes.iter().copied().collect(),
@@ -84,25 +84,25 @@ impl ClassicConsumer {
         }
     }
 
-    /// It is out: nothing is its own any more.
-    fn fall_out(&mut self) {
-        (self.owned, self.generation, self.joins) = (Partitions::default(), -1, true);
+    /// It was removed from the group and owns nothing.
+    fn reset_membership(&mut self) {
+        (self.owned, self.generation, self.joins) = (PartitionSet::default(), -1, true);
     }
 }
 
 /// A message of the consumer protocol in version 1.
-fn versioned<E: std::fmt::Debug>(body: impl FnOnce(&mut Writer) -> Result<(), E>) -> Bytes {
-    let mut writer = Writer::new();
+fn versioned<E: std::fmt::Debug>(body: impl FnOnce(&mut WireWriter) -> Result<(), E>) -> Bytes {
+    let mut writer = WireWriter::new();
     writer.i16(1);
     body(&mut writer).unwrap();
     writer.finish_value()
 }
 
 /// As a leader assigns: every member in turn, and to nobody yet what another still has.
-fn assign(members: &[JoinedMember], names: &Image) -> Vec<SyncGroupRequestAssignment> {
+fn assign(members: &[JoinedMember], names: &MetadataImage) -> Vec<SyncGroupRequestAssignment> {
     let said: Vec<_> = members
         .iter()
-        .map(|m| (m.id.clone(), read_subscription(&m.metadata).unwrap()))
+        .map(|m| (m.member_id.clone(), read_subscription(&m.metadata).unwrap()))
         .collect();
     let mut of: std::collections::BTreeMap<&str, Vec<(String, i32)>> = Default::default();
     for topic in names.topics_by_name() {
@@ -145,7 +145,7 @@ fn assign(members: &[JoinedMember], names: &Image) -> Vec<SyncGroupRequestAssign
     said.iter().map(one).collect()
 }
 
-impl World {
+impl ConsumerFixture {
     /// One step of a classic consumer: it heartbeats, joins or syncs. Whether it is where it wants to be.
     pub(super) fn step_classic(&mut self, consumer: &mut ClassicConsumer) -> bool {
         if let Some(connection) = consumer.waits {
@@ -160,7 +160,7 @@ impl World {
         }
         if consumer.joins {
             if !consumer.cooperative {
-                consumer.owned = Partitions::default();
+                consumer.owned = PartitionSet::default();
             }
             let request = consumer.join(&self.topics);
             consumer.waits = Some(self.request(|shard, caller| shard.join(caller, &request, 9)));
@@ -173,23 +173,23 @@ impl World {
             group_instance_id: consumer.instance.clone(),
         };
         match self.on_shard(|shard, caller| shard.heartbeat(caller, &request)) {
-            Reply::Heartbeat(Ok(())) => return true,
-            Reply::Heartbeat(Err(Refusal::RebalanceInProgress)) => consumer.joins = true,
-            Reply::Heartbeat(Err(_)) => consumer.fall_out(),
+            GroupReply::Heartbeat(Ok(())) => return true,
+            GroupReply::Heartbeat(Err(GroupError::RebalanceInProgress)) => consumer.joins = true,
+            GroupReply::Heartbeat(Err(_)) => consumer.reset_membership(),
             other => panic!("{other:?}"),
         }
         false
     }
 
-    fn take_classic(&mut self, consumer: &mut ClassicConsumer, reply: Reply) {
+    fn take_classic(&mut self, consumer: &mut ClassicConsumer, reply: GroupReply) {
         match reply {
-            Reply::NotJoined(Refusal::MemberIdRequired, id) => consumer.id = id,
-            Reply::NotJoined(Refusal::RebalanceInProgress, _) => {}
-            Reply::NotJoined(Refusal::UnknownMember, _) => {
-                consumer.fall_out();
+            GroupReply::JoinFailed(GroupError::MemberIdRequired, id) => consumer.id = id,
+            GroupReply::JoinFailed(GroupError::RebalanceInProgress, _) => {}
+            GroupReply::JoinFailed(GroupError::UnknownMember, _) => {
+                consumer.reset_membership();
                 consumer.id.clear();
             }
-            Reply::Joined(joined) => {
+            GroupReply::Joined(joined) => {
                 assert!(
                     joined.generation > consumer.generation || joined.generation >= 1,
                     "{joined:?}"
@@ -206,18 +206,18 @@ impl World {
                 let request = consumer.sync(brings);
                 consumer.waits = Some(self.request(|shard, caller| shard.sync(caller, &request)));
             }
-            Reply::Synced(Ok(synced)) => {
-                let mut told = Partitions::default();
-                for (topic, indexes) in assigned(&synced.assignment) {
+            GroupReply::Synced(Ok(synced)) => {
+                let mut told = PartitionSet::default();
+                for (topic, indexes) in assigned_partitions(&synced.assignment) {
                     let id = topic_id(&topic);
                     indexes.iter().for_each(|index| told.insert(id, *index));
                 }
                 // Who gave something up, joins again: others wait for that.
-                consumer.joins = consumer.cooperative && !consumer.owned.is_within(&told);
+                consumer.joins = consumer.cooperative && !consumer.owned.is_subset(&told);
                 consumer.owned = told;
             }
-            Reply::Synced(Err(Refusal::RebalanceInProgress)) => consumer.joins = true,
-            Reply::Synced(Err(_)) => consumer.fall_out(),
+            GroupReply::Synced(Err(GroupError::RebalanceInProgress)) => consumer.joins = true,
+            GroupReply::Synced(Err(_)) => consumer.reset_membership(),
             other => panic!("{}: {other:?}", consumer.name),
         }
     }
@@ -232,14 +232,14 @@ impl World {
             let mut done = true;
             for consumer in &mut *consumers {
                 let before = (consumer.epoch, consumer.owned.clone());
-                self.beat(consumer).expect("it is a member");
-                consumer.obey();
+                self.heartbeat(consumer).expect("it is a member");
+                consumer.adopt_assignment();
                 done &= before == (consumer.epoch, consumer.owned.clone());
             }
             for classic in &mut *classics {
                 done &= self.step_classic(classic);
             }
-            self.no_two_read_one(consumers, classics);
+            self.assert_single_ownership(consumers, classics);
             if done && self.is_stable() {
                 return;
             }
@@ -247,8 +247,12 @@ impl World {
         panic!("C4: it does not converge: {:?}", self.shard.groups());
     }
 
-    pub(super) fn no_two_read_one(&self, consumers: &[Consumer], classics: &[ClassicConsumer]) {
-        let mut read = Partitions::default();
+    pub(super) fn assert_single_ownership(
+        &self,
+        consumers: &[Consumer],
+        classics: &[ClassicConsumer],
+    ) {
+        let mut read = PartitionSet::default();
         let Some(group) = self.shard.groups().get("g") else {
             return;
         };
@@ -258,7 +262,7 @@ impl World {
         };
         let all = consumers.iter().map(|c| (&c.id, &c.owned));
         for (id, owned) in all.chain(classics.iter().map(|c| (&c.id, &c.owned))) {
-            // Who was thrown out and does not know it yet may read on: nobody can prevent that.
+            // A removed member that does not know it yet may still consume; that cannot be prevented.
             if is_member(id) {
                 assert!(!read.overlaps(owned), "C3: {id} reads what another reads");
                 owned
@@ -269,37 +273,37 @@ impl World {
     }
 
     pub(super) fn is_stable(&self) -> bool {
-        match self.shard.groups().get("g").map(Group::kind) {
+        match self.shard.groups().get("g").map(GroupEntry::kind) {
             Some(GroupKind::Classic(classic)) => classic.state() == ClassicState::Stable,
-            Some(GroupKind::Consumer(consumer)) => consumer.state() == ConsumerState::Stable,
+            Some(GroupKind::Consumer(consumer)) => consumer.state() == ConsumerGroupState::Stable,
             None => false,
         }
     }
 
     fn leave_classic(&mut self, consumer: &ClassicConsumer) {
-        let leaver = Leaver {
+        let leaver = LeavingMember {
             member_id: consumer.id.clone(),
-            instance: None,
+            instance_id: None,
             reason: None,
         };
         let left = self.on_shard(|shard, caller| shard.leave(caller, "g", &[leaver]));
-        assert_eq!(left, Reply::Left(vec![Ok(())]));
+        assert_eq!(left, GroupReply::Left(vec![Ok(())]));
     }
 }
 
 /// A classic group of these, settled.
-fn classic_group(partitions: i32, cooperative: &[bool]) -> (World, Vec<ClassicConsumer>) {
-    let mut world = World::new(partitions);
+fn classic_group(partitions: i32, cooperative: &[bool]) -> (ConsumerFixture, Vec<ClassicConsumer>) {
+    let mut fixture = ConsumerFixture::new(partitions);
     let mut classics: Vec<_> = cooperative
         .iter()
         .enumerate()
         .map(|(at, cooperative)| ClassicConsumer::new(&format!("old{at}"), *cooperative))
         .collect();
-    world.settle_both(&mut [], &mut classics);
-    (world, classics)
+    fixture.settle_both(&mut [], &mut classics);
+    (fixture, classics)
 }
 
-fn read_in_all(consumers: &[Consumer], classics: &[ClassicConsumer]) -> usize {
+fn owned_count(consumers: &[Consumer], classics: &[ClassicConsumer]) -> usize {
     let new: usize = consumers.iter().map(Consumer::count).sum();
     new + classics.iter().map(|c| c.owned.len()).sum::<usize>()
 }
@@ -307,191 +311,201 @@ fn read_in_all(consumers: &[Consumer], classics: &[ClassicConsumer]) -> usize {
 #[test]
 fn a_classic_group_takes_a_member_of_the_new_protocol_and_everybody_reads_on() {
     for cooperative in [false, true] {
-        let (mut world, mut classics) = classic_group(6, &[cooperative, cooperative]);
-        let before: Vec<Partitions> = classics.iter().map(|c| c.owned.clone()).collect();
+        let (mut fixture, mut classics) = classic_group(6, &[cooperative, cooperative]);
+        let before: Vec<PartitionSet> = classics.iter().map(|c| c.owned.clone()).collect();
         let mut new = [Consumer::new("new")];
-        world.beat(&mut new[0]).unwrap();
+        fixture.heartbeat(&mut new[0]).unwrap();
         // What the others read is theirs until they give it up.
-        assert_eq!(new[0].told, Partitions::default());
-        assert_eq!(world.group().members().len(), 3);
+        assert_eq!(new[0].assigned, PartitionSet::default());
+        assert_eq!(fixture.group().members().len(), 3);
         for (classic, owned) in classics.iter().zip(&before) {
             assert_eq!(
-                &world.group().members()[&classic.id].current.assigned,
+                &fixture.group().members()[&classic.id].current.assigned,
                 owned
             );
         }
-        world.settle_both(&mut new, &mut classics);
-        assert_eq!(read_in_all(&new, &classics), 6);
+        fixture.settle_both(&mut new, &mut classics);
+        assert_eq!(owned_count(&new, &classics), 6);
         assert_eq!(new[0].count(), 2, "it has its share");
-        let told = world.news.iter().any(|news| {
-            let News::StateChanged { why, .. } = news;
-            why.contains("speaks it from now on")
+        let told = fixture.events.iter().any(|news| {
+            let GroupNotice::StateChanged { reason, .. } = news;
+            reason.contains("speaks it from now on")
         });
-        assert!(told, "{:?}", world.news);
+        assert!(told, "{:?}", fixture.events);
     }
 }
 
 #[test]
 fn a_rolling_restart_takes_a_group_over_and_back() {
-    let (mut world, mut classics) = classic_group(6, &[true, true, true]);
+    let (mut fixture, mut classics) = classic_group(6, &[true, true, true]);
     let mut new: Vec<Consumer> = Vec::new();
     for at in 0..3 {
         let gone = classics.remove(0);
-        world.leave_classic(&gone);
+        fixture.leave_classic(&gone);
         new.push(Consumer::new(&format!("new{at}")));
-        world.settle_both(&mut new, &mut classics);
-        assert_eq!(read_in_all(&new, &classics), 6);
+        fixture.settle_both(&mut new, &mut classics);
+        assert_eq!(owned_count(&new, &classics), 6);
     }
-    assert!(world.group().members().values().all(|m| !m.is_classic()));
+    assert!(fixture.group().members().values().all(|m| !m.is_classic()));
     for at in 0..3 {
         let mut gone = new.remove(0);
-        world.leave(&mut gone, -1).unwrap();
+        fixture.leave(&mut gone, -1).unwrap();
         classics.push(ClassicConsumer::new(&format!("again{at}"), true));
-        world.settle_both(&mut new, &mut classics);
-        assert_eq!(read_in_all(&new, &classics), 6);
+        fixture.settle_both(&mut new, &mut classics);
+        assert_eq!(owned_count(&new, &classics), 6);
     }
     // The last of the new protocol left when two of the classic one were in it.
-    assert!(world.shard.consumer("g").is_none(), "it is classic again");
+    assert!(
+        fixture.shard.consumer_group("g").is_none(),
+        "it is classic again"
+    );
 }
 
 #[test]
 fn the_last_member_of_the_new_protocol_that_vanishes_takes_the_group_back() {
-    let (mut world, mut classics) = classic_group(4, &[false, false]);
+    let (mut fixture, mut classics) = classic_group(4, &[false, false]);
     let mut new = vec![Consumer::new("new")];
-    world.settle_both(&mut new, &mut classics);
+    fixture.settle_both(&mut new, &mut classics);
     new.clear();
     for _ in 0..60 {
-        world.pass(1_000);
+        fixture.advance_ms(1_000);
         classics.iter_mut().for_each(|classic| {
-            world.step_classic(classic);
+            fixture.step_classic(classic);
         });
     }
-    world.settle_both(&mut [], &mut classics);
-    assert!(world.shard.consumer("g").is_none(), "it is classic again");
-    assert_eq!(read_in_all(&[], &classics), 4);
+    fixture.settle_both(&mut [], &mut classics);
+    assert!(
+        fixture.shard.consumer_group("g").is_none(),
+        "it is classic again"
+    );
+    assert_eq!(owned_count(&[], &classics), 4);
 }
 
 #[test]
 fn another_coordinator_goes_on_with_both() {
-    let (mut world, mut classics) = classic_group(6, &[true, true]);
+    let (mut fixture, mut classics) = classic_group(6, &[true, true]);
     let _ = classics.pop();
     let mut new = vec![Consumer::new("new")];
-    world.beat(&mut new[0]).unwrap();
-    let mut next = world.read_again();
-    next.begin(world.now);
+    fixture.heartbeat(&mut new[0]).unwrap();
+    let mut next = fixture.reload();
+    next.activate(fixture.now);
     assert_eq!(
-        next.consumer("g").map(|group| &group.kept),
-        world.shard.consumer("g").map(|group| &group.kept)
+        next.consumer_group("g").map(|group| &group.stored),
+        fixture.shard.consumer_group("g").map(|group| &group.stored)
     );
-    world.shard = next;
-    world.pass(11_000);
+    fixture.shard = next;
+    fixture.advance_ms(11_000);
     for classic in &mut classics {
         classic.waits = None;
     }
-    world.settle_both(&mut new, &mut classics);
-    assert_eq!(read_in_all(&new, &classics), 6);
+    fixture.settle_both(&mut new, &mut classics);
+    assert_eq!(owned_count(&new, &classics), 6);
 }
 
 #[test]
 fn the_policy_says_which_way_a_group_may_go() {
-    let (mut world, mut classics) = classic_group(2, &[false]);
+    let (mut fixture, mut classics) = classic_group(2, &[false]);
     let policy = |migration| GroupConfig {
         migration,
         ..config()
     };
-    world
+    fixture
         .shard
         .set_config(policy(MigrationPolicy::Downgrade).into());
     let mut new = Consumer::new("new");
-    assert_eq!(world.beat(&mut new), Err(Refusal::GroupNotFound));
-    world
+    assert_eq!(fixture.heartbeat(&mut new), Err(GroupError::GroupNotFound));
+    fixture
         .shard
         .set_config(policy(MigrationPolicy::Upgrade).into());
     let mut new = vec![new];
-    world.settle_both(&mut new, &mut classics);
-    world.leave(&mut new[0], -1).unwrap();
-    world.settle_both(&mut [], &mut classics);
-    assert!(world.shard.consumer("g").is_some(), "it stays as it is");
-    assert_eq!(read_in_all(&[], &classics), 2);
+    fixture.settle_both(&mut new, &mut classics);
+    fixture.leave(&mut new[0], -1).unwrap();
+    fixture.settle_both(&mut [], &mut classics);
+    assert!(
+        fixture.shard.consumer_group("g").is_some(),
+        "it stays as it is"
+    );
+    assert_eq!(owned_count(&[], &classics), 2);
 }
 
 #[test]
 fn a_static_member_takes_its_place_again_in_the_other_protocol() {
-    let mut world = World::new(4);
+    let mut fixture = ConsumerFixture::new(4);
     let mut classics = vec![ClassicConsumer::new("old", true)];
     classics[0].instance = Some("i".to_owned());
     classics.push(ClassicConsumer::new("other", true));
-    world.settle_both(&mut [], &mut classics);
+    fixture.settle_both(&mut [], &mut classics);
     let had = classics.remove(0).owned;
-    let mut new = vec![Consumer::fixed("new", "i")];
-    world.beat(&mut new[0]).unwrap();
-    assert_eq!(new[0].told, had, "what was its own");
-    world.settle_both(&mut new, &mut classics);
-    assert_eq!(read_in_all(&new, &classics), 4);
+    let mut new = vec![Consumer::static_member("new", "i")];
+    fixture.heartbeat(&mut new[0]).unwrap();
+    assert_eq!(new[0].assigned, had, "what was its own");
+    fixture.settle_both(&mut new, &mut classics);
+    assert_eq!(owned_count(&new, &classics), 4);
     // And back: it did not leave.
     new.clear();
     let mut back = ClassicConsumer::new("back", true);
     back.instance = Some("i".to_owned());
     classics.push(back);
-    world.settle_both(&mut [], &mut classics);
-    assert_eq!(read_in_all(&[], &classics), 4);
+    fixture.settle_both(&mut [], &mut classics);
+    assert_eq!(owned_count(&[], &classics), 4);
 }
 
 #[test]
-fn who_of_the_classic_protocol_does_not_join_again_in_time_is_out() {
-    let (mut world, mut classics) = classic_group(4, &[true, true]);
+fn a_classic_member_that_does_not_rejoin_in_time_is_removed() {
+    let (mut fixture, mut classics) = classic_group(4, &[true, true]);
     let mut new = vec![Consumer::new("new")];
-    world.beat(&mut new[0]).unwrap();
-    // It heartbeats on, hears that it is to join, and does not.
+    fixture.heartbeat(&mut new[0]).unwrap();
+    // It keeps heartbeating, but ignores the request to rejoin.
     let mut stuck = classics.remove(0);
     for _ in 0..70 {
-        world.pass(1_000);
+        fixture.advance_ms(1_000);
         let mut heard = stuck.clone();
-        world.step_classic(&mut heard);
+        fixture.step_classic(&mut heard);
         stuck.generation = heard.generation;
-        world.step_classic(&mut classics[0]);
-        world.beat(&mut new[0]).unwrap();
-        new[0].obey();
+        fixture.step_classic(&mut classics[0]);
+        fixture.heartbeat(&mut new[0]).unwrap();
+        new[0].adopt_assignment();
     }
-    assert!(!world.group().members().contains_key(&stuck.id));
-    world.settle_both(&mut new, &mut classics);
-    assert_eq!(read_in_all(&new, &classics), 4);
+    assert!(!fixture.group().members().contains_key(&stuck.id));
+    fixture.settle_both(&mut new, &mut classics);
+    assert_eq!(owned_count(&new, &classics), 4);
 }
 
 #[test]
 fn commits_of_the_classic_protocol_are_held_to_the_member_epoch() {
-    let (mut world, mut classics) = classic_group(4, &[true]);
+    let (mut fixture, mut classics) = classic_group(4, &[true]);
     let mut new = vec![Consumer::new("new")];
-    world.settle_both(&mut new, &mut classics);
-    let by = |epoch| CommitAs {
+    fixture.settle_both(&mut new, &mut classics);
+    let by = |epoch| CommitIdentity {
         member_id: &classics[0].id,
-        instance: None,
+        instance_id: None,
         epoch,
-        knows_epochs: false,
+        supports_member_epochs: false,
     };
-    assert_eq!(world.commit_as(by(classics[0].generation)), Ok(()));
-    assert_eq!(world.commit_as(by(0)), Err(Refusal::IllegalGeneration));
+    assert_eq!(fixture.commit_as(by(classics[0].generation)), Ok(()));
+    assert_eq!(fixture.commit_as(by(0)), Err(GroupError::IllegalGeneration));
 }
 
-/// Seeded lives: members of both protocols come, go and vanish, lose answers, take their time; coordinators are
-/// replaced. No partition has two readers (C3), what is written is what is, and at the end everything is read (C4).
+/// Seeded runs: members of both protocols join, leave, vanish, lose responses and delay; coordinators are replaced. No
+/// partition has two owners (C3), the stored state equals the live state, and at the end every partition is assigned
+/// (C4).
 #[test]
 fn whatever_happens_in_both_protocols_no_partition_has_two_readers() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..60 {
         let cooperative = seed % 2 == 0;
-        let mut dice = super::random::Dice(seed);
-        let mut world = World::new(i32::try_from(1 + dice.below(8)).unwrap());
+        let mut rng = super::random::SplitMix64(seed);
+        let mut fixture = ConsumerFixture::new(i32::try_from(1 + rng.below(8)).unwrap());
         let (mut new, mut old) = (Vec::new(), Vec::new());
         for step in 0..500 {
             one_step(
-                &mut world,
-                &mut dice,
+                &mut fixture,
+                &mut rng,
                 (&mut new, &mut old),
                 (step, cooperative),
             );
-            world.no_two_read_one(&new, &old);
-            let kind = world.shard.groups().get("g").map(Group::kind);
+            fixture.assert_single_ownership(&new, &old);
+            let kind = fixture.shard.groups().get("g").map(GroupEntry::kind);
             seen.insert(match kind {
                 None => "nobody",
                 Some(GroupKind::Classic(_)) => "classic",
@@ -505,24 +519,26 @@ fn whatever_happens_in_both_protocols_no_partition_has_two_readers() {
                 }
             });
         }
-        // Who vanished is out after this; the others are heard all the while.
+        // Vanished members expire during this, while the others keep heartbeating.
         for _ in 0..400 {
-            world.pass(1_000);
+            fixture.advance_ms(1_000);
             for consumer in &mut new {
-                let _refused = world.beat(consumer).inspect_err(|_| fall_out(consumer));
-                consumer.obey();
+                let _refused = fixture
+                    .heartbeat(consumer)
+                    .inspect_err(|_| reset_membership(consumer));
+                consumer.adopt_assignment();
             }
             old.iter_mut().for_each(|classic| {
-                world.step_classic(classic);
+                fixture.step_classic(classic);
             });
-            world.no_two_read_one(&new, &old);
+            fixture.assert_single_ownership(&new, &old);
         }
         if new.is_empty() && old.is_empty() {
             continue;
         }
-        world.settle_both(&mut new, &mut old);
-        let partitions = world.topics.topic_named("t").unwrap().partitions.len();
-        assert_eq!(read_in_all(&new, &old), partitions, "seed {seed}");
+        fixture.settle_both(&mut new, &mut old);
+        let partitions = fixture.topics.topic_by_name("t").unwrap().partitions.len();
+        assert_eq!(owned_count(&new, &old), partitions, "seed {seed}");
     }
     let seen: Vec<_> = seen.into_iter().collect();
     assert_eq!(
@@ -532,72 +548,74 @@ fn whatever_happens_in_both_protocols_no_partition_has_two_readers() {
     );
 }
 
-fn fall_out(consumer: &mut Consumer) {
+fn reset_membership(consumer: &mut Consumer) {
     consumer.epoch = 0;
-    consumer.owned = Partitions::default();
-    consumer.told = Partitions::default();
+    consumer.owned = PartitionSet::default();
+    consumer.assigned = PartitionSet::default();
 }
 
 fn one_step(
-    world: &mut World,
-    dice: &mut super::random::Dice,
+    fixture: &mut ConsumerFixture,
+    rng: &mut super::random::SplitMix64,
     (new, old): (&mut Vec<Consumer>, &mut Vec<ClassicConsumer>),
     (step, cooperative): (usize, bool),
 ) {
-    match dice.below(100) {
+    match rng.below(100) {
         0..3 if new.len() < 3 => new.push(Consumer::new(&format!("new{step}"))),
         3..6 if old.len() < 3 => {
             old.push(ClassicConsumer::new(&format!("old{step}"), cooperative));
         }
         6..8 if !new.is_empty() => {
-            let mut gone = new.remove(dice.below(new.len()));
-            if dice.below(2) == 0 {
-                let _refused = world.leave(&mut gone, -1);
+            let mut gone = new.remove(rng.below(new.len()));
+            if rng.below(2) == 0 {
+                let _refused = fixture.leave(&mut gone, -1);
             }
         }
         8..10 if !old.is_empty() => {
-            let gone = old.remove(dice.below(old.len()));
-            if dice.below(2) == 0 {
-                let leaver = Leaver {
+            let gone = old.remove(rng.below(old.len()));
+            if rng.below(2) == 0 {
+                let leaver = LeavingMember {
                     member_id: gone.id,
-                    instance: None,
+                    instance_id: None,
                     reason: None,
                 };
-                world.on_shard(|shard, caller| shard.leave(caller, "g", &[leaver]));
+                fixture.on_shard(|shard, caller| shard.leave(caller, "g", &[leaver]));
             }
         }
         10 => {
-            let mut next = world.read_again();
-            next.begin(world.now);
-            if let (Some(read), Some(is)) = (next.consumer("g"), world.shard.consumer("g")) {
-                assert_eq!(read.kept, is.kept);
+            let mut next = fixture.reload();
+            next.activate(fixture.now);
+            if let (Some(read), Some(is)) =
+                (next.consumer_group("g"), fixture.shard.consumer_group("g"))
+            {
+                assert_eq!(read.stored, is.stored);
             }
-            world.shard = next;
-            // Nobody who waits is answered by it: they ask again.
+            fixture.shard = next;
+            // The new coordinator does not answer pending requests, so the members retry.
             for classic in old.iter_mut() {
                 classic.joins |= classic.waits.take().is_some();
             }
         }
-        11..21 => world.pass(i64::try_from(dice.below(3_000)).unwrap()),
+        11..21 => fixture.advance_ms(i64::try_from(rng.below(3_000)).unwrap()),
         21..35 if !new.is_empty() => {
-            let at = dice.below(new.len());
-            new[at].obey();
+            let at = rng.below(new.len());
+            new[at].adopt_assignment();
         }
         35..60 if !new.is_empty() => {
-            let at = dice.below(new.len());
+            let at = rng.below(new.len());
             let consumer = &mut new[at];
-            if world.beat(consumer).is_err() {
-                fall_out(consumer);
+            if fixture.heartbeat(consumer).is_err() {
+                reset_membership(consumer);
             }
         }
         _ if !old.is_empty() => {
-            let at = dice.below(old.len());
+            let at = rng.below(old.len());
             let classic = &mut old[at];
-            world.step_classic(classic);
-            if dice.below(8) == 0 {
+            fixture.step_classic(classic);
+            if rng.below(8) == 0 {
                 // The answer is lost.
                 if let Some(connection) = classic.waits.take() {
-                    world.replies.retain(|(to, _)| *to != connection);
+                    fixture.replies.retain(|(to, _)| *to != connection);
                     classic.joins = true;
                 }
             }
@@ -607,67 +625,70 @@ fn one_step(
 }
 
 #[test]
-fn a_coordinator_that_takes_over_right_after_the_way_back_has_the_group_rebalance() {
-    let (mut world, mut classics) = classic_group(6, &[true, true]);
+fn a_new_coordinator_rebalances_a_group_that_was_just_downgraded() {
+    let (mut fixture, mut classics) = classic_group(6, &[true, true]);
     let mut new = vec![Consumer::new("new")];
-    world.settle_both(&mut new, &mut classics);
-    world.leave(&mut new[0], -1).unwrap();
-    let mut next = world.read_again();
-    let turn_taken = world.now;
-    next.begin(turn_taken);
-    next.check();
-    world.shard = next;
-    world.settle_both(&mut [], &mut classics);
-    assert_eq!(read_in_all(&[], &classics), 6, "what the other had is read");
+    fixture.settle_both(&mut new, &mut classics);
+    fixture.leave(&mut new[0], -1).unwrap();
+    let mut next = fixture.reload();
+    let turn_taken = fixture.now;
+    next.activate(turn_taken);
+    next.check_invariants();
+    fixture.shard = next;
+    fixture.settle_both(&mut [], &mut classics);
+    assert_eq!(owned_count(&[], &classics), 6, "what the other had is read");
 }
 
 #[test]
-fn the_last_of_the_new_protocol_that_starts_again_in_the_classic_one_takes_the_group_back() {
-    let (mut world, mut classics) = classic_group(4, &[true]);
-    let mut new = vec![Consumer::fixed("new", "i")];
-    world.settle_both(&mut new, &mut classics);
+fn restarting_the_last_consumer_member_as_classic_downgrades_the_group() {
+    let (mut fixture, mut classics) = classic_group(4, &[true]);
+    let mut new = vec![Consumer::static_member("new", "i")];
+    fixture.settle_both(&mut new, &mut classics);
     let mut back = ClassicConsumer::new("back", true);
     back.instance = Some("i".to_owned());
     classics.push(back);
-    world.settle_both(&mut [], &mut classics);
-    assert!(world.shard.consumer("g").is_none(), "it is classic again");
-    assert_eq!(read_in_all(&[], &classics), 4);
+    fixture.settle_both(&mut [], &mut classics);
+    assert!(
+        fixture.shard.consumer_group("g").is_none(),
+        "it is classic again"
+    );
+    assert_eq!(owned_count(&[], &classics), 4);
 }
 
 #[test]
 fn partitions_that_come_are_read_where_only_the_classic_protocol_is_left() {
-    let (mut world, mut classics) = classic_group(2, &[true]);
+    let (mut fixture, mut classics) = classic_group(2, &[true]);
     let settings = GroupConfig {
         migration: MigrationPolicy::Upgrade,
         ..config()
     };
-    world.shard.set_config(settings.into());
+    fixture.shard.set_config(settings.into());
     let mut new = vec![Consumer::new("new")];
-    world.settle_both(&mut new, &mut classics);
-    world.leave(&mut new[0], -1).unwrap();
-    world.settle_both(&mut [], &mut classics);
-    world.grow("t", 5);
-    world.settle_both(&mut [], &mut classics);
-    assert_eq!(read_in_all(&[], &classics), 5);
+    fixture.settle_both(&mut new, &mut classics);
+    fixture.leave(&mut new[0], -1).unwrap();
+    fixture.settle_both(&mut [], &mut classics);
+    fixture.grow("t", 5);
+    fixture.settle_both(&mut [], &mut classics);
+    assert_eq!(owned_count(&[], &classics), 5);
 }
 
 #[test]
-fn a_group_whose_assignor_says_more_than_partitions_stays_classic() {
+fn a_group_whose_assignment_has_user_data_stays_classic() {
     for (user_data, assignment_bytes, goes_over) in [
         (None, None, true),
         (Some(Bytes::from_static(b"tasks")), None, false),
         (None, Some(Bytes::from_static(b"not to be read")), false),
     ] {
-        let mut world = World::new(1);
+        let mut fixture = ConsumerFixture::new(1);
         let plan = ConsumerProtocolAssignment {
             assigned_partitions: Vec::new(),
             user_data,
         };
         let member = ClassicConsumer::new("streams", false);
-        let said = member.join(&world.topics).protocols.remove(0);
+        let said = member.join(&fixture.topics).protocols.remove(0);
         let member = MemberRecord {
             id: "m".to_owned(),
-            instance: None,
+            instance_id: None,
             client_id: "streams".to_owned(),
             client_host: "/127.0.0.1".to_owned(),
             rebalance_timeout_ms: REBALANCE_MS,
@@ -675,7 +696,7 @@ fn a_group_whose_assignor_says_more_than_partitions_stays_classic() {
             subscription: said.metadata,
             assignment: assignment_bytes.unwrap_or_else(|| versioned(|w| plan.encode(w, 1))),
         };
-        world.shard.apply(&Record::Classic {
+        fixture.shard.apply(&GroupRecord::Classic {
             group: "g".to_owned(),
             state: Some(ClassicRecord {
                 protocol_type: "consumer".to_owned(),
@@ -686,21 +707,21 @@ fn a_group_whose_assignor_says_more_than_partitions_stays_classic() {
                 members: vec![member],
             }),
         });
-        let heard = world.beat(&mut Consumer::new("new"));
+        let heard = fixture.heartbeat(&mut Consumer::new("new"));
         assert_eq!(heard.is_ok(), goes_over, "{heard:?}");
-        assert_eq!(world.shard.consumer("g").is_some(), goes_over);
+        assert_eq!(fixture.shard.consumer_group("g").is_some(), goes_over);
     }
 }
 
 #[test]
 fn a_member_id_nobody_uses_keeps_nobody_out() {
-    let mut world = World::new(1);
+    let mut fixture = ConsumerFixture::new(1);
     let mut asks = ClassicConsumer::new("asks", false);
-    world.step_classic(&mut asks);
+    fixture.step_classic(&mut asks);
     let mut new = Consumer::new("new");
-    world.beat(&mut new).unwrap();
-    assert_eq!(world.state(), "Stable");
-    world.leave(&mut new, -1).unwrap();
-    world.pass(1_000_000);
-    assert_eq!(world.shard.alarms.len(), 0, "nothing is waited for");
+    fixture.heartbeat(&mut new).unwrap();
+    assert_eq!(fixture.state(), "Stable");
+    fixture.leave(&mut new, -1).unwrap();
+    fixture.advance_ms(1_000_000);
+    assert_eq!(fixture.shard.timers.len(), 0, "nothing is waited for");
 }

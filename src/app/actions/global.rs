@@ -1,0 +1,270 @@
+//! Actions that work in every view.
+
+use egui::Key;
+use klar_inspect::Command;
+
+use super::consumers::{can_perform, consumer_action, perform_on_selected};
+use super::replay::can_go_back;
+use super::{KeyShortcut, UiAction};
+use crate::query::consumers::ConsumerAction;
+use crate::state::{DialogKind, ThemeChoice, TopicTab, ViewKey};
+use crate::view_context::ViewContext;
+
+pub const ACTIONS: &[UiAction] = &[
+    UiAction {
+        name: "Search everything",
+        group: "Window",
+        shortcut: Some(KeyShortcut::command(Key::K)),
+        is_enabled: always,
+        run: |view| view.state.dialog = Some(DialogKind::Palette),
+    },
+    UiAction {
+        name: "Show all shortcuts",
+        group: "Window",
+        shortcut: Some(KeyShortcut::plain(Key::Questionmark)),
+        is_enabled: always,
+        run: |view| view.state.dialog = Some(DialogKind::Shortcuts),
+    },
+    UiAction {
+        name: "Filter this list",
+        group: "Window",
+        shortcut: Some(KeyShortcut::plain(Key::Slash)),
+        is_enabled: shows_filter,
+        run: |view| view.state.focus_filter = true,
+    },
+    UiAction {
+        name: "Up one level",
+        group: "Window",
+        shortcut: Some(KeyShortcut::plain(Key::Escape)),
+        is_enabled: |view| !can_go_back(view),
+        run: |view| view.state.navigate_up(),
+    },
+    UiAction {
+        name: "Switch between dark and light",
+        group: "Window",
+        shortcut: Some(KeyShortcut::plain(Key::T)),
+        is_enabled: always,
+        run: switch_theme,
+    },
+    UiAction {
+        name: "Show or hide the inspector",
+        group: "Window",
+        shortcut: Some(KeyShortcut::plain(Key::I)),
+        is_enabled: always,
+        run: |view| view.state.preferences.inspector_open ^= true,
+    },
+    UiAction {
+        name: "Show or hide the timeline",
+        group: "Window",
+        shortcut: Some(KeyShortcut::shift(Key::T)),
+        is_enabled: always,
+        run: |view| view.state.preferences.timeline_open ^= true,
+    },
+    UiAction {
+        name: "Show or hide internal topics",
+        group: "Window",
+        shortcut: None,
+        is_enabled: |view| view.snapshot.topics.iter().any(|topic| topic.internal),
+        run: |view| view.state.preferences.internal_topics ^= true,
+    },
+    UiAction {
+        name: "Reduce motion: wires light up",
+        group: "Window",
+        shortcut: None,
+        is_enabled: |view| !view.state.preferences.reduce_motion && !view.is_remote(),
+        run: |view| view.state.preferences.reduce_motion = true,
+    },
+    UiAction {
+        name: "Show requests fly",
+        group: "Window",
+        shortcut: None,
+        is_enabled: |view| view.state.preferences.reduce_motion && !view.is_remote(),
+        run: |view| view.state.preferences.reduce_motion = false,
+    },
+    UiAction {
+        name: "Produce records",
+        group: "Topics",
+        shortcut: Some(KeyShortcut::plain(Key::P)),
+        is_enabled: |view| view.abilities.produce,
+        run: |view| view.state.open_produce_panel(),
+    },
+    UiAction {
+        name: "Consume records",
+        group: "Topics",
+        shortcut: Some(KeyShortcut::plain(Key::C)),
+        is_enabled: |view| view.abilities.produce,
+        run: |view| {
+            let snapshot = std::sync::Arc::clone(view.snapshot);
+            view.state.open_consume_panel(&snapshot);
+        },
+    },
+    consumer_action(
+        "Pause this consumer",
+        |view| can_perform(view, ConsumerAction::Pause),
+        |view| perform_on_selected(view, ConsumerAction::Pause),
+    ),
+    consumer_action(
+        "Resume this consumer",
+        |view| can_perform(view, ConsumerAction::Resume),
+        |view| perform_on_selected(view, ConsumerAction::Resume),
+    ),
+    consumer_action(
+        "Crash this consumer",
+        |view| can_perform(view, ConsumerAction::Crash),
+        |view| perform_on_selected(view, ConsumerAction::Crash),
+    ),
+    consumer_action(
+        "Remove this consumer",
+        |view| can_perform(view, ConsumerAction::Remove),
+        |view| perform_on_selected(view, ConsumerAction::Remove),
+    ),
+    consumer_action(
+        "Start this consumer again",
+        |view| can_perform(view, ConsumerAction::StartAgain),
+        |view| perform_on_selected(view, ConsumerAction::StartAgain),
+    ),
+    UiAction {
+        name: "Create a topic",
+        group: "Topics",
+        shortcut: Some(KeyShortcut::plain(Key::N)),
+        is_enabled: |view| view.abilities.change_topics,
+        run: |view| view.state.dialog = Some(DialogKind::CreateTopic),
+    },
+    UiAction {
+        name: "Change this topic's settings",
+        group: "Topics",
+        shortcut: Some(KeyShortcut::plain(Key::S)),
+        is_enabled: has_topic,
+        run: |view| open_topic_dialog(view, DialogKind::TopicSettings),
+    },
+    UiAction {
+        name: "Add partitions to this topic",
+        group: "Topics",
+        shortcut: Some(KeyShortcut::shift(Key::P)),
+        is_enabled: has_topic,
+        run: |view| open_topic_dialog(view, DialogKind::AddPartitions),
+    },
+    UiAction {
+        name: "Empty this topic",
+        group: "Topics",
+        shortcut: Some(KeyShortcut::shift(Key::E)),
+        is_enabled: has_topic,
+        run: |view| open_topic_dialog(view, DialogKind::EmptyTopic),
+    },
+    UiAction {
+        name: "Delete this topic",
+        group: "Topics",
+        shortcut: Some(KeyShortcut::shift(Key::Delete).destructive()),
+        is_enabled: has_topic,
+        run: delete_topic,
+    },
+    UiAction {
+        name: "What happened to what is selected",
+        group: "Timeline",
+        shortcut: Some(KeyShortcut::plain(Key::W)),
+        is_enabled: |view| view.state.selection.subject().is_some(),
+        run: |view| {
+            view.state.timeline.about = view.state.selection.subject();
+            view.state.go_to(ViewKey::Timeline);
+        },
+    },
+    UiAction {
+        name: "Export events",
+        group: "Timeline",
+        shortcut: Some(KeyShortcut::command(Key::S)),
+        is_enabled: |view| !view.snapshot.events.is_empty(),
+        run: |view| view.state.dialog = Some(DialogKind::ExportEvents),
+    },
+    timeline_span_action("Timeline: the last minute", |view| {
+        set_timeline_span(view, 60)
+    }),
+    timeline_span_action("Timeline: the last 5 minutes", |view| {
+        set_timeline_span(view, 300);
+    }),
+    timeline_span_action("Timeline: the last 15 minutes", |view| {
+        set_timeline_span(view, 900);
+    }),
+    timeline_span_action("Timeline: the last hour", |view| {
+        set_timeline_span(view, 3_600);
+    }),
+    UiAction {
+        name: "Connect a client",
+        group: "Clients",
+        shortcut: Some(KeyShortcut::shift(Key::B)),
+        is_enabled: |view| view.has_snippets(),
+        run: |view| view.state.dialog = Some(DialogKind::Connect),
+    },
+    UiAction {
+        name: "Copy the bootstrap string",
+        group: "Clients",
+        shortcut: Some(KeyShortcut::plain(Key::B)),
+        is_enabled: |view| !view.is_recording(),
+        run: |view| {
+            let bootstrap = view.snapshot.bootstrap.clone();
+            view.copy(bootstrap, "Bootstrap string copied");
+        },
+    },
+];
+
+/// The topic that is open or selected, if it can be changed.
+fn changeable_topic(view: &ViewContext<'_>) -> Option<String> {
+    let state = &view.state;
+    let name = state.open_topic.as_deref().or(state.selection.topic())?;
+    let topic = view.topic(name)?;
+    let free = !topic.internal && !view.is_deleting(name);
+    (view.abilities.change_topics && free).then(|| name.to_owned())
+}
+
+fn has_topic(view: &ViewContext<'_>) -> bool {
+    changeable_topic(view).is_some()
+}
+
+fn open_topic_dialog(view: &mut ViewContext<'_>, dialog: fn(String) -> DialogKind) {
+    view.state.dialog = changeable_topic(view).map(dialog);
+}
+
+fn delete_topic(view: &mut ViewContext<'_>) {
+    if let Some(name) = changeable_topic(view) {
+        view.send(Command::DeleteTopic { name, now: false });
+    }
+}
+
+fn always(_: &ViewContext<'_>) -> bool {
+    true
+}
+
+/// Whether the visible view has a filter field.
+fn shows_filter(view: &ViewContext<'_>) -> bool {
+    match view.state.view {
+        ViewKey::Start => false,
+        ViewKey::Groups => view.state.open_group.is_none(),
+        ViewKey::Topics => matches!(
+            view.state.tab(),
+            None | Some(TopicTab::Records | TopicTab::Config)
+        ),
+        _ => true,
+    }
+}
+
+const fn timeline_span_action(name: &'static str, run: fn(&mut ViewContext<'_>)) -> UiAction {
+    UiAction {
+        name,
+        group: "Window",
+        shortcut: None,
+        is_enabled: always,
+        run,
+    }
+}
+
+fn set_timeline_span(view: &mut ViewContext<'_>, seconds: u32) {
+    view.state.preferences.timeline_span_s = seconds;
+    view.state.preferences.timeline_open = true;
+}
+
+fn switch_theme(view: &mut ViewContext<'_>) {
+    view.state.preferences.theme = if view.is_dark {
+        ThemeChoice::Light
+    } else {
+        ThemeChoice::Dark
+    };
+}

@@ -1,0 +1,82 @@
+//! Actions that reassign the replicas or move the leader of the selected partition.
+
+use egui::Key;
+use klar_base::ids::BrokerId;
+use klar_inspect::{Command, PartitionSnapshot};
+
+use super::faults::perform;
+use super::{KeyShortcut, UiAction};
+use crate::query::reassignment::{
+    TrackedReassignment, cancel, is_reassigning, target_replicas, track,
+};
+use crate::state::DialogKind;
+use crate::view_context::ViewContext;
+
+/// Starts a reassignment from the open dialog and tracks it until it completes.
+pub fn start_reassignment(
+    view: &mut ViewContext<'_>,
+    topic: &str,
+    partition: &PartitionSnapshot,
+    new_replicas: &[BrokerId],
+) {
+    view.send_from_dialog(Command::MoveReplicas {
+        topic: topic.to_owned(),
+        partition: partition.index,
+        brokers: new_replicas.to_vec(),
+    });
+    if let Some(sent) = &view.state.dialog_sent {
+        let begun = TrackedReassignment::new(topic, partition, new_replicas, sent.id);
+        track(&mut view.state.reassignments, begun);
+    }
+}
+
+/// The partition that is selected or contains the selection, if its replicas can be reassigned.
+fn selected<'a>(view: &'a ViewContext<'_>) -> Option<(&'a str, &'a PartitionSnapshot)> {
+    let selection = &view.state.selection;
+    let (topic, index) = (selection.topic()?, selection.partition()?);
+    let partition = view.snapshot.partition(topic, index)?;
+    view.can_reassign().then_some((topic, partition))
+}
+
+/// Opens the dialog that moves the replicas of the selected partition.
+pub fn open_reassign(view: &mut ViewContext<'_>) {
+    let dialog = selected(view)
+        .map(|(topic, p)| DialogKind::Reassign(topic.to_owned(), p.index, target_replicas(p)));
+    view.state.dialog = dialog.or(view.state.dialog.take());
+}
+
+/// Opens the dialog that moves the leader of the selected partition.
+pub fn open_move_leader(view: &mut ViewContext<'_>) {
+    let dialog = selected(view).map(|(topic, p)| DialogKind::MoveLeader(topic.to_owned(), p.index));
+    view.state.dialog = dialog.or(view.state.dialog.take());
+}
+
+/// Shortcuts for the selected partition.
+pub const ACTIONS: &[UiAction] = &[
+    UiAction {
+        name: "Reassign this partition's replicas",
+        group: "Replicas",
+        shortcut: Some(KeyShortcut::plain(Key::M)),
+        is_enabled: |view| selected(view).is_some(),
+        run: open_reassign,
+    },
+    UiAction {
+        name: "Move this partition's leader",
+        group: "Replicas",
+        shortcut: Some(KeyShortcut::shift(Key::M)),
+        is_enabled: |view| selected(view).is_some_and(|(_, p)| p.replicas.len() > 1),
+        run: open_move_leader,
+    },
+    UiAction {
+        name: "Cancel this partition's move",
+        group: "Replicas",
+        shortcut: Some(KeyShortcut::plain(Key::X).destructive()),
+        is_enabled: |view| selected(view).is_some_and(|(_, p)| is_reassigning(p)),
+        run: |view| {
+            let offer = selected(view).and_then(|(topic, p)| cancel(topic, p));
+            if let Some(offer) = offer {
+                perform(view, &offer);
+            }
+        },
+    },
+];

@@ -1,0 +1,226 @@
+//! The input fields of the forms for moving topics and for copying a slice.
+
+use egui::{ScrollArea, TextWrapMode, Ui};
+use klar_inspect::{Compression, one_line};
+
+use crate::forms::copying::{
+    FieldRuleKind, FieldRuleRow, MAX_RULES, MoveTopicsForm, SliceForm, TargetTopicOptions,
+};
+use crate::forms::produce::COMPRESSIONS;
+use crate::state::ClusterListRequest;
+use crate::theme::{size, space};
+use crate::view_context::ViewContext;
+use crate::{format, widgets};
+
+/// Heights of the lists of topics and rules, points.
+const TOPICS_HEIGHT: f32 = 160.0;
+const RULES_HEIGHT: f32 = 104.0;
+
+pub fn draw_move_form(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    form: &mut MoveTopicsForm,
+    codec: &mut Option<Compression>,
+) {
+    ui.add_space(space::XS);
+    widgets::property_list(ui, |facts| {
+        facts.field("To", |ui| draw_target_choice(ui, view, &mut form.target));
+        facts.field("Topics", |ui| {
+            _ = ui.vertical(|ui| draw_topic_picker(ui, view, form))
+        });
+        facts.field("With", |ui| {
+            ui.horizontal(|ui| {
+                ui.checkbox(&mut form.with_records, "Their records");
+                ui.checkbox(&mut form.with_groups, "Committed offsets of their groups");
+            });
+        });
+        facts.field("On the target", |ui| {
+            draw_target_options(ui, &mut form.target_options)
+        });
+        facts.field("Compression", |ui| draw_compression_choice(ui, codec));
+    });
+}
+
+fn draw_target_choice(ui: &mut Ui, view: &mut ViewContext<'_>, chosen: &mut String) {
+    ui.horizontal_wrapped(|ui| {
+        for cluster in view.state.clusters.iter().filter(|one| !one.shown) {
+            let clicked =
+                widgets::choice(ui, *chosen == cluster.name, &one_line(&cluster.name)).clicked();
+            if clicked || chosen.is_empty() {
+                chosen.clone_from(&cluster.name);
+            }
+        }
+        if widgets::button(ui, "Another cluster…").clicked() {
+            view.state.cluster_request = Some(ClusterListRequest::List);
+            view.state.dialog = None;
+        }
+    });
+}
+
+fn draw_topic_picker(ui: &mut Ui, view: &ViewContext<'_>, form: &mut MoveTopicsForm) {
+    let all = view.snapshot.topics.iter().filter(|topic| !topic.internal);
+    let names = all.map(|topic| &topic.name);
+    let names: Vec<&String> = names
+        .filter(|name| name.contains(form.filter.trim()))
+        .collect();
+    ui.horizontal(|ui| {
+        widgets::search_field(ui, &mut form.filter, "Part of a name", size::FIELD_TIME);
+        if widgets::button(ui, "Choose all").clicked() {
+            form.topics.extend(names.iter().copied().cloned());
+        }
+        if widgets::button(ui, "Choose none").clicked() {
+            form.topics.clear();
+        }
+        widgets::muted(
+            ui,
+            &format!("{} chosen", format::count(form.topics.len() as u64)),
+        );
+    });
+    // A floating bar would hide that there are more topics.
+    ui.spacing_mut().scroll = egui::style::ScrollStyle::solid();
+    let area = ScrollArea::vertical().auto_shrink([false, true]);
+    let area = area
+        .max_height(TOPICS_HEIGHT)
+        .min_scrolled_height(TOPICS_HEIGHT);
+    area.show_rows(ui, ui.spacing().interact_size.y, names.len(), |ui, rows| {
+        ui.style_mut().wrap_mode = Some(TextWrapMode::Truncate);
+        for name in &names[rows] {
+            let mut is_chosen = form.topics.contains(*name);
+            if ui.checkbox(&mut is_chosen, one_line(name)).changed() && !form.topics.remove(*name) {
+                form.topics.insert((*name).clone());
+            }
+        }
+    });
+}
+
+fn draw_target_options(ui: &mut Ui, arrival: &mut TargetTopicOptions) {
+    ui.horizontal(|ui| {
+        ui.checkbox(&mut arrival.append, "Append to existing records");
+        ui.checkbox(
+            &mut arrival.retain_forever,
+            "Keep old records (retention.ms=-1)",
+        );
+    });
+}
+
+fn draw_compression_choice(ui: &mut Ui, chosen: &mut Option<Compression>) {
+    let codecs = COMPRESSIONS
+        .iter()
+        .map(|(codec, name)| (Some(*codec), *name));
+    let choices: Vec<_> = [(None, "automatic")].into_iter().chain(codecs).collect();
+    widgets::choices(ui, chosen, &choices);
+}
+
+pub fn draw_slice_form(ui: &mut Ui, form: &mut SliceForm, codec: &mut Option<Compression>) {
+    ui.add_space(space::XS);
+    widgets::property_list(ui, |facts| {
+        for (label, text, name, help) in [
+            (
+                "From",
+                &mut form.from,
+                "From time",
+                "14:05 or 2026-11-22 14:05; empty is the log start",
+            ),
+            (
+                "Until",
+                &mut form.until,
+                "Until time",
+                "empty is the log end",
+            ),
+            (
+                "With the text",
+                &mut form.find,
+                "Text to find",
+                "in the key, the value or a header",
+            ),
+            (
+                "Only the last",
+                &mut form.last,
+                "Number of records",
+                "of all partitions together; empty takes all",
+            ),
+            (
+                "Into",
+                &mut form.topic.to,
+                "Local topic",
+                "a topic of klar's own cluster",
+            ),
+        ] {
+            facts.field(label, |ui| {
+                ui.horizontal(|ui| {
+                    widgets::text_field(ui, text, name, size::FIELD_TIME);
+                    widgets::small(ui, help);
+                });
+            });
+        }
+        facts.field("On arrival", |ui| {
+            draw_target_options(ui, &mut form.target_options)
+        });
+        facts.field("Compression", |ui| draw_compression_choice(ui, codec));
+        facts.field("Personal data", |ui| {
+            _ = ui.vertical(|ui| draw_rules(ui, form))
+        });
+    });
+}
+
+fn draw_rules(ui: &mut Ui, form: &mut SliceForm) {
+    ui.horizontal(|ui| {
+        let why_not = format!("A slice has at most {MAX_RULES} rules.");
+        if widgets::button_if(ui, form.rules.len() < MAX_RULES, "Add a rule", &why_not).clicked() {
+            form.rules.push(FieldRuleRow::default());
+        }
+        widgets::small(
+            ui,
+            "for key, value, header.NAME, or a JSON path such as value.customer.email",
+        );
+    });
+    if form.rules.is_empty() {
+        return;
+    }
+    let area = ScrollArea::vertical()
+        .auto_shrink([false, true])
+        .stick_to_bottom(true);
+    let area = area
+        .max_height(RULES_HEIGHT)
+        .min_scrolled_height(RULES_HEIGHT);
+    area.show(ui, |ui| {
+        let mut nth = 0;
+        form.rules.retain_mut(|row| {
+            nth += 1;
+            ui.horizontal(|ui| draw_rule(ui, row, nth)).inner
+        });
+    });
+    ui.checkbox(
+        &mut form.skip_unreadable,
+        "Leave out records that a rule cannot read, instead of stopping",
+    );
+}
+
+/// Draws one masking rule. Returns false if the user removed it.
+fn draw_rule(ui: &mut Ui, row: &mut FieldRuleRow, nth: usize) -> bool {
+    let remove = widgets::button(ui, "×").accessible_name(format!("Remove rule {nth}"));
+    widgets::text_field(
+        ui,
+        &mut row.field,
+        &format!("Field {nth}"),
+        size::FIELD_TIME,
+    );
+    for (kind, text) in [
+        (FieldRuleKind::Drop, "Drop"),
+        (FieldRuleKind::Pseudonym, "Pseudonym"),
+        (FieldRuleKind::Replace, "Replace"),
+    ] {
+        let choice = widgets::choice(ui, row.kind == kind, text);
+        if choice
+            .accessible_name(format!("Rule {nth}: {text}"))
+            .clicked()
+        {
+            row.kind = kind;
+        }
+    }
+    if row.kind == FieldRuleKind::Replace {
+        let name = format!("Replacement {nth}");
+        widgets::text_field(ui, &mut row.replacement, &name, size::FIELD_NUMBER);
+    }
+    !remove.clicked()
+}

@@ -1,0 +1,78 @@
+//! Terms about compacted topics.
+
+use klar_inspect::CleaningSnapshot;
+
+use super::{ExampleContext, GlossaryEntry};
+use crate::format;
+use crate::query::compaction::{dirty_ratio, is_compacted, min_dirty_ratio, percent};
+
+pub const ENTRIES: &[GlossaryEntry] = &[
+    GlossaryEntry {
+        term: "compaction",
+        aliases: &["cleanup.policy", "log compaction", "changelog"],
+        labels: &["cleanup.policy"],
+        definition: [
+            "Instead of deleting by age, a topic can keep the newest record of every key.",
+            "Offsets never change, so a compacted log has gaps where older records of a key were.",
+        ],
+        example: |context| {
+            let topic = context.topic()?;
+            let policy = topic.config("cleanup.policy")?;
+            Some(format!(
+                "{} has cleanup.policy={}",
+                topic.name, policy.value
+            ))
+        },
+    },
+    GlossaryEntry {
+        term: "cleaner",
+        aliases: &[
+            "log cleaner",
+            "log.cleaner.threads",
+            "min.compaction.lag.ms",
+        ],
+        labels: &["Cleaner"],
+        definition: [
+            "The broker's background thread that compacts topics.",
+            "It rewrites the files that are no longer written to, so records in the newest file, \
+             in open transactions or younger than min.compaction.lag.ms stay as they are.",
+        ],
+        example: |context| {
+            let cleaned = |cleaning: &CleaningSnapshot| match cleaning.saved_bytes {
+                0 => "nothing saved yet".to_owned(),
+                bytes => format!("{} saved", format::bytes(bytes)),
+            };
+            compaction_example(context, cleaned)
+        },
+    },
+    GlossaryEntry {
+        term: "dirty ratio",
+        aliases: &["min.cleanable.dirty.ratio", "dirty"],
+        labels: &["Dirty", "dirty", "clean"],
+        definition: [
+            "The share of a compacted log that the cleaner has not looked through yet.",
+            "It begins once that exceeds min.cleanable.dirty.ratio: a lower ratio wastes less \
+             disk space and makes it work more often.",
+        ],
+        example: |context| {
+            let least = percent(min_dirty_ratio(context.topic()?));
+            compaction_example(context, |cleaning| {
+                let share = percent(dirty_ratio(cleaning));
+                format!("{share} dirty, and the cleaner begins above {least}")
+            })
+        },
+    },
+];
+
+/// `cars-1: 62 % dirty`.
+fn compaction_example(
+    context: &ExampleContext<'_>,
+    describe: impl Fn(&CleaningSnapshot) -> String,
+) -> Option<String> {
+    let (topic, (name, partition)) = (context.topic()?, context.named_partition()?);
+    if !is_compacted(topic) {
+        return Some(format!("{} is not compacted", topic.name));
+    }
+    let cleaning = partition.cleaning.as_ref()?;
+    Some(format!("{name}: {}", describe(cleaning)))
+}

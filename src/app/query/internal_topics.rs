@@ -1,0 +1,79 @@
+//! Separates internal topics from user topics.
+//!
+//! `__consumer_offsets` alone has fifty partitions, which would drown out the users' partitions if they were counted
+//! together.
+
+use klar_inspect::{ClusterEvent, ClusterSnapshot, PartitionSnapshot, TopicSnapshot};
+
+use super::replicas::PartitionProblems;
+
+/// Either the internal topics or the user topics.
+pub fn topics(
+    snapshot: &ClusterSnapshot,
+    internal: bool,
+) -> impl Iterator<Item = &std::sync::Arc<TopicSnapshot>> {
+    let topics = snapshot.topics.iter();
+    topics.filter(move |topic| topic.internal == internal)
+}
+
+/// The partitions of either the internal topics or the user topics.
+pub fn partitions(
+    snapshot: &ClusterSnapshot,
+    internal: bool,
+) -> impl Iterator<Item = &PartitionSnapshot> {
+    topics(snapshot, internal).flat_map(|topic| &topic.partitions)
+}
+
+/// Whether an event is about an internal topic.
+pub fn is_internal_event(snapshot: &ClusterSnapshot, event: &ClusterEvent) -> bool {
+    let topic = event.kind.topic();
+    let found = topic.and_then(|(name, _)| snapshot.topic(name));
+    found.is_some_and(|topic| topic.internal)
+}
+
+/// Partition problems, counted separately for user topics and internal topics.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ProblemsByTopicKind {
+    pub users: PartitionProblems,
+    pub internal: PartitionProblems,
+}
+
+impl ProblemsByTopicKind {
+    /// Each problem with its count, user topics first; empty if there are none.
+    pub fn labels(&self) -> Vec<String> {
+        let internal = self.internal.labels().into_iter();
+        let internal = internal.map(|words| format!("{words} (internal)"));
+        self.users.labels().into_iter().chain(internal).collect()
+    }
+
+    /// Whether some partition is offline or damaged.
+    pub fn is_severe(&self) -> bool {
+        self.users.is_severe() || self.internal.is_severe()
+    }
+
+    pub fn is_under_replicated(&self) -> bool {
+        self.users.under_replicated + self.internal.under_replicated > 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn internal_partitions_are_counted_apart() {
+        let ailing = ProblemsByTopicKind {
+            users: PartitionProblems {
+                under_replicated: 2,
+                ..PartitionProblems::default()
+            },
+            internal: PartitionProblems {
+                under_replicated: 50,
+                ..PartitionProblems::default()
+            },
+        };
+        let words = ["2 under-replicated", "50 under-replicated (internal)"];
+        assert_eq!(ailing.labels(), words);
+        assert!(ailing.is_under_replicated() && !ailing.is_severe());
+    }
+}

@@ -1,0 +1,353 @@
+//! Decides which records get a distinct colour: those of the most frequent keys, and of the followed key.
+//!
+//! Guarantees: two keys never share a hue. A key keeps its hue while it is in view, even when others become more frequent.
+//! A key that is out of view loses its hue only when another key needs it. Records are counted once, however many frames
+//! show them. The colours themselves are in the theme.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use klar_base::ids::murmur2;
+use klar_inspect::{
+    BrowseSnapshot, CellKind, ClusterSnapshot, ConsumedRecord, KEY_BYTES, KeyPrefix, RecordDetail,
+    RecordLane, count_keys,
+};
+
+use super::record_text::preview;
+
+/// The number of keys that can have their own hue at a time.
+pub const HUES: usize = 8;
+/// The maximum number of keys without a hue that are listed by name.
+const MAX_OTHER_KEYS: usize = 32;
+const MAX_NAME_CHARS: usize = 32;
+
+/// A record key as the window displays it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordKey {
+    /// The murmur2 hash of the key, which is all that lane cells store.
+    pub hash: u32,
+    /// The key on one line, escaped and truncated.
+    pub name: String,
+}
+
+impl RecordKey {
+    /// Builds it from the complete key.
+    pub fn from_bytes(key: &[u8]) -> RecordKey {
+        RecordKey::from_prefix(murmur2(key), key, key.len() as u64)
+    }
+
+    /// Builds it from the first bytes of a key of `len` bytes.
+    fn from_prefix(hash: u32, start: &[u8], len: u64) -> RecordKey {
+        let start = &start[..start.len().min(KEY_BYTES)];
+        let name = preview(start, len, MAX_NAME_CHARS);
+        // Quote an empty or blank key, which would otherwise be invisible.
+        let name = if name.trim().is_empty() {
+            format!("\"{name}\"")
+        } else {
+            name
+        };
+        RecordKey { hash, name }
+    }
+}
+
+impl From<&KeyPrefix> for RecordKey {
+    fn from(key: &KeyPrefix) -> RecordKey {
+        RecordKey::from_prefix(key.hash, &key.start, u64::from(key.len))
+    }
+}
+
+/// A record's key, if the detail holds all of it. The hash cannot be computed from a part.
+pub fn key_of(record: &RecordDetail) -> Option<RecordKey> {
+    let ordinary = matches!(record.kind, CellKind::Record | CellKind::Tombstone);
+    let key = record.key.as_deref().filter(|_| ordinary)?;
+    (key.len() as u64 == record.key_len).then(|| RecordKey::from_bytes(key))
+}
+
+/// How a record is drawn because of its key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyShade {
+    /// In the theme's hue with this number.
+    Hue(usize),
+    /// The shared colour of all keys without their own hue.
+    Other,
+    /// It has no key.
+    Null,
+    /// Dimmed, because another key is followed.
+    Dimmed,
+}
+
+/// Assigns hues to the keys in view and tracks the followed key.
+#[derive(Debug, Clone, Default)]
+pub struct KeyPalette {
+    by_hue: [Option<KeyWithHue>; HUES],
+    /// The most frequent keys without a hue, where their bytes are known.
+    others: Vec<RecordKey>,
+    /// The number of distinct keys in view.
+    count: usize,
+    followed: Option<RecordKey>,
+    records: RecordsInView,
+}
+
+#[derive(Debug, Clone)]
+struct KeyWithHue {
+    key: RecordKey,
+    /// The number of its records in view.
+    occurrences: usize,
+}
+
+impl KeyPalette {
+    /// Counts the keys in view. Call once per frame, even if the snapshot is unchanged.
+    pub fn observe(&mut self, snapshot: &ClusterSnapshot) {
+        let records = RecordsInView::in_view(snapshot);
+        // A view without records has no use for hues, and the next one may show the same keys again.
+        if matches!(records, RecordsInView::None) || records.is_same_as(&self.records) {
+            return;
+        }
+        let counted = count_keys(records.hashes());
+        let occurrences = |hash: u32| {
+            let place = counted.binary_search_by_key(&hash, |(hash, _)| *hash);
+            place.map_or(0, |place| counted[place].1)
+        };
+        for hued in self.by_hue.iter_mut().flatten() {
+            hued.occurrences = occurrences(hued.key.hash);
+        }
+        let mut named = records.known_keys();
+        named.sort_by_key(|named| (Reverse(occurrences(named.hash)), named.hash));
+        self.others.clear();
+        for KeyPrefixRef { hash, start, len } in named {
+            if self.hue(hash).is_some() {
+                continue;
+            }
+            let key = RecordKey::from_prefix(hash, start, len);
+            match self.free_hue() {
+                Some(hue) => {
+                    let occurrences = occurrences(hash);
+                    self.by_hue[hue] = Some(KeyWithHue { key, occurrences });
+                }
+                None if self.others.len() < MAX_OTHER_KEYS => self.others.push(key),
+                None => break,
+            }
+        }
+        self.count = counted.len();
+        self.records = records;
+    }
+
+    /// The hue of the key with this hash.
+    fn hue(&self, hash: u32) -> Option<usize> {
+        let is_it =
+            |hued: &Option<KeyWithHue>| hued.as_ref().is_some_and(|hued| hued.key.hash == hash);
+        self.by_hue.iter().position(is_it)
+    }
+
+    /// A hue that is unused, or whose key is out of view.
+    fn free_hue(&self) -> Option<usize> {
+        let unused = self.by_hue.iter().position(Option::is_none);
+        let is_away = |hued: &KeyWithHue| hued.occurrences == 0 && !self.is_followed(&hued.key);
+        unused.or_else(|| {
+            let mut hued = self.by_hue.iter();
+            hued.position(|hued| hued.as_ref().is_some_and(is_away))
+        })
+    }
+
+    /// How a record with this hash of its key is drawn.
+    pub fn shade(&self, hash: Option<u32>) -> KeyShade {
+        let followed = self.followed.as_ref().map(|key| key.hash);
+        match hash {
+            _ if followed.is_some() && followed != hash => KeyShade::Dimmed,
+            None => KeyShade::Null,
+            Some(hash) => self.hue(hash).map_or(KeyShade::Other, KeyShade::Hue),
+        }
+    }
+
+    /// The keys that have a hue and are in view or followed, with their hues.
+    pub fn legend(&self) -> impl Iterator<Item = (usize, &RecordKey)> {
+        let hued = self.by_hue.iter().enumerate();
+        let hued = hued.filter_map(|(hue, hued)| Some((hue, hued.as_ref()?)));
+        let shown = hued.filter(|(_, hued)| hued.occurrences > 0 || self.is_followed(&hued.key));
+        shown.map(|(hue, hued)| (hue, &hued.key))
+    }
+
+    /// All keys whose bytes are known, those with a hue first.
+    pub fn in_view(&self) -> impl Iterator<Item = &RecordKey> {
+        self.legend().map(|(_, key)| key).chain(&self.others)
+    }
+
+    /// The most frequent keys without a hue.
+    pub fn others(&self) -> &[RecordKey] {
+        &self.others
+    }
+
+    /// The number of distinct keys in view, plus the followed key if it is out of view.
+    pub fn count(&self) -> usize {
+        let mut hued = self.by_hue.iter().flatten();
+        let is_away = hued.any(|hued| hued.occurrences == 0 && self.is_followed(&hued.key));
+        self.count + usize::from(is_away)
+    }
+
+    /// The key whose records stand out.
+    pub fn followed(&self) -> Option<&RecordKey> {
+        self.followed.as_ref()
+    }
+
+    pub fn is_followed(&self, key: &RecordKey) -> bool {
+        let followed = self.followed.as_ref();
+        followed.is_some_and(|followed| followed.hash == key.hash)
+    }
+
+    /// Follows the key, or unfollows it if it is already followed.
+    pub fn toggle(&mut self, key: RecordKey) {
+        if self.is_followed(&key) {
+            self.unfollow();
+        } else {
+            self.follow(key);
+        }
+    }
+
+    /// Highlights a key's records everywhere. The key gets a hue if it has none, if necessary that of the least
+    /// frequent key.
+    pub fn follow(&mut self, key: RecordKey) {
+        if self.hue(key.hash).is_none() {
+            let occurrences = |hue: &usize| {
+                self.by_hue[*hue]
+                    .as_ref()
+                    .map_or(0, |hued| hued.occurrences)
+            };
+            let least = (0..HUES).min_by_key(occurrences).unwrap_or(0);
+            let hue = self.free_hue().unwrap_or(least);
+            self.others.retain(|other| other.hash != key.hash);
+            let (key, occurrences) = (key.clone(), 0);
+            self.by_hue[hue] = Some(KeyWithHue { key, occurrences });
+            // Its records in view are counted with the next frame.
+            self.records = RecordsInView::None;
+        }
+        self.followed = Some(key);
+    }
+
+    /// The key after the followed one in the legend; `None` after the last.
+    pub fn next_key(&self) -> Option<RecordKey> {
+        if self.followed.is_none() {
+            return self.legend().next().map(|(_, key)| key.clone());
+        }
+        let mut after = self.legend().skip_while(|(_, key)| !self.is_followed(key));
+        after.nth(1).map(|(_, key)| key.clone())
+    }
+
+    /// Stops following. Returns false if no key was followed.
+    pub fn unfollow(&mut self) -> bool {
+        self.followed.take().is_some()
+    }
+}
+
+/// The records of a snapshot whose keys are in view.
+#[derive(Debug, Clone, Default)]
+enum RecordsInView {
+    #[default]
+    None,
+    Lanes(Vec<Arc<RecordLane>>),
+    /// Search results, if no lanes are shown.
+    SearchResults(Arc<BrowseSnapshot>),
+    /// The newest records of the built-in consumers, if nothing else is shown.
+    Consumed(Vec<Arc<Vec<ConsumedRecord>>>),
+}
+
+/// A key whose first bytes are known.
+struct KeyPrefixRef<'a> {
+    hash: u32,
+    start: &'a [u8],
+    len: u64,
+}
+
+impl RecordsInView {
+    fn in_view(snapshot: &ClusterSnapshot) -> RecordsInView {
+        if snapshot.lanes.iter().any(|lane| !lane.cells.is_empty()) {
+            return RecordsInView::Lanes(snapshot.lanes.clone());
+        }
+        let found = snapshot.browse.as_ref();
+        if let Some(found) = found.filter(|found| !found.rows.is_empty()) {
+            return RecordsInView::SearchResults(Arc::clone(found));
+        }
+        let read = snapshot.consumers.iter().map(|consumer| &consumer.newest);
+        let read: Vec<_> = read.filter(|newest| !newest.is_empty()).cloned().collect();
+        if read.is_empty() {
+            RecordsInView::None
+        } else {
+            RecordsInView::Consumed(read)
+        }
+    }
+
+    /// Whether these are the same records as before, by pointer identity.
+    fn is_same_as(&self, before: &RecordsInView) -> bool {
+        fn same<T>(a: &[Arc<T>], b: &[Arc<T>]) -> bool {
+            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| Arc::ptr_eq(a, b))
+        }
+        match (self, before) {
+            (RecordsInView::Lanes(a), RecordsInView::Lanes(b)) => same(a, b),
+            (RecordsInView::SearchResults(a), RecordsInView::SearchResults(b)) => Arc::ptr_eq(a, b),
+            (RecordsInView::Consumed(a), RecordsInView::Consumed(b)) => same(a, b),
+            _ => false,
+        }
+    }
+
+    /// The hash of each record's key, if it has one.
+    fn hashes(&self) -> Vec<u32> {
+        match self {
+            RecordsInView::None => Vec::new(),
+            RecordsInView::Lanes(lanes) => {
+                let cells = lanes.iter().flat_map(|lane| &lane.cells);
+                cells.filter_map(|cell| cell.key_hash).collect()
+            }
+            RecordsInView::SearchResults(found) => {
+                found.rows.iter().filter_map(|row| row.key_hash).collect()
+            }
+            RecordsInView::Consumed(read) => {
+                let records = read.iter().flat_map(|newest| newest.iter());
+                records.filter_map(|record| record.key_hash).collect()
+            }
+        }
+    }
+
+    /// The distinct keys whose bytes are known.
+    fn known_keys(&self) -> Vec<KeyPrefixRef<'_>> {
+        let mut named: Vec<KeyPrefixRef<'_>> = match self {
+            RecordsInView::None => Vec::new(),
+            RecordsInView::Lanes(lanes) => {
+                let keys = lanes.iter().flat_map(|lane| &lane.keys);
+                let named = keys.map(|key| KeyPrefixRef {
+                    hash: key.hash,
+                    start: &key.start,
+                    len: u64::from(key.len),
+                });
+                named.collect()
+            }
+            RecordsInView::SearchResults(found) => {
+                let rows = found.rows.iter();
+                let named = rows.filter_map(|row| {
+                    Some(KeyPrefixRef {
+                        hash: row.key_hash?,
+                        start: row.key.as_deref()?,
+                        len: row.key_len,
+                    })
+                });
+                named.collect()
+            }
+            RecordsInView::Consumed(read) => {
+                let records = read.iter().flat_map(|newest| newest.iter());
+                let named = records.filter_map(|record| {
+                    let start = record.key.as_deref()?;
+                    Some(KeyPrefixRef {
+                        hash: record.key_hash?,
+                        start,
+                        len: start.len() as u64,
+                    })
+                });
+                named.collect()
+            }
+        };
+        named.sort_by_key(|named| named.hash);
+        named.dedup_by_key(|named| named.hash);
+        named
+    }
+}
+
+#[cfg(test)]
+mod tests;

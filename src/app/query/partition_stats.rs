@@ -1,0 +1,180 @@
+//! Totals over all partitions, updated incrementally so that no frame iterates over all of them.
+//!
+//! An unchanged topic keeps its `Arc`, so only changed topics are counted again.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
+
+use klar_base::ids::BrokerId;
+use klar_inspect::{ClusterSnapshot, TopicSnapshot};
+
+use super::internal_topics::ProblemsByTopicKind;
+use super::reassignment::is_reassigning;
+use super::replicas::{PartitionProblems, has_isr_countdown};
+use super::reported::has_offsets;
+
+/// The totals of the newest snapshot.
+#[derive(Debug, Default)]
+pub struct PartitionStats {
+    snapshot: Arc<ClusterSnapshot>,
+    /// One entry for each topic of `snapshot`.
+    topic_stats: Vec<TopicStats>,
+    /// Only filled for a remote cluster.
+    replicas_by_broker: BTreeMap<BrokerId, BrokerReplicaCounts>,
+    pub problems: ProblemsByTopicKind,
+    /// Without internal topics.
+    pub topics: usize,
+    pub partitions: usize,
+    pub moving: usize,
+    /// A hash that changes when a remote cluster's topics or replica placement change.
+    pub placement_hash: u64,
+}
+
+/// The totals of one topic.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct TopicStats {
+    pub problems: PartitionProblems,
+    /// Partitions that are being reassigned.
+    pub moving: usize,
+    pub has_transactions: bool,
+    pub has_countdown: bool,
+    pub has_offsets: bool,
+    /// For a remote topic, the total size of all replicas that have reported one.
+    pub bytes: Option<u64>,
+    pub internal: bool,
+    partitions: usize,
+    placement_hash: u64,
+}
+
+/// The replicas on one remote broker, including those of internal topics.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct BrokerReplicaCounts {
+    pub replicas: i64,
+    pub leaders: i64,
+    pub out_of_sync: i64,
+}
+
+impl PartitionStats {
+    /// Counts a snapshot. Returns `false` if it is the one counted last.
+    pub fn observe(&mut self, snapshot: &Arc<ClusterSnapshot>) -> bool {
+        if Arc::ptr_eq(&self.snapshot, snapshot) {
+            return false;
+        }
+        let is_remote = snapshot.remote.is_some();
+        if is_remote != self.snapshot.remote.is_some() {
+            *self = PartitionStats::default();
+        }
+        let before = std::mem::take(self);
+        self.snapshot = Arc::clone(snapshot);
+        self.replicas_by_broker = before.replicas_by_broker;
+        self.topic_stats.reserve(snapshot.topics.len());
+        let mut old = before
+            .snapshot
+            .topics
+            .iter()
+            .zip(before.topic_stats)
+            .peekable();
+        for topic in &snapshot.topics {
+            let is_removed =
+                |old: &Arc<TopicSnapshot>| !Arc::ptr_eq(old, topic) && old.name <= topic.name;
+            while let Some((removed, _)) = old.next_if(|(old, _)| is_removed(old)) {
+                self.count_replicas(removed, -1);
+            }
+            match old.next_if(|(old, _)| Arc::ptr_eq(old, topic)) {
+                Some((_, stats)) => self.add(stats),
+                None => {
+                    self.count_replicas(topic, 1);
+                    self.add(TopicStats::from_topic(topic, is_remote));
+                }
+            }
+        }
+        old.for_each(|(removed, _)| self.count_replicas(removed, -1));
+        true
+    }
+
+    /// One entry for each topic, in the snapshot's order.
+    pub fn topic_stats(&self) -> &[TopicStats] {
+        &self.topic_stats
+    }
+
+    /// The topics whose stats satisfy the predicate.
+    pub fn topics_with(
+        &self,
+        test: fn(&TopicStats) -> bool,
+    ) -> impl Iterator<Item = &Arc<TopicSnapshot>> {
+        let all = self.snapshot.topics.iter().zip(&self.topic_stats);
+        all.filter(move |(_, stats)| test(stats))
+            .map(|(topic, _)| topic)
+    }
+
+    /// The replicas on a remote broker.
+    pub fn replicas_on(&self, broker: BrokerId) -> BrokerReplicaCounts {
+        self.replicas_by_broker
+            .get(&broker)
+            .copied()
+            .unwrap_or_default()
+    }
+
+    fn add(&mut self, stats: TopicStats) {
+        let problems = if stats.internal {
+            &mut self.problems.internal
+        } else {
+            self.topics += 1;
+            self.partitions += stats.partitions;
+            &mut self.problems.users
+        };
+        problems.leaderless += stats.problems.leaderless;
+        problems.under_replicated += stats.problems.under_replicated;
+        problems.damaged += stats.problems.damaged;
+        self.moving += stats.moving;
+        self.placement_hash ^= stats.placement_hash;
+        self.topic_stats.push(stats);
+    }
+
+    /// Adds a topic's replicas to their brokers' counts, or subtracts them if `sign` is −1.
+    fn count_replicas(&mut self, topic: &TopicSnapshot, sign: i64) {
+        if self.snapshot.remote.is_none() {
+            return;
+        }
+        for partition in &topic.partitions {
+            for replica in &partition.replicas {
+                let counts = self.replicas_by_broker.entry(replica.broker).or_default();
+                counts.replicas += sign;
+                counts.leaders += sign * i64::from(partition.leader == Some(replica.broker));
+                counts.out_of_sync += sign * i64::from(!replica.in_sync);
+            }
+        }
+    }
+}
+
+impl TopicStats {
+    fn from_topic(topic: &TopicSnapshot, is_remote: bool) -> TopicStats {
+        let partitions = || topic.partitions.iter();
+        let mut stats = TopicStats {
+            problems: PartitionProblems::count(partitions()),
+            moving: partitions().filter(|p| is_reassigning(p)).count(),
+            has_transactions: partitions().any(|p| !p.open_transactions.is_empty()),
+            has_countdown: partitions().any(has_isr_countdown),
+            has_offsets: partitions().any(has_offsets),
+            internal: topic.internal,
+            partitions: topic.partitions.len(),
+            ..TopicStats::default()
+        };
+        if is_remote {
+            let sizes = partitions()
+                .flat_map(|p| &p.replicas)
+                .filter_map(|one| one.size);
+            stats.bytes = sizes.map(|size| size.bytes).reduce(u64::saturating_add);
+            let mut hasher = DefaultHasher::new();
+            topic.name.hash(&mut hasher);
+            for partition in partitions() {
+                for replica in &partition.replicas {
+                    (partition.index.0, replica.broker.0).hash(&mut hasher);
+                }
+            }
+            stats.placement_hash = hasher.finish();
+        }
+        stats
+    }
+}

@@ -1,0 +1,191 @@
+//! The top bar's time controls: pause or resume, single step, and speed.
+
+use egui::{
+    Align, Color32, CornerRadius, Layout, Rect, Response, RichText, Role, Sense, Slider, Ui,
+    WidgetInfo, pos2, vec2,
+};
+use klar_inspect::Command;
+
+use super::topbar::chip;
+use crate::actions::time_control::toggle_pause;
+use crate::query::time_control::{self, SLOWDOWNS};
+use crate::theme::{self, ColorTheme, size, space};
+use crate::view_context::ViewContext;
+use crate::widgets;
+
+/// The width of the controls without the slider, in points.
+pub const NARROW_WIDTH: f32 = 124.0;
+/// The width with the slider.
+pub const FULL_WIDTH: f32 = NARROW_WIDTH + SLIDER_WIDTH + 16.0;
+
+const SLIDER_WIDTH: f32 = 96.0;
+const ICON_SIZE: [f32; 2] = [22.0, 24.0];
+
+#[derive(Clone, Copy)]
+pub(super) enum PlaybackIcon {
+    Pause,
+    Play,
+    Step,
+    Back,
+}
+
+/// Draws as many of the controls as fit into `room`.
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, room: f32) {
+    if !view.abilities.turn_time || room < NARROW_WIDTH {
+        return;
+    }
+    chip(ui, |ui| {
+        // The top bar is laid out from the right, but these controls go from left to right.
+        let width = if room >= FULL_WIDTH {
+            FULL_WIDTH
+        } else {
+            NARROW_WIDTH
+        } - 2.0 * space::S;
+        let left_to_right = Layout::left_to_right(Align::Center);
+        let size = vec2(width, size::CONTROL - 2.0);
+        ui.allocate_ui_with_layout(size, left_to_right, |ui| draw_controls(ui, view, room));
+    });
+}
+
+fn draw_controls(ui: &mut Ui, view: &mut ViewContext<'_>, room: f32) {
+    let pace = view.snapshot.pace.clone();
+    ui.spacing_mut().item_spacing.x = space::XS;
+    let (icon, name) = if pace.paused {
+        (PlaybackIcon::Play, "Let time go on")
+    } else {
+        (PlaybackIcon::Pause, "Pause time")
+    };
+    if icon_button(ui, icon, true, name, "Space").clicked() {
+        toggle_pause(view);
+    }
+    let steps = pace.paused || pace.replication_frozen;
+    let step = icon_button(
+        ui,
+        PlaybackIcon::Step,
+        steps,
+        "Step one message between brokers",
+        ".",
+    );
+    if step.clicked() && steps {
+        view.send(Command::Step);
+    }
+    if room >= FULL_WIDTH {
+        speed_slider(ui, view, pace.slowdown);
+    }
+    let color = match pace.slowdown {
+        1 => ColorTheme::of(ui).text,
+        _ => ColorTheme::of(ui).warning,
+    };
+    let text = RichText::new(time_control::speed_label(pace.slowdown)).font(theme::mono());
+    let label = ui.add_sized(
+        vec2(58.0, size::CONTROL - 2.0),
+        egui::Label::new(text.color(color)),
+    );
+    label.on_hover_text(speed_tooltip(pace.behind_ms));
+}
+
+fn speed_tooltip(behind_ms: u64) -> String {
+    let keys = "Speed of the brokers' time and that of klar's own clients: [ slower, ] faster.";
+    match behind_ms {
+        0 => keys.to_owned(),
+        _ => format!(
+            "{keys} The cluster's clock is {:.1} s behind this machine's because of it.",
+            behind_ms as f64 / 1_000.0
+        ),
+    }
+}
+
+/// Draws the speed slider, from 1/1000 at the left to real time at the right.
+fn speed_slider(ui: &mut Ui, view: &mut ViewContext<'_>, slowdown: u32) {
+    let last = SLOWDOWNS.len() - 1;
+    let mut position = last - time_control::nearest_slowdown_index(slowdown);
+    // While it is dragged, the slider follows the pointer rather than the cluster's speed.
+    let drag_id = ui.scope_id().with("held speed");
+    if let Some(chosen) = ui.data(|data| data.get_temp::<usize>(drag_id)) {
+        position = chosen;
+    }
+    ui.spacing_mut().slider_width = SLIDER_WIDTH;
+    let theme = ColorTheme::of(ui);
+    ui.visuals_mut().widgets.inactive.bg_fill = theme.line;
+    let response = ui.add(Slider::new(&mut position, 0..=last).show_value(false));
+    let tapped = tapped_at(ui, &response).map(|share| (share * last as f32).round() as usize);
+    position = tapped.unwrap_or(position);
+    let text = format!(
+        "Speed {}",
+        time_control::speed_label(SLOWDOWNS[last - position])
+    );
+    response.widget_info(|| WidgetInfo::labeled(Role::Slider, true, &text));
+    if response.dragged() {
+        ui.data_mut(|data| data.insert_temp(drag_id, position));
+    } else {
+        ui.data_mut(|data| data.remove_temp::<usize>(drag_id));
+    }
+    let times = SLOWDOWNS[last - position];
+    let decided = response.drag_stopped() || response.changed() && !response.dragged();
+    if (decided || tapped.is_some()) && times != slowdown {
+        view.send(Command::SlowTime { times });
+    }
+    response.on_hover_text(text);
+}
+
+/// Where a slider was tapped, from 0 to 1. egui's slider senses only drags, and misses a tap that ends in the frame it began in.
+fn tapped_at(ui: &Ui, slider: &Response) -> Option<f32> {
+    let tap = ui.input(|input| input.pointer.primary_pressed() && input.pointer.primary_released());
+    let at = ui.input(|input| input.pointer.interact_pos());
+    let at = at.filter(|_| tap && slider.enabled() && slider.contains_pointer())?;
+    Some(egui::remap_clamp(at.x, slider.rect.x_range(), 0.0..=1.0))
+}
+
+fn icon_button(ui: &mut Ui, icon: PlaybackIcon, enabled: bool, name: &str, key: &str) -> Response {
+    let (rect, response) = ui.allocate_exact_size(ICON_SIZE.into(), Sense::click());
+    response.widget_info(|| WidgetInfo::labeled(Role::Button, enabled, name));
+    let theme = ColorTheme::of(ui);
+    let ink = match (enabled, response.hovered()) {
+        (false, _) => theme.faint,
+        (true, true) => theme.accent,
+        (true, false) => theme.text,
+    };
+    widgets::focus_ring(ui, &response, rect);
+    paint_icon(
+        ui,
+        icon,
+        Rect::from_center_size(rect.center(), vec2(10.0, 10.0)),
+        ink,
+    );
+    response.on_hover_text(format!("{name} ({key})"))
+}
+
+pub(super) fn paint_icon(ui: &Ui, icon: PlaybackIcon, at: Rect, ink: Color32) {
+    let painter = ui.painter();
+    let bar = |left: f32| {
+        let bar = Rect::from_min_size(pos2(left, at.top()), vec2(3.0, at.height()));
+        painter.rect_filled(bar, CornerRadius::same(1), ink);
+    };
+    let triangle = |from: f32, to: f32| {
+        let corners = vec![
+            pos2(from, at.top()),
+            pos2(to, at.center().y),
+            pos2(from, at.bottom()),
+        ];
+        painter.add(egui::Shape::convex_polygon(
+            corners,
+            ink,
+            egui::Stroke::NONE,
+        ));
+    };
+    match icon {
+        PlaybackIcon::Pause => {
+            bar(at.left() + 0.5);
+            bar(at.right() - 3.5);
+        }
+        PlaybackIcon::Play => triangle(at.left(), at.right()),
+        PlaybackIcon::Step => {
+            triangle(at.left(), at.right() - 3.0);
+            bar(at.right() - 2.0);
+        }
+        PlaybackIcon::Back => {
+            bar(at.left() - 1.0);
+            triangle(at.right(), at.left() + 3.0);
+        }
+    }
+}

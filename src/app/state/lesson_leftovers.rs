@@ -1,0 +1,261 @@
+//! Remembers what lessons created in a cluster until it is gone.
+//!
+//! A lesson removes what it created when the user leaves it. If klar exited in the middle of a lesson, the next window on
+//! that cluster cleans up.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_inspect::{ClusterSnapshot, Command, GroupSnapshot};
+use klar_source::lessons::Lesson;
+use serde::{Deserialize, Serialize};
+
+/// The maximum number of clusters whose leftovers are saved.
+pub const MAX_CLUSTERS_WITH_LEFTOVERS: usize = 8;
+/// How often a group that cannot be removed is checked, two seconds apart, before it is left to its members. The
+/// sessions of members that died with klar expire after 45 seconds.
+pub const MAX_CLEANUP_ATTEMPTS: u32 = 30;
+
+/// The topics and groups that lessons created in one cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LessonLeftovers {
+    pub cluster_id: String,
+    /// Topic names with their ids, so that a later topic of the same name is not mistaken for the lesson's.
+    pub topics: BTreeMap<String, String>,
+    pub groups: BTreeSet<String>,
+}
+
+impl LessonLeftovers {
+    pub fn is_empty(&self) -> bool {
+        self.topics.is_empty() && self.groups.is_empty()
+    }
+
+    /// Records what a lesson has created so far.
+    pub fn record(&mut self, lesson: &Lesson, snapshot: &ClusterSnapshot) {
+        for name in &lesson.names {
+            if let Some(topic) = snapshot.topic(name) {
+                self.topics.insert(name.clone(), topic.id.to_string());
+            }
+            if snapshot.group(name).is_some() {
+                self.groups.insert(name.clone());
+            }
+        }
+        // A step may create more.
+        let made_as = lesson.start_file_name();
+        for made in snapshot.made.iter().filter(|made| made.name == made_as) {
+            let topics = made.topics.iter();
+            let topics = topics.map(|(name, id)| (name.clone(), id.to_string()));
+            self.topics.extend(topics);
+            self.groups.extend(made.groups.iter().cloned());
+        }
+    }
+
+    /// Forgets what no longer exists, and groups that committed offsets for somebody else's topic. Groups may be loaded
+    /// later than topics, so a missing group is forgotten only if `saw_groups`.
+    pub fn forget_deleted(&mut self, snapshot: &ClusterSnapshot, saw_groups: bool) {
+        self.topics
+            .retain(|name, id| topic_exists(snapshot, name, id));
+        let topics = &self.topics;
+        let is_others = |group: &GroupSnapshot| {
+            let committed = group.offsets.iter().map(|offset| &offset.topic);
+            let mut others = committed.filter(|topic| !topics.contains_key(*topic));
+            others.any(|topic| snapshot.topic(topic).is_some())
+        };
+        self.groups.retain(|name| match snapshot.group(name) {
+            Some(group) => !is_others(group),
+            None => !saw_groups,
+        });
+    }
+
+    /// Forgets what this command removes.
+    pub fn forget(&mut self, removal: &Command) {
+        match removal {
+            Command::DeleteTopic { name, .. } => drop(self.topics.remove(name)),
+            Command::DeleteGroup { group } => drop(self.groups.remove(group)),
+            _ => {}
+        }
+    }
+
+    /// The command that removes the next leftover; `None` while nothing can be removed. Groups come first, because the
+    /// topics show whether a group is the lesson's.
+    pub fn next_removal(&self, snapshot: &ClusterSnapshot) -> Option<Command> {
+        if !self.groups.is_empty() {
+            let is_made = |topic: &str| {
+                let id = self.topics.get(topic);
+                id.is_some_and(|id| topic_exists(snapshot, topic, id))
+            };
+            // A dead member stays in its group until its session expires.
+            let is_left = |group: &GroupSnapshot| {
+                let mut offsets = group.offsets.iter();
+                group.members.is_empty() && offsets.all(|offset| is_made(&offset.topic))
+            };
+            let mut groups = self.groups.iter().filter_map(|name| snapshot.group(name));
+            let group = groups.find(|group| is_left(group))?.group.clone();
+            return Some(Command::DeleteGroup { group });
+        }
+        let mut topics = self.topics.iter();
+        let (name, _) = topics.find(|(name, id)| topic_exists(snapshot, name, id))?;
+        let name = name.clone();
+        Some(Command::DeleteTopic { name, now: true })
+    }
+}
+
+fn topic_exists(snapshot: &ClusterSnapshot, name: &str, id: &str) -> bool {
+    let topic = snapshot.topic(name);
+    topic.is_some_and(|topic| topic.id.to_string() == id)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
+    use klar_inspect::{
+        BrokerSnapshot, CommandId, GroupMember, GroupOffset, GroupType, TopicSnapshot,
+    };
+
+    use super::*;
+    use crate::state::UiState;
+
+    fn with_cars(id: u8) -> ClusterSnapshot {
+        let topic = TopicSnapshot {
+            name: "cars".to_owned(),
+            id: TopicId([id; 16]),
+            ..TopicSnapshot::default()
+        };
+        ClusterSnapshot {
+            topics: vec![Arc::new(topic)],
+            ..ClusterSnapshot::default()
+        }
+    }
+
+    #[test]
+    fn only_what_a_lesson_made_is_removed() {
+        let lesson = klar_source::lessons::all().remove(0);
+        let mut traces = LessonLeftovers::default();
+        traces.record(&lesson, &with_cars(7));
+        let name = "cars".to_owned();
+        let removal = Command::DeleteTopic { name, now: true };
+        assert_eq!(traces.next_removal(&with_cars(7)), Some(removal.clone()));
+        // Somebody has made another one meanwhile.
+        assert_eq!(traces.next_removal(&with_cars(8)), None);
+        traces.forget(&removal);
+        assert!(traces.is_empty());
+    }
+
+    /// The group `alerts`, which committed for these topics.
+    fn alerts(committed: &[&str], members: Vec<GroupMember>) -> Arc<GroupSnapshot> {
+        let offset = |topic: &&str| GroupOffset {
+            topic: (*topic).to_owned(),
+            partition: PartitionIndex(0),
+            committed: Offset(3),
+            leader_epoch: LeaderEpoch(0),
+            metadata: String::new(),
+            at: Time(0),
+        };
+        Arc::new(GroupSnapshot {
+            pending: Vec::new(),
+            group: "alerts".to_owned(),
+            kind: GroupType::Classic,
+            coordinator: BrokerId(1),
+            orphaned: false,
+            offsets_partition: PartitionIndex(0),
+            state: String::new(),
+            since: Time(0),
+            protocol_type: String::new(),
+            assignor: String::new(),
+            generation: 1,
+            leader: None,
+            cause: String::new(),
+            members,
+            offsets: committed.iter().map(offset).collect(),
+        })
+    }
+
+    fn foreign_member() -> GroupMember {
+        GroupMember {
+            id: "kcat-1".to_owned(),
+            instance: None,
+            client_id: "kcat".to_owned(),
+            host: "/127.0.0.1".to_owned(),
+            protocol: GroupType::Classic,
+            subscribed: Vec::new(),
+            assigned: Vec::new(),
+            session_timeout_ms: 45_000,
+            rebalance_timeout_ms: 45_000,
+            epoch: 1,
+            reconciliation: None,
+        }
+    }
+
+    /// What a killed klar left: `cars` with the id 7, and `alerts`.
+    fn leftovers() -> LessonLeftovers {
+        let id = TopicId([7; 16]).to_string();
+        LessonLeftovers {
+            topics: BTreeMap::from([("cars".to_owned(), id)]),
+            groups: BTreeSet::from(["alerts".to_owned()]),
+            ..LessonLeftovers::default()
+        }
+    }
+
+    #[test]
+    fn a_group_is_removed_only_if_all_its_offsets_are_for_lesson_topics() {
+        let delete = Some(Command::DeleteGroup {
+            group: "alerts".to_owned(),
+        });
+        for (cars, group, removal, is_known) in [
+            (7, Some(alerts(&["cars"], Vec::new())), delete.clone(), true),
+            (7, Some(alerts(&[], Vec::new())), delete, true),
+            (
+                7,
+                Some(alerts(&["cars"], vec![foreign_member()])),
+                None,
+                true,
+            ),
+            // klar itself soon forgets what was committed for a topic that is gone.
+            (7, Some(alerts(&["gone"], Vec::new())), None, true),
+            // Somebody has made another topic of that name meanwhile.
+            (8, Some(alerts(&["cars"], Vec::new())), None, false),
+            // Not read yet.
+            (7, None, None, true),
+        ] {
+            let snapshot = ClusterSnapshot {
+                groups: group.into_iter().collect(),
+                ..with_cars(cars)
+            };
+            let mut traces = leftovers();
+            assert_eq!(
+                traces.next_removal(&snapshot),
+                removal,
+                "{:?}",
+                snapshot.groups
+            );
+            traces.forget_deleted(&snapshot, false);
+            assert_eq!(traces.groups.len() == 1, is_known, "{:?}", snapshot.groups);
+        }
+    }
+
+    #[test]
+    fn a_foreign_member_does_not_block_the_next_lesson_forever() {
+        let snapshot = Arc::new(ClusterSnapshot {
+            controller: Some(BrokerId(1)),
+            brokers: (1..=3)
+                .map(|id| BrokerSnapshot::running(BrokerId(id)))
+                .collect(),
+            groups: vec![alerts(&[], vec![foreign_member()])],
+            ..ClusterSnapshot::default()
+        });
+        let mut state = UiState::default();
+        state.preferences.traces = vec![leftovers()];
+        state.begin_lesson(0);
+        let mut begun = None;
+        for second in 0..i64::from(3 * MAX_CLEANUP_ATTEMPTS) {
+            let now = Time(0).plus_ms(1_000 * second);
+            state.advance_lesson(now, &snapshot, false, &mut |_| Some(CommandId(1)));
+            if state.lessons.active().is_some() {
+                begun = begun.or(Some(second));
+            }
+        }
+        assert_eq!(begun, Some(i64::from(2 * (MAX_CLEANUP_ATTEMPTS - 1))));
+    }
+}

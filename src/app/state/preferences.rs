@@ -1,0 +1,158 @@
+//! The user's preferences, which are stored in the settings file.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::lesson_leftovers::{LessonLeftovers, MAX_CLUSTERS_WITH_LEFTOVERS};
+use crate::forms::records::RecordSearchOptions;
+use crate::query::isolation::LogPerspective;
+use crate::theme::size;
+use crate::widgets::lane_viewport::LaneAlignment;
+
+/// Identifies a view, in the order of the left navigation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ViewKey {
+    /// Never saved: a window opens with it only while the cluster is empty.
+    Start,
+    #[default]
+    Cluster,
+    Topics,
+    Groups,
+    Clients,
+    Storage,
+    Timeline,
+}
+
+/// Preferences that persist across restarts.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct UiPreferences {
+    pub theme: ThemeChoice,
+    pub view: ViewKey,
+    /// Show topics whose names begin with `__`.
+    pub internal_topics: bool,
+    /// Width and height of the window, points.
+    pub window: [f32; 2],
+    pub nav_width: f32,
+    pub inspector_width: f32,
+    pub inspector_open: bool,
+    pub timeline_height: f32,
+    pub timeline_open: bool,
+    /// Seconds the timeline shows.
+    pub timeline_span_s: u32,
+    /// A connection's line lights up instead of animating its requests.
+    pub reduce_motion: bool,
+    /// Client language of the Connect card.
+    pub snippet: String,
+    pub body: ValueFormat,
+    pub topics: BTreeMap<String, TopicViewOptions>,
+    /// The names of completed lessons.
+    pub lessons_seen: BTreeSet<String>,
+    /// What lessons created and have not removed yet, by cluster.
+    pub traces: Vec<LessonLeftovers>,
+}
+
+/// The maximum number of topics whose view options are saved.
+pub const MAX_SAVED_TOPICS: usize = 1_000;
+
+impl Default for UiPreferences {
+    fn default() -> Self {
+        UiPreferences {
+            theme: ThemeChoice::default(),
+            view: ViewKey::default(),
+            internal_topics: false,
+            window: size::WINDOW,
+            nav_width: size::NAV,
+            inspector_width: size::INSPECTOR,
+            inspector_open: true,
+            timeline_height: size::TIMELINE,
+            timeline_open: true,
+            timeline_span_s: 300,
+            reduce_motion: false,
+            snippet: String::new(),
+            body: ValueFormat::default(),
+            topics: BTreeMap::new(),
+            lessons_seen: BTreeSet::new(),
+            traces: Vec::new(),
+        }
+    }
+}
+
+impl UiPreferences {
+    /// Whether lessons left something in this cluster.
+    pub fn has_leftovers(&self, cluster_id: &str) -> bool {
+        let mut all = self.traces.iter();
+        all.any(|leftovers| leftovers.cluster_id == cluster_id)
+    }
+
+    /// Removes and returns the record of what lessons left in this cluster.
+    pub fn take_leftovers(&mut self, cluster_id: &str) -> LessonLeftovers {
+        let mut all = self.traces.iter();
+        match all.position(|leftovers| leftovers.cluster_id == cluster_id) {
+            Some(at) => self.traces.remove(at),
+            None => LessonLeftovers {
+                cluster_id: cluster_id.to_owned(),
+                ..LessonLeftovers::default()
+            },
+        }
+    }
+
+    /// Stores a non-empty record of leftovers, evicting another cluster's if there are too many.
+    pub fn put_leftovers(&mut self, leftovers: LessonLeftovers) {
+        if leftovers.is_empty() {
+            return;
+        }
+        if self.traces.len() == MAX_CLUSTERS_WITH_LEFTOVERS {
+            self.traces.remove(0);
+        }
+        self.traces.push(leftovers);
+    }
+}
+
+/// Which theme to draw in.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ThemeChoice {
+    /// Follows the desktop; dark if it has no preference.
+    #[default]
+    System,
+    Dark,
+    Light,
+}
+
+/// The view options of one topic.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TopicViewOptions {
+    pub tab: TopicTab,
+    /// How the log lanes are aligned; `None` until chosen.
+    pub align: Option<LaneAlignment>,
+    /// The isolation level that the log lanes are drawn for.
+    pub seen_by: LogPerspective,
+    pub records: RecordSearchOptions,
+}
+
+/// How a record's value is shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ValueFormat {
+    /// Indented, when it is JSON; else text.
+    #[default]
+    Json,
+    Text,
+    Hex,
+}
+
+/// The tabs of a topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TopicTab {
+    #[default]
+    Log,
+    Records,
+    Transactions,
+    Segments,
+    Config,
+}

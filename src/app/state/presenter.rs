@@ -1,0 +1,103 @@
+//! Presenter mode: whether it is on, and which keys and clicks the audience is shown.
+
+use std::collections::VecDeque;
+
+use egui::Pos2;
+
+/// How long a key press stays on screen; the next constant is the same for a click.
+const KEY_DISPLAY_S: f64 = 2.0;
+const CLICK_DISPLAY_S: f64 = 0.6;
+/// The maximum number of key presses, and of clicks, on screen.
+const MAX_SHOWN: usize = 3;
+
+/// A key that was pressed.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ShownKeyPress {
+    /// As printed on the keyboard: `Shift K`.
+    pub keys: String,
+    /// What it did; empty if the key is no shortcut.
+    pub description: String,
+    since: f64,
+}
+
+/// The state of presenter mode. Times are seconds on the window's own clock.
+#[derive(Debug, Clone, Default)]
+pub struct PresenterState {
+    pub is_on: bool,
+    /// The index of the lesson answer that the arrow keys have marked.
+    pub marked_answer: usize,
+    pressed: VecDeque<ShownKeyPress>,
+    clicked: VecDeque<(Pos2, f64)>,
+}
+
+impl PresenterState {
+    /// Shows a key press, if presenter mode is on.
+    pub fn show_key_press(&mut self, keys: String, description: String, now: f64) {
+        if self.is_on {
+            let since = now;
+            self.pressed.push_back(ShownKeyPress {
+                keys,
+                description,
+                since,
+            });
+            if self.pressed.len() > MAX_SHOWN {
+                self.pressed.pop_front();
+            }
+        }
+    }
+
+    /// Shows where a mouse button was pressed.
+    pub fn show_click(&mut self, at: Pos2, now: f64) {
+        self.clicked.push_back((at, now));
+        if self.clicked.len() > MAX_SHOWN {
+            self.clicked.pop_front();
+        }
+    }
+
+    /// Drops the key presses and clicks that have been shown long enough.
+    pub fn expire(&mut self, now: f64) {
+        self.pressed.retain(|key| now - key.since < KEY_DISPLAY_S);
+        self.clicked
+            .retain(|(_, since)| now - since < CLICK_DISPLAY_S);
+    }
+
+    /// The key presses on screen, oldest first.
+    pub fn pressed(&self) -> impl Iterator<Item = &ShownKeyPress> {
+        self.pressed.iter()
+    }
+
+    /// The clicks on screen, each with the elapsed fraction of its display time.
+    pub fn clicked(&self, now: f64) -> impl Iterator<Item = (Pos2, f32)> {
+        let part = move |since: f64| ((now - since) / CLICK_DISPLAY_S).clamp(0.0, 1.0) as f32;
+        self.clicked
+            .iter()
+            .map(move |(at, since)| (*at, part(*since)))
+    }
+
+    /// Seconds until the next key press expires.
+    pub fn next_expiry_in(&self, now: f64) -> Option<f64> {
+        let oldest = self.pressed.front()?;
+        Some((oldest.since + KEY_DISPLAY_S - now).max(0.0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_are_shown_for_two_seconds_and_only_to_an_audience() {
+        let mut presenting = PresenterState::default();
+        presenting.show_key_press("K".into(), "kill broker 2".into(), 1.0);
+        assert_eq!(presenting.pressed().count(), 0);
+        presenting.is_on = true;
+        for second in 1..=4 {
+            presenting.show_key_press("K".into(), "kill broker 2".into(), f64::from(second) / 10.0);
+        }
+        assert_eq!(presenting.pressed().count(), MAX_SHOWN);
+        presenting.expire(2.25);
+        assert_eq!(presenting.pressed().count(), 2);
+        presenting.expire(2.5);
+        assert_eq!(presenting.next_expiry_in(2.5), None);
+    }
+}

@@ -1,0 +1,300 @@
+//! Nothing moves or changes its meaning under the pointer within a second of a click: every button is clicked twice.
+
+use egui::accesskit::Role;
+use egui::{Pos2, Vec2};
+use egui_kittest::kittest::{NodeT, Queryable};
+use klar_app::App;
+use klar_app::input::shortcut_scope::ShortcutScope;
+use klar_app::state::{DialogKind, FormPanel, SelectedItem, ThemeChoice, UiState, ViewKey};
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_inspect::*;
+
+use crate::fixture::Fixture;
+use crate::harness::{SIZES, Window, open, window_on};
+use crate::three_brokers;
+
+/// The name of a screen with buttons, and how to open it.
+type ScreenSetup = (&'static str, fn(&mut UiState));
+
+const SCREENS: &[ScreenSetup] = &[
+    ("cluster", |state| state.go_to(ViewKey::Cluster)),
+    ("a broker", |state| {
+        state.go_to(ViewKey::Cluster);
+        state.select(SelectedItem::Broker(BrokerId(3)));
+    }),
+    ("a link", |state| {
+        state.go_to(ViewKey::Cluster);
+        state.select(SelectedItem::Link(BrokerId(1), BrokerId(3)));
+    }),
+    ("a broker's page", |state| state.open_broker(BrokerId(3))),
+    ("topics", |state| state.go_to(ViewKey::Topics)),
+    ("a partition", |state| {
+        state.open_topic("orders");
+        state.selection = SelectedItem::Partition("orders".into(), PartitionIndex(0));
+    }),
+    ("the produce panel", |state| {
+        state.open_topic("orders");
+        state.open_produce_panel();
+    }),
+    ("a new topic", |state| {
+        state.dialog = Some(DialogKind::CreateTopic)
+    }),
+    ("emptying a topic", |state| {
+        state.dialog = Some(DialogKind::EmptyTopic("orders".into()));
+    }),
+    ("pulling the plug", |state| {
+        state.dialog = Some(DialogKind::PowerLoss)
+    }),
+    ("clients", |state| state.go_to(ViewKey::Clients)),
+    ("storage", |state| state.go_to(ViewKey::Storage)),
+    ("timeline", |state| state.go_to(ViewKey::Timeline)),
+    ("start", |state| state.go_to(ViewKey::Start)),
+];
+
+/// Opens a window without history, which is faster: the test opens many.
+fn open_without_history(fixture: &Fixture, setup: fn(&mut UiState)) -> Window {
+    let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
+    app.state_mut().preferences.theme = ThemeChoice::Dark;
+    setup(app.state_mut());
+    let mut window = window_on(app, SIZES[1], true);
+    window.run();
+    window
+}
+
+/// A cluster in slow motion with a cut link, whose banners have buttons too.
+fn cluster() -> Fixture {
+    let fixture = three_brokers::shop();
+    apply_sent_commands(&fixture);
+    fixture
+}
+
+/// Makes the snapshots show the effects of the commands sent so far.
+fn apply_sent_commands(fixture: &Fixture) {
+    let sent = fixture.commands();
+    let base = three_brokers::shop_with(move |snapshot| {
+        snapshot.pace.slowdown = 10;
+        for (nth, command) in sent.iter().enumerate() {
+            apply_command(snapshot, command);
+            snapshot.outcomes.push(CommandOutcome {
+                id: CommandId(nth as u64 + 1),
+                result: Ok(CommandSuccess {
+                    sentence: "Done, as it was asked for.".into(),
+                    produced: Some(("orders".into(), PartitionIndex(0), Offset(7))),
+                    ..CommandSuccess::default()
+                }),
+            });
+        }
+    });
+    let after = klar_source::SnapshotSource::latest(&base);
+    fixture.edit(move |snapshot| *snapshot = (*after).clone());
+}
+
+fn apply_command(snapshot: &mut ClusterSnapshot, command: &Command) {
+    let mut become_of = |id: BrokerId, state: BrokerState| {
+        let found = snapshot.brokers.iter_mut().find(|broker| broker.id == id);
+        found.expect("a broker of the cluster").state = state;
+    };
+    match command {
+        Command::KillBroker { broker } => become_of(*broker, BrokerState::Killed),
+        Command::StopBroker { broker } => become_of(*broker, BrokerState::Stopped),
+        Command::PauseBroker { broker } => become_of(*broker, BrokerState::Paused),
+        Command::ResumeBroker { broker } | Command::RestartBroker { broker } => {
+            become_of(*broker, BrokerState::Running);
+        }
+        Command::SlowTime { times } => snapshot.pace.slowdown = *times,
+        Command::PauseTime => snapshot.pace.paused = true,
+        Command::ResumeTime => snapshot.pace.paused = false,
+        Command::AddBroker => {
+            let next = snapshot.brokers.len() as i32 + 1;
+            snapshot
+                .brokers
+                .push(three_brokers::broker(&snapshot.brokers[0].clone(), next));
+        }
+        Command::CutLink { from, to, .. } => snapshot.links.push(LinkSnapshot {
+            from: *from,
+            to: *to,
+            cut: true,
+            delay_ms: 0,
+        }),
+        Command::HealLinks => snapshot.links.clear(),
+        _ => {}
+    }
+}
+
+/// Presses and releases within one frame, as a quick click does.
+fn click_once(window: &mut Window, at: Pos2) {
+    let button = |pressed| egui::Event::PointerButton {
+        pos: at,
+        button: egui::PointerButton::Primary,
+        pressed,
+        modifiers: egui::Modifiers::NONE,
+    };
+    let events = [egui::Event::PointerMoved(at), button(true), button(false)];
+    window.input_mut().events.extend(events);
+    window.step();
+}
+
+/// The visible buttons with their names.
+fn buttons(window: &Window) -> Vec<(String, Pos2)> {
+    let inside = egui::Rect::from_min_size(Pos2::ZERO, SIZES[1]);
+    let all = window.query_all_by_role(egui::accesskit::Role::Button);
+    let named = all.filter_map(|node| {
+        let at = node.rect().center();
+        let can = !node.accesskit_node().is_disabled() && inside.contains(at);
+        can.then(|| (node.accesskit_node().label().unwrap_or_default(), at))
+    });
+    named.collect()
+}
+
+/// Whether each click is meant to send this command again.
+fn may_repeat(command: &Command) -> bool {
+    matches!(command, Command::Produce(_) | Command::Step)
+}
+
+#[test]
+fn a_double_click_on_any_button_does_one_thing() {
+    // Buttons that are visible on every screen are clicked only on the first.
+    let mut clicked = std::collections::BTreeSet::new();
+    for (place, setup) in SCREENS {
+        let all = buttons(&open_without_history(&cluster(), *setup));
+        assert!(!all.is_empty(), "{place}");
+        for (name, at) in all {
+            if !clicked.insert(name.clone()) {
+                continue;
+            }
+            let fixture = cluster();
+            let mut window = open_without_history(&fixture, *setup);
+            click_once(&mut window, at);
+            let dialog = window.state_mut().state_mut().dialog.clone();
+            apply_sent_commands(&fixture);
+            window.step();
+            click_once(&mut window, at);
+            let sent = fixture.commands();
+            let Some(first) = sent.first() else {
+                let now = window.state_mut().state_mut().dialog.clone();
+                let opened = dialog.is_some() && now.is_none();
+                assert!(!opened, "{place}: {name} opens a dialog and closes it");
+                continue;
+            };
+            let once = sent.len() == 1 || may_repeat(first);
+            let same = sent.iter().all(|command| command == first);
+            assert!(once && same, "{place}: {name} twice is {sent:?}");
+        }
+    }
+    assert!(clicked.len() > 40, "{} buttons", clicked.len());
+}
+
+#[test]
+fn send_record_clicked_three_times_sends_three() {
+    let fixture = cluster();
+    let mut window = open_without_history(&fixture, |state| {
+        state.open_topic("orders");
+        state.open_produce_panel();
+        state.produce.value.text = "hello".into();
+    });
+    let at = window.get_by_label("Send record").rect().center();
+    for _ in 0..3 {
+        click_once(&mut window, at);
+        apply_sent_commands(&fixture);
+        // A real user does not click again within the same frame.
+        window.step();
+        window.step();
+    }
+    assert_eq!(fixture.commands().len(), 3);
+    window.run();
+    assert_eq!(window.get_by_label("Send record").rect().center(), at);
+}
+
+#[test]
+fn a_dialogs_buttons_stay_where_they_are_when_it_is_refused() {
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.dialog = Some(DialogKind::CreateTopic);
+    });
+    window.get_by_label("Topic name").type_text("returns");
+    window.run();
+    // Take the dialog's button, which lies above the view's.
+    let create = |window: &Window| {
+        let all = window.get_all_by_role_and_label(Role::Button, "Create topic");
+        all.last().unwrap().rect()
+    };
+    let before = create(&window);
+    click_once(&mut window, before.center());
+    fixture.edit(|snapshot| {
+        snapshot.outcomes = vec![CommandOutcome {
+            id: CommandId(1),
+            result: Err(Failure {
+                name: "INVALID_CONFIG (40)".into(),
+                what: "segment.bytes must be at least 1048576".into(),
+                what_to_do: "Correct the configuration named above.".into(),
+            }),
+        }];
+    });
+    window.run();
+    window.get_by_label("INVALID_CONFIG (40)");
+    assert_eq!(create(&window), before);
+}
+
+/// The banner appears a second later, because it moves the cards below it.
+#[test]
+fn a_kill_moves_no_other_brokers_button_within_a_second() {
+    let fixture = Fixture::shop();
+    let healthy = |fixture: &Fixture, state: BrokerState| {
+        fixture.edit(move |snapshot| {
+            let first = snapshot.brokers[0].clone();
+            snapshot.brokers = [1, 3, 4].map(|id| three_brokers::broker(&first, id)).into();
+            snapshot.brokers[2].state = state.clone();
+        });
+    };
+    healthy(&fixture, BrokerState::Running);
+    let mut window = open_without_history(&fixture, |state| state.go_to(ViewKey::Cluster));
+    let place = |window: &Window| window.get_by_label("Kill broker 1").rect();
+    let before = place(&window);
+    let kill = window.get_by_label("Kill broker 4").rect().center();
+    click_once(&mut window, kill);
+    healthy(&fixture, BrokerState::Killed);
+    window.step();
+    window.step();
+    assert_eq!(place(&window), before);
+    for _ in 0..4 {
+        window.step();
+    }
+    assert!(place(&window).top() > before.top());
+}
+
+/// Regression test: "kiosk" typed beside a field killed a broker, hid the inspector and opened a dialog.
+#[test]
+fn letters_typed_beside_a_field_do_nothing() {
+    let fixture = three_brokers::shop();
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.go_to(ViewKey::Cluster);
+        state.select(SelectedItem::Broker(BrokerId(3)));
+        state.open_produce_panel();
+    });
+    let panel = window.get_by_label("Send record").rect();
+    click_once(&mut window, panel.left_top() - Vec2::new(0.0, 60.0));
+    let type_kiosk = |window: &mut Window| {
+        use egui::Key::{I, K, O, S};
+        for key in [K, I, O, S, K] {
+            window.key_press(key);
+            window.run();
+        }
+    };
+    type_kiosk(&mut window);
+    assert_eq!(fixture.commands(), []);
+    let state = window.state_mut().state_mut();
+    assert!(state.preferences.inspector_open && state.form_panel == Some(FormPanel::Produce));
+    assert_eq!(state.dialog, None);
+    // The shortcut scope is neither a panel nor the diagram.
+    state.form_panel = None;
+    state.shortcut_scope = ShortcutScope::default();
+    window.key_press(egui::Key::K);
+    window.run();
+    assert_eq!(fixture.commands(), []);
+    // An arrow key or a click shows which broker is meant.
+    window.key_press(egui::Key::ArrowDown);
+    window.run();
+    window.key_press(egui::Key::K);
+    window.run();
+    assert_eq!(fixture.commands().len(), 1);
+}

@@ -1,0 +1,314 @@
+//! An end-to-end scenario on a real cluster: a broker is killed from the window, its follower takes over, another
+//! broker dies, writes are refused with an explanation, and both come back until all is healthy.
+//!
+//! It uses five brokers, because with three the quorum survives only one failure. With `KLAR_PICTURES` set, each step
+//! is saved to `target/pictures/`; otherwise nothing is, since no two runs are alike.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use egui_kittest::kittest::Queryable;
+use klar_app::App;
+use klar_app::state::{SelectedItem, ThemeChoice, ViewKey};
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_cluster::sources::LiveSource;
+use klar_cluster::{Cluster, ClusterConfig, ClusterEnd};
+use klar_inspect::failover::{self, Failover};
+use klar_inspect::*;
+use klar_source::{SnapshotSource, SourceCapabilities};
+
+use crate::harness::{SIZES, Window, save_screenshot, screenshots_are_wanted, window_on};
+
+/// The timeout of every step; most take a second.
+const TIMEOUT: Duration = Duration::from_secs(90);
+pub const TOPIC: &str = "orders";
+
+/// A source whose snapshot never changes.
+pub struct FixedSnapshotSource(pub Arc<ClusterSnapshot>);
+
+impl SnapshotSource for FixedSnapshotSource {
+    fn latest(&self) -> Arc<ClusterSnapshot> {
+        Arc::clone(&self.0)
+    }
+
+    fn set_focus(&self, _focus: SnapshotFocus) {}
+
+    fn send(&self, _command: Command) -> Option<CommandId> {
+        None
+    }
+
+    fn abilities(&self) -> SourceCapabilities {
+        SourceCapabilities::ALL
+    }
+
+    fn on_news(&self, _wake: Box<dyn Fn() + Send + Sync>) {}
+}
+
+/// A window on a running cluster.
+pub struct LiveWindow {
+    cluster: Cluster,
+    pub source: LiveSource,
+    pub window: Window,
+    /// The snapshots seen so far, for the curves in the screenshots.
+    seen: Vec<Arc<ClusterSnapshot>>,
+}
+
+impl LiveWindow {
+    pub fn open(brokers: u32) -> LiveWindow {
+        LiveWindow::on(ClusterConfig {
+            data_dir: None,
+            listen: Ipv4Addr::LOCALHOST.into(),
+            port: 0,
+            brokers: Some(brokers),
+            durability: Durability::Memory,
+            settings: Vec::new(),
+            stay_after_crash: false,
+        })
+    }
+
+    pub fn on(config: ClusterConfig) -> LiveWindow {
+        let cluster = Cluster::start(config).unwrap();
+        let source = LiveSource::new(cluster.link.clone());
+        let app = App::new(Box::new(LiveSource::new(cluster.link.clone())), None);
+        let window = window_on(app, SIZES[0], true);
+        LiveWindow {
+            cluster,
+            source,
+            window,
+            seen: Vec::new(),
+        }
+    }
+
+    /// Steps the window until the snapshot passes the test.
+    pub fn wait_until(&mut self, what: &str, test: impl Fn(&ClusterSnapshot) -> bool) {
+        let begun = Instant::now();
+        loop {
+            self.window.step();
+            self.seen.push(self.source.latest());
+            if test(&self.source.latest()) {
+                break;
+            }
+            let state = self.source.latest().topics.clone();
+            assert!(
+                begun.elapsed() < TIMEOUT,
+                "{what} did not happen: {state:#?}"
+            );
+            std::thread::sleep(Duration::from_millis(30));
+        }
+        // The snapshot's content appears in the next frame.
+        self.window.step();
+        self.window.step();
+    }
+
+    /// Runs the window for this long.
+    pub fn run_for(&mut self, time: Duration) {
+        let begun = Instant::now();
+        while begun.elapsed() < time {
+            self.window.step();
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+
+    /// Steps the window until it shows this text.
+    pub fn wait_for_text(&mut self, text: &str) {
+        let begun = Instant::now();
+        while self
+            .window
+            .query_all_by_label_contains(text)
+            .next()
+            .is_none()
+        {
+            assert!(begun.elapsed() < TIMEOUT, "{text:?} was never said");
+            std::thread::sleep(Duration::from_millis(30));
+            self.window.step();
+        }
+    }
+
+    pub fn click(&mut self, label: &str) {
+        self.wait_for_text(label);
+        self.window.get_by_label(label).click();
+        self.window.step();
+        self.window.step();
+    }
+
+    /// Saves this step's screenshots, if they are wanted.
+    fn save_screenshots(&self, name: &str, selection: &SelectedItem) {
+        if !screenshots_are_wanted() {
+            return;
+        }
+        let snapshot = self.source.latest();
+        for dark in [true, false] {
+            for size in SIZES {
+                let mut app = App::new(Box::new(FixedSnapshotSource(Arc::clone(&snapshot))), None)
+                    .with_frozen_clock();
+                for seen in &self.seen {
+                    app.history_mut().observe(seen.time, seen.time, seen);
+                }
+                let state = app.state_mut();
+                state.go_to(ViewKey::Cluster);
+                state.select(selection.clone());
+                state.preferences.timeline_span_s = 60;
+                state.preferences.theme = if dark {
+                    ThemeChoice::Dark
+                } else {
+                    ThemeChoice::Light
+                };
+                let mut window = window_on(app, size, dark);
+                window.run();
+                save_screenshot(&mut window, &format!("story-{name}"), dark, size);
+            }
+        }
+    }
+
+    pub fn send(&self, command: Command) {
+        self.source.send(command).unwrap();
+    }
+
+    /// Stops the whole cluster.
+    pub fn close(self) {
+        self.cluster.link.stop("the test is over");
+        assert_eq!(self.cluster.wait(), ClusterEnd::Stopped);
+    }
+
+    fn leader(&self) -> BrokerId {
+        partition(&self.source.latest()).unwrap().leader.unwrap()
+    }
+}
+
+/// The one partition of the story.
+pub fn partition(snapshot: &ClusterSnapshot) -> Option<&PartitionSnapshot> {
+    let topic = snapshot.topics.iter().find(|topic| topic.name == TOPIC)?;
+    topic.partitions.first()
+}
+
+pub fn in_sync(snapshot: &ClusterSnapshot) -> usize {
+    partition(snapshot).map_or(0, |p| p.isr.len())
+}
+
+pub fn orders_gen() -> ProducerPlan {
+    ProducerPlan {
+        name: "orders-gen".into(),
+        topic: TOPIC.into(),
+        key: Some("{pick bike-17|helmet-3|lamp-8|lock-2|bell-1}".into()),
+        value: Some("{\"qty\": {int 1 9}}".into()),
+        headers: Vec::new(),
+        settings: ProducerSettings {
+            acks: Acks::All,
+            idempotence: true,
+            ..ProducerSettings::default()
+        },
+        rate: 20.0,
+        count: None,
+    }
+}
+
+/// Checks that all five steps were recorded in order, each with the setting that governs it.
+fn assert_steps_in_order(failover: &Failover) {
+    let steps = failover.steps.iter().map(|step| step.stage);
+    let steps: Vec<failover::FailoverStage> = steps
+        .filter(|stage| *stage != failover::FailoverStage::ControllerElected)
+        .collect();
+    let expected = [
+        failover::FailoverStage::Began,
+        failover::FailoverStage::Detected,
+        failover::FailoverStage::Fenced,
+        failover::FailoverStage::Elected,
+        failover::FailoverStage::Acked,
+    ];
+    assert_eq!(steps, expected, "{failover:#?}");
+    assert!(
+        failover.steps.iter().all(|step| step.time.is_some()),
+        "{failover:#?}"
+    );
+    let fenced = failover.step(failover::FailoverStage::Fenced).unwrap();
+    let governs = fenced
+        .governs
+        .as_ref()
+        .map(failover::GoverningSetting::describe);
+    assert_eq!(
+        governs.as_deref(),
+        Some("a third of broker.session.timeout.ms = 700")
+    );
+}
+
+fn is_over(failover: &Failover) -> bool {
+    let acked = failover.step(failover::FailoverStage::Acked);
+    acked.is_some_and(|step| step.time.is_some())
+}
+
+#[test]
+fn killing_brokers_shows_failover_refused_writes_and_recovery() {
+    let mut stage = LiveWindow::open(5);
+    let orders = SelectedItem::Partition(TOPIC.into(), PartitionIndex(0));
+    stage.send(Command::CreateTopic {
+        name: TOPIC.into(),
+        partitions: 1,
+        replication_factor: 3,
+        configs: vec![("min.insync.replicas".into(), "2".into())],
+    });
+    stage.wait_until("the topic", |snapshot| in_sync(snapshot) == 3);
+    stage.send(Command::StartProducer(orders_gen()));
+    stage.window.state_mut().state_mut().select(orders.clone());
+    stage.wait_until("some records", |p| {
+        partition(p).is_some_and(|p| p.high_watermark.0 > 40)
+    });
+    let first = stage.leader();
+    stage.wait_for_text(&format!("orders-0 on broker {first}: leader"));
+    stage.save_screenshots("1-healthy", &orders);
+
+    stage.click(&format!("Kill broker {first}"));
+    stage.wait_until("an election", |p| {
+        let leader = partition(p).and_then(|p| p.leader);
+        in_sync(p) == 2 && leader.is_some_and(|leader| leader != first)
+    });
+    let second = stage.leader();
+    stage.wait_for_text(&format!("orders-0 on broker {first}: offline"));
+    stage.wait_for_text(&format!("orders-0 on broker {second}: leader"));
+    stage.wait_for_text(&format!("Broker {first} killed"));
+    stage.wait_for_text(&format!("Broker {second} leads orders-0"));
+    stage.save_screenshots("2-killed", &orders);
+    stage.wait_until("the failover to be over", |p| {
+        Failover::of_broker(p, first).is_some_and(|one| is_over(&one))
+    });
+    assert_steps_in_order(&Failover::of_broker(&stage.source.latest(), first).unwrap());
+    stage.wait_for_text(&format!(
+        "Broker {first} was killed. Broker {second} took over after "
+    ));
+    stage.wait_for_text("Nothing acknowledged was lost.");
+    stage.wait_for_text("first produce acked +");
+    let acked = stage.source.latest().producers[0].acked;
+    stage.wait_until("writes to the new leader", |p| {
+        p.producers[0].acked > acked + 20
+    });
+    stage.save_screenshots("3-new-leader", &orders);
+
+    stage.click(&format!("Kill broker {second}"));
+    stage.wait_until("the last replica alone", |p| in_sync(p) == 1);
+    let third = stage.leader();
+    stage.wait_for_text(&format!(
+        "NOT_ENOUGH_REPLICAS (19): acks=all needs 2 in-sync replicas, only broker {third} is."
+    ));
+    let errors = stage.source.latest().totals.errors;
+    stage.wait_until("writes refused", |p| p.totals.errors > errors);
+    stage.save_screenshots("4-not-enough-replicas", &orders);
+
+    for broker in [first, second] {
+        stage.click(&format!("Restart broker {broker}"));
+    }
+    stage.wait_until("all in sync again", |snapshot| in_sync(snapshot) == 3);
+    let running = |p: &ClusterSnapshot| p.brokers.iter().all(|b| b.state == BrokerState::Running);
+    stage.wait_until("all brokers up", running);
+    let acked = stage.source.latest().producers[0].acked;
+    stage.wait_until("writes again", |p| p.producers[0].acked > acked);
+    assert!(
+        stage
+            .window
+            .query_by_label_contains("Undo: Restart")
+            .is_none(),
+        "nothing is broken any more"
+    );
+    stage.save_screenshots("5-healed", &orders);
+
+    stage.close();
+}

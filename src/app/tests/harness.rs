@@ -1,0 +1,183 @@
+//! The test harness: opens the window on fake snapshots without a display, and saves screenshots if they are wanted.
+
+use std::path::{Path, PathBuf};
+
+use egui::{Theme, Ui, UiBuilder, Vec2};
+use egui_kittest::Harness;
+use egui_kittest::kittest::Queryable as _;
+use klar_app::state::{ThemeChoice, UiState, ViewKey};
+use klar_app::{App, theme};
+use klar_base::ids::Time;
+
+use crate::fixture::{Fixture, NOW_MS};
+use crate::legibility;
+use crate::raster::Raster;
+
+/// A window under test.
+pub type Window = Harness<'static, App>;
+
+/// The window sizes for screenshots, in points.
+pub const SIZES: [Vec2; 3] = [
+    Vec2::new(1440.0, 900.0),
+    Vec2::new(1280.0, 720.0),
+    Vec2::new(1000.0, 700.0),
+];
+
+/// Opens a window on `fixture`, changed by `setup` before its first frame.
+pub fn open(fixture: &Fixture, size: Vec2, dark: bool, setup: impl FnOnce(&mut UiState)) -> Window {
+    klar_app::format::use_utc();
+    let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
+    // Five minutes of history, as if the window had been open.
+    for half_second in (0..=600).rev() {
+        let ms = NOW_MS - half_second * 500;
+        let snapshot = std::sync::Arc::new(fixture.at(ms));
+        let at = Time::from_ms(ms);
+        app.history_mut().observe(at, at, &snapshot);
+    }
+    let state = app.state_mut();
+    state.preferences.theme = if dark {
+        ThemeChoice::Dark
+    } else {
+        ThemeChoice::Light
+    };
+    // Most tests are about topics; the view that a window opens with has its own test.
+    state.go_to(ViewKey::Topics);
+    setup(state);
+    let mut window = window_on(app, size, dark);
+    window.run();
+    window
+}
+
+/// Opens a window on an existing app, without further setup.
+pub fn window_on(app: App, size: Vec2, dark: bool) -> Window {
+    klar_app::format::use_utc();
+    Harness::builder()
+        .with_size(size)
+        .with_theme(if dark { Theme::Dark } else { Theme::Light })
+        .with_max_steps(12)
+        .with_render_cursor(false)
+        .with_context_setup(theme::install)
+        .renderer(Raster::default())
+        .build_ui_state(draw, app)
+}
+
+/// Draws the window over the whole area, because the harness leaves a margin of its own.
+fn draw(ui: &mut Ui, app: &mut App) {
+    let whole = ui.ctx().content_rect();
+    let mut all = ui.new_child(UiBuilder::new().max_rect(whole));
+    all.set_clip_rect(whole);
+    app.draw(&mut all);
+}
+
+/// Clicks at a point, whatever lies there.
+pub fn click_at(window: &mut Window, at: egui::Pos2) {
+    window.hover_at(at);
+    window.run();
+    window.drag_at(at);
+    window.drop_at(at);
+    window.run();
+}
+
+/// Lets more than a second pass. Within a second of a click, no control changes its meaning and no command is sent
+/// twice.
+pub fn a_second_later(window: &mut Window) {
+    for _ in 0..5 {
+        window.step();
+    }
+}
+
+/// Presses a key with the shortcut scope on the view, as after a click in it.
+pub fn press_on_view(window: &mut Window, modifiers: egui::Modifiers, key: egui::Key) {
+    a_second_later(window);
+    window.state_mut().state_mut().shortcut_scope =
+        klar_app::input::shortcut_scope::ShortcutScope::View;
+    window.key_press_modifiers(modifiers, key);
+    window.run();
+}
+
+/// Replaces the text of a field by typing.
+pub fn type_over(window: &mut Window, field: &str, text: &str) {
+    window.get_by_label(field).focus();
+    window.run();
+    window.key_press_modifiers(egui::Modifiers::COMMAND, egui::Key::A);
+    window.run();
+    window.get_by_label(field).type_text(text);
+    window.run();
+}
+
+/// Double-clicks at a point, within one frame, because a test's frames are a quarter of a second apart.
+pub fn double_click(window: &mut Window, at: egui::Pos2) {
+    window.hover_at(at);
+    window.run();
+    let clicks = [true, false, true, false].map(|pressed| egui::Event::PointerButton {
+        pos: at,
+        button: egui::PointerButton::Primary,
+        pressed,
+        modifiers: egui::Modifiers::NONE,
+    });
+    window.input_mut().events.extend(clicks);
+    window.run();
+}
+
+/// Draws a view in both themes and every size, and checks each with [`save_and_check`].
+pub fn check_every_theme_and_size(view: &str, fixture: &Fixture, act: impl Fn(&mut Window)) {
+    for dark in [true, false] {
+        for size in SIZES {
+            let mut window = open(fixture, size, dark, |_| {});
+            act(&mut window);
+            window.run();
+            save_and_check(&mut window, view, dark, size);
+        }
+    }
+}
+
+/// Whether screenshots were requested. No assertion needs them, and they take longer than all tests together.
+pub fn screenshots_are_wanted() -> bool {
+    std::env::var_os("KLAR_PICTURES").is_some()
+}
+
+/// Views that scroll sideways, so that a text may end at their edge: a group's assignment, a long template, a log's lanes.
+const SCROLL_SIDEWAYS: &[&str] = &[
+    "group-assignment",
+    "group-reset",
+    "group-reset-own",
+    "group-reset-refused",
+    "group-scrolls",
+    "consume-crashed",
+    "consume-running",
+    "produce-rate",
+    "topic-log",
+];
+
+/// Saves a screenshot if wanted, and fails if a text in the frame is cut off or covered.
+pub fn save_and_check(window: &mut Window, view: &str, dark: bool, size: Vec2) {
+    save_screenshot(window, view, dark, size);
+    let mut faults = legibility::problems(window);
+    if SCROLL_SIDEWAYS.contains(&view) {
+        faults.retain(|fault| !fault.contains("is cut off"));
+    }
+    assert!(faults.is_empty(), "{view} in {size:?}: {faults:#?}");
+}
+
+/// Writes `target/pictures/<view>-<theme>-<size>.png` of the current frame, if `KLAR_PICTURES` is a part of that name,
+/// and prints what is illegible in it.
+pub fn save_screenshot(window: &mut Window, view: &str, dark: bool, size: Vec2) {
+    let Ok(wanted) = std::env::var("KLAR_PICTURES") else {
+        return;
+    };
+    let file = screenshot_path(view, dark, size);
+    for fault in legibility::problems(window) {
+        eprintln!("{}: {fault}", file.display());
+    }
+    if file.to_string_lossy().contains(&wanted) {
+        window.render().unwrap().save(file).unwrap();
+    }
+}
+
+pub fn screenshot_path(view: &str, dark: bool, size: Vec2) -> PathBuf {
+    let theme = if dark { "dark" } else { "light" };
+    let name = format!("{view}-{theme}-{}x{}.png", size.x, size.y);
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("pictures");
+    std::fs::create_dir_all(&dir).unwrap();
+    dir.join(name)
+}

@@ -1,0 +1,122 @@
+//! Checks that a frame is legible: no text overlaps another or is cut off at a side, and every character has a glyph.
+
+use egui::epaint::TextShape;
+use egui::{FullOutput, Rect, Shape};
+
+use crate::harness::Window;
+
+/// How far, in points, letters may cross an edge or each other. Their boxes are a little larger than their glyphs.
+const SLACK: f32 = 2.0;
+
+/// A line of text as painted in the window.
+struct PaintedLine {
+    text: String,
+    bounds: Rect,
+    /// The part of the line that is not clipped.
+    visible: Rect,
+}
+
+impl PaintedLine {
+    /// Whether any of the line is visible.
+    fn is_visible(&self) -> bool {
+        self.visible.width() > SLACK && self.visible.height() > SLACK
+    }
+}
+
+/// Whether a text is completely visible somewhere in the newest frame.
+pub fn is_fully_visible(window: &Window, text: &str) -> bool {
+    let lines = lines(window.output());
+    let whole = |line: &PaintedLine| line.visible.expand(SLACK).contains_rect(line.bounds);
+    lines.iter().any(|line| line.text == text && whole(line))
+}
+
+/// Describes everything that is illegible in the newest frame.
+pub fn problems(window: &Window) -> Vec<String> {
+    let mut faults = problems_within(window, Rect::EVERYTHING);
+    faults.extend(without_glyph(window));
+    faults
+}
+
+/// Texts in a part of the window that are cut off or lie over each other.
+pub fn problems_within(window: &Window, part: Rect) -> Vec<String> {
+    let lines: Vec<PaintedLine> = lines(window.output())
+        .into_iter()
+        .filter(|line| line.is_visible() && part.contains_rect(line.visible))
+        .collect();
+    let mut faults = Vec::new();
+    for (nth, line) in lines.iter().enumerate() {
+        let PaintedLine {
+            text,
+            bounds,
+            visible,
+        } = line;
+        // A scrolling list clips its content at the top and bottom, which is not a problem.
+        if bounds.left() < visible.left() - SLACK || bounds.right() > visible.right() + SLACK {
+            faults.push(format!("{text:?} is cut off at {visible:?}"));
+        }
+        for other in &lines[nth + 1..] {
+            let both = visible.intersect(other.visible);
+            if both.width() > SLACK && both.height() > SLACK {
+                faults.push(format!("{text:?} lies below {:?} at {both:?}", other.text));
+            }
+        }
+    }
+    faults
+}
+
+/// All lines of text that nothing covers.
+fn lines(output: &FullOutput) -> Vec<PaintedLine> {
+    let mut lines = Vec::new();
+    for clipped in &output.shapes {
+        collect(&clipped.shape, clipped.clip_rect, &mut lines);
+    }
+    lines
+}
+
+fn collect(shape: &Shape, clip: Rect, lines: &mut Vec<PaintedLine>) {
+    match shape {
+        Shape::Vec(shapes) => shapes.iter().for_each(|shape| collect(shape, clip, lines)),
+        Shape::Text(text) => lines.extend(rows(text, clip)),
+        // An opaque shape, such as a dialog over a view, hides the text beneath it.
+        Shape::Rect(card) if card.fill.is_opaque() => {
+            let covered = card.rect.intersect(clip);
+            lines.retain(|line| !covered.intersects(line.visible));
+        }
+        _ => {}
+    }
+}
+
+fn rows(text: &TextShape, clip: Rect) -> impl Iterator<Item = PaintedLine> {
+    let rows = text.galley.rows.iter();
+    rows.filter(|row| row.visuals.mesh_bounds.is_positive())
+        .map(move |row| {
+            let at = text.pos.to_vec2() + row.pos.to_vec2();
+            let bounds = row.visuals.mesh_bounds.translate(at);
+            PaintedLine {
+                text: row.text(),
+                bounds,
+                visible: bounds.intersect(clip),
+            }
+        })
+}
+
+/// The characters that none of the fonts has, which are drawn as boxes.
+fn without_glyph(window: &Window) -> Vec<String> {
+    let mut missing = Vec::new();
+    for clipped in &window.output().shapes {
+        let Shape::Text(text) = &clipped.shape else {
+            continue;
+        };
+        for section in &text.galley.job.sections {
+            let range = &section.byte_range;
+            let written = &text.galley.job.text[range.start.0..range.end.0];
+            let signs = written.chars().filter(|c| !c.is_whitespace());
+            let font = &section.format.font_id;
+            window.ctx.fonts_mut(|fonts| {
+                let none = signs.filter(|c| !fonts.has_glyph(font, *c));
+                missing.extend(none.map(|c| format!("{c:?} has no glyph in {written:?}")));
+            });
+        }
+    }
+    missing
+}

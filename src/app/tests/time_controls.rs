@@ -1,0 +1,170 @@
+//! Tests of slowed and paused time: the top bar's controls, their keys, and the banner that shows it.
+
+use egui_kittest::kittest::Queryable;
+use klar_base::ids::BrokerId;
+use klar_inspect::{ClusterSnapshot, Command, HeldMessage, PaceSnapshot};
+use klar_source::SnapshotSource as _;
+
+use crate::cluster::{healthy, orders, palette, show};
+use crate::fixture::Fixture;
+use crate::harness::{SIZES, a_second_later, check_every_theme_and_size, open};
+
+fn held() -> Vec<HeldMessage> {
+    let fetch = |from, to, answer| HeldMessage {
+        from: BrokerId(from),
+        to: BrokerId(to),
+        api: "Fetch v18".into(),
+        answer,
+    };
+    vec![fetch(2, 1, false), fetch(1, 3, true)]
+}
+
+/// Three brokers whose time passes like this.
+fn at_pace(pace: PaceSnapshot) -> Fixture {
+    let base = healthy(orders(), 3, 3).latest();
+    let fixture = Fixture::new(orders());
+    fixture.edit(move |snapshot| {
+        *snapshot = ClusterSnapshot {
+            lanes: std::mem::take(&mut snapshot.lanes),
+            pace: pace.clone(),
+            ..(*base).clone()
+        };
+    });
+    fixture
+}
+
+#[test]
+fn screenshots_of_paused_time() {
+    let pace = PaceSnapshot {
+        slowdown: 20,
+        paused: true,
+        behind_ms: 41_300,
+        held: held(),
+        ..PaceSnapshot::default()
+    };
+    check_every_theme_and_size("cluster-paused", &at_pace(pace), show);
+}
+
+#[test]
+fn the_speed_slider_is_there_in_every_size_whatever_the_clusters_health() {
+    let slow = PaceSnapshot {
+        slowdown: 20,
+        ..PaceSnapshot::default()
+    };
+    for fixture in [at_pace(slow), crate::three_brokers::shop()] {
+        let speed = klar_app::query::time_control::speed_label(fixture.latest().pace.slowdown);
+        for size in SIZES {
+            let window = open(&fixture, size, true, |_| {});
+            window.get_by_role_and_label(egui::accesskit::Role::Slider, &format!("Speed {speed}"));
+        }
+    }
+}
+
+#[test]
+fn the_health_chip_drops_whole_phrases_where_it_lacks_room() {
+    let window = open(&crate::three_brokers::shop(), SIZES[2], true, |_| {});
+    assert!(crate::legibility::is_fully_visible(
+        &window,
+        "2 of 3 brokers"
+    ));
+}
+
+#[test]
+fn a_tap_within_one_frame_moves_the_speed_slider() {
+    let fixture = at_pace(PaceSnapshot::default());
+    let mut window = open(&fixture, SIZES[1], true, |_| {});
+    let slider = window.get_by_label_contains("Speed ").rect();
+    let pos = slider.left_center() + egui::vec2(1.0, 0.0);
+    window.hover_at(pos);
+    window.run();
+    let button = |pressed| egui::Event::PointerButton {
+        pos,
+        button: egui::PointerButton::Primary,
+        pressed,
+        modifiers: egui::Modifiers::NONE,
+    };
+    window.input_mut().events.extend([true, false].map(button));
+    window.run();
+    assert_eq!(fixture.commands(), [Command::SlowTime { times: 1_000 }]);
+}
+
+#[test]
+fn the_banner_names_clients_unaffected_by_slow_time_while_it_fits() {
+    let pace = PaceSnapshot {
+        slowdown: 20,
+        paused: true,
+        held: held(),
+        ..PaceSnapshot::default()
+    };
+    let snapshot = at_pace(pace).latest();
+    let (_, [full, shorter]) = klar_app::query::time_control::status_text(&snapshot).unwrap();
+    assert_eq!(
+        full,
+        "2 messages wait, next: Fetch v18 from broker 2 to broker 1 · 2 foreign clients keep real time and may give up \
+         waiting"
+    );
+    assert_eq!(
+        shorter,
+        "2 messages wait · 2 foreign clients keep real time"
+    );
+}
+
+#[test]
+fn time_is_paused_slowed_and_replication_frozen_by_mouse_key_and_palette() {
+    let fixture = at_pace(PaceSnapshot::default());
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
+    show(&mut window);
+    window.get_by_label("Pause time").click();
+    window.run();
+    a_second_later(&mut window);
+    for key in [
+        egui::Key::Space,
+        egui::Key::OpenBracket,
+        // No message is held and time runs normally, so there is nothing to step and no faster speed.
+        egui::Key::Period,
+        egui::Key::CloseBracket,
+    ] {
+        window.key_press(key);
+        window.run();
+    }
+    palette(&mut window, "freeze replication");
+    let expected = [
+        Command::PauseTime,
+        Command::PauseTime,
+        Command::SlowTime { times: 2 },
+        Command::FreezeReplication,
+    ];
+    assert_eq!(fixture.commands(), expected);
+}
+
+#[test]
+fn every_view_shows_what_is_held_and_offers_to_release_it() {
+    let pace = PaceSnapshot {
+        slowdown: 100,
+        paused: true,
+        replication_frozen: true,
+        held: held(),
+        ..PaceSnapshot::default()
+    };
+    let fixture = at_pace(pace);
+    let mut window = open(&fixture, SIZES[1], true, |_| {});
+    window.get_by_label_contains("2 messages wait, next: Fetch v18 from broker 2");
+    window
+        .get_by_label("Step one message between brokers")
+        .click();
+    window.run();
+    for way in ["Undo: Go on", "Undo: Full speed", "Undo: Thaw replication"] {
+        window.get_by_label(way).click();
+        window.run();
+    }
+    window.key_press(egui::Key::Space);
+    window.run();
+    let expected = [
+        Command::Step,
+        Command::ResumeTime,
+        Command::SlowTime { times: 1 },
+        Command::ThawReplication,
+        Command::ResumeTime,
+    ];
+    assert_eq!(fixture.commands(), expected);
+}

@@ -1,0 +1,83 @@
+//! Text with Kafka names in backticks. The names are drawn in the fixed-width font, and explained if they are glossary
+//! terms.
+
+use egui::text::{LayoutJob, TextFormat};
+use egui::{Color32, FontId, Label, Response, Ui};
+
+use super::glossary_label::explain_hovered;
+use crate::query::glossary::{self, GlossaryEntry};
+use crate::theme::{self, ColorTheme};
+
+/// Builds the layout job for text with backticks.
+pub fn inline_code_job(text: &str, font: &FontId, color: Color32) -> LayoutJob {
+    let mut job = LayoutJob::default();
+    for (nth, part) in text.split('`').enumerate() {
+        let is_name = nth % 2 == 1;
+        let font = if is_name { theme::mono() } else { font.clone() };
+        job.append(part, 0.0, TextFormat::simple(font, color));
+    }
+    job
+}
+
+/// Draws text with backticks as a paragraph. Hovering over a term shows its glossary entry.
+pub fn inline_code_paragraph(ui: &mut Ui, text: &str, font: &FontId, color: Color32) -> Response {
+    let mut job = inline_code_job(text, font, color);
+    job.wrap.max_width = ui.available_width();
+    // The end of each section in characters, with its glossary entry if it has one.
+    let mut ends: Vec<(usize, Option<&'static GlossaryEntry>)> = Vec::new();
+    for section in &mut job.sections {
+        let range = &section.byte_range;
+        let part = &job.text[range.start.0..range.end.0];
+        let is_name = section.format.font_id == theme::mono();
+        let word = glossary_entry(part).filter(|_| is_name);
+        if word.is_some() {
+            section.format.color = ColorTheme::of(ui).accent;
+        }
+        let before = ends.last().map_or(0, |(end, _)| *end);
+        ends.push((before + part.chars().count(), word));
+    }
+    let galley = ui.painter().layout_job(job);
+    let response = ui.add(Label::new(galley.clone()));
+    if let Some(at) = response.hover_pos() {
+        let over = galley.cursor_from_pos(at - response.rect.min).index.0;
+        let part = ends.iter().find(|(end, _)| over < *end);
+        if let Some((_, Some(word))) = part {
+            explain_hovered(&response, word);
+        }
+    }
+    response
+}
+
+/// The glossary entry for a name in backticks: `acks` for `acks = all`.
+fn glossary_entry(name: &str) -> Option<&'static GlossaryEntry> {
+    let term = name.split([' ', '=']).next()?;
+    glossary::by_term(term)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_lose_their_backticks_and_get_their_font() {
+        let job = inline_code_job(
+            "With `acks=all` it waits.",
+            &theme::body(),
+            theme::DARK.text,
+        );
+        assert_eq!(job.text, "With acks=all it waits.");
+        let fonts = job.sections.iter().map(|part| part.format.font_id.clone());
+        let expected = [theme::body(), theme::mono(), theme::body()];
+        assert_eq!(fonts.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn a_setting_with_its_value_is_still_a_term() {
+        assert_eq!(
+            glossary_entry("acks=all").map(|word| word.term),
+            Some("acks")
+        );
+        let setting = glossary_entry("min.insync.replicas = 2");
+        assert!(setting.is_some() && glossary_entry("alerts").is_none());
+    }
+}

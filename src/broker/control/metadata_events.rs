@@ -1,0 +1,162 @@
+//! Reports the events that follow from committed metadata, each with its cause.
+//!
+//! Each event is reported once in the cluster. The controller reports a decision when it applies it, with its cause;
+//! decisions of an earlier controller are not reported, because their causes are lost. A partition's leader reports
+//! changes of the in-sync replicas, because it knows how far its followers were. No broker reports what was decided
+//! before its own registration: that is history being read again.
+
+use klar_base::ids::Offset;
+use klar_inspect::EventKind;
+use klar_state::metadata::{BrokerImage, ConfigResourceId, MetadataRecord, PartitionImage};
+
+use super::ControlPlane;
+use crate::node::BrokerNode;
+
+/// How many partition events one batch of applied metadata reports individually.
+const MAX_PARTITION_EVENTS: u64 = 256;
+
+/// Counts and limits the partition events of one batch of applied metadata.
+#[derive(Debug, Default)]
+pub(crate) struct MetadataEvents {
+    reported: u64,
+    suppressed: u64,
+    /// The cause of the first suppressed event.
+    cause: String,
+}
+
+impl MetadataEvents {
+    /// Whether another event about a partition may be reported.
+    pub(crate) fn admit(&mut self, cause: &str) -> bool {
+        if self.reported < MAX_PARTITION_EVENTS {
+            self.reported += 1;
+            return true;
+        }
+        if self.suppressed == 0 {
+            cause.clone_into(&mut self.cause);
+        }
+        self.suppressed += 1;
+        false
+    }
+}
+
+impl ControlPlane {
+    pub(crate) fn report_broker_record(
+        &mut self,
+        node: &mut BrokerNode,
+        record: &MetadataRecord,
+        cause: &str,
+    ) {
+        let cause = cause.to_owned();
+        match record {
+            MetadataRecord::RegisterBroker(broker) => self.report_broker_registration(node, broker),
+            MetadataRecord::UnregisterBroker { id, .. } => {
+                node.emit_event(EventKind::BrokerUnregistered {
+                    subject: *id,
+                    cause,
+                });
+            }
+            MetadataRecord::BrokerChange {
+                id,
+                fenced,
+                in_controlled_shutdown,
+                ..
+            } => {
+                let Some(before) = node.image.broker(*id) else {
+                    return;
+                };
+                let (subject, was_fenced, was_stopping) =
+                    (*id, before.fenced, before.in_controlled_shutdown);
+                if *in_controlled_shutdown && !was_stopping {
+                    let cause = cause.clone();
+                    node.emit_event(EventKind::ShutdownBegan { subject, cause });
+                }
+                match fenced {
+                    Some(true) if !was_fenced => {
+                        node.emit_event(EventKind::BrokerFenced { subject, cause });
+                    }
+                    Some(false) if was_fenced => {
+                        node.emit_event(EventKind::BrokerUnfenced { subject, cause });
+                    }
+                    _ => {}
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn report_broker_registration(&mut self, node: &mut BrokerNode, broker: &BrokerImage) {
+        if self.is_standalone {
+            // A standalone broker could only report on itself.
+            return;
+        }
+        let before = node.image.broker(broker.id).map(|before| before.epoch);
+        let cause = match before {
+            Some(epoch) if epoch == broker.epoch => return,
+            Some(_) => "it has started again",
+            None => "it is new in the cluster",
+        };
+        node.emit_event(EventKind::BrokerRegistered {
+            subject: broker.id,
+            epoch: broker.epoch,
+            cause: cause.to_owned(),
+        });
+    }
+}
+
+impl BrokerNode {
+    /// Reports how many events were suppressed.
+    pub(crate) fn report_suppressed_events(&mut self, limiter: MetadataEvents) {
+        let MetadataEvents {
+            suppressed, cause, ..
+        } = limiter;
+        if suppressed > 0 {
+            let count = suppressed;
+            self.emit_event(EventKind::MorePartitionsChanged { count, cause });
+        }
+    }
+
+    /// Reports a change to an existing topic's configuration, before it is applied.
+    pub(crate) fn report_config_change(&mut self, record: &MetadataRecord, cause: &str) {
+        let MetadataRecord::Config {
+            resource: ConfigResourceId::Topic(topic),
+            name,
+            value,
+        } = record
+        else {
+            return;
+        };
+        let Some(image) = self.image.topic_by_name(topic) else {
+            return;
+        };
+        // Part of creating the topic, which TopicCreated reports.
+        if image.partitions.is_empty() {
+            return;
+        }
+        let effective = |overrides: &std::collections::BTreeMap<String, String>| {
+            let row = klar_state::metadata::configs::topic_config_def(name)?;
+            self.settings
+                .topic_config(&self.image, overrides, row)
+                .value
+        };
+        let from = effective(&image.configs).unwrap_or_default();
+        let to = match value {
+            Some(value) => value.clone(),
+            None => effective(&Default::default()).unwrap_or_default(),
+        };
+        self.emit_event(EventKind::ConfigChanged {
+            topic: topic.clone(),
+            key: name.clone(),
+            from,
+            to,
+            cause: cause.to_owned(),
+        });
+    }
+
+    /// Whether this broker reports changes of a partition's in-sync replicas.
+    pub(crate) fn should_report_isr_change(&self, offset: Offset, after: &PartitionImage) -> bool {
+        let registered = self.epoch;
+        // A broker epoch is the offset of the registration.
+        let is_after_registration = registered.is_some_and(|epoch| offset.0 > epoch.0);
+        is_after_registration && after.leader == Some(self.config.id)
+    }
+}

@@ -1,0 +1,233 @@
+//! Applies the leaders' fetch responses to the logs of this broker's followers.
+//!
+//! The checkpoint is lowered before a log is truncated, because no checkpoint may claim that anything after the
+//! truncation point is synced.
+
+use bytes::Bytes;
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
+use klar_inspect::EventKind;
+use klar_replica::{FetchedPartition, LogTruncation, ReplicaLogView, ReplicationStep};
+use klar_storage::{Disk, Log, StorageError};
+use klar_wire::messages::fetch::FetchResponse;
+
+use super::ReplicaManager;
+use super::partition::{PartitionRole, checkpoint_log_name};
+use super::roles::find_partition_mut;
+use crate::effect::{BrokerEffect, PeerChannel};
+use crate::node::BrokerNode;
+use crate::partition_key::PartitionKey;
+use crate::peers::PeerResponse;
+
+impl ReplicaManager {
+    /// Handles a leader's response to a follower fetch.
+    pub(crate) fn on_replica_fetch_response(
+        &mut self,
+        node: &mut BrokerNode,
+        now: Time,
+        from: BrokerId,
+        mut reply: PeerResponse,
+    ) {
+        let response = FetchResponse::decode(&mut reply.body, reply.version);
+        let Ok(response) = response else {
+            let (to, channel) = (from, PeerChannel::Replica);
+            node.effects.push(BrokerEffect::Disconnect { to, channel });
+            return self.on_replica_fetch_failed(now, from);
+        };
+        let Some(fetcher) = self.fetchers.get_mut(&from) else {
+            return;
+        };
+        // The fetcher itself retries after a top-level error.
+        let fetched = fetcher.on_response(now, response).unwrap_or_default();
+        for partition_data in fetched {
+            self.apply_fetched_partition(node, now, from, partition_data);
+        }
+    }
+
+    /// Handles the loss of the connection to a leader.
+    pub(crate) fn on_replica_fetch_failed(&mut self, now: Time, leader: BrokerId) {
+        if let Some(fetcher) = self.fetchers.get_mut(&leader) {
+            fetcher.on_lost(now);
+        }
+    }
+
+    /// Lowers the checkpoint on disk to what a step leaves of the log.
+    fn lower_checkpoint_for_step(
+        &mut self,
+        node: &mut BrokerNode,
+        key: PartitionKey,
+        step: &ReplicationStep,
+    ) -> Result<(), StorageError> {
+        let to = match step {
+            ReplicationStep::Truncate(truncation) | ReplicationStep::Restart(truncation) => {
+                truncation.to
+            }
+            ReplicationStep::RestartAndAppend(base, _) => *base,
+            ReplicationStep::Append(_)
+            | ReplicationStep::UpdateHighWatermark
+            | ReplicationStep::Ignore => return Ok(()),
+        };
+        let Some(topic) = self.topics.get(&key.0) else {
+            return Ok(());
+        };
+        let name = checkpoint_log_name(&topic.name, key.1, key.0);
+        let log = topic.partition(key.1).and_then(|p| p.log.as_ref());
+        let end = log.map_or(Offset::ZERO, |log| log.whole_segments_end(to));
+        node.dir.lower_recovery_point(&mut *node.disk, &name, end)
+    }
+
+    /// Applies a leader's response for one partition.
+    fn apply_fetched_partition(
+        &mut self,
+        node: &mut BrokerNode,
+        now: Time,
+        from: BrokerId,
+        partition_data: FetchedPartition,
+    ) {
+        let key: PartitionKey = (partition_data.key.0, partition_data.key.1.0);
+        let Some(partition) = find_partition_mut(&mut self.topics, key) else {
+            return;
+        };
+        let (PartitionRole::Follower(follower), Some(log)) =
+            (&mut partition.role, &mut partition.log)
+        else {
+            return;
+        };
+        if follower.leader() != from {
+            return;
+        }
+        let bytes = partition_data.records.len() as u64;
+        let log_end = log.log_end();
+        let facts = ReplicaLogView::from(&*log);
+        let step = follower.on_response(
+            now,
+            &partition_data.position,
+            &partition_data.reply,
+            partition_data.records,
+            facts,
+        );
+        if step == ReplicationStep::Ignore {
+            return self.touch_partition(key);
+        }
+        let changed = step != ReplicationStep::UpdateHighWatermark;
+        let truncation = match &step {
+            ReplicationStep::Truncate(truncation) | ReplicationStep::Restart(truncation) => {
+                Some(*truncation)
+            }
+            _ => None,
+        };
+        let lowered = self.lower_checkpoint_for_step(node, key, &step);
+        let Some(partition) = find_partition_mut(&mut self.topics, key) else {
+            return;
+        };
+        let (PartitionRole::Follower(follower), Some(log)) =
+            (&mut partition.role, &mut partition.log)
+        else {
+            return;
+        };
+        let disk = &mut *node.disk;
+        let done = lowered.map_err(|error| error.to_string());
+        let epoch = follower.leader_epoch();
+        let done = done.and_then(|()| execute_follower_step(step, log, disk, now, epoch));
+        let done = done.and_then(
+            |()| match follower.on_step_done(ReplicaLogView::from(&*log)) {
+                Some(start) => follow_leader_log_start(log, disk, now, start),
+                None => Ok(()),
+            },
+        );
+        let truncation = truncation.filter(|_| done.is_ok());
+        if let Err(why) = done {
+            follower.on_step_failed(now, why, ReplicaLogView::from(&*log));
+        }
+        let log_start = log.log_start();
+        partition.high_watermark = follower.high_watermark().max(log_start).min(log.log_end());
+        log.on_replicated(partition.high_watermark);
+        if changed {
+            partition.counters.bytes_in += bytes;
+            self.flushes.mark_dirty(now, key);
+            self.report_log_events(node, now, key);
+        }
+        if let Some(truncation) = truncation {
+            self.report_truncation(node, key, log_end, truncation, (from, epoch));
+        }
+        self.snapshot_changes.mark_topic_changed(key.0);
+        self.touch_partition(key);
+    }
+
+    fn report_truncation(
+        &mut self,
+        node: &mut BrokerNode,
+        key: PartitionKey,
+        log_end: Offset,
+        truncation: LogTruncation,
+        (leader, epoch): (BrokerId, LeaderEpoch),
+    ) {
+        let cause = if truncation.to < log_end {
+            format!("broker {leader}, its leader in epoch {epoch}, has other records")
+        } else {
+            format!("the log of its leader, broker {leader}, begins there")
+        };
+        let Some(topic) = self.topics.get(&key.0) else {
+            return;
+        };
+        node.emit_event(EventKind::LogTruncated {
+            topic: topic.name.to_string(),
+            partition: PartitionIndex(key.1),
+            from: log_end,
+            to: truncation.to,
+            below_high_watermark: truncation.below_high_watermark,
+            cause,
+        });
+    }
+}
+
+/// Executes a follower's step on its log.
+fn execute_follower_step(
+    step: ReplicationStep,
+    log: &mut Log,
+    disk: &mut dyn Disk,
+    now: Time,
+    epoch: LeaderEpoch,
+) -> Result<(), String> {
+    match step {
+        ReplicationStep::Ignore | ReplicationStep::UpdateHighWatermark => Ok(()),
+        ReplicationStep::Append(records) => append_fetched(log, disk, now, &records, epoch),
+        ReplicationStep::RestartAndAppend(base, records) => {
+            let begun = log.restart_at(disk, base);
+            begun.map_err(|error| error.to_string())?;
+            append_fetched(log, disk, now, &records, epoch)
+        }
+        ReplicationStep::Truncate(truncation) => log
+            .truncate_to(disk, now, truncation.to)
+            .map(|_| ())
+            .map_err(|error| error.to_string()),
+        ReplicationStep::Restart(truncation) => log
+            .restart_at(disk, truncation.to)
+            .map_err(|error| error.to_string()),
+    }
+}
+
+/// Advances the log start to the leader's. Segments that cannot be deleted at once are left to the next retention
+/// check.
+fn follow_leader_log_start(
+    log: &mut Log,
+    disk: &mut dyn Disk,
+    now: Time,
+    start: Offset,
+) -> Result<(), String> {
+    let moved = log.set_log_start(disk, start);
+    moved.map_err(|error| error.to_string())?;
+    let _ = log.apply_retention(disk, now, start);
+    Ok(())
+}
+
+fn append_fetched(
+    log: &mut Log,
+    disk: &mut dyn Disk,
+    now: Time,
+    records: &Bytes,
+    epoch: LeaderEpoch,
+) -> Result<(), String> {
+    log.append_as_follower(disk, now, records, epoch)
+        .map(|_| ())
+        .map_err(|error| error.to_string())
+}

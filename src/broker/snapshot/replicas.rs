@@ -1,0 +1,182 @@
+//! Snapshots of a broker's replicas and, where it leads, of their followers.
+
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
+use klar_inspect::{
+    DetailLevel, EPOCHS_SHOWN, OPEN_TRANSACTIONS, OpenTransaction, PartitionSnapshot,
+    ReplicaSnapshot, ReplicaState, SegmentSnapshot,
+};
+use klar_replica::{FollowerStatus, PartitionLeader};
+use klar_state::metadata::{LeaderRecovery, PartitionImage};
+use klar_storage::{Log, SegmentState};
+
+use crate::replicas::partition::{HostedPartition, PartitionRole};
+
+/// A partition as this broker, `me`, knows it.
+pub(super) fn snapshot_partition(
+    now: Time,
+    me: BrokerId,
+    index: PartitionIndex,
+    partition: &HostedPartition,
+    image: &PartitionImage,
+) -> PartitionSnapshot {
+    let log = partition.log.as_ref();
+    let trouble = log.and_then(|log| log.problem_description());
+    let (partition_epoch, isr) = newest_isr(partition, image);
+    PartitionSnapshot {
+        index,
+        leader: image.leader,
+        leader_epoch: partition.leader_epoch,
+        partition_epoch,
+        replicas: snapshot_replicas(now, me, partition, image, &isr),
+        isr,
+        elr: image.elr.clone(),
+        adding: image.adding.clone(),
+        removing: image.removing.clone(),
+        recovering: image.recovery == LeaderRecovery::Recovering,
+        log_start: log.map(|log| log.log_start()).unwrap_or_default(),
+        high_watermark: partition.high_watermark,
+        last_stable: partition.last_stable(),
+        log_end: log.map(|log| log.log_end()).unwrap_or_default(),
+        bytes: log.map_or(0, |log| log.bytes()),
+        records_in: partition.counters.records_in,
+        bytes_in: partition.counters.bytes_in,
+        bytes_out: partition.counters.bytes_out,
+        max_timestamp_ms: log.map_or(-1, |log| log.max_timestamp_ms()),
+        segments: log
+            .map(|log| log.segment_states().map(snapshot_segment_state).collect())
+            .unwrap_or_default(),
+        epochs: log
+            .map(|log| log.epochs().starts().to_vec())
+            .unwrap_or_default(),
+        producers: log.map_or(0, |log| {
+            u32::try_from(log.producer_count()).unwrap_or(u32::MAX)
+        }),
+        open_transactions: log
+            .map(|log| {
+                let open = log.open_transactions().take(OPEN_TRANSACTIONS);
+                open.map(snapshot_open_transaction).collect()
+            })
+            .unwrap_or_default(),
+        cleaning: partition.snapshot_cleaning(now),
+        trouble: partition.open_error.clone().or(trouble),
+        reported: DetailLevel::Everything,
+    }
+}
+
+fn snapshot_open_transaction(open: klar_storage::OpenLogTransaction) -> OpenTransaction {
+    OpenTransaction {
+        producer_id: open.producer,
+        producer_epoch: open.epoch,
+        first: open.first,
+        last_written: open.last_written,
+    }
+}
+
+/// The ISR and its partition epoch. A leader learns of a change that it requested from the controller's response,
+/// before its metadata has it, and acts on it at once.
+fn newest_isr(partition: &HostedPartition, image: &PartitionImage) -> (i32, Vec<BrokerId>) {
+    match &partition.role {
+        PartitionRole::Leader(leader) if leader.partition_epoch() > image.partition_epoch => {
+            (leader.partition_epoch(), leader.isr().collect())
+        }
+        _ => (image.partition_epoch, image.isr.clone()),
+    }
+}
+
+/// All replicas in assignment order, with what this broker knows of its own replica and, as the leader, of the others.
+fn snapshot_replicas(
+    now: Time,
+    me: BrokerId,
+    partition: &HostedPartition,
+    image: &PartitionImage,
+    isr: &[BrokerId],
+) -> Vec<ReplicaSnapshot> {
+    let leader = match &partition.role {
+        PartitionRole::Leader(leader) => Some(leader),
+        _ => None,
+    };
+    let replicas = image.replicas.iter().map(|&broker| ReplicaSnapshot {
+        in_sync: isr.contains(&broker),
+        ..match leader {
+            _ if broker == me => snapshot_own_replica(broker, partition, image),
+            Some(leader) => snapshot_follower(now, broker, leader),
+            None => ReplicaSnapshot::unknown(broker),
+        }
+    });
+    replicas.collect()
+}
+
+fn snapshot_own_replica(
+    me: BrokerId,
+    partition: &HostedPartition,
+    image: &PartitionImage,
+) -> ReplicaSnapshot {
+    let leads = image.leader == Some(me);
+    let base = ReplicaSnapshot {
+        leader_epoch: partition.leader_epoch,
+        in_maximal_isr: partition.role.is_leader(),
+        ..ReplicaSnapshot::unknown(me)
+    };
+    let Some(log) = &partition.log else {
+        return ReplicaSnapshot {
+            state: ReplicaState::Failed,
+            ..base
+        };
+    };
+    ReplicaSnapshot {
+        log_start: log.log_start(),
+        log_end: log.log_end(),
+        high_watermark: partition.high_watermark,
+        epochs: newest_epochs(log),
+        state: if leads {
+            ReplicaState::Leader
+        } else {
+            ReplicaState::Follower
+        },
+        ..base
+    }
+}
+
+/// What a leader knows of a follower beyond the follower's own report.
+fn snapshot_follower(now: Time, broker: BrokerId, leader: &PartitionLeader) -> ReplicaSnapshot {
+    let unknown = ReplicaSnapshot::unknown(broker);
+    let Some(facts) = leader.followers().find(|facts| facts.id == broker) else {
+        return unknown;
+    };
+    ReplicaSnapshot {
+        in_maximal_isr: facts.in_maximal_isr,
+        caught_up_ms: caught_up_ms(now, &facts, leader.log_end()),
+        leaves_isr_ms: facts.leaves_isr_at.map(|at| at.since_us(now) / 1_000),
+        ..unknown
+    }
+}
+
+fn caught_up_ms(now: Time, facts: &FollowerStatus, leader_end: Offset) -> Option<u64> {
+    // In a new leader epoch an ISR member gets a full lag time for its first fetch. That grace period does not mean
+    // that it has caught up.
+    let caught_up = facts.log_end.and(facts.caught_up)?;
+    Some(if facts.log_end == Some(leader_end) {
+        0
+    } else {
+        now.since_us(caught_up) / 1_000
+    })
+}
+
+fn newest_epochs(log: &Log) -> Vec<(LeaderEpoch, Offset)> {
+    let starts = log.epochs().starts();
+    starts[starts.len().saturating_sub(EPOCHS_SHOWN)..].to_vec()
+}
+
+fn snapshot_segment_state(state: SegmentState) -> SegmentSnapshot {
+    SegmentSnapshot {
+        base_offset: state.base_offset,
+        end_offset: state.end_offset,
+        bytes: state.bytes,
+        index_entries: state.index_entries,
+        index_bytes: state.index_bytes,
+        time_index_entries: state.time_index_entries,
+        time_index_bytes: state.time_index_bytes,
+        max_timestamp_ms: state.max_timestamp_ms,
+        active: state.active,
+    }
+}

@@ -1,0 +1,390 @@
+//! What three brokers report about their replicas, and which events they report with which causes.
+
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset};
+use klar_inspect::{Durability, EventKind, ReplicaState, Requester, WaitReason};
+
+use crate::cluster::TestCluster;
+
+const ALL: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
+
+/// Three brokers with the topic `orders` on all of them and two records in it; and its leader.
+fn with_orders() -> (TestCluster, BrokerId) {
+    let mut cluster = TestCluster::new(3, Durability::Os);
+    let leader = make_orders(&mut cluster);
+    (cluster, leader)
+}
+
+fn make_orders(cluster: &mut TestCluster) -> BrokerId {
+    cluster.wait_until_all_live();
+    cluster.create(BrokerId(1), "orders", 3);
+    cluster.wait_for("the topic is known", |c| {
+        ALL.iter().all(|id| c.leader(*id, "orders").is_some())
+    });
+    let leader = cluster.leader(BrokerId(1), "orders").unwrap();
+    assert_eq!(cluster.produce(leader, "orders", &["a", "b"]), (0, 0));
+    leader
+}
+
+fn others(than: BrokerId) -> Vec<BrokerId> {
+    ALL.into_iter().filter(|id| *id != than).collect()
+}
+
+/// The sentences of the events so far that contain `words`, each with the broker that emitted it.
+fn events_containing(cluster: &TestCluster, words: &str) -> Vec<(BrokerId, String)> {
+    let notes = cluster.emitted.iter();
+    let told = notes.map(|(by, kind)| (*by, kind.sentence()));
+    told.filter(|(_, said)| said.contains(words)).collect()
+}
+
+#[test]
+fn a_leader_reports_its_followers_positions() {
+    let (mut cluster, leader) = with_orders();
+    cluster.pass_ms(600);
+    let partition = &cluster.topic(leader).partitions[0];
+    assert_eq!(partition.elr, []);
+    for replica in &partition.replicas {
+        assert!(replica.in_sync && replica.in_maximal_isr, "{replica:?}");
+        if replica.broker == leader {
+            assert_eq!(replica.state, ReplicaState::Leader);
+            assert_eq!(replica.log_end, Offset(2));
+            assert_eq!(replica.caught_up_ms, None);
+            assert_eq!(replica.epochs, [(LeaderEpoch(0), Offset(0))]);
+        } else {
+            assert_eq!(replica.caught_up_ms, Some(0), "it has everything");
+            assert_eq!(replica.leaves_isr_ms, None);
+        }
+    }
+    let follower = others(leader)[0];
+    let own = cluster.topic(follower).partitions[0].replicas.clone();
+    let own = own.iter().find(|one| one.broker == follower).unwrap();
+    assert_eq!(
+        (own.state, own.log_end),
+        (ReplicaState::Follower, Offset(2))
+    );
+    assert_eq!(own.epochs, [(LeaderEpoch(0), Offset(0))]);
+}
+
+#[test]
+fn a_silent_follower_is_behind_for_longer_and_longer_until_it_leaves() {
+    let (mut cluster, leader) = with_orders();
+    let silent = others(leader)[0];
+    cluster.pass_ms(600);
+    cluster.kill(silent);
+    let client = cluster.connect(leader);
+    cluster.write_unacked(client, "orders", &["c"]);
+    cluster.pass_ms(300);
+    let of = |cluster: &mut TestCluster| {
+        let replicas = cluster.topic(leader).partitions[0].replicas.clone();
+        replicas.into_iter().find(|r| r.broker == silent).unwrap()
+    };
+    let early = of(&mut cluster);
+    cluster.pass_ms(400);
+    let later = of(&mut cluster);
+    if later.in_sync {
+        assert!(
+            early.caught_up_ms < later.caught_up_ms,
+            "{early:?} {later:?}"
+        );
+        assert!(early.leaves_isr_ms > later.leaves_isr_ms);
+        assert!(later.leaves_isr_ms.is_some());
+    }
+    cluster.wait_for("it leaves the ISR", |c| !of(c).in_sync);
+    let shrank = events_containing(&cluster, "orders-0: the ISR shrank from 1, 2, 3");
+    let [(by, said)] = &shrank[..] else {
+        panic!("told once: {shrank:?}");
+    };
+    assert_eq!(*by, leader, "the leader tells");
+    assert!(said.contains(&format!("broker {silent} ")), "{said}");
+}
+
+#[test]
+fn refused_produces_are_counted_by_whoever_refuses_them() {
+    let (mut cluster, leader) = with_orders();
+    let other = others(leader)[0];
+    for _ in 0..2 {
+        assert_ne!(
+            cluster.produce(other, "orders", &["c"]).0,
+            0,
+            "it does not lead"
+        );
+    }
+    let failed = |cluster: &mut TestCluster, id| cluster.snapshot(id).totals.failed_produces;
+    assert_eq!(
+        (failed(&mut cluster, leader), failed(&mut cluster, other)),
+        (0, 2)
+    );
+}
+
+/// The positions of the events of one kind, in emission order.
+fn positions(cluster: &TestCluster, of: fn(&EventKind) -> bool) -> Vec<usize> {
+    let notes = cluster.emitted.iter().enumerate();
+    let found = notes.filter(|(_, (_, kind))| of(kind));
+    found.map(|(place, _)| place).collect()
+}
+
+#[test]
+fn a_failover_is_reported_from_the_lost_connection_to_the_first_acknowledged_produce() {
+    let (mut cluster, leader) = with_orders();
+    let other = others(leader)[0];
+    cluster.emitted.clear();
+    let killed = cluster.now();
+    cluster.kill(leader);
+    cluster.wait_for("another leads", |c| {
+        c.leader(other, "orders").is_some_and(|now| now != leader)
+    });
+    let next = cluster.leader(other, "orders").unwrap();
+    let acked = |kind: &EventKind| matches!(kind, EventKind::FirstProduceAcked { .. });
+    assert!(positions(&cluster, acked).is_empty(), "nobody wrote yet");
+    for _ in 0..3 {
+        assert_eq!(cluster.produce(next, "orders", &["c"]).0, 0);
+    }
+    let unheard = positions(&cluster, |kind| {
+        matches!(kind, EventKind::BrokerUnheard { .. })
+    });
+    let fenced = positions(&cluster, |kind| {
+        matches!(kind, EventKind::BrokerFenced { .. })
+    });
+    let elected = positions(&cluster, |kind| {
+        matches!(kind, EventKind::LeaderElected { .. })
+    });
+    let order = [&unheard[..], &fenced, &elected, &positions(&cluster, acked)].concat();
+    assert!(
+        order.is_sorted() && order.len() == 4,
+        "each once: {:?}",
+        cluster.emitted
+    );
+    let EventKind::BrokerUnheard {
+        subject,
+        lost,
+        waited_ms,
+        timeout_ms,
+    } = cluster.emitted[order[0]].1
+    else {
+        unreachable!("it was looked for");
+    };
+    assert_eq!(subject, leader);
+    assert!(
+        lost.is_some_and(|lost| lost >= killed),
+        "its sockets were reset"
+    );
+    assert!(waited_ms >= timeout_ms.unsigned_abs() / 3 && waited_ms < timeout_ms.unsigned_abs());
+    let first = EventKind::FirstProduceAcked {
+        topic: "orders".into(),
+        partition: klar_base::ids::PartitionIndex(0),
+        epoch: LeaderEpoch(1),
+        after: Some(leader),
+    };
+    assert_eq!(cluster.emitted[order[3]], (next, first));
+}
+
+#[test]
+fn an_election_without_a_failure_reports_no_first_ack() {
+    let mut cluster =
+        TestCluster::with_settings(&[("leader.imbalance.check.interval.seconds", "1")]);
+    let leader = make_orders(&mut cluster);
+    cluster.emitted.clear();
+    assert_eq!(cluster.produce(leader, "orders", &["c"]).0, 0);
+    cluster.kill(leader);
+    let other = others(leader)[0];
+    cluster.wait_for("another leads", |c| {
+        c.leader(other, "orders").is_some_and(|now| now != leader)
+    });
+    cluster.start(leader);
+    cluster.wait_for("it leads again, as is preferred", |c| {
+        c.leader(leader, "orders") == Some(leader)
+    });
+    cluster.emitted.clear();
+    assert_eq!(cluster.produce(leader, "orders", &["d"]).0, 0);
+    let acked = positions(&cluster, |kind| {
+        matches!(kind, EventKind::FirstProduceAcked { .. })
+    });
+    assert!(
+        acked.is_empty(),
+        "the leader before lives: {:?}",
+        cluster.emitted
+    );
+}
+
+#[test]
+fn a_killed_leader_causes_events_that_are_each_reported_once() {
+    let (mut cluster, leader) = with_orders();
+    let other = others(leader)[0];
+    cluster.emitted.clear();
+    cluster.kill(leader);
+    cluster.wait_for("another leads", |c| {
+        c.leader(other, "orders").is_some_and(|now| now != leader)
+    });
+    let next = cluster.leader(other, "orders").unwrap();
+    let silence = format!("no heartbeat came from broker {leader} in time");
+    let fenced = events_containing(&cluster, &format!("Broker {leader} is fenced"));
+    assert_eq!(fenced.len(), 1, "{:?}", cluster.emitted);
+    assert!(fenced[0].1.contains(&silence), "{fenced:?}");
+    let elected = format!("Broker {next} leads orders-0 with epoch 1 after broker {leader}");
+    let elected = events_containing(&cluster, &elected);
+    assert_eq!(elected.len(), 1, "{:?}", cluster.emitted);
+    assert!(elected[0].1.contains(&silence), "{elected:?}");
+    cluster.wait_for("the ISR's change is told", |c| {
+        !events_containing(c, "orders-0: the ISR shrank").is_empty()
+    });
+    let shrank = events_containing(&cluster, "orders-0: the ISR shrank");
+    assert_eq!(shrank.len(), 1, "{shrank:?}");
+    assert_eq!(shrank[0].0, next);
+    let cause = format!("broker {leader} is fenced");
+    assert!(shrank[0].1.contains(&cause), "{shrank:?}");
+
+    cluster.emitted.clear();
+    cluster.start(leader);
+    cluster.wait_for("it is in sync again", |c| {
+        c.partition(next, "orders")
+            .is_some_and(|p| p.isr_nodes.len() == 3)
+    });
+    cluster.pass_ms(1_000);
+    let registered = format!("Broker {leader} is registered");
+    assert!(
+        events_containing(&cluster, &registered)[0]
+            .1
+            .contains("it has started again")
+    );
+    assert_eq!(
+        events_containing(&cluster, &format!("Broker {leader} is unfenced")).len(),
+        1
+    );
+    let grew = events_containing(&cluster, "orders-0: the ISR grew");
+    assert_eq!(grew.len(), 1, "{grew:?}");
+    assert!(
+        grew[0]
+            .1
+            .contains(&format!("broker {leader} has caught up"))
+    );
+    assert_eq!(
+        events_containing(&cluster, "leads orders-0").len(),
+        0,
+        "history is not told again"
+    );
+}
+
+#[test]
+fn a_new_controller_reports_its_election_and_no_old_events() {
+    let (mut cluster, _) = with_orders();
+    let controllers = events_containing(&cluster, "Controller with epoch");
+    assert_eq!(controllers.len(), 1, "{controllers:?}");
+    assert!(controllers[0].1.contains("it has the votes of brokers"));
+    let first = controllers[0].0;
+    assert_eq!(events_containing(&cluster, "Topic orders created").len(), 1);
+    cluster.emitted.clear();
+    cluster.kill(first);
+    cluster.wait_for("another controller", |c| {
+        !events_containing(c, "Controller with epoch").is_empty()
+    });
+    cluster.pass_ms(5_000);
+    let after = format!("after broker {first}");
+    assert!(
+        events_containing(&cluster, "Controller with epoch")[0]
+            .1
+            .contains(&after)
+    );
+    assert_eq!(events_containing(&cluster, "Topic orders created").len(), 0);
+
+    // Restart all brokers: the metadata that they replay must not be reported again.
+    for id in ALL {
+        cluster.kill(id);
+    }
+    cluster.emitted.clear();
+    for id in ALL {
+        cluster.start(id);
+    }
+    cluster.wait_until_all_live();
+    cluster.pass_ms(1_000);
+    assert_eq!(events_containing(&cluster, "Topic orders created").len(), 0);
+    assert_eq!(
+        events_containing(&cluster, "Controller with epoch").len(),
+        1
+    );
+}
+
+#[test]
+fn requests_in_flight_are_reported_by_their_senders() {
+    let (mut cluster, leader) = with_orders();
+    cluster.pass_ms(300);
+    let follower = others(leader)[0];
+    let snapshot = cluster.snapshot(follower);
+    let fetch = snapshot.in_flight.iter().find(|one| {
+        one.to == leader && one.from == Requester::Broker(follower) && !one.partitions.is_empty()
+    });
+    let fetch = fetch.unwrap_or_else(|| panic!("{:?}", snapshot.in_flight));
+    assert!(fetch.api.starts_with("Fetch v"), "{fetch:?}");
+    assert_eq!(fetch.partitions[0].0, "orders");
+    let told_here = |one: &&klar_inspect::InFlightRequest| matches!(one.from, Requester::Client(_));
+    let waiting: Vec<_> = cluster.snapshot(leader).in_flight;
+    assert_eq!(waiting.iter().filter(told_here).count(), 0, "{waiting:?}");
+
+    // Without its followers a produce waits for them.
+    for id in others(leader) {
+        cluster.kill(id);
+    }
+    let client = cluster.connect(leader);
+    cluster.write_unacked(client, "orders", &["c"]);
+    let waiting = cluster.snapshot(leader).in_flight;
+    let produce = waiting.iter().find(told_here).expect("it waits");
+    assert_eq!(produce.from, Requester::Client(client.1));
+    assert_eq!(produce.waits_for, WaitReason::Replicas);
+    assert!(produce.api.starts_with("Produce v"), "{produce:?}");
+    assert_eq!(produce.partitions[0].0, "orders");
+}
+
+#[test]
+fn every_broker_is_shown_as_the_metadata_has_it() {
+    let (mut cluster, leader) = with_orders();
+    let silent = others(leader)[0];
+    let asked = others(leader)[1];
+    cluster.kill(silent);
+    cluster.wait_for("it is fenced", |c| {
+        let registrations = c.snapshot(asked).registrations;
+        let one = registrations.iter().find(|one| one.broker == silent);
+        one.is_some_and(|one| one.fenced)
+    });
+    let registrations = cluster.snapshot(asked).registrations;
+    assert_eq!(registrations.len(), 3);
+    assert!(registrations.iter().all(|one| one.epoch.0 >= 0));
+    let quorum = cluster.snapshot(asked).quorum;
+    let controller = quorum.leader.unwrap();
+    let seen = cluster.snapshot(controller).quorum;
+    let own = seen.replicas.iter().find(|r| r.broker == controller);
+    assert_eq!(own.unwrap().lag, Some(0));
+}
+
+#[test]
+fn a_truncation_is_reported_with_what_was_lost() {
+    let (mut cluster, leader) = with_orders();
+    let survivors = others(leader);
+    // It dies before anyone else has the record.
+    let client = cluster.connect(leader);
+    cluster.write_unacked(client, "orders", &["lost"]);
+    cluster.kill(leader);
+    cluster.wait_for("a survivor leads", |c| {
+        c.leader(survivors[0], "orders")
+            .is_some_and(|id| id != leader)
+    });
+    let next = cluster.leader(survivors[0], "orders").unwrap();
+    cluster.wait_for("it takes records", |c| {
+        c.produce(next, "orders", &["kept"]).0 == 0
+    });
+    cluster.emitted.clear();
+    cluster.start(leader);
+    cluster.wait_for("it follows", |c| {
+        c.partition(next, "orders")
+            .is_some_and(|p| p.isr_nodes.len() == 3)
+    });
+    let cut = cluster.emitted.iter().find_map(|(by, kind)| match kind {
+        EventKind::LogTruncated {
+            from, to, cause, ..
+        } if *by == leader => Some((*from, *to, cause.clone())),
+        _ => None,
+    });
+    let (from, to, cause) = cut.expect("it is told");
+    assert_eq!((from, to), (Offset(3), Offset(2)));
+    assert!(
+        cause.contains(&format!("broker {next}, its leader")),
+        "{cause}"
+    );
+}

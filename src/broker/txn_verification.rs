@@ -1,0 +1,597 @@
+//! Whether a transaction may write to partitions that this broker leads (KIP-890).
+//!
+//! It may if it has already written there. Otherwise the broker asks the transaction's coordinator. For clients of
+//! transaction version 2, that request adds the partition to the transaction. Older clients add it themselves, and the
+//! answer confirms that. Produce and TxnOffsetCommit use the same function, [`Joining::verify_txn_writes`]. Their requests wait for
+//! the answer.
+//!
+//! A request to the coordinator that fails with a retriable error is repeated until the client's request has waited long
+//! enough. If the transaction ends meanwhile, the records sent for it must not begin the next one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::ids::{BrokerId, ConnectionId, ProducerEpoch, ProducerId, Time};
+use klar_state::txn::TRANSACTION_STATE_TOPIC;
+use klar_storage::{FirstSequence, MarkerAppend};
+use klar_wire::messages::add_partitions_to_txn::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
+    AddPartitionsToTxnTransaction,
+};
+use klar_wire::{ApiKey, ErrorCode, WireReader};
+
+use crate::effect::PeerChannel;
+use crate::node::BrokerNode;
+use crate::partition_key::PartitionKey;
+use crate::peers::PeerRequestPurpose;
+use crate::replicas::ReplicaManager;
+use crate::replicas::roles::find_partition_mut;
+use crate::request::RequestContext;
+
+/// The AddPartitionsToTxn version that brokers send.
+const VERSION: i16 = 5;
+/// Milliseconds before a coordinator is asked again.
+const RETRY_MS: i64 = 20;
+/// The limit on transactions in one request.
+const MAX_TXNS_PER_REQUEST: usize = 1_000;
+/// The limit on the total size of waiting requests. A request that does not fit is rejected at once, and its client
+/// retries.
+const MAX_HELD_BYTES: usize = 128 * 1024 * 1024;
+
+/// The transactional producer behind a write.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct TxnProducerInfo {
+    /// `transactional.id`.
+    pub id: String,
+    pub producer: ProducerId,
+    pub epoch: ProducerEpoch,
+    pub support: TxnClientSupport,
+}
+
+/// What a client's version of a request says about how it handles transactions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TxnClientSupport {
+    /// It adds partitions itself and does not know TRANSACTION_ABORTABLE.
+    Legacy,
+    /// It adds partitions itself.
+    Abortable,
+    /// Transaction version 2: the leader adds the partition.
+    LeaderAdds,
+}
+
+/// The verification result for each partition of a write.
+#[derive(Debug, Default)]
+pub(super) struct VerifiedPartitions(BTreeMap<PartitionKey, VerificationVerdict>);
+
+/// Whether a transaction may write to a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum VerificationVerdict {
+    Unknown,
+    Allowed,
+    Denied(ErrorCode),
+}
+
+/// The verifications that wait for a transaction coordinator, by connection.
+#[derive(Debug, Default)]
+pub(super) struct TxnVerifications {
+    by_connection: BTreeMap<ConnectionId, PendingVerification>,
+    held_bytes: usize,
+}
+
+#[derive(Debug)]
+struct PendingVerification {
+    txn_producer: TxnProducerInfo,
+    verdicts: BTreeMap<PartitionKey, VerificationVerdict>,
+    phase: VerificationPhase,
+    /// The error to return if the coordinator never responds.
+    last_error: ErrorCode,
+    deadline: Time,
+    /// The size of the waiting request.
+    held_bytes: usize,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum VerificationPhase {
+    /// The request is to be sent at this time.
+    Due(Time),
+    /// The request is to be sent once the coordinator has responded to earlier ones.
+    Queued,
+    InFlight,
+    Done,
+}
+
+impl TxnClientSupport {
+    /// Derives the support from the version of a Produce or TxnOffsetCommit request.
+    pub fn from_version(api: ApiKey, version: i16) -> TxnClientSupport {
+        let (abortable, leader_adds) = match api {
+            ApiKey::Produce => (11, 12),
+            _ => (4, 5),
+        };
+        match version {
+            _ if version >= leader_adds => TxnClientSupport::LeaderAdds,
+            _ if version >= abortable => TxnClientSupport::Abortable,
+            _ => TxnClientSupport::Legacy,
+        }
+    }
+
+    /// Maps the coordinator's error code to one that this client understands.
+    fn translate_error(self, code: i16) -> ErrorCode {
+        match ErrorCode::from_code(code) {
+            Some(ErrorCode::ProducerFenced) => ErrorCode::InvalidProducerEpoch,
+            Some(ErrorCode::TransactionAbortable) if self == TxnClientSupport::Legacy => {
+                ErrorCode::InvalidTxnState
+            }
+            Some(error) => error,
+            None => ErrorCode::UnknownServerError,
+        }
+    }
+}
+
+fn is_retriable(error: ErrorCode) -> bool {
+    matches!(
+        error,
+        ErrorCode::ConcurrentTransactions
+            | ErrorCode::CoordinatorLoadInProgress
+            | ErrorCode::CoordinatorNotAvailable
+            | ErrorCode::NotCoordinator
+            | ErrorCode::NetworkException
+    )
+}
+
+impl VerifiedPartitions {
+    /// Checks that the transaction may write to a partition that this broker leads.
+    ///
+    /// # Errors
+    /// Why it may not. If this broker became the leader only after the request arrived, the error is retriable.
+    pub fn check(&self, key: PartitionKey) -> Result<(), ErrorCode> {
+        match self.0.get(&key) {
+            Some(VerificationVerdict::Allowed) => Ok(()),
+            Some(VerificationVerdict::Denied(error)) => Err(*error),
+            Some(VerificationVerdict::Unknown) | None => Err(ErrorCode::NotLeaderOrFollower),
+        }
+    }
+}
+
+impl PendingVerification {
+    fn schedule_retry(&mut self, now: Time, last_error: ErrorCode) {
+        self.last_error = last_error;
+        self.phase = VerificationPhase::Due(now.plus_ms(RETRY_MS));
+    }
+
+    /// The partitions that the coordinator is asked about.
+    fn unverified_partitions(&self) -> impl Iterator<Item = PartitionKey> {
+        let verdicts = self.verdicts.iter();
+        let unknown = verdicts.filter(|(_, verdict)| **verdict == VerificationVerdict::Unknown);
+        unknown.map(|(key, _)| *key)
+    }
+
+    /// Ends the wait and denies every partition that is still unverified.
+    fn deny_unverified(&mut self, error: ErrorCode) {
+        for verdict in self.verdicts.values_mut() {
+            if *verdict == VerificationVerdict::Unknown {
+                *verdict = VerificationVerdict::Denied(error);
+            }
+        }
+        self.phase = VerificationPhase::Done;
+    }
+
+    /// Applies the coordinator's error code for each partition.
+    fn apply_error_codes(&mut self, now: Time, codes: &BTreeMap<PartitionKey, i16>) {
+        let mut new_verdicts = Vec::new();
+        for key in self.unverified_partitions() {
+            new_verdicts.push((
+                key,
+                match codes.get(&key) {
+                    Some(0) => VerificationVerdict::Allowed,
+                    Some(code) => VerificationVerdict::Denied(
+                        self.txn_producer.support.translate_error(*code),
+                    ),
+                    // The topic was deleted meanwhile.
+                    None => VerificationVerdict::Denied(ErrorCode::UnknownTopicOrPartition),
+                },
+            ));
+        }
+        let retriable = new_verdicts.iter().find_map(|(_, verdict)| match verdict {
+            VerificationVerdict::Denied(error) => Some(*error).filter(|error| is_retriable(*error)),
+            _ => None,
+        });
+        if let Some(error) = retriable {
+            return self.schedule_retry(now, error);
+        }
+        self.verdicts.extend(new_verdicts);
+        self.phase = VerificationPhase::Done;
+    }
+}
+
+impl TxnVerifications {
+    /// Ends the verifications that are overdue and sends those that are due. Returns the connections that have a result.
+    pub fn drive(&mut self, node: &mut BrokerNode, now: Time) -> Vec<ConnectionId> {
+        if self.by_connection.is_empty() {
+            return Vec::new();
+        }
+        for pending in self.by_connection.values_mut() {
+            if pending.deadline <= now && pending.phase != VerificationPhase::Done {
+                pending.deny_unverified(pending.last_error);
+            }
+        }
+        self.send_verification_requests(node, now);
+        let all_pending = self.by_connection.iter();
+        let done = all_pending.filter(|(_, pending)| pending.phase == VerificationPhase::Done);
+        done.map(|(id, _)| *id).collect()
+    }
+
+    /// Drops a connection's verification.
+    pub fn cancel_verification(&mut self, id: ConnectionId) {
+        let _result = self.finish_verification(id);
+    }
+
+    /// Ends a connection's wait and denies every partition that is still unverified.
+    pub(crate) fn finish_verification(&mut self, id: ConnectionId) -> Option<VerifiedPartitions> {
+        let mut pending = self.by_connection.remove(&id)?;
+        self.held_bytes -= pending.held_bytes;
+        pending.deny_unverified(pending.last_error);
+        Some(VerifiedPartitions(pending.verdicts))
+    }
+
+    /// Accounts for the memory of a waiting request. If it does not fit, the wait ends and its result is returned.
+    pub fn reserve_verification_memory(
+        &mut self,
+        id: ConnectionId,
+        bytes: usize,
+    ) -> Option<VerifiedPartitions> {
+        if self.held_bytes.saturating_add(bytes) > MAX_HELD_BYTES {
+            return self.finish_verification(id);
+        }
+        let pending = self.by_connection.get_mut(&id)?;
+        self.held_bytes += bytes;
+        pending.held_bytes += bytes;
+        None
+    }
+
+    /// When a coordinator is to be asked again, or a request times out.
+    pub fn next_verification_wakeup(&self) -> Option<Time> {
+        let all_pending = self.by_connection.values();
+        let wakeups = all_pending.filter_map(|pending| match pending.phase {
+            VerificationPhase::Due(at) => Some(at.min(pending.deadline)),
+            VerificationPhase::Queued | VerificationPhase::InFlight => Some(pending.deadline),
+            VerificationPhase::Done => None,
+        });
+        wakeups.min()
+    }
+
+    /// Postpones the deadline of every verification.
+    pub fn postpone_verification_deadlines(&mut self, by_us: u64) {
+        for pending in self.by_connection.values_mut() {
+            pending.deadline = pending.deadline.plus_us(by_us);
+        }
+    }
+
+    /// Denies the pending writes of a transaction whose marker was just appended to a partition.
+    pub fn deny_writes_after_marker(&mut self, key: PartitionKey, marker: &MarkerAppend) {
+        for pending in self.by_connection.values_mut() {
+            // With one epoch per transaction, a marker with the same epoch belongs to the previous transaction.
+            let epoch_per_txn = pending.txn_producer.support == TxnClientSupport::LeaderAdds;
+            let ended = pending.txn_producer.producer == marker.producer
+                && !(epoch_per_txn && pending.txn_producer.epoch == marker.epoch);
+            let error = if pending.txn_producer.epoch < marker.epoch {
+                ErrorCode::InvalidProducerEpoch
+            } else {
+                ErrorCode::InvalidTxnState
+            };
+            if let Some(verdict) = pending.verdicts.get_mut(&key).filter(|_| ended) {
+                *verdict = VerificationVerdict::Denied(error);
+            }
+        }
+    }
+
+    /// Which of these partitions a transaction may write to; `None` while its coordinator is asked. Then the request has to
+    /// wait in `parked`, as `Waiting::TxnVerification` or to be answered later, and calls this again when it is woken.
+    ///
+    /// With each partition comes the first sequence that is to be written, −1 for none.
+    pub(crate) fn verify_txn_writes(
+        &mut self,
+        node: &BrokerNode,
+        replicas: &mut ReplicaManager,
+        context: &RequestContext,
+        txn_producer: &TxnProducerInfo,
+        partitions: &[(PartitionKey, i32)],
+    ) -> Option<VerifiedPartitions> {
+        let connection = context.connection;
+        if let Some(pending) = self.by_connection.get(&connection) {
+            let waits =
+                pending.phase != VerificationPhase::Done && context.wait_deadline.get().is_some();
+            return if waits {
+                None
+            } else {
+                self.finish_verification(connection)
+            };
+        }
+        let verifies = node.config_flag("transaction.partition.verification.enable");
+        let adds = txn_producer.support == TxnClientSupport::LeaderAdds;
+        let mut verdicts = BTreeMap::new();
+        for (key, sequence) in partitions {
+            let partition = find_partition_mut(&mut replicas.topics, *key);
+            let partition = partition.filter(|partition| partition.role.is_leader());
+            // If there is no log or another broker leads, the append reports that itself.
+            let Some(log) = partition.and_then(|partition| partition.log.as_mut()) else {
+                continue;
+            };
+            let known = log.producers().get(txn_producer.producer);
+            let verdict = if known.is_some_and(|known| txn_producer.epoch < known.epoch) {
+                VerificationVerdict::Denied(ErrorCode::InvalidProducerEpoch)
+            } else if log.has_open_transaction(txn_producer.producer, txn_producer.epoch)
+                || !(adds || verifies)
+            {
+                VerificationVerdict::Allowed
+            } else {
+                let first = FirstSequence {
+                    epoch: txn_producer.epoch,
+                    sequence: *sequence,
+                    epoch_per_transaction: adds,
+                };
+                log.expect_first_sequence(txn_producer.producer, first);
+                VerificationVerdict::Unknown
+            };
+            verdicts.insert(*key, verdict);
+        }
+        if !verdicts
+            .values()
+            .any(|verdict| *verdict == VerificationVerdict::Unknown)
+        {
+            return Some(VerifiedPartitions(verdicts));
+        }
+        let pending = PendingVerification {
+            txn_producer: txn_producer.clone(),
+            verdicts,
+            phase: VerificationPhase::Due(context.now),
+            last_error: ErrorCode::CoordinatorNotAvailable,
+            deadline: context.wait_deadline.get().unwrap_or(context.now),
+            held_bytes: 0,
+        };
+        self.by_connection.insert(connection, pending);
+        None
+    }
+
+    /// Sends the due verifications to each coordinator that has no request in flight.
+    fn send_verification_requests(&mut self, node: &mut BrokerNode, now: Time) {
+        let due = |pending: &PendingVerification| match pending.phase {
+            VerificationPhase::Due(at) => at <= now,
+            VerificationPhase::Queued => true,
+            VerificationPhase::InFlight | VerificationPhase::Done => false,
+        };
+        let all_pending = self.by_connection.iter();
+        let all_pending = all_pending.filter(|(_, pending)| due(pending));
+        let all_pending: Vec<(ConnectionId, Option<BrokerId>)> = all_pending
+            .map(|(id, pending)| {
+                (
+                    *id,
+                    node.coordinator_for_key(TRANSACTION_STATE_TOPIC, &pending.txn_producer.id),
+                )
+            })
+            .collect();
+        let mut requests: BTreeMap<BrokerId, Vec<ConnectionId>> = BTreeMap::new();
+        let mut seen_ids = BTreeSet::new();
+        for (connection, to) in all_pending {
+            let Some(pending) = self.by_connection.get_mut(&connection) else {
+                continue;
+            };
+            let Some(to) = to else {
+                pending.schedule_retry(now, ErrorCode::CoordinatorNotAvailable);
+                continue;
+            };
+            pending.phase = VerificationPhase::Queued;
+            if !node.peers.is_channel_free(to, PeerChannel::TxnVerification) {
+                continue;
+            }
+            let batch = requests.entry(to).or_default();
+            // The response is keyed by transactional id, so each id may appear only once.
+            if batch.len() < MAX_TXNS_PER_REQUEST
+                && seen_ids.insert(pending.txn_producer.id.clone())
+            {
+                pending.phase = VerificationPhase::InFlight;
+                batch.push(connection);
+            }
+        }
+        requests.retain(|_, connections| !connections.is_empty());
+        for (to, connections) in requests {
+            let all_pending = connections
+                .iter()
+                .filter_map(|id| self.by_connection.get(id));
+            let transactions = all_pending
+                .map(|pending| verification_request_entry(node, pending))
+                .collect();
+            let request = AddPartitionsToTxnRequest {
+                transactions,
+                ..AddPartitionsToTxnRequest::default()
+            };
+            let purpose = PeerRequestPurpose::TxnVerification(connections);
+            node.send_peer_request(now, to, VERSION, purpose, |writer| {
+                request.encode(writer, VERSION)
+            });
+        }
+    }
+
+    /// Handles a coordinator's response for the verifications of these connections.
+    pub(crate) fn on_verification_response(
+        &mut self,
+        node: &BrokerNode,
+        now: Time,
+        connections: &[ConnectionId],
+        version: i16,
+        mut body: WireReader,
+    ) {
+        let response = AddPartitionsToTxnResponse::decode(&mut body, version);
+        let Ok(response) = response else {
+            return self.on_verification_request_failed(now, connections);
+        };
+        let results = response.results_by_transaction.into_iter();
+        let results: BTreeMap<_, _> = results
+            .map(|result| (result.transactional_id, result.topic_results))
+            .collect();
+        for connection in connections {
+            let Some(pending) = self.by_connection.get_mut(connection) else {
+                continue;
+            };
+            if pending.phase != VerificationPhase::InFlight {
+                continue;
+            }
+            let client = pending.txn_producer.support;
+            if response.error_code != 0 {
+                match client.translate_error(response.error_code) {
+                    error if is_retriable(error) => pending.schedule_retry(now, error),
+                    // Clients would not expect an error about this broker's own request.
+                    ErrorCode::ClusterAuthorizationFailed => {
+                        pending.deny_unverified(ErrorCode::InvalidTxnState);
+                    }
+                    error => pending.deny_unverified(error),
+                }
+                continue;
+            }
+            let topics = results.get(&pending.txn_producer.id).into_iter().flatten();
+            let mut codes = BTreeMap::new();
+            for topic in topics {
+                let id = node.image.topic_by_name(&topic.name).map(|topic| topic.id);
+                for partition in &topic.results_by_partition {
+                    if let Some(id) = id {
+                        let key = (id, partition.partition_index);
+                        codes.insert(key, partition.partition_error_code);
+                    }
+                }
+            }
+            pending.apply_error_codes(now, &codes);
+        }
+    }
+
+    /// Schedules a retry after a coordinator did not respond.
+    pub(crate) fn on_verification_request_failed(
+        &mut self,
+        now: Time,
+        connections: &[ConnectionId],
+    ) {
+        for connection in connections {
+            if let Some(pending) = self.by_connection.get_mut(connection)
+                && pending.phase == VerificationPhase::InFlight
+            {
+                pending.schedule_retry(now, ErrorCode::NetworkException);
+            }
+        }
+    }
+}
+
+fn verification_request_entry(
+    node: &BrokerNode,
+    pending: &PendingVerification,
+) -> AddPartitionsToTxnTransaction {
+    let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+    for (id, index) in pending.unverified_partitions() {
+        if let Some(topic) = node.image.topic(id) {
+            topics.entry(&topic.name).or_default().push(index);
+        }
+    }
+    let topics = topics.into_iter();
+    let topics = topics.map(|(name, partitions)| AddPartitionsToTxnTopic {
+        name: name.to_owned(),
+        partitions,
+    });
+    AddPartitionsToTxnTransaction {
+        transactional_id: pending.txn_producer.id.clone(),
+        producer_id: pending.txn_producer.producer.0,
+        producer_epoch: pending.txn_producer.epoch.0,
+        verify_only: pending.txn_producer.support != TxnClientSupport::LeaderAdds,
+        topics: topics.collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::ids::{LeaderEpoch, TopicId};
+    use klar_wire::records::EndMarker;
+
+    use super::*;
+
+    fn verification(verdict: VerificationVerdict) -> PendingVerification {
+        let txn_producer = TxnProducerInfo {
+            id: "tx".to_owned(),
+            producer: ProducerId(1),
+            epoch: ProducerEpoch(3),
+            support: TxnClientSupport::LeaderAdds,
+        };
+        PendingVerification {
+            txn_producer,
+            verdicts: BTreeMap::from([((TopicId::ZERO, 0), verdict)]),
+            phase: VerificationPhase::Due(Time(0)),
+            last_error: ErrorCode::CoordinatorNotAvailable,
+            deadline: Time(9),
+            held_bytes: 0,
+        }
+    }
+
+    #[test]
+    fn requests_that_wait_take_no_more_than_their_share_of_memory() {
+        let mut joining = TxnVerifications::default();
+        let (first, second) = (ConnectionId(1), ConnectionId(2));
+        for id in [first, second] {
+            joining
+                .by_connection
+                .insert(id, verification(VerificationVerdict::Unknown));
+        }
+        assert!(
+            joining
+                .reserve_verification_memory(first, MAX_HELD_BYTES)
+                .is_none()
+        );
+        let refused = joining
+            .reserve_verification_memory(second, 1)
+            .expect("there is no room");
+        let refused = refused.check((TopicId::ZERO, 0));
+        assert_eq!(refused, Err(ErrorCode::CoordinatorNotAvailable));
+        joining.cancel_verification(first);
+        assert_eq!((joining.held_bytes, joining.by_connection.len()), (0, 0));
+    }
+
+    #[test]
+    fn only_the_marker_of_its_own_transaction_denies_a_batch() {
+        let marker = |epoch| MarkerAppend {
+            producer: ProducerId(1),
+            epoch: ProducerEpoch(epoch),
+            end: EndMarker {
+                committed: true,
+                coordinator_epoch: LeaderEpoch(0),
+            },
+            transaction_version: 2,
+        };
+        let key = (TopicId::ZERO, 0);
+        // With transaction version 2 a marker has the epoch after that of its transaction.
+        for (epoch, client, stays) in [
+            (3, TxnClientSupport::LeaderAdds, true),
+            (4, TxnClientSupport::LeaderAdds, false),
+            (3, TxnClientSupport::Abortable, false),
+        ] {
+            let mut joining = TxnVerifications::default();
+            let mut pending = verification(VerificationVerdict::Allowed);
+            pending.txn_producer.support = client;
+            joining.by_connection.insert(ConnectionId(1), pending);
+            joining.deny_writes_after_marker(key, &marker(epoch));
+            let joined = joining
+                .finish_verification(ConnectionId(1))
+                .expect("it is there");
+            assert_eq!(joined.check(key).is_ok(), stays, "{epoch} {client:?}");
+        }
+    }
+
+    #[test]
+    fn retriable_errors_are_retried_and_others_are_final() {
+        let key = (TopicId::ZERO, 0);
+        let concurrent = ErrorCode::ConcurrentTransactions.code();
+        let fenced = ErrorCode::ProducerFenced.code();
+        let mut pending = verification(VerificationVerdict::Unknown);
+        pending.apply_error_codes(Time(0), &BTreeMap::from([(key, concurrent)]));
+        assert_eq!(
+            pending.phase,
+            VerificationPhase::Due(Time(0).plus_ms(RETRY_MS))
+        );
+        pending.apply_error_codes(Time(0), &BTreeMap::from([(key, fenced)]));
+        assert_eq!(pending.phase, VerificationPhase::Done);
+        let refused = VerificationVerdict::Denied(ErrorCode::InvalidProducerEpoch);
+        assert_eq!(pending.verdicts[&key], refused);
+    }
+}

@@ -1,0 +1,642 @@
+//! The network layer that all clients share: connections, API versions, correlation ids and metadata.
+//!
+//! A *link* is a connection to one address. Each starts with ApiVersions and is usable once the response has arrived.
+//! Links are opened on demand, with exponential backoff after failures. A request that times out closes its link,
+//! because later responses may never come. This module knows nothing about producing or fetching: each request carries
+//! an id that comes back with its response, or in the list of lost requests.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use klar_base::ids::{BrokerId, Time, TopicId};
+use klar_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use klar_wire::request::RequestHeader;
+use klar_wire::{ApiKey, EncodeError, ErrorCode, WireReader, WireWriter, apis, response};
+
+use super::{BrokerAddress, ClientConfig, ClusterView, TopicView};
+
+/// Identifies one connection of one client. It is never reused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LinkId(pub u32);
+
+/// An I/O operation for the driver to perform.
+#[derive(Debug)]
+pub enum ClientAction {
+    /// Open a TCP connection, then call `on_connected` or `on_disconnected`.
+    Connect { link: LinkId, to: BrokerAddress },
+    /// Write these bytes, in order: one request with its length prefix.
+    Send { link: LinkId, parts: Vec<Bytes> },
+    /// Close the connection; `on_disconnected` is not expected.
+    Close { link: LinkId },
+}
+
+/// The first wait after a failed connection or refresh, in milliseconds. It doubles up to [`MAX_BACKOFF_MS`].
+pub(super) const INITIAL_BACKOFF_MS: i64 = 50;
+/// The longest wait, in milliseconds.
+const MAX_BACKOFF_MS: i64 = 1_000;
+/// The default age at which metadata is refreshed, in milliseconds.
+const METADATA_MAX_AGE_MS: i64 = 300_000;
+/// First version of Metadata in which topics can be asked for by their ids (KIP-516).
+const FIRST_METADATA_BY_ID: i16 = 12;
+/// The most topics that are requested by id at once.
+const MAX_WANTED_IDS: usize = 1_000;
+/// The most in-flight requests per link.
+const MAX_IN_FLIGHT: usize = 5;
+/// The version of the first ApiVersions request on a connection (KIP-511).
+const FIRST_API_VERSIONS: i16 = 3;
+
+/// Identifies a request, and comes back with its response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ClientRequestId(pub u64);
+
+/// A response that has not been decoded yet.
+pub(super) struct ClientResponse {
+    pub request_id: ClientRequestId,
+    pub version: i16,
+    /// Positioned at the first byte of the body.
+    pub reader: WireReader,
+}
+
+/// What a link is used for. A broker handles one request per connection at a time, so requests that may block for long
+/// get their own link.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LinkChannel {
+    /// Requests that complete within a long poll.
+    Main,
+    /// Membership in a group: a JoinGroup waits for all members.
+    Group,
+}
+
+/// All connections of one client, and its metadata cache.
+pub(super) struct ConnectionPool {
+    config: ClientConfig,
+    pub cluster: ClusterView,
+    links: BTreeMap<LinkId, PooledConnection>,
+    backoffs: BTreeMap<BrokerAddress, ReconnectBackoff>,
+    actions: VecDeque<ClientAction>,
+    lost: Vec<(ClientRequestId, String)>,
+    wanted: BTreeSet<String>,
+    refresh: MetadataRefresh,
+    metadata_max_age_ms: i64,
+    wanted_ids: BTreeSet<TopicId>,
+    wants_all: bool,
+    metadata_responses: u64,
+    next_link: u32,
+    next_correlation: i32,
+    next_bootstrap: usize,
+    next_lookup: usize,
+    last_tick: Time,
+}
+
+struct PooledConnection {
+    to: BrokerAddress,
+    channel: LinkChannel,
+    state: PooledConnectionState,
+    since: Time,
+    versions: BTreeMap<i16, (i16, i16)>,
+    in_flight: VecDeque<AwaitedResponse>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PooledConnectionState {
+    Connecting,
+    Negotiating,
+    Ready,
+}
+
+struct AwaitedResponse {
+    correlation_id: i32,
+    key: ApiKey,
+    version: i16,
+    purpose: RequestPurpose,
+    deadline: Time,
+}
+
+enum RequestPurpose {
+    Versions,
+    Metadata,
+    Caller(ClientRequestId),
+}
+
+#[derive(Clone, Copy)]
+struct ReconnectBackoff {
+    failures: u32,
+    until: Time,
+}
+
+struct MetadataRefresh {
+    due: Option<Time>,
+    in_flight: bool,
+    failures: u32,
+    /// The last request named topics by id.
+    by_id: bool,
+}
+
+impl ConnectionPool {
+    pub fn new(config: ClientConfig) -> ConnectionPool {
+        ConnectionPool {
+            config,
+            cluster: ClusterView::default(),
+            links: BTreeMap::new(),
+            backoffs: BTreeMap::new(),
+            actions: VecDeque::new(),
+            lost: Vec::new(),
+            wanted: BTreeSet::new(),
+            refresh: MetadataRefresh {
+                due: Some(Time(i64::MIN)),
+                in_flight: false,
+                failures: 0,
+                by_id: false,
+            },
+            metadata_max_age_ms: METADATA_MAX_AGE_MS,
+            wanted_ids: BTreeSet::new(),
+            wants_all: false,
+            metadata_responses: 0,
+            next_link: 0,
+            next_correlation: 0,
+            next_bootstrap: 0,
+            next_lookup: 0,
+            last_tick: Time(i64::MIN),
+        }
+    }
+
+    pub fn on_connected(&mut self, now: Time, id: LinkId) {
+        let Some(link) = self.links.get_mut(&id) else {
+            return;
+        };
+        link.state = PooledConnectionState::Negotiating;
+        link.since = now;
+        let request = ApiVersionsRequest {
+            client_software_name: "klar".to_owned(),
+            client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+            ..ApiVersionsRequest::default()
+        };
+        let purpose = RequestPurpose::Versions;
+        let write = |writer: &mut WireWriter, version| request.encode(writer, version);
+        let sent = self.transmit(
+            now,
+            id,
+            ApiKey::ApiVersions,
+            FIRST_API_VERSIONS,
+            Some(purpose),
+            write,
+        );
+        if let Err(error) = sent {
+            self.close(now, id, &error.to_string());
+        }
+    }
+
+    /// Handles a frame. Returns the response if it belongs to a caller's request.
+    pub fn on_frame(&mut self, now: Time, id: LinkId, frame: Bytes) -> Option<ClientResponse> {
+        let request = self.links.get_mut(&id)?.in_flight.pop_front();
+        let Some(request) = request else {
+            self.close(now, id, "the broker answered what was not asked");
+            return None;
+        };
+        let mut reader = WireReader::new(frame);
+        let correlation_id = response::decode_header(&mut reader, request.key, request.version);
+        if correlation_id != Ok(request.correlation_id) {
+            // Put the request back, so that it is reported as lost with the others.
+            if let Some(link) = self.links.get_mut(&id) {
+                link.in_flight.push_front(request);
+            }
+            self.close(now, id, "the broker answered out of order");
+            return None;
+        }
+        match request.purpose {
+            RequestPurpose::Versions => self.on_api_versions(now, id, reader),
+            RequestPurpose::Metadata => self.on_metadata(now, id, reader, request.version),
+            RequestPurpose::Caller(request_id) => {
+                return Some(ClientResponse {
+                    request_id,
+                    version: request.version,
+                    reader,
+                });
+            }
+        }
+        None
+    }
+
+    pub fn on_disconnected(&mut self, now: Time, id: LinkId, why: &str) {
+        let Some(link) = self.links.remove(&id) else {
+            return;
+        };
+        let why = format!("{}:{}: {why}", link.to.host, link.to.port);
+        for request in link.in_flight {
+            match request.purpose {
+                RequestPurpose::Caller(request_id) => self.lost.push((request_id, why.clone())),
+                RequestPurpose::Metadata => self.refresh_failed(now),
+                RequestPurpose::Versions => {}
+            }
+        }
+        let backoff = self.backoffs.entry(link.to).or_insert(ReconnectBackoff {
+            failures: 0,
+            until: now,
+        });
+        backoff.until = now.plus_ms(backoff_ms(backoff.failures));
+        backoff.failures += 1;
+        // That broker may have lost its leaderships.
+        self.refresh_soon(now);
+    }
+
+    /// Closes links that have timed out and refreshes metadata when due. Call this before reading actions.
+    pub fn tick(&mut self, now: Time) {
+        self.last_tick = now;
+        let timeout_ms = self.config.request_timeout_ms;
+        let is_late =
+            |link: &PooledConnection| link.deadline(timeout_ms).is_some_and(|due| due <= now);
+        let late = self.links.iter().filter(|(_, link)| is_late(link));
+        let late: Vec<LinkId> = late.map(|(id, _)| *id).collect();
+        for id in late {
+            self.close(now, id, "no answer in time");
+        }
+        if !self.refresh.in_flight && self.refresh.due.is_some_and(|due| due <= now) {
+            self.request_metadata(now);
+        }
+    }
+
+    pub fn next_action(&mut self) -> Option<ClientAction> {
+        self.actions.pop_front()
+    }
+
+    /// Takes the requests that will get no response, each with the reason.
+    pub fn take_lost(&mut self) -> Vec<(ClientRequestId, String)> {
+        std::mem::take(&mut self.lost)
+    }
+
+    pub fn next_wakeup(&self) -> Option<Time> {
+        let timeout_ms = self.config.request_timeout_ms;
+        let deadlines = self.links.values().filter_map(|l| l.deadline(timeout_ms));
+        let backoffs = self.backoffs.values().map(|backoff| backoff.until);
+        let refresh = self.refresh.due.filter(|_| !self.refresh.in_flight);
+        // Deadlines up to the last tick were handled then, or wait for a later one in this list.
+        deadlines
+            .chain(backoffs)
+            .chain(refresh)
+            .filter(|at| *at > self.last_tick)
+            .min()
+    }
+
+    /// Returns the bootstrap addresses in turn.
+    pub fn next_bootstrap_address(&mut self) -> Option<BrokerAddress> {
+        let bootstrap = &self.config.bootstrap;
+        let index = self.next_lookup.checked_rem(bootstrap.len())?;
+        self.next_lookup = index + 1;
+        Some(bootstrap[index].clone())
+    }
+
+    pub fn set_bootstrap(&mut self, bootstrap: Vec<BrokerAddress>) {
+        self.config.bootstrap = bootstrap;
+    }
+
+    /// The request timeout in milliseconds.
+    pub fn request_timeout_ms(&self) -> i64 {
+        self.config.request_timeout_ms
+    }
+
+    /// Keeps metadata of this topic fresh from now on.
+    pub fn want_topic(&mut self, now: Time, topic: &str) {
+        if !self.wanted.contains(topic) {
+            self.wanted.insert(topic.to_owned());
+            self.refresh.due = Some(now);
+            self.refresh.failures = 0;
+        }
+    }
+
+    /// Asks for the topic with this id until it is known; there is room for [`MAX_WANTED_IDS`].
+    pub fn want_topic_id(&mut self, now: Time, id: TopicId) {
+        if self.wanted_ids.len() < MAX_WANTED_IDS && self.wanted_ids.insert(id) {
+            self.refresh.due = Some(now);
+            self.refresh.failures = 0;
+        }
+    }
+
+    /// Stops asking for topics by id. One that was deleted would never become known.
+    pub fn forget_topic_ids(&mut self) {
+        self.wanted_ids.clear();
+    }
+
+    /// Asks for all topics from now on.
+    pub fn want_all_topics(&mut self) {
+        self.wants_all = true;
+    }
+
+    /// The number of Metadata responses received.
+    pub fn metadata_response_count(&self) -> u64 {
+        self.metadata_responses
+    }
+
+    /// Stops asking for this topic.
+    pub fn forget_topic(&mut self, topic: &str) {
+        self.wanted.remove(topic);
+        self.cluster.topics.remove(topic);
+    }
+
+    /// Sets the age at which metadata is refreshed.
+    pub fn refresh_every(&mut self, max_age_ms: i64) {
+        self.metadata_max_age_ms = max_age_ms.max(INITIAL_BACKOFF_MS);
+    }
+
+    /// Schedules a metadata refresh after a short backoff.
+    pub fn refresh_soon(&mut self, now: Time) {
+        let at = now.plus_ms(INITIAL_BACKOFF_MS);
+        self.refresh.due = Some(self.refresh.due.map_or(at, |due| due.min(at)));
+    }
+
+    /// A link to this broker that takes a request now; opens one if there is none.
+    pub fn link_to(&mut self, now: Time, broker: BrokerId) -> Option<LinkId> {
+        let Some(address) = self.cluster.brokers.get(&broker).cloned() else {
+            self.refresh_soon(now);
+            return None;
+        };
+        self.link_at(now, &address, LinkChannel::Main)
+    }
+
+    /// A link to any broker that takes a request now, the controller's if it is known.
+    pub fn any_link(&mut self, now: Time) -> Option<LinkId> {
+        if let Some(controller) = self.cluster.controller
+            && self.cluster.brokers.contains_key(&controller)
+        {
+            return self.link_to(now, controller);
+        }
+        self.bootstrap_link(now)
+    }
+
+    /// A link of this channel to this address that can take a request now. Opens one if there is none.
+    pub fn link_at(
+        &mut self,
+        now: Time,
+        address: &BrokerAddress,
+        channel: LinkChannel,
+    ) -> Option<LinkId> {
+        let fits = |link: &PooledConnection| link.to == *address && link.channel == channel;
+        let Some((id, link)) = self.links.iter().find(|(_, link)| fits(link)) else {
+            self.open(now, address, channel);
+            return None;
+        };
+        (link.state == PooledConnectionState::Ready && link.in_flight.len() < MAX_IN_FLIGHT)
+            .then_some(*id)
+    }
+
+    /// Any ready link, else one to the next known address in turn.
+    pub fn bootstrap_link(&mut self, now: Time) -> Option<LinkId> {
+        let mut main = self
+            .links
+            .iter()
+            .filter(|(_, l)| l.channel == LinkChannel::Main);
+        let ready = |link: &PooledConnection| {
+            link.state == PooledConnectionState::Ready && link.in_flight.len() < MAX_IN_FLIGHT
+        };
+        if let Some((id, _)) = main.clone().find(|(_, link)| ready(link)) {
+            return Some(*id);
+        }
+        if main.any(|(_, link)| link.state != PooledConnectionState::Ready) {
+            return None;
+        }
+        let known = self.cluster.brokers.values().chain(&self.config.bootstrap);
+        let known: Vec<BrokerAddress> = known.cloned().collect();
+        for _ in 0..known.len() {
+            let address = &known[self.next_bootstrap % known.len()];
+            self.next_bootstrap = self.next_bootstrap.wrapping_add(1);
+            if self.open(now, address, LinkChannel::Main) {
+                break;
+            }
+        }
+        None
+    }
+
+    /// Starts connecting, unless the address is still in backoff.
+    fn open(&mut self, now: Time, address: &BrokerAddress, channel: LinkChannel) -> bool {
+        if self.backoffs.get(address).is_some_and(|p| p.until > now) {
+            return false;
+        }
+        let id = LinkId(self.next_link);
+        self.next_link = self.next_link.wrapping_add(1);
+        self.links.insert(
+            id,
+            PooledConnection {
+                to: address.clone(),
+                channel,
+                state: PooledConnectionState::Connecting,
+                since: now,
+                versions: BTreeMap::new(),
+                in_flight: VecDeque::new(),
+            },
+        );
+        self.actions.push_back(ClientAction::Connect {
+            link: id,
+            to: address.clone(),
+        });
+        true
+    }
+
+    fn close(&mut self, now: Time, id: LinkId, why: &str) {
+        self.actions.push_back(ClientAction::Close { link: id });
+        self.on_disconnected(now, id, why);
+    }
+
+    /// The highest version of an API that both sides speak, not above `cap`.
+    pub fn version(&self, id: LinkId, key: ApiKey, cap: i16) -> Option<i16> {
+        let (min, max) = *self.links.get(&id)?.versions.get(&(key as i16))?;
+        let ours = apis::api(key);
+        let version = max.min(ours.advertised_max).min(cap);
+        (version >= min.max(ours.min)).then_some(version)
+    }
+
+    /// Sends a request whose response comes back with `request_id`. Pass `None` if no response is expected (acks=0).
+    pub fn send(
+        &mut self,
+        now: Time,
+        id: LinkId,
+        (key, version): (ApiKey, i16),
+        request_id: Option<ClientRequestId>,
+        write: impl FnOnce(&mut WireWriter, i16) -> Result<(), EncodeError>,
+    ) -> Result<(), EncodeError> {
+        self.transmit(
+            now,
+            id,
+            key,
+            version,
+            request_id.map(RequestPurpose::Caller),
+            write,
+        )
+    }
+
+    /// Extends the timeout of a link's newest request.
+    pub fn extend_timeout(&mut self, id: LinkId, extra_ms: i64) {
+        if let Some(request) = self.links.get_mut(&id).and_then(|l| l.in_flight.back_mut()) {
+            request.deadline = request.deadline.plus_ms(extra_ms.max(0));
+        }
+    }
+
+    /// Whether there is no such link and the address is in backoff after a failure.
+    pub fn is_unreachable(&self, now: Time, address: &BrokerAddress, channel: LinkChannel) -> bool {
+        let fits = |link: &PooledConnection| link.to == *address && link.channel == channel;
+        let backing_off = self.backoffs.get(address).is_some_and(|p| p.until > now);
+        backing_off && !self.links.values().any(fits)
+    }
+
+    /// Whether a link of this channel to this address has a request in flight.
+    pub fn is_busy(&self, address: &BrokerAddress, channel: LinkChannel) -> bool {
+        let busy = |l: &PooledConnection| {
+            l.to == *address && l.channel == channel && !l.in_flight.is_empty()
+        };
+        self.links.values().any(busy)
+    }
+
+    fn transmit(
+        &mut self,
+        now: Time,
+        id: LinkId,
+        key: ApiKey,
+        version: i16,
+        purpose: Option<RequestPurpose>,
+        write: impl FnOnce(&mut WireWriter, i16) -> Result<(), EncodeError>,
+    ) -> Result<(), EncodeError> {
+        let correlation_id = self.next_correlation;
+        self.next_correlation = self.next_correlation.wrapping_add(1) & i32::MAX;
+        let mut writer = WireWriter::new();
+        RequestHeader {
+            api_key: key,
+            api_version: version,
+            correlation_id,
+            client_id: Some(self.config.client_id.clone()),
+        }
+        .encode(&mut writer)?;
+        write(&mut writer, version)?;
+        let deadline = now.plus_ms(self.config.request_timeout_ms);
+        if let (Some(purpose), Some(link)) = (purpose, self.links.get_mut(&id)) {
+            link.in_flight.push_back(AwaitedResponse {
+                correlation_id,
+                key,
+                version,
+                purpose,
+                deadline,
+            });
+        }
+        let parts = writer.finish_frame();
+        self.actions
+            .push_back(ClientAction::Send { link: id, parts });
+        Ok(())
+    }
+
+    fn on_api_versions(&mut self, now: Time, id: LinkId, mut reader: WireReader) {
+        let mut decoded = ApiVersionsResponse::decode(&mut reader.clone(), FIRST_API_VERSIONS);
+        let unsupported = ErrorCode::UnsupportedVersion.code();
+        // A broker older than our version answers in version 0, error first (KIP-511).
+        if decoded
+            .as_ref()
+            .map_or(true, |a| a.error_code == unsupported)
+        {
+            decoded = ApiVersionsResponse::decode(&mut reader, 0);
+        }
+        let acceptable = |a: &ApiVersionsResponse| a.error_code == 0 || a.error_code == unsupported;
+        let Some(decoded) = decoded.ok().filter(acceptable) else {
+            self.close(now, id, "what answered does not speak Kafka's protocol");
+            return;
+        };
+        let Some(link) = self.links.get_mut(&id) else {
+            return;
+        };
+        link.state = PooledConnectionState::Ready;
+        link.since = now;
+        let range = |api: &klar_wire::messages::api_versions::ApiVersion| {
+            (api.api_key, (api.min_version, api.max_version))
+        };
+        link.versions = decoded.api_keys.iter().map(range).collect();
+        self.backoffs.remove(&link.to);
+    }
+
+    fn request_metadata(&mut self, now: Time) {
+        let Some(id) = self.bootstrap_link(now) else {
+            return;
+        };
+        let Some(version) = self.version(id, ApiKey::Metadata, i16::MAX) else {
+            self.close(now, id, "the broker does not answer Metadata");
+            return;
+        };
+        let topic = |name: &String| MetadataRequestTopic {
+            name: Some(name.clone()),
+            ..MetadataRequestTopic::default()
+        };
+        let by_id = |id: &TopicId| MetadataRequestTopic {
+            topic_id: *id,
+            name: None,
+        };
+        // Brokers ignore the names in a request that has ids, so the two take turns.
+        let has_ids = !self.wanted_ids.is_empty() && !self.wants_all;
+        self.refresh.by_id = has_ids && version >= FIRST_METADATA_BY_ID && !self.refresh.by_id;
+        let topics = if self.refresh.by_id {
+            self.wanted_ids.iter().map(by_id).collect()
+        } else {
+            self.wanted.iter().map(topic).collect()
+        };
+        let request = MetadataRequest {
+            topics: Some(topics).filter(|_| !self.wants_all),
+            allow_auto_topic_creation: self.config.create_topics,
+            ..MetadataRequest::default()
+        };
+        let write = |writer: &mut WireWriter, version| request.encode(writer, version);
+        let purpose = Some(RequestPurpose::Metadata);
+        match self.transmit(now, id, ApiKey::Metadata, version, purpose, write) {
+            Ok(()) => self.refresh.in_flight = true,
+            Err(_) => self.refresh_failed(now),
+        }
+    }
+
+    fn on_metadata(&mut self, now: Time, id: LinkId, mut reader: WireReader, version: i16) {
+        let Ok(decoded) = MetadataResponse::decode(&mut reader, version) else {
+            self.refresh_failed(now);
+            self.close(now, id, "an unreadable Metadata answer");
+            return;
+        };
+        self.cluster.apply(&decoded, self.wants_all);
+        let known: BTreeSet<TopicId> = self.cluster.topics.values().map(|t| t.id).collect();
+        self.wanted_ids.retain(|id| !known.contains(id));
+        self.refresh.in_flight = false;
+        if self.refresh.by_id {
+            self.refresh.due = Some(now);
+            return;
+        }
+        self.metadata_responses += 1;
+        if self.is_complete() {
+            self.refresh.failures = 0;
+            self.refresh.due = Some(now.plus_ms(self.metadata_max_age_ms));
+        } else {
+            self.refresh_failed(now);
+        }
+    }
+
+    /// Whether every wanted topic is known with all its leaders.
+    fn is_complete(&self) -> bool {
+        let topics = &self.cluster.topics;
+        let led = |topic: &TopicView| topic.partitions.iter().all(|p| p.leader.is_some());
+        // If all topics were requested, a missing one does not exist.
+        let known = |name: &String| match topics.get(name) {
+            Some(topic) => topic.error == 0 && led(topic),
+            None => self.wants_all,
+        };
+        self.wanted_ids.is_empty() && self.wanted.iter().all(known)
+    }
+
+    fn refresh_failed(&mut self, now: Time) {
+        self.refresh.in_flight = false;
+        self.refresh.due = Some(now.plus_ms(backoff_ms(self.refresh.failures)));
+        self.refresh.failures = self.refresh.failures.saturating_add(1);
+    }
+}
+
+impl PooledConnection {
+    /// The time at which connecting, or the oldest in-flight request, times out.
+    fn deadline(&self, timeout_ms: i64) -> Option<Time> {
+        if self.state != PooledConnectionState::Ready {
+            return Some(self.since.plus_ms(timeout_ms));
+        }
+        self.in_flight.front().map(|request| request.deadline)
+    }
+}
+
+fn backoff_ms(failures: u32) -> i64 {
+    (INITIAL_BACKOFF_MS << failures.min(10)).min(MAX_BACKOFF_MS)
+}

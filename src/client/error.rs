@@ -1,0 +1,148 @@
+//! The error type of the clients.
+
+use klar_inspect::Failure;
+use klar_wire::ErrorCode;
+use thiserror::Error;
+
+/// Why a request finally failed, after any retries.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum ClientError {
+    /// The broker responded with an error.
+    #[error("{}", broker_error_text(*.code, .message))]
+    Broker { code: i16, message: Option<String> },
+    /// No final response arrived in time.
+    #[error("no answer after {waited_ms} ms: {last}")]
+    TimedOut { waited_ms: i64, last: String },
+    /// The broker does not speak the API, or no version of it that klar does.
+    #[error("the broker does not answer {api} in any version klar speaks")]
+    Unsupported { api: &'static str },
+    /// No offset is committed, and `auto.offset.reset` is `none`.
+    #[error("no offset is committed, and auto.offset.reset is none")]
+    NoOffset,
+    /// The record's transaction was aborted.
+    #[error("its transaction was aborted")]
+    Aborted,
+    /// Settings that contradict each other.
+    #[error("{0}")]
+    Settings(&'static str),
+    /// The response could not be decoded, or the request could not be encoded.
+    #[error("{0}")]
+    Malformed(String),
+}
+
+/// Names one of Kafka's errors as a [`Failure`] does: `TOPIC_ALREADY_EXISTS (36)`.
+pub fn failure_name(error: ErrorCode) -> String {
+    format!("{} ({})", error.name(), error.code())
+}
+
+fn broker_error_text(code: i16, message: &Option<String>) -> String {
+    match (message, ErrorCode::from_code(code)) {
+        (Some(message), _) => message.clone(),
+        (None, Some(error)) => error.message().to_owned(),
+        (None, None) => format!("error {code}"),
+    }
+}
+
+impl ClientError {
+    /// An error from a broker's response.
+    pub fn broker(code: i16, message: Option<String>) -> ClientError {
+        ClientError::Broker { code, message }
+    }
+
+    /// A timeout. `last` is the last error seen, or empty if no broker responded at all.
+    pub(super) fn timed_out(waited_ms: i64, last: &str) -> ClientError {
+        let last = match last {
+            "" => "the broker was not reached",
+            error => error,
+        };
+        let last = last.to_owned();
+        ClientError::TimedOut { waited_ms, last }
+    }
+
+    /// Short name: Kafka's error name with its code, or klar's own.
+    pub fn name(&self) -> String {
+        match self {
+            ClientError::Broker { code, .. } => match ErrorCode::from_code(*code) {
+                Some(error) => failure_name(error),
+                None => format!("error {code}"),
+            },
+            ClientError::TimedOut { .. } => "timed out".to_owned(),
+            ClientError::Unsupported { .. } => "not supported by the broker".to_owned(),
+            ClientError::NoOffset => "no committed offset".to_owned(),
+            ClientError::Aborted => "transaction aborted".to_owned(),
+            ClientError::Settings(_) => "contradicting settings".to_owned(),
+            ClientError::Malformed(_) => "unreadable answer".to_owned(),
+        }
+    }
+
+    /// Advice for the user.
+    pub fn what_to_do(&self) -> String {
+        use ErrorCode as E;
+        let code = match self {
+            ClientError::Broker { code, .. } => ErrorCode::from_code(*code),
+            ClientError::TimedOut { last, .. } if last == E::OutOfOrderSequenceNumber.name() => {
+                return "The leader has lost earlier records of this producer, as after a power loss. These may be stored or \
+                        not; later ones are sent with a new producer id."
+                    .to_owned();
+            }
+            ClientError::TimedOut { .. } => {
+                return "Check that the broker runs and its advertised address can be reached."
+                    .to_owned();
+            }
+            ClientError::NoOffset => {
+                return "Seek, or choose earliest or latest for auto.offset.reset.".to_owned();
+            }
+            ClientError::Aborted => return "Send it again in another transaction.".to_owned(),
+            ClientError::Settings(_) => return "Change one of the settings.".to_owned(),
+            _ => None,
+        };
+        match code {
+            Some(E::TopicAlreadyExists) => "Choose another name, or delete the topic first.",
+            Some(E::UnknownTopicOrPartition) => "Create the topic first, or check its name.",
+            Some(E::InvalidTopicException) => {
+                "Choose another name: letters, digits, '.', '_' and '-', at most 249 of them."
+            }
+            Some(E::InvalidPartitions) => {
+                "Choose at least 1 partition, and more than the topic has now."
+            }
+            Some(E::InvalidReplicationFactor) => {
+                "Choose a replication factor no larger than the number of brokers."
+            }
+            Some(E::InvalidConfig) => "Correct the configuration named above.",
+            Some(E::MessageTooLarge) => {
+                "Send less at once, or raise max.message.bytes of the topic."
+            }
+            Some(E::InvalidRecord) => "Correct the record; a compacted topic needs a key.",
+            Some(E::InvalidTimestamp) => {
+                "Correct the timestamp, or raise message.timestamp.after.max.ms or message.timestamp.before.max.ms of the topic."
+            }
+            Some(E::ProducerFenced | E::InvalidProducerEpoch) => {
+                "Start a new producer. Another one with the same transactional.id took over, somebody aborted the \
+                 transaction, or it was open for longer than transaction.timeout.ms."
+            }
+            Some(E::InvalidTxnState) => {
+                "Start a new producer. The transaction has ended, probably because it was open for longer than \
+                 transaction.timeout.ms."
+            }
+            Some(E::InvalidTransactionTimeout) => {
+                "Choose a shorter transaction timeout, or raise transaction.max.timeout.ms of the brokers."
+            }
+            Some(E::TopicAuthorizationFailed | E::GroupAuthorizationFailed | E::ClusterAuthorizationFailed) => {
+                "Ask the cluster's administrator for this permission."
+            }
+            Some(E::KafkaStorageError) => "Free space on the disk; the broker resumes by itself.",
+            Some(code) if code.retriable() => "Try again in a moment.",
+            _ => "See the broker's log for the cause.",
+        }
+        .to_owned()
+    }
+
+    /// Converts the error to the form that the window and `klar ctl` show.
+    pub fn to_failure(&self) -> Failure {
+        Failure {
+            name: self.name(),
+            what: self.to_string(),
+            what_to_do: self.what_to_do(),
+        }
+    }
+}

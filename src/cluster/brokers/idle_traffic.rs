@@ -1,0 +1,209 @@
+//! Distinguishes idle traffic between brokers from changes that are worth showing.
+//!
+//! Followers fetch and brokers send heartbeats all the time. Each such request changes the snapshot of the receiving
+//! broker, but not in a way that a user watches, so it does not count as a change.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use klar_base::ids::{BrokerId, ConnectionId};
+use klar_broker::BrokerStateSnapshot;
+use klar_inspect::{
+    ClusterTotals, ConnectionSnapshot, IdleRequestCount, InFlightRequest, PartitionSnapshot,
+    QuorumSnapshot, ReplicaSnapshot, Requester, TopicSnapshot,
+};
+
+/// Counts, per connection, the requests that one broker received from other brokers while nothing else changed.
+#[derive(Debug, Default)]
+pub struct IdleTraffic {
+    polls: BTreeMap<ConnectionId, u64>,
+}
+
+impl IdleTraffic {
+    /// Counts the requests between two snapshots of a broker.
+    pub fn count(
+        &mut self,
+        before: &BrokerStateSnapshot,
+        after: &BrokerStateSnapshot,
+        changed: bool,
+    ) {
+        let open: BTreeMap<ConnectionId, u64> = peer_requests_between(before, after).collect();
+        self.polls.retain(|id, _| open.contains_key(id));
+        if !changed {
+            for (id, requests) in open {
+                *self.polls.entry(id).or_default() += requests;
+            }
+        }
+    }
+
+    /// Returns the counts in the form of the cluster snapshot.
+    pub fn polls(&self, broker: BrokerId) -> impl Iterator<Item = IdleRequestCount> {
+        let polls = self.polls.iter().filter(|(_, requests)| **requests > 0);
+        polls.map(move |(connection, requests)| IdleRequestCount {
+            broker,
+            connection: *connection,
+            requests: *requests,
+        })
+    }
+}
+
+/// Counts the requests from other brokers between two snapshots of a broker.
+pub fn count_peer_requests(
+    before: Option<&BrokerStateSnapshot>,
+    after: &BrokerStateSnapshot,
+) -> u64 {
+    let empty = Arc::default();
+    let earlier = before.map_or(&empty, |before| &before.connections);
+    let since = new_requests_by_peer(earlier, &after.connections);
+    since.map(|(_, requests)| requests).sum()
+}
+
+fn peer_requests_between(
+    before: &BrokerStateSnapshot,
+    after: &BrokerStateSnapshot,
+) -> impl Iterator<Item = (ConnectionId, u64)> {
+    new_requests_by_peer(&before.connections, &after.connections)
+}
+
+/// Returns the number of new requests on each connection from another broker.
+fn new_requests_by_peer(
+    before: &[ConnectionSnapshot],
+    after: &[ConnectionSnapshot],
+) -> impl Iterator<Item = (ConnectionId, u64)> {
+    let peers = after
+        .iter()
+        .filter(|connection| is_peer_connection(connection));
+    peers.map(|now| {
+        // Connection ids start over when a broker restarts, so the connect time must match too.
+        let mut same = before
+            .iter()
+            .filter(|c| (c.id, c.since) == (now.id, now.since));
+        let previous = same.next().map_or(0, |before| before.requests);
+        (now.id, now.requests.saturating_sub(previous))
+    })
+}
+
+/// Whether `after` differs from `before` in more than idle traffic. In-flight requests between two brokers count only
+/// if `is_watched` returns true for the pair.
+pub fn has_visible_change(
+    before: &BrokerStateSnapshot,
+    after: &BrokerStateSnapshot,
+    is_watched: impl Fn(BrokerId, BrokerId) -> bool,
+) -> bool {
+    let same = (&before.cluster_id, before.broker_epoch, &before.broker)
+        == (&after.cluster_id, after.broker_epoch, &after.broker)
+        && without_request_counts(before.totals) == without_request_counts(after.totals)
+        && before.closed_connections == after.closed_connections
+        && before.loading == after.loading
+        && same_connections(&before.connections, &after.connections)
+        && visible_in_flight(before, &is_watched).eq(visible_in_flight(after, &is_watched))
+        && same_quorum(&before.quorum, &after.quorum)
+        && before.registrations == after.registrations
+        && same_topics(&before.topics, &after.topics)
+        && same_contents(before, after);
+    !same
+}
+
+fn without_request_counts(totals: ClusterTotals) -> ClusterTotals {
+    ClusterTotals {
+        requests: 0,
+        between_brokers: 0,
+        ..totals
+    }
+}
+
+/// Compares the records and segments that the window has open. Unchanged contents are usually the same allocation.
+fn same_contents(before: &BrokerStateSnapshot, after: &BrokerStateSnapshot) -> bool {
+    let mut lanes = before.lanes.iter().zip(&after.lanes);
+    before.lanes.len() == after.lanes.len()
+        && lanes.all(|(a, b)| Arc::ptr_eq(a, b) || a == b)
+        && before.record == after.record
+        && before.segment == after.segment
+}
+
+/// Whether a connection comes from another broker: its client id is `broker-N` and, unlike a client library, it reports
+/// no software name.
+fn is_peer_connection(connection: &ConnectionSnapshot) -> bool {
+    let named = connection.client_id.strip_prefix("broker-");
+    let numbered = named.is_some_and(|number| number.parse::<i32>().is_ok());
+    numbered && connection.software.is_empty() && !connection.own
+}
+
+/// Whether single requests on this connection are ignored: it comes from another broker, or from one of klar's own
+/// clients that only reads.
+fn is_background_connection(connection: &ConnectionSnapshot) -> bool {
+    is_peer_connection(connection) || connection.own && !connection.last_api.starts_with("Produce")
+}
+
+fn same_connections(before: &[ConnectionSnapshot], after: &[ConnectionSnapshot]) -> bool {
+    let same = |(a, b): (&ConnectionSnapshot, &ConnectionSnapshot)| {
+        let is_background = is_background_connection(a) && is_background_connection(b);
+        let facts = |c: &ConnectionSnapshot| (c.id, c.since, c.errors);
+        let names =
+            facts(a) == facts(b) && (&a.client_id, &a.software) == (&b.client_id, &b.software);
+        a == b || is_background && names && a.own == b.own
+    };
+    before.len() == after.len() && before.iter().zip(after).all(same)
+}
+
+/// Returns the in-flight requests that are worth showing.
+fn visible_in_flight<'a>(
+    snapshot: &'a BrokerStateSnapshot,
+    is_watched: &'a impl Fn(BrokerId, BrokerId) -> bool,
+) -> impl Iterator<Item = &'a InFlightRequest> {
+    let is_background_id = |id: ConnectionId| {
+        let mut connections = snapshot.connections.iter();
+        connections.any(|connection| connection.id == id && is_background_connection(connection))
+    };
+    snapshot
+        .in_flight
+        .iter()
+        .filter(move |request| match request.from {
+            Requester::Broker(from) => is_watched(from, request.to),
+            Requester::Client(id) => !is_background_id(id),
+        })
+}
+
+/// Compares quorums, ignoring the time since each replica fetched.
+fn same_quorum(before: &QuorumSnapshot, after: &QuorumSnapshot) -> bool {
+    let without_timers = |quorum: &QuorumSnapshot| {
+        let mut quorum = quorum.clone();
+        for replica in &mut quorum.replicas {
+            (replica.fetched_ms, replica.caught_up_ms) = (None, None);
+        }
+        quorum
+    };
+    before == after || without_timers(before) == without_timers(after)
+}
+
+/// Compares topics, ignoring fields that change only because time passes. Unchanged topics are the same allocation.
+fn same_topics(before: &[Arc<TopicSnapshot>], after: &[Arc<TopicSnapshot>]) -> bool {
+    let same = |(a, b): (&Arc<TopicSnapshot>, &Arc<TopicSnapshot>)| {
+        let facts = |t: &TopicSnapshot| (t.id, t.internal, t.replication_factor);
+        Arc::ptr_eq(a, b)
+            || facts(a) == facts(b)
+                && (&a.name, &a.configs) == (&b.name, &b.configs)
+                && a.partitions.len() == b.partitions.len()
+                && a.partitions.iter().zip(&b.partitions).all(same_partition)
+    };
+    before.len() == after.len() && before.iter().zip(after).all(same)
+}
+
+fn same_partition((a, b): (&PartitionSnapshot, &PartitionSnapshot)) -> bool {
+    let without_timers = |partition: &PartitionSnapshot| {
+        let mut partition = partition.clone();
+        partition.replicas.iter_mut().for_each(clear_timers);
+        partition
+    };
+    a == b || without_timers(a) == without_timers(b)
+}
+
+/// Reduces a replica's timers to whether it lags and whether it is about to leave the ISR. The window runs the
+/// countdown itself.
+fn clear_timers(replica: &mut ReplicaSnapshot) {
+    replica.caught_up_ms = replica.caught_up_ms.map(|ms| ms.min(1));
+    replica.leaves_isr_ms = replica.leaves_isr_ms.map(|_| 0);
+}
+
+#[cfg(test)]
+mod tests;

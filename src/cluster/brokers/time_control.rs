@@ -1,0 +1,417 @@
+//! Slows, pauses and steps the cluster's time, and holds messages between brokers until a step releases them.
+//!
+//! It owns the time scale that all clocks follow and the hold policy for the brokers' messages.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use klar_base::ids::BrokerId;
+use klar_inspect::{EventKind, Failure, HeldMessage, MAX_SLOWDOWN, PaceSnapshot};
+use klar_runtime::{ClusterClock, HoldPolicy, TimeScale};
+use tokio::sync::watch;
+
+/// The latency of a message between brokers while time is slowed, in cluster time. It is typical of a network within
+/// one building. At full speed only the loopback latency applies.
+const TRANSIT_US: u64 = 500;
+/// The slowdown while a step waits for a message, whatever slowdown is configured. It is fast enough for a long poll to
+/// end soon, and slow enough to pause again shortly after a message is sent.
+const SEARCH_SLOWDOWN: u32 = 4;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TimeCommand {
+    Slow(u32),
+    Pause,
+    Resume,
+    Step,
+    FreezeReplication,
+    ThawReplication,
+}
+
+/// The result of a time command.
+#[derive(Debug, PartialEq, Eq)]
+pub struct TimeChange {
+    pub message: String,
+    /// The event to emit, and the broker it is attributed to, if any.
+    pub event: Option<(Option<BrokerId>, EventKind)>,
+}
+
+#[derive(Debug)]
+pub struct TimeControl {
+    time_scale: watch::Sender<TimeScale>,
+    clock: ClusterClock,
+    slowdown: u32,
+    paused: bool,
+    /// A step is in progress: time runs until a broker sends a message, which is then released.
+    searching: bool,
+    replication_frozen: bool,
+    /// The held messages in arrival order: at most one per peer connection and direction.
+    held: VecDeque<HeldTicket>,
+    released_tickets: BTreeMap<BrokerId, u64>,
+}
+
+/// A message held at the broker that is to send the request or receive the response.
+#[derive(Debug)]
+struct HeldTicket {
+    broker: BrokerId,
+    ticket: u64,
+    message: HeldMessage,
+}
+
+impl TimeControl {
+    /// Starts in real time.
+    pub fn new() -> TimeControl {
+        let (time_scale, receiver) = watch::channel(TimeScale::real_time());
+        TimeControl {
+            time_scale,
+            clock: ClusterClock::following(receiver),
+            slowdown: 1,
+            paused: false,
+            searching: false,
+            replication_frozen: false,
+            held: VecDeque::new(),
+            released_tickets: BTreeMap::new(),
+        }
+    }
+
+    /// Subscribes to the time scale that all clocks of the cluster follow.
+    pub fn subscribe(&self) -> watch::Receiver<TimeScale> {
+        self.time_scale.subscribe()
+    }
+
+    /// Returns the hold policy for messages between brokers.
+    pub fn hold_policy(&self) -> HoldPolicy {
+        HoldPolicy {
+            transit_us: if self.slowdown == 1 { 0 } else { TRANSIT_US },
+            hold_all: self.paused,
+            hold_replication: self.replication_frozen,
+            released: self.released_tickets.clone(),
+        }
+    }
+
+    /// Whether time is neither slowed nor paused, and replication is not frozen.
+    pub fn is_real_time(&self) -> bool {
+        self.slowdown == 1 && !self.paused && !self.replication_frozen
+    }
+
+    pub fn snapshot(&self) -> PaceSnapshot {
+        PaceSnapshot {
+            slowdown: self.slowdown,
+            paused: self.paused,
+            searching: self.searching,
+            replication_frozen: self.replication_frozen,
+            behind_ms: u64::try_from(self.clock.behind_us() / 1_000).unwrap_or(0),
+            held: self.held.iter().map(|held| held.message.clone()).collect(),
+        }
+    }
+
+    /// Executes a command. No message is released at a broker for which `is_paused` returns true.
+    ///
+    /// # Errors
+    /// The command does not apply in the current state.
+    pub fn run(
+        &mut self,
+        command: TimeCommand,
+        is_paused: impl Fn(BrokerId) -> bool,
+        cause: &str,
+    ) -> Result<TimeChange, Failure> {
+        let cause = cause.to_owned();
+        match command {
+            TimeCommand::Slow(times) => self.slow(times, cause),
+            TimeCommand::Pause if self.paused && !self.searching => {
+                Err(time_failure("ALREADY_PAUSED", "time stands still already"))
+            }
+            TimeCommand::Pause => {
+                self.paused = true;
+                self.searching = false;
+                self.publish_time_scale();
+                let sentence = "Time stands still for the brokers and klar's own clients.";
+                Ok(TimeChange::with_event(
+                    sentence,
+                    EventKind::TimePaused { cause },
+                ))
+            }
+            TimeCommand::Resume if !self.paused => {
+                Err(time_failure("NOT_PAUSED", "time does not stand still"))
+            }
+            TimeCommand::Resume => {
+                self.paused = false;
+                self.searching = false;
+                self.publish_time_scale();
+                Ok(TimeChange::with_event(
+                    "Time goes on.",
+                    EventKind::TimeResumed { cause },
+                ))
+            }
+            TimeCommand::Step => self.step(is_paused),
+            TimeCommand::FreezeReplication if self.replication_frozen => Err(time_failure(
+                "ALREADY_FROZEN",
+                "replication is frozen already",
+            )),
+            TimeCommand::FreezeReplication => {
+                self.replication_frozen = true;
+                let sentence = "Replication is frozen: followers get nothing until it goes on.";
+                Ok(TimeChange::with_event(
+                    sentence,
+                    EventKind::ReplicationFrozen { cause },
+                ))
+            }
+            TimeCommand::ThawReplication if !self.replication_frozen => {
+                Err(time_failure("NOT_FROZEN", "replication is not frozen"))
+            }
+            TimeCommand::ThawReplication => {
+                self.replication_frozen = false;
+                Ok(TimeChange::with_event(
+                    "Replication goes on.",
+                    EventKind::ReplicationThawed { cause },
+                ))
+            }
+        }
+    }
+
+    /// Records a newly held message. If a step is waiting for one, it is released immediately.
+    pub fn on_held(
+        &mut self,
+        broker: BrokerId,
+        ticket: u64,
+        message: HeldMessage,
+    ) -> Option<TimeChange> {
+        self.held.push_back(HeldTicket {
+            broker,
+            ticket,
+            message,
+        });
+        if !std::mem::take(&mut self.searching) {
+            return None;
+        }
+        self.publish_time_scale();
+        self.release_oldest(|_| false)
+    }
+
+    /// Records that a message is no longer held.
+    pub fn on_released(&mut self, at: BrokerId, ticket: u64) {
+        self.held
+            .retain(|held| (held.broker, held.ticket) != (at, ticket));
+    }
+
+    /// Clears a broker's tickets, because their numbering starts over when it restarts.
+    pub fn reset_broker(&mut self, broker: BrokerId) {
+        self.held.retain(|held| held.broker != broker);
+        self.released_tickets.remove(&broker);
+    }
+
+    fn slow(&mut self, times: u32, cause: String) -> Result<TimeChange, Failure> {
+        if !(1..=MAX_SLOWDOWN).contains(&times) {
+            let what = format!("a second cannot take {times} s, only 1 to {MAX_SLOWDOWN}");
+            return Err(time_failure("SPEED_OUT_OF_RANGE", &what));
+        }
+        self.slowdown = times;
+        self.publish_time_scale();
+        let sentence = match times {
+            _ if self.paused => format!("Once time goes on, a second takes {times} s."),
+            1 => "Time passes as it does outside.".to_owned(),
+            _ => format!("A second of the cluster takes {times} s."),
+        };
+        Ok(TimeChange::with_event(
+            &sentence,
+            EventKind::TimeSlowed { times, cause },
+        ))
+    }
+
+    fn step(&mut self, is_paused: impl Fn(BrokerId) -> bool) -> Result<TimeChange, Failure> {
+        if !self.paused && !self.replication_frozen {
+            let what = "time passes, so there is nothing to step through";
+            return Err(time_failure("NOT_PAUSED", what));
+        }
+        if let Some(stepped) = self.release_oldest(is_paused) {
+            return Ok(stepped);
+        }
+        if !self.paused {
+            return Err(time_failure(
+                "NOTHING_WAITS",
+                "no follower asks for anything",
+            ));
+        }
+        self.searching = true;
+        self.publish_time_scale();
+        let sentence = "No message is under way: time goes on until a broker sends one.";
+        Ok(TimeChange {
+            message: sentence.to_owned(),
+            event: None,
+        })
+    }
+
+    fn release_oldest(&mut self, is_paused: impl Fn(BrokerId) -> bool) -> Option<TimeChange> {
+        let oldest = self.held.iter().position(|held| !is_paused(held.broker))?;
+        let HeldTicket {
+            broker,
+            ticket,
+            message,
+        } = self.held.remove(oldest)?;
+        self.released_tickets.insert(broker, ticket);
+        let sentence = format!("{}.", message.describe());
+        let HeldMessage {
+            from,
+            to,
+            api,
+            answer,
+        } = message;
+        let kind = EventKind::MessageStepped { to, api, answer };
+        Some(TimeChange {
+            message: sentence,
+            event: Some((Some(from), kind)),
+        })
+    }
+
+    /// Publishes the current speed to all clocks.
+    fn publish_time_scale(&mut self) {
+        let pace = match (self.paused, self.searching) {
+            (false, _) => klar_runtime::ClockSpeed::Slowed(self.slowdown),
+            (true, true) => klar_runtime::ClockSpeed::Slowed(SEARCH_SLOWDOWN),
+            (true, false) => klar_runtime::ClockSpeed::Paused,
+        };
+        self.time_scale.send_replace(self.clock.with_speed(pace));
+    }
+}
+
+impl TimeChange {
+    fn with_event(sentence: &str, kind: EventKind) -> TimeChange {
+        TimeChange {
+            message: sentence.to_owned(),
+            event: Some((None, kind)),
+        }
+    }
+}
+
+fn time_failure(name: &str, what: &str) -> Failure {
+    Failure {
+        name: name.to_owned(),
+        what: what.to_owned(),
+        what_to_do: "`klar ctl snapshot` says under `pace` how time passes.".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CAUSE: &str = "a test";
+
+    fn none_paused(_: BrokerId) -> bool {
+        false
+    }
+
+    fn fetch(from: i32, to: i32, answer: bool) -> HeldMessage {
+        HeldMessage {
+            from: BrokerId(from),
+            to: BrokerId(to),
+            api: "Fetch v18".into(),
+            answer,
+        }
+    }
+
+    #[test]
+    fn step_releases_only_the_oldest_message() {
+        let mut pace = TimeControl::new();
+        assert!(
+            pace.run(TimeCommand::Step, none_paused, CAUSE).is_err(),
+            "time passes"
+        );
+        pace.run(TimeCommand::Pause, none_paused, CAUSE).unwrap();
+        assert!(pace.hold_policy().hold_all);
+        assert_eq!(pace.on_held(BrokerId(2), 1, fetch(2, 1, false)), None);
+        pace.on_held(BrokerId(3), 1, fetch(3, 1, false));
+        pace.on_held(BrokerId(2), 2, fetch(2, 3, false));
+        let stepped = pace.run(TimeCommand::Step, none_paused, CAUSE).unwrap();
+        assert_eq!(stepped.message, "Fetch v18 from broker 2 to broker 1.");
+        assert_eq!(pace.hold_policy().released, [(BrokerId(2), 1)].into());
+        pace.on_released(BrokerId(2), 1);
+        assert_eq!(
+            pace.snapshot().held,
+            [fetch(3, 1, false), fetch(2, 3, false)]
+        );
+        pace.reset_broker(BrokerId(3));
+        pace.run(TimeCommand::Step, none_paused, CAUSE).unwrap();
+        assert_eq!(pace.hold_policy().released, [(BrokerId(2), 2)].into());
+    }
+
+    #[test]
+    fn step_without_a_held_message_runs_until_one_is_sent() {
+        let mut pace = TimeControl::new();
+        pace.run(TimeCommand::Pause, none_paused, CAUSE).unwrap();
+        let stood = pace.clock.now();
+        let stepped = pace.run(TimeCommand::Step, none_paused, CAUSE).unwrap();
+        assert_eq!(stepped.event, None);
+        assert!(
+            pace.clock.instant_of(stood.plus_ms(1_000)).is_some(),
+            "timers run"
+        );
+        let let_through = pace.on_held(BrokerId(1), 7, fetch(1, 2, true)).unwrap();
+        assert_eq!(
+            let_through.message,
+            "The answer to Fetch v18 from broker 1 to broker 2."
+        );
+        assert_eq!(pace.hold_policy().released, [(BrokerId(1), 7)].into());
+        let is_paused = pace.clock.now();
+        assert!(pace.clock.instant_of(is_paused.plus_ms(1)).is_none());
+        assert_eq!(pace.on_held(BrokerId(1), 8, fetch(1, 2, true)), None);
+    }
+
+    #[test]
+    fn waiting_step_is_reported_and_cancelled_by_a_pause() {
+        let mut pace = TimeControl::new();
+        pace.run(TimeCommand::Pause, none_paused, CAUSE).unwrap();
+        pace.run(TimeCommand::Step, none_paused, CAUSE).unwrap();
+        assert!(pace.snapshot().searching);
+        pace.run(TimeCommand::Pause, none_paused, CAUSE).unwrap();
+        assert!(!pace.snapshot().searching && pace.snapshot().paused);
+        let is_paused = pace.clock.now();
+        assert!(pace.clock.instant_of(is_paused.plus_ms(1)).is_none());
+    }
+
+    #[test]
+    fn no_message_is_released_at_a_paused_broker() {
+        let mut pace = TimeControl::new();
+        pace.run(TimeCommand::Pause, none_paused, CAUSE).unwrap();
+        pace.on_held(BrokerId(2), 1, fetch(2, 1, false));
+        pace.on_held(BrokerId(3), 1, fetch(3, 1, false));
+        let is_paused = |id| id == BrokerId(2);
+        let stepped = pace.run(TimeCommand::Step, is_paused, CAUSE).unwrap();
+        assert_eq!(stepped.message, "Fetch v18 from broker 3 to broker 1.");
+        assert_eq!(pace.snapshot().held, [fetch(2, 1, false)]);
+    }
+
+    #[test]
+    fn a_frozen_replication_can_be_stepped_through_while_time_passes() {
+        let mut pace = TimeControl::new();
+        pace.run(TimeCommand::FreezeReplication, none_paused, CAUSE)
+            .unwrap();
+        assert!(
+            pace.run(TimeCommand::FreezeReplication, none_paused, CAUSE)
+                .is_err()
+        );
+        assert!(
+            pace.run(TimeCommand::Step, none_paused, CAUSE).is_err(),
+            "nothing waits"
+        );
+        pace.on_held(BrokerId(2), 1, fetch(2, 1, false));
+        assert!(pace.run(TimeCommand::Step, none_paused, CAUSE).is_ok());
+        pace.run(TimeCommand::ThawReplication, none_paused, CAUSE)
+            .unwrap();
+        assert!(pace.snapshot().is_real());
+    }
+
+    #[test]
+    fn out_of_range_slowdown_is_rejected() {
+        for times in [0, MAX_SLOWDOWN + 1] {
+            let failure = TimeControl::new()
+                .run(TimeCommand::Slow(times), none_paused, CAUSE)
+                .unwrap_err();
+            assert_eq!(failure.name, "SPEED_OUT_OF_RANGE");
+        }
+        let mut pace = TimeControl::new();
+        pace.run(TimeCommand::Slow(MAX_SLOWDOWN), none_paused, CAUSE)
+            .unwrap();
+        assert_eq!(pace.hold_policy().transit_us, TRANSIT_US);
+        pace.run(TimeCommand::Slow(1), none_paused, CAUSE).unwrap();
+        assert_eq!(pace.hold_policy(), HoldPolicy::default());
+    }
+}

@@ -1,0 +1,297 @@
+//! The TCP connections of klar's own clients: executes the actions of the clients' state machines, and reports
+//! connection events.
+//!
+//! Frames arrive in order. A reader waits while the cluster's event loop is busy, so nothing piles up. The clients
+//! interpret the bytes.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+use bytes::{Bytes, BytesMut};
+use klar_access::{ClusterAccess, DialError, dial_error};
+use klar_client::{BrokerAddress, ClientAction, ClientConfig, LinkId};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufWriter};
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::sync::mpsc;
+use tokio::task::{AbortHandle, spawn_local};
+
+/// Identifies one of klar's own clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum OwnClientId {
+    Admin,
+    /// Changes the offsets of consumer groups.
+    Groups,
+    /// Looks up offsets by timestamp.
+    Offsets,
+    /// Aborts other producers' transactions.
+    Transactions,
+    Browse(u64),
+    /// Sends records one by one.
+    Single(u64),
+    /// A producer that follows a plan.
+    Producer(u64),
+    /// A group member or a standalone consumer.
+    Consumer(u64),
+    /// Polls a remote cluster for its snapshot.
+    Survey,
+}
+
+/// What happened on a connection.
+#[derive(Debug)]
+pub enum LinkEvent {
+    Connected,
+    Frame(Bytes),
+    Disconnected {
+        reason: String,
+        /// The cause, if connecting to a remote cluster failed.
+        access_error: Option<DialError>,
+    },
+}
+
+/// An event, with the client and connection that it belongs to.
+pub type ConnectionEvent = (OwnClientId, LinkId, LinkEvent);
+
+pub const EVENT_QUEUE_CAPACITY: usize = 256;
+const MAX_RESPONSE_BYTES: usize = 256 * 1024 * 1024;
+/// The buffer space reserved for a response before its bytes arrive.
+const INITIAL_BUFFER_BYTES: usize = 64 * 1024;
+
+/// All open connections.
+pub struct ClientConnections {
+    open: BTreeMap<(OwnClientId, LinkId), ConnectionTask>,
+    events: mpsc::Sender<ConnectionEvent>,
+    /// For each broker's port, the channel that announces klar's own connections before they are opened.
+    own_connection_senders: BTreeMap<u16, mpsc::Sender<SocketAddr>>,
+    /// The connection settings of a remote cluster; `None` for klar's own.
+    access: Option<ClusterAccess>,
+}
+
+/// One connection's task; dropping it closes the connection.
+struct ConnectionTask {
+    outgoing: mpsc::UnboundedSender<Vec<Bytes>>,
+    task: AbortHandle,
+}
+
+impl Drop for ConnectionTask {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl ClientConnections {
+    pub fn new(
+        events: mpsc::Sender<ConnectionEvent>,
+        access: Option<ClusterAccess>,
+    ) -> ClientConnections {
+        ClientConnections {
+            open: BTreeMap::new(),
+            events,
+            own_connection_senders: BTreeMap::new(),
+            access,
+        }
+    }
+
+    /// Another set of connections to the same remote cluster, reporting to the same queue.
+    pub fn sibling(&self) -> ClientConnections {
+        ClientConnections::new(self.events.clone(), self.access.clone())
+    }
+
+    /// Registers the channel that announces klar's own connections to the broker on `port`.
+    pub fn register_broker(&mut self, port: u16, own: mpsc::Sender<SocketAddr>) {
+        self.own_connection_senders.insert(port, own);
+    }
+
+    /// Executes an action of a client's state machine.
+    pub fn execute(&mut self, client: OwnClientId, action: ClientAction) {
+        match action {
+            ClientAction::Connect { link, to } => self.connect(client, link, to),
+            ClientAction::Send { link, parts } => {
+                if let Some(connection) = self.open.get(&(client, link)) {
+                    // A closed connection is reported by an event.
+                    let _ = connection.outgoing.send(parts);
+                }
+            }
+            ClientAction::Close { link } => {
+                self.open.remove(&(client, link));
+            }
+        }
+    }
+
+    /// Closes all connections of a client.
+    pub fn close_client(&mut self, client: OwnClientId) {
+        self.open.retain(|(owner, _), _| *owner != client);
+    }
+
+    /// Returns false if the event's connection was closed in the meantime. A disconnect event removes the connection.
+    pub fn accept_event(&mut self, incoming: &ConnectionEvent) -> bool {
+        let (client, link, event) = incoming;
+        match event {
+            LinkEvent::Disconnected { .. } => self.open.remove(&(*client, *link)).is_some(),
+            _ => self.open.contains_key(&(*client, *link)),
+        }
+    }
+
+    fn connect(&mut self, client: OwnClientId, link: LinkId, to: BrokerAddress) {
+        // The queue can be unbounded, because a client has few requests in flight at a time.
+        let (outgoing, queue) = mpsc::unbounded_channel();
+        let events = self.events.clone();
+        let own = self.own_connection_senders.get(&to.port).cloned();
+        let access = self.access.clone();
+        let task = spawn_local(async move {
+            let report = async |event| {
+                // The receiver is closed when the program exits.
+                let _ = events.send((client, link, event)).await;
+            };
+            let session = async {
+                match access {
+                    Some(access) => run_connection(access.dial(&to).await?, queue, &report).await,
+                    None => run_connection(dial(&to, own).await?, queue, &report).await,
+                }
+            };
+            let (reason, access_error) = match session.await {
+                Ok(()) => ("the broker closed the connection".to_owned(), None),
+                Err(error) => (error.to_string(), dial_error(&error).cloned()),
+            };
+            report(LinkEvent::Disconnected {
+                reason,
+                access_error,
+            })
+            .await;
+        });
+        let task = task.abort_handle();
+        self.open
+            .insert((client, link), ConnectionTask { outgoing, task });
+    }
+}
+
+/// Writes requests and reports responses until the connection ends.
+async fn run_connection(
+    stream: impl AsyncRead + AsyncWrite,
+    queue: mpsc::UnboundedReceiver<Vec<Bytes>>,
+    report: &impl AsyncFn(LinkEvent),
+) -> io::Result<()> {
+    report(LinkEvent::Connected).await;
+    let (mut reading, writing) = tokio::io::split(stream);
+    let read = async {
+        let mut buffer = BytesMut::new();
+        while let Some(frame) = read_frame(&mut reading, &mut buffer).await? {
+            report(LinkEvent::Frame(frame)).await;
+        }
+        Ok(())
+    };
+    tokio::select! {
+        ended = read => ended,
+        ended = write(writing, queue) => ended,
+    }
+}
+
+/// Connects to a local broker, after announcing the source address to it.
+async fn dial(to: &BrokerAddress, own: Option<mpsc::Sender<SocketAddr>>) -> io::Result<TcpStream> {
+    let host: IpAddr = to.host.parse().map_err(|_| {
+        io::Error::new(
+            io::ErrorKind::InvalidInput,
+            format!("{} is not an IP address", to.host),
+        )
+    })?;
+    let socket = match host {
+        IpAddr::V4(_) => TcpSocket::new_v4()?,
+        IpAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    // The broker runs on this machine, so its address is one of ours.
+    socket.bind(SocketAddr::new(host, 0))?;
+    if let Some(own) = own {
+        // If the broker misses the announcement, it shows this connection as an external one.
+        let _ = own.try_send(socket.local_addr()?);
+    }
+    let stream = socket.connect(SocketAddr::new(host, to.port)).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+async fn write(
+    stream: impl AsyncWrite + Unpin,
+    mut queue: mpsc::UnboundedReceiver<Vec<Bytes>>,
+) -> io::Result<()> {
+    // Small parts are written together; large ones bypass the buffer.
+    let mut stream = BufWriter::new(stream);
+    while let Some(parts) = queue.recv().await {
+        for part in parts {
+            stream.write_all(&part).await?;
+        }
+        stream.flush().await?;
+    }
+    Ok(())
+}
+
+/// Reads the next frame without its length prefix, or `None` at the end of the stream. `buffer` grows only with the
+/// bytes that arrive.
+///
+/// # Errors
+/// An I/O error, or `InvalidData` for an invalid response length.
+pub async fn read_frame(
+    stream: &mut (impl AsyncRead + Unpin),
+    buffer: &mut BytesMut,
+) -> io::Result<Option<Bytes>> {
+    loop {
+        if let Some(frame) = take_frame(buffer)? {
+            return Ok(Some(frame));
+        }
+        if buffer.capacity() == buffer.len() {
+            buffer.reserve(INITIAL_BUFFER_BYTES.max(buffer.len()));
+        }
+        if stream.read_buf(buffer).await? == 0 {
+            return Ok(None);
+        }
+    }
+}
+
+/// Takes a complete frame without its length prefix, if the buffer has one.
+fn take_frame(buffer: &mut BytesMut) -> io::Result<Option<Bytes>> {
+    let Some(prefix) = buffer.first_chunk::<4>() else {
+        return Ok(None);
+    };
+    let declared = i32::from_be_bytes(*prefix);
+    let length = usize::try_from(declared)
+        .ok()
+        .filter(|length| *length <= MAX_RESPONSE_BYTES)
+        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, describe_bad_prefix(*prefix)))?;
+    if buffer.len() < 4 + length {
+        return Ok(None);
+    }
+    let frame = buffer.split_to(4 + length).freeze().slice(4..);
+    Ok(Some(frame))
+}
+
+/// Describes the bytes that arrived instead of a valid length prefix.
+fn describe_bad_prefix(prefix: [u8; 4]) -> String {
+    match &prefix {
+        [0x15 | 0x16, 3, ..] => "it speaks TLS".to_owned(),
+        b"HTTP" => "it speaks HTTP".to_owned(),
+        b"SSH-" => "it speaks SSH".to_owned(),
+        _ => format!("an answer of {} bytes", i32::from_be_bytes(prefix)),
+    }
+}
+
+/// Returns the connection config for a client of these brokers.
+pub fn links_config(bootstrap: &[BrokerAddress], client_id: &str) -> ClientConfig {
+    ClientConfig {
+        bootstrap: bootstrap.to_vec(),
+        ..ClientConfig::new("", 0, client_id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_are_cut_where_their_lengths_say() {
+        let mut buffer = BytesMut::from(&[0, 0, 0, 2, 7, 8, 0, 0, 0][..]);
+        assert_eq!(take_frame(&mut buffer).unwrap().unwrap(), [7, 8][..]);
+        assert!(take_frame(&mut buffer).unwrap().is_none());
+        buffer.extend_from_slice(&[0]);
+        assert!(take_frame(&mut buffer).unwrap().unwrap().is_empty());
+        assert!(take_frame(&mut BytesMut::from(&[255, 0, 0, 0][..])).is_err());
+    }
+}

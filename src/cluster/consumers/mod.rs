@@ -1,0 +1,404 @@
+//! Manages klar's own consumers: group members and standalone consumers.
+//!
+//! Each has a separate client, so brokers see exactly what the user set up. A crashed consumer is dropped together with
+//! its connections, and its group detects that as it would for any other client.
+
+mod input;
+mod worker;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use klar_base::ids::Time;
+use klar_client::{BrokerAddress, ClientMachine};
+use klar_inspect::{
+    CommandId, CommandSuccess, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState,
+    Failure, IsolatedPlan, Isolation, MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS, one_line,
+};
+use worker::ConsumerWorker;
+
+use super::command_result::CommandResult;
+use super::connections::OwnClientId;
+use super::connections::links_config;
+
+/// All of klar's own consumers.
+pub struct ConsumerManager {
+    bootstrap: Vec<BrokerAddress>,
+    running: BTreeMap<u64, ConsumerWorker>,
+    finished: VecDeque<ConsumerSnapshot>,
+    last_id: u64,
+    pub results: Vec<CommandResult>,
+    closed_clients: Vec<OwnClientId>,
+}
+
+impl ConsumerManager {
+    pub fn new(bootstrap: Vec<BrokerAddress>) -> ConsumerManager {
+        ConsumerManager {
+            bootstrap,
+            running: BTreeMap::new(),
+            finished: VecDeque::new(),
+            last_id: 0,
+            results: Vec::new(),
+            closed_clients: Vec::new(),
+        }
+    }
+
+    /// Replaces the bootstrap brokers for new consumers.
+    pub fn set_bootstrap(&mut self, bootstrap: Vec<BrokerAddress>) {
+        self.bootstrap = bootstrap;
+    }
+
+    /// Starts `members` consumers with the same plan, either all or none, and returns their clients.
+    pub fn start(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        plan: ConsumerPlan,
+        members: u32,
+    ) -> Vec<OwnClientId> {
+        let plan = IsolatedPlan {
+            consumer: plan,
+            isolation: Isolation::default(),
+        };
+        self.start_isolated(now, id, &plan, members)
+    }
+
+    /// Like `start`, with an isolation level.
+    pub fn start_isolated(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        plan: &IsolatedPlan,
+        members: u32,
+    ) -> Vec<OwnClientId> {
+        match self.create_workers(now, plan, members) {
+            Ok(workers) => {
+                let consumers: Vec<u64> = workers.keys().copied().collect();
+                self.running.extend(workers);
+                let done = CommandSuccess {
+                    sentence: started_message(&plan.consumer, &consumers),
+                    consumers: consumers.clone(),
+                    ..CommandSuccess::default()
+                };
+                let result = Ok(done);
+                self.results.push(CommandResult { id, result });
+                consumers.into_iter().map(OwnClientId::Consumer).collect()
+            }
+            Err(failure) => {
+                self.results.push(CommandResult::failed(id, failure));
+                Vec::new()
+            }
+        }
+    }
+
+    fn create_workers(
+        &mut self,
+        now: Time,
+        IsolatedPlan {
+            consumer: plan,
+            isolation,
+        }: &IsolatedPlan,
+        members: u32,
+    ) -> Result<BTreeMap<u64, ConsumerWorker>, Failure> {
+        let free_slots = MAX_RUNNING_CONSUMERS.saturating_sub(self.running.len());
+        if members == 0 || members as usize > free_slots {
+            let running = self.running.len();
+            return Err(Failure {
+                name: "TOO_MANY_CONSUMERS".into(),
+                what: format!("{running} consumers run already, and {members} more were asked for"),
+                what_to_do: format!(
+                    "Start at least one, and no more than {MAX_RUNNING_CONSUMERS} in all."
+                ),
+            });
+        }
+        let mut workers = BTreeMap::new();
+        for n in 1..=members {
+            let plan = match members {
+                1 => plan.clone(),
+                _ => with_instance_suffix(plan, n),
+            };
+            let number = self.last_id + u64::from(n);
+            let links = links_config(&self.bootstrap, &format!("klar-consumer-{number}"));
+            let worker = ConsumerWorker::new(now, number, plan, *isolation, links)?;
+            workers.insert(number, worker);
+        }
+        self.last_id += u64::from(members);
+        Ok(workers)
+    }
+
+    pub fn pause(&mut self, now: Time, id: CommandId, consumer: u64) -> Option<OwnClientId> {
+        let worker = self.require_state(id, consumer, ConsumerState::Running)?;
+        worker.pause(now);
+        self.succeed(id, format!("Consumer {consumer} takes no records."));
+        Some(OwnClientId::Consumer(consumer))
+    }
+
+    pub fn resume(&mut self, now: Time, id: CommandId, consumer: u64) -> Option<OwnClientId> {
+        let worker = self.require_state(id, consumer, ConsumerState::Paused)?;
+        worker.resume(now);
+        self.succeed(id, format!("Consumer {consumer} goes on."));
+        Some(OwnClientId::Consumer(consumer))
+    }
+
+    /// Stops a consumer cleanly, so that it leaves its group.
+    pub fn stop(&mut self, now: Time, id: CommandId, consumer: u64) -> Option<OwnClientId> {
+        let Some(worker) = self.running.get_mut(&consumer) else {
+            self.results
+                .push(CommandResult::failed(id, no_such_consumer(consumer)));
+            return None;
+        };
+        if worker.state() != ConsumerState::Stopping {
+            worker.stop(now);
+        }
+        self.succeed(id, format!("Consumer {consumer} stops."));
+        Some(OwnClientId::Consumer(consumer))
+    }
+
+    /// Stops all consumers cleanly and returns their clients.
+    pub fn stop_all(&mut self, now: Time) -> Vec<OwnClientId> {
+        let mut clients = Vec::new();
+        for (number, worker) in &mut self.running {
+            if worker.state() != ConsumerState::Stopping {
+                worker.stop(now);
+            }
+            clients.push(OwnClientId::Consumer(*number));
+        }
+        clients
+    }
+
+    /// Whether any consumer is still stopping.
+    pub fn is_leaving(&self) -> bool {
+        let mut running = self.running.values();
+        running.any(|worker| worker.state() == ConsumerState::Stopping)
+    }
+
+    /// Drops a consumer immediately, without leaving its group.
+    pub fn crash(&mut self, now: Time, id: CommandId, consumer: u64) -> Option<OwnClientId> {
+        let Some(mut worker) = self.running.remove(&consumer) else {
+            self.results
+                .push(CommandResult::failed(id, no_such_consumer(consumer)));
+            return None;
+        };
+        worker.mark_crashed(now);
+        self.retire(&worker, consumer);
+        self.succeed(id, format!("Consumer {consumer} crashed."));
+        Some(OwnClientId::Consumer(consumer))
+    }
+
+    pub fn machine(&mut self, consumer: u64) -> Option<&mut dyn ClientMachine> {
+        let worker = self.running.get_mut(&consumer)?;
+        Some(worker.input.machine())
+    }
+
+    /// Handles a consumer's events and processes the records that are due. Returns whether the snapshot has changed.
+    pub fn step(&mut self, now: Time, consumer: u64) -> bool {
+        let Some(worker) = self.running.get_mut(&consumer) else {
+            return false;
+        };
+        let changed = worker.step(now);
+        if worker.is_finished()
+            && let Some(worker) = self.running.remove(&consumer)
+        {
+            self.retire(&worker, consumer);
+            return true;
+        }
+        changed
+    }
+
+    pub fn next_wakeup(&self) -> Option<Time> {
+        self.running
+            .values()
+            .filter_map(ConsumerWorker::next_wakeup)
+            .min()
+    }
+
+    /// Returns the consumers that have work due.
+    pub fn due(&self, now: Time) -> Vec<OwnClientId> {
+        let is_due = |worker: &ConsumerWorker| worker.next_wakeup().is_some_and(|at| at <= now);
+        let due = self.running.iter().filter(|(_, worker)| is_due(worker));
+        due.map(|(number, _)| OwnClientId::Consumer(*number))
+            .collect()
+    }
+
+    /// Returns the clients that were removed since the last call.
+    pub fn take_closed_clients(&mut self) -> Vec<OwnClientId> {
+        std::mem::take(&mut self.closed_clients)
+    }
+
+    /// Returns the running and the most recently finished consumers, ordered by id.
+    pub fn snapshots(&self) -> Vec<ConsumerSnapshot> {
+        let running = self.running.values().map(ConsumerWorker::snapshot);
+        let mut all: Vec<_> = self.finished.iter().cloned().chain(running).collect();
+        all.sort_by_key(|consumer| consumer.id);
+        all
+    }
+
+    fn retire(&mut self, worker: &ConsumerWorker, consumer: u64) {
+        if self.finished.len() == MAX_ENDED_CONSUMERS {
+            self.finished.pop_front();
+        }
+        self.finished.push_back(worker.snapshot());
+        self.closed_clients.push(OwnClientId::Consumer(consumer));
+    }
+
+    fn succeed(&mut self, id: CommandId, message: String) {
+        self.results.push(CommandResult::done(id, message));
+    }
+
+    /// Returns the consumer if it is in `state`; otherwise fails the command.
+    fn require_state(
+        &mut self,
+        id: CommandId,
+        consumer: u64,
+        state: ConsumerState,
+    ) -> Option<&mut ConsumerWorker> {
+        let failure = match self.running.get(&consumer).map(ConsumerWorker::state) {
+            None => no_such_consumer(consumer),
+            Some(actual) if actual == state => return self.running.get_mut(&consumer),
+            Some(_) => Failure {
+                name: "WRONG_STATE".into(),
+                what: match state {
+                    ConsumerState::Paused => format!("consumer {consumer} is not paused"),
+                    _ => format!("consumer {consumer} does not take records now"),
+                },
+                what_to_do: "Nothing: it is already as asked, or it is about to end.".into(),
+            },
+        };
+        self.results.push(CommandResult::failed(id, failure));
+        None
+    }
+}
+
+/// Appends `n` to the instance id, because each static member needs its own.
+fn with_instance_suffix(plan: &ConsumerPlan, n: u32) -> ConsumerPlan {
+    let mut plan = plan.clone();
+    if let ConsumerMode::Group(member) = &mut plan.reads
+        && let Some(instance) = &mut member.instance
+    {
+        *instance = format!("{instance}-{n}");
+    }
+    plan
+}
+
+fn no_such_consumer(consumer: u64) -> Failure {
+    Failure {
+        name: "NO_SUCH_CONSUMER".into(),
+        what: format!("consumer {consumer} does not run"),
+        what_to_do: "It may have ended by itself.".into(),
+    }
+}
+
+/// Returns a message such as `Consumers 1 to 3 join group billing.`
+fn started_message(plan: &ConsumerPlan, consumers: &[u64]) -> String {
+    let (who, s) = match consumers {
+        [first, .., last] => (format!("Consumers {first} to {last}"), ""),
+        one => (format!("Consumer {}", one.first().unwrap_or(&0)), "s"),
+    };
+    match plan.group() {
+        Some(group) => format!("{who} join{s} group {}.", one_line(group)),
+        None => format!("{who} read{s} {}.", plan.subject()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_inspect::{
+        AutoOffsetReset, ClassicAssignor, CommitWhen, MemberPlan, MemberProtocol, TopicSubscription,
+    };
+
+    use super::*;
+
+    fn consuming() -> ConsumerManager {
+        let address: std::net::SocketAddr = "127.0.0.1:9092".parse().unwrap();
+        ConsumerManager::new(vec![address.into()])
+    }
+
+    fn plan(instance: Option<&str>) -> ConsumerPlan {
+        ConsumerPlan {
+            reads: ConsumerMode::Group(MemberPlan {
+                group: "g".into(),
+                subscription: TopicSubscription::Topics(vec!["t".into()]),
+                protocol: MemberProtocol::Classic {
+                    assignor: ClassicAssignor::Range,
+                    session_timeout_ms: 10_000,
+                },
+                instance: instance.map(str::to_owned),
+                reset: AutoOffsetReset::Earliest,
+                commit: CommitWhen::After,
+                max_poll_records: 10,
+            }),
+            rate: 1.0,
+        }
+    }
+
+    fn last(consuming: &ConsumerManager) -> &Result<CommandSuccess, Failure> {
+        &consuming.results.last().unwrap().result
+    }
+
+    #[test]
+    fn static_members_get_distinct_instance_ids() {
+        let mut consuming = consuming();
+        let clients = consuming.start(Time(0), CommandId(1), plan(Some("shop")), 2);
+        assert_eq!(
+            clients,
+            [OwnClientId::Consumer(1), OwnClientId::Consumer(2)]
+        );
+        let done = last(&consuming).as_ref().unwrap();
+        assert_eq!(done.sentence, "Consumers 1 to 2 join group g.");
+        let names = consuming
+            .snapshots()
+            .into_iter()
+            .map(|one| match one.plan.reads {
+                ConsumerMode::Group(member) => member.instance.unwrap(),
+                ConsumerMode::Standalone { .. } => unreachable!(),
+            });
+        assert_eq!(names.collect::<Vec<_>>(), ["shop-1", "shop-2"]);
+        // A single member keeps its instance id unchanged, so that it rejoins as the same member.
+        consuming.start(Time(0), CommandId(2), plan(Some("shop-1")), 1);
+        let ConsumerMode::Group(member) = &consuming.snapshots()[2].plan.reads else {
+            panic!("a member");
+        };
+        assert_eq!(member.instance.as_deref(), Some("shop-1"));
+    }
+
+    #[test]
+    fn running_and_finished_consumers_are_both_limited() {
+        let mut consuming = consuming();
+        let all = MAX_RUNNING_CONSUMERS as u32;
+        assert_eq!(
+            consuming
+                .start(Time(0), CommandId(1), plan(None), all)
+                .len(),
+            64
+        );
+        assert!(
+            consuming
+                .start(Time(0), CommandId(2), plan(None), 1)
+                .is_empty()
+        );
+        let refused = last(&consuming).as_ref().unwrap_err();
+        assert_eq!(refused.name, "TOO_MANY_CONSUMERS");
+        for id in 1..=20 {
+            consuming.crash(Time(5), CommandId(3), id);
+        }
+        let shown = consuming.snapshots();
+        assert_eq!(shown.len(), 64 - 20 + MAX_ENDED_CONSUMERS);
+        assert_eq!((shown[0].id, shown[0].state), (5, ConsumerState::Crashed));
+        assert_eq!(consuming.take_closed_clients().len(), 20);
+        assert!(consuming.crash(Time(5), CommandId(4), 1).is_none());
+        assert_eq!(
+            last(&consuming).as_ref().unwrap_err().name,
+            "NO_SUCH_CONSUMER"
+        );
+    }
+
+    #[test]
+    fn a_group_that_was_never_reached_is_left_at_once() {
+        let mut consuming = consuming();
+        consuming.start(Time(0), CommandId(1), plan(None), 1);
+        assert!(consuming.stop(Time(1), CommandId(2), 1).is_some());
+        let machine = consuming.machine(1).unwrap();
+        while machine.poll_action(Time(1)).is_some() {}
+        assert!(consuming.step(Time(1), 1));
+        assert_eq!(consuming.snapshots()[0].state, ConsumerState::Stopped);
+    }
+}

@@ -1,0 +1,567 @@
+//! The cluster's event loop. It handles the brokers' reports, the requests of the window and `klar ctl`, klar's own
+//! clients, and timers.
+//!
+//! It owns all of the cluster's state. An iteration blocks at most until a thread has started, or has exited after its
+//! last report.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use klar_base::ids::{BrokerId, Time};
+use klar_inspect::{ClusterSnapshot, Command, CommandId, EventKind, Failure, SnapshotFocus};
+use klar_runtime::{BrokerExit, BrokerReport, ClusterClock};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+use super::admin::placement::PlacementStep;
+use super::admin::topics::TopicCommand;
+use super::brokers::offline_logs::BackgroundResult;
+use super::brokers::{BrokerCommand, BrokerSupervisor, BrokerUpdate};
+use super::command_result::CommandResult;
+use super::commands::{ClientCommand, CommandRunner};
+use super::connections::{ClientConnections, ConnectionEvent};
+use super::link::{ClusterRequest, CommandReply, ConnectInfo, stopping_failure};
+use super::routing::{LocalCommand, RoutedCommand, route};
+use super::signals;
+use super::snapshot::merge::{EventLog, SnapshotExtras, merge_snapshots};
+use super::snapshot::merge_topics::MergedTopics;
+use super::snapshot::publisher::SnapshotPublisher;
+use super::start_file::StartFileRunner;
+use super::transfers::TransferManager;
+use super::waiters::CommandWaiters;
+use super::{ClusterEnd, ClusterFacts};
+
+/// The event loop and all of the cluster's state.
+pub struct ClusterLoop {
+    facts: ClusterFacts,
+    clock: ClusterClock,
+    /// When the current iteration began.
+    iteration_time: Time,
+    brokers: BrokerSupervisor,
+    merged_topics: MergedTopics,
+    /// Selects the details that snapshots contain.
+    focus: SnapshotFocus,
+    event_log: EventLog,
+    commands: CommandRunner,
+    publisher: SnapshotPublisher,
+    snapshot_waiters: Vec<SnapshotWaiter>,
+    /// The sequence number of the latest request for a fresh snapshot.
+    snapshot_sequence: u64,
+    waiters: CommandWaiters,
+    /// The cause of a requested stop, and its deadline. The brokers stop once pending deletions are done or the
+    /// deadline is reached.
+    pending_stop: Option<(String, Instant)>,
+    /// The brokers were ordered to stop; the cluster stops with the last one.
+    stop_ordered: bool,
+    /// Keeps running and shows crashed brokers, instead of stopping.
+    stays_after_crash: bool,
+    /// The brokers to remove once their command has succeeded.
+    removing: BTreeMap<CommandId, BrokerId>,
+    start_files: StartFileRunner,
+    transfers: TransferManager,
+    handles_signals: bool,
+    end: Option<ClusterEnd>,
+}
+
+/// A caller that waits for a fresh snapshot.
+struct SnapshotWaiter {
+    reply: oneshot::Sender<Arc<ClusterSnapshot>>,
+    /// The request's sequence number. Snapshots for an earlier number may be older than what the caller already knows.
+    sequence: u64,
+    /// The brokers whose snapshots are outstanding.
+    pending_brokers: BTreeSet<BrokerId>,
+    deadline: Instant,
+}
+
+/// The queues the loop reads.
+pub struct LoopChannels {
+    pub reports: mpsc::Receiver<BrokerReport>,
+    pub requests: mpsc::Receiver<ClusterRequest>,
+    pub events: mpsc::Receiver<ConnectionEvent>,
+    pub background_results: mpsc::Receiver<BackgroundResult>,
+}
+
+/// How long a stop waits for scheduled deletions, which it starts early.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a fresh snapshot waits for a busy broker.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl ClusterLoop {
+    pub fn new(
+        facts: ClusterFacts,
+        brokers: BrokerSupervisor,
+        publisher: SnapshotPublisher,
+        events: mpsc::Sender<ConnectionEvent>,
+        next_command: Arc<AtomicU64>,
+        job_requests: mpsc::Sender<ClusterRequest>,
+    ) -> ClusterLoop {
+        let clock = ClusterClock::following(brokers.subscribe_time_scale());
+        let mut event_loop = ClusterLoop {
+            facts,
+            iteration_time: clock.now(),
+            clock,
+            commands: CommandRunner::new(brokers.addresses(), ClientConnections::new(events, None)),
+            brokers,
+            merged_topics: MergedTopics::default(),
+            focus: SnapshotFocus::default(),
+            event_log: EventLog::default(),
+            publisher,
+            snapshot_waiters: Vec::new(),
+            snapshot_sequence: 0,
+            waiters: CommandWaiters::new(next_command),
+            pending_stop: None,
+            stop_ordered: false,
+            stays_after_crash: false,
+            removing: BTreeMap::new(),
+            start_files: StartFileRunner::new(job_requests.clone()),
+            transfers: TransferManager::new(job_requests),
+            handles_signals: false,
+            end: None,
+        };
+        let running: Vec<BrokerId> = event_loop.brokers.running().collect();
+        for broker in running {
+            event_loop.on_ready(broker);
+        }
+        event_loop
+    }
+
+    /// With a window, crashes are shown; without one, the last broker's crash ends the program.
+    pub fn stay_after_crash(&mut self, stay: bool) {
+        self.stays_after_crash = stay;
+    }
+
+    /// Runs until the cluster has stopped.
+    pub async fn run(mut self, mut channels: LoopChannels) -> ClusterEnd {
+        self.begin_iteration();
+        self.register_launched_brokers();
+        self.collect_broker_events();
+        loop {
+            let due = self.next_due();
+            let timer = tokio::time::sleep_until(due.unwrap_or_else(Instant::now));
+            tokio::select! {
+                Some(report) = channels.reports.recv() => {
+                    self.begin_iteration();
+                    self.on_report(report);
+                }
+                Some(request) = channels.requests.recv() => {
+                    self.begin_iteration();
+                    self.on_request(request);
+                }
+                Some(event) = channels.events.recv() => {
+                    self.begin_iteration();
+                    self.commands.on_event(self.iteration_time, event);
+                }
+                Some(background) = channels.background_results.recv() => {
+                    self.begin_iteration();
+                    if self.brokers.on_background_result(background) {
+                        self.publisher.mark_changed();
+                    }
+                }
+                () = timer, if due.is_some() => {
+                    self.begin_iteration();
+                    self.commands.on_time(self.iteration_time);
+                }
+            }
+            self.register_launched_brokers();
+            self.collect_broker_events();
+            self.collect_results();
+            self.stop_if_due();
+            self.reply_to_snapshot_waiters();
+            self.publish_if_due();
+            if let Some(end) = self.end.take() {
+                return end;
+            }
+        }
+    }
+
+    fn next_due(&self) -> Option<Instant> {
+        let wakeup = self.commands.next_wakeup();
+        let wakeup = wakeup.and_then(|time| self.clock.instant_of(time));
+        let wakeup = wakeup.map(Instant::from_std);
+        let stop = self.pending_stop.as_ref().map(|(_, at)| *at);
+        let snapshot_deadline = self
+            .snapshot_waiters
+            .iter()
+            .map(|waiter| waiter.deadline)
+            .min();
+        let deadlines = [wakeup, self.publisher.due(), stop, snapshot_deadline];
+        deadlines.into_iter().flatten().min()
+    }
+
+    /// Adds an event to the event log.
+    pub fn record_event(&mut self, broker: Option<BrokerId>, time: Time, kind: EventKind) {
+        self.event_log.push_event(broker, time, kind);
+        self.publisher.mark_changed();
+    }
+
+    fn on_report(&mut self, report: BrokerReport) {
+        match self.brokers.on_report(report) {
+            BrokerUpdate::Stale => return,
+            BrokerUpdate::Ready(broker) => self.on_ready(broker),
+            BrokerUpdate::Joined | BrokerUpdate::HeldMessagesChanged => {}
+            BrokerUpdate::Event(broker, time, kind) => self.record_event(Some(broker), time, kind),
+            BrokerUpdate::Snapshot(broker, sequence) => self.on_broker_snapshot(broker, sequence),
+            BrokerUpdate::IdleTraffic(broker, sequence) => {
+                self.on_broker_snapshot(broker, sequence);
+                self.publisher.mark_idle_traffic();
+                if self.publisher.is_wanted() {
+                    self.brokers.request_snapshot(broker, None, None);
+                }
+                return;
+            }
+            BrokerUpdate::Unchanged(broker) => {
+                self.publisher.on_broker_responded(broker);
+                return;
+            }
+            BrokerUpdate::Stopped(broker, ended) => {
+                self.on_broker_snapshot(broker, u64::MAX);
+                self.on_broker_stopped(&ended);
+            }
+        }
+        self.publisher.mark_changed();
+    }
+
+    fn on_ready(&mut self, broker: BrokerId) {
+        self.commands.set_bootstrap(self.brokers.addresses());
+        self.brokers
+            .request_snapshot(broker, Some(&self.focus), None);
+    }
+
+    /// Makes klar's own clients announce their connections to the brokers that have just started.
+    fn register_launched_brokers(&mut self) {
+        for broker in self.brokers.take_launched() {
+            if let Some((port, own)) = self.brokers.own_connection_sender(broker) {
+                self.commands.register_broker(port, own);
+            }
+        }
+    }
+
+    fn on_broker_stopped(&mut self, ended: &BrokerExit) {
+        if self.brokers.any_alive() {
+            return;
+        }
+        if self.stop_ordered {
+            self.end = Some(ClusterEnd::Stopped);
+            return;
+        }
+        if let BrokerExit::Crashed { message } | BrokerExit::Failed { message } = ended
+            && !self.stays_after_crash
+        {
+            let message = message.clone();
+            self.end = Some(ClusterEnd::Crashed { message });
+        }
+    }
+
+    fn on_request(&mut self, request: ClusterRequest) {
+        match request {
+            ClusterRequest::Command(id, command) => self.run_command(id, command),
+            ClusterRequest::Run(command, reply) => self.run_with_reply(command, reply, false),
+            ClusterRequest::RunStep(command, reply) => self.run_with_reply(command, reply, true),
+            ClusterRequest::Focus(focus) => {
+                self.brokers.request_snapshots(Some(&focus), None);
+                self.publisher.set_counters_watched(focus.counters);
+                self.focus = focus;
+                // No running broker reports the logs of dead brokers, so the change must be published from here.
+                self.publisher.mark_changed();
+            }
+            // klar's own brokers report everything.
+            ClusterRequest::VisibleRows(_) => {}
+            ClusterRequest::NextSnapshot => {
+                self.publisher.on_read(self.brokers.running());
+                self.brokers.request_snapshots(None, None);
+            }
+            ClusterRequest::Files(broker, reply) => {
+                // The caller may have hung up.
+                let _ = reply.send(self.brokers.list_files(broker));
+            }
+            ClusterRequest::OnUpdate(wake) => self.publisher.on_update(wake),
+            ClusterRequest::ConnectInfo(reply) => {
+                let running = self.brokers.running();
+                // The caller may have hung up.
+                let _ = reply.send(ConnectInfo {
+                    addresses: self.brokers.addresses(),
+                    own_connection_senders: running
+                        .filter_map(|id| self.brokers.own_connection_sender(id))
+                        .collect(),
+                    time_scale: self.brokers.subscribe_time_scale(),
+                    access: None,
+                });
+            }
+            ClusterRequest::StartFileJobFinished(id, mut ended) => {
+                if self.is_stopping() && ended.result.is_err() {
+                    // Any failure during shutdown is reported as the shutdown.
+                    ended.result = Err(stopping_failure());
+                }
+                for result in self.start_files.on_job_finished(id, ended) {
+                    self.complete_command(result);
+                }
+            }
+            ClusterRequest::Read(plan, text, reply) => {
+                let id = self.waiters.register(reply, true);
+                self.run_transfer(id, |transfers, now| {
+                    transfers.stream_records(now, id, plan, text)
+                });
+            }
+            ClusterRequest::Transfer(id, update) => {
+                if let Some(result) = self.transfers.on_update(id, update) {
+                    self.complete_command(result);
+                }
+                self.publisher.mark_changed();
+            }
+            ClusterRequest::Snapshot(reply) => {
+                self.snapshot_sequence += 1;
+                self.brokers
+                    .request_snapshots(None, Some(self.snapshot_sequence));
+                self.snapshot_waiters.push(SnapshotWaiter {
+                    reply,
+                    sequence: self.snapshot_sequence,
+                    pending_brokers: self.brokers.running().collect(),
+                    deadline: Instant::now() + SNAPSHOT_TIMEOUT,
+                });
+            }
+            // Once a stop has begun, no handlers are installed, so a program that outlives the cluster keeps its own
+            // signal handling.
+            ClusterRequest::HandleSignals { requests, .. } => {
+                if !self.is_stopping() && !std::mem::replace(&mut self.handles_signals, true) {
+                    signals::install_handlers(requests);
+                }
+            }
+            ClusterRequest::Stop { cause } => self.stop(cause),
+        }
+    }
+
+    fn run_command(&mut self, id: CommandId, command: Command) {
+        match route(command) {
+            RoutedCommand::Client(command) => self.run_on_clients(id, command),
+            RoutedCommand::Transfer(command) => {
+                self.run_transfer(id, |transfers, now| transfers.run(now, id, command));
+            }
+            RoutedCommand::Unlock { .. } => {
+                self.complete_command(CommandResult::failed(id, not_locked_failure()))
+            }
+            RoutedCommand::Local(command) => self.run_local(id, command),
+        }
+    }
+
+    fn run_local(&mut self, id: CommandId, command: LocalCommand) {
+        match command {
+            // A broker that is being removed must not start: its directory is set aside when the controller agrees.
+            LocalCommand::Broker(BrokerCommand::Restart(broker))
+                if self.removing.values().any(|leaving| *leaving == broker) =>
+            {
+                self.complete_command(CommandResult::failed(id, being_removed_failure(broker)));
+            }
+            LocalCommand::Broker(command) => self.brokers.run(id, command),
+            LocalCommand::RemoveBroker(broker) => self.remove_broker(id, broker),
+            LocalCommand::Pace(command) => self.brokers.run_time_command(id, command),
+            LocalCommand::ApplyRetention { topic } => self.brokers.apply_retention(id, topic),
+            LocalCommand::CompactNow { topic } => self.brokers.compact_now(id, topic),
+            LocalCommand::StartFile(command) => {
+                for refused in self.start_files.run(id, command) {
+                    self.complete_command(refused);
+                }
+            }
+            LocalCommand::Stop => {
+                self.complete_command(CommandResult::done(id, "klar stops."));
+                self.stop("asked to stop".to_owned());
+            }
+        }
+    }
+
+    fn run_on_clients(&mut self, id: CommandId, command: ClientCommand) {
+        if self.brokers.any_alive() || command.works_without_brokers() {
+            self.commands.run(self.clock.now(), id, command);
+        } else {
+            self.complete_command(CommandResult::failed(id, no_broker_failure()));
+        }
+    }
+
+    fn run_transfer(
+        &mut self,
+        id: CommandId,
+        run: impl FnOnce(&mut TransferManager, Time) -> Option<CommandResult>,
+    ) {
+        let result = if self.is_stopping() {
+            Some(CommandResult::failed(id, stopping_failure()))
+        } else if !self.brokers.any_alive() {
+            Some(CommandResult::failed(id, no_broker_failure()))
+        } else {
+            run(&mut self.transfers, self.iteration_time)
+        };
+        if let Some(result) = result {
+            self.complete_command(result);
+        }
+        self.publisher.mark_changed();
+    }
+
+    fn remove_broker(&mut self, id: CommandId, broker: BrokerId) {
+        if let Err(failure) = self.brokers.check_removable(broker) {
+            return self.complete_command(CommandResult::failed(id, failure));
+        }
+        self.removing.insert(id, broker);
+        let unregister = TopicCommand::Place(PlacementStep::CheckHostedReplicas(broker));
+        self.run_on_clients(id, ClientCommand::Topic(unregister));
+    }
+
+    fn begin_iteration(&mut self) {
+        self.iteration_time = self.clock.now();
+    }
+
+    /// Logs the events that the supervisor observed. They carry the iteration's start time, because other brokers may
+    /// notice an action before it is complete.
+    fn collect_broker_events(&mut self) {
+        let now = self.iteration_time;
+        for (broker, kind) in self.brokers.take_events() {
+            match broker {
+                Some(broker) => tracing::info!("broker {broker}: {}", kind.sentence()),
+                None => tracing::info!("cluster: {}", kind.sentence()),
+            }
+            self.record_event(broker, now, kind);
+        }
+    }
+
+    fn collect_results(&mut self) {
+        if self.commands.take_changed() {
+            self.publisher.mark_changed();
+        }
+        let about_brokers = self.brokers.take_results();
+        for result in about_brokers
+            .into_iter()
+            .chain(self.commands.take_results())
+        {
+            self.complete_command(result);
+        }
+    }
+
+    fn complete_command(&mut self, result: CommandResult) {
+        if let Some(broker) = self.removing.remove(&result.id)
+            && result.result.is_ok()
+        {
+            self.brokers.remove(broker);
+            self.commands.set_bootstrap(self.brokers.addresses());
+        }
+        if let Some(outcome) = self.waiters.complete(result) {
+            self.event_log.push_outcome(outcome);
+        }
+        self.publisher.mark_changed();
+    }
+
+    fn run_with_reply(&mut self, command: Command, reply: CommandReply, is_step: bool) {
+        let id = self.waiters.register(reply, is_step);
+        self.run_command(id, command);
+    }
+
+    /// Begins to stop all brokers. The loop ends with the last one's report, or immediately if none is running.
+    fn stop(&mut self, cause: String) {
+        if !self.brokers.any_alive() {
+            self.end = Some(ClusterEnd::Stopped);
+        } else if !self.is_stopping() {
+            self.commands.begin_shutdown(self.clock.now());
+            self.transfers.cancel_all();
+            self.pending_stop = Some((cause, Instant::now() + DELETION_TIMEOUT));
+        }
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.pending_stop.is_some() || self.stop_ordered
+    }
+
+    fn stop_if_due(&mut self) {
+        let is_busy = self.commands.is_finishing() || self.transfers.any_running();
+        let due = |at: &Instant| !is_busy || *at <= Instant::now();
+        if self.pending_stop.as_ref().is_some_and(|(_, at)| due(at))
+            && let Some((cause, _)) = self.pending_stop.take()
+        {
+            self.stop_ordered = true;
+            if !self.brokers.stop_all(&cause) {
+                self.end = Some(ClusterEnd::Stopped);
+            }
+        }
+    }
+
+    /// Records a broker's snapshot: waiters with a sequence number up to `sequence` no longer wait for this broker.
+    fn on_broker_snapshot(&mut self, broker: BrokerId, sequence: u64) {
+        self.publisher.on_broker_responded(broker);
+        for waiter in self
+            .snapshot_waiters
+            .iter_mut()
+            .filter(|waiter| waiter.sequence <= sequence)
+        {
+            waiter.pending_brokers.remove(&broker);
+        }
+    }
+
+    fn reply_to_snapshot_waiters(&mut self) {
+        let now = Instant::now();
+        let is_due =
+            |waiter: &SnapshotWaiter| waiter.pending_brokers.is_empty() || waiter.deadline <= now;
+        if !self.snapshot_waiters.iter().any(is_due) {
+            return;
+        }
+        let snapshot = Arc::new(self.build_snapshot());
+        for waiter in self
+            .snapshot_waiters
+            .extract_if(.., |waiter| is_due(waiter))
+        {
+            // The caller may have hung up.
+            let _ = waiter.reply.send(Arc::clone(&snapshot));
+        }
+    }
+
+    fn publish_if_due(&mut self) {
+        if self
+            .publisher
+            .due()
+            .is_some_and(|due| due <= Instant::now())
+        {
+            let snapshot = Arc::new(self.build_snapshot());
+            self.publisher.publish(snapshot);
+        }
+    }
+
+    fn build_snapshot(&mut self) -> ClusterSnapshot {
+        merge_snapshots(
+            &self.facts,
+            self.clock.now(),
+            &self.brokers.views(),
+            &self.focus,
+            &mut self.merged_topics,
+            &self.event_log,
+            SnapshotExtras {
+                links: self.brokers.faulty_links(),
+                listeners: self.brokers.listeners(),
+                pace: self.brokers.pace_snapshot(),
+                created: self.start_files.created(),
+                transfers: self.transfers.snapshots(),
+                ..self.commands.snapshot_extras()
+            },
+        )
+    }
+}
+
+fn being_removed_failure(broker: BrokerId) -> Failure {
+    Failure {
+        name: "BROKER_IS_REMOVED".into(),
+        what: format!("broker {broker} is being removed"),
+        what_to_do: "Start a new one: `klar ctl add-broker`.".into(),
+    }
+}
+
+fn not_locked_failure() -> Failure {
+    Failure {
+        name: "NOT_LOCKED".into(),
+        what: "klar's own cluster is never locked".into(),
+        what_to_do: "Only clusters of other brokers are.".into(),
+    }
+}
+
+fn no_broker_failure() -> Failure {
+    Failure {
+        name: "BROKER_NOT_RUNNING".into(),
+        what: "no broker runs, so nobody answers".into(),
+        what_to_do: "Their records are on disk: start them again with `klar ctl restart`, or stop klar and start it again."
+            .into(),
+    }
+}

@@ -1,0 +1,265 @@
+//! Background jobs: work that reads files or waits, which the cluster's event loop must not do. Each job runs on its
+//! own thread, and reaches the cluster through commands, snapshots, and clients that it drives itself.
+
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use klar_access::ClusterAccess;
+use klar_base::ids::Time;
+use klar_client::{BrokerAddress, ClientConfig, ClientMachine};
+use klar_inspect::{ClusterSnapshot, Command, CommandSuccess, Failure};
+use klar_runtime::{ClusterClock, TimeScale};
+use tokio::runtime::{Builder, LocalOptions};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
+
+use super::commands::deliver_event;
+use super::connections::{
+    ClientConnections, ConnectionEvent, EVENT_QUEUE_CAPACITY, OwnClientId, links_config,
+};
+use super::link::{ClusterRequest, ConnectInfo, stopping_failure};
+
+/// How long a job waits for a condition that should hold soon.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(3);
+/// The maximum time between two polls of a driven client.
+const MAX_SLEEP: Duration = Duration::from_millis(100);
+
+/// A job's access to the cluster.
+pub struct JobContext {
+    pub requests: mpsc::Sender<ClusterRequest>,
+}
+
+/// The result of one step of a driven client.
+pub enum DriveStep<T> {
+    Finished(T),
+    /// The client may have more work immediately.
+    Busy,
+    /// The client waits for a response or a timer.
+    Idle,
+}
+
+/// Runs a job on its own thread. `report` turns its result, or the reason it failed to run, into a request to the
+/// cluster.
+///
+/// # Errors
+/// The thread cannot be spawned.
+pub fn spawn_job<T>(
+    name: &str,
+    requests: mpsc::Sender<ClusterRequest>,
+    job: impl AsyncFnOnce(&JobContext) -> T + Send + 'static,
+    report: impl FnOnce(Result<T, String>) -> ClusterRequest + Send + 'static,
+) -> io::Result<JoinHandle<()>> {
+    let work = move || {
+        let context = JobContext { requests };
+        let result = catch_unwind(AssertUnwindSafe(|| context.block_on(job)))
+            .unwrap_or_else(|_| Err(io::Error::other("its thread panicked")));
+        let request = report(result.map_err(|error| error.to_string()));
+        // This fails only if the cluster has stopped.
+        let _ = context.requests.blocking_send(request);
+    };
+    std::thread::Builder::new().name(name.into()).spawn(work)
+}
+
+impl JobContext {
+    /// Runs a job on this thread, which must not belong to a runtime.
+    ///
+    /// # Errors
+    /// The runtime cannot be created.
+    pub fn block_on<T>(&self, job: impl AsyncFnOnce(&JobContext) -> T) -> io::Result<T> {
+        let mut runtime = Builder::new_current_thread();
+        let runtime = runtime.enable_all().build_local(LocalOptions::default())?;
+        Ok(runtime.block_on(job(self)))
+    }
+
+    /// Runs a command and waits for its result.
+    pub async fn run(&self, command: Command) -> Result<CommandSuccess, Failure> {
+        let result = self.run_all([command]).await.pop();
+        result.unwrap_or_else(|| Err(stopping_failure()))
+    }
+
+    /// Runs commands concurrently and returns their results in the same order.
+    pub async fn run_all(
+        &self,
+        commands: impl IntoIterator<Item = Command>,
+    ) -> Vec<Result<CommandSuccess, Failure>> {
+        let mut outcomes = Vec::new();
+        for command in commands {
+            let (reply, outcome) = oneshot::channel();
+            // A cluster that has stopped drops the reply sender.
+            let _ = self
+                .requests
+                .send(ClusterRequest::RunStep(command, reply))
+                .await;
+            outcomes.push(outcome);
+        }
+        let mut result = Vec::new();
+        for outcome in outcomes {
+            result.push(outcome.await.unwrap_or_else(|_| Err(stopping_failure())));
+        }
+        result
+    }
+
+    /// Returns a fresh snapshot.
+    pub async fn snapshot(&self) -> Result<Arc<ClusterSnapshot>, Failure> {
+        let (reply, snapshot) = oneshot::channel();
+        let _ = self.requests.send(ClusterRequest::Snapshot(reply)).await;
+        snapshot.await.map_err(|_| stopping_failure())
+    }
+
+    /// Waits for a snapshot in which `holds` is true.
+    pub async fn wait_until(
+        &self,
+        what: &str,
+        holds: impl Fn(&ClusterSnapshot) -> bool,
+    ) -> Result<Arc<ClusterSnapshot>, Failure> {
+        let begun = Instant::now();
+        loop {
+            let snapshot = self.snapshot().await?;
+            if holds(&snapshot) {
+                return Ok(snapshot);
+            }
+            if begun.elapsed() > WAIT_TIMEOUT {
+                return Err(Failure {
+                    name: "TIMED_OUT".into(),
+                    what: format!(
+                        "timed out after {} s waiting for {what}",
+                        WAIT_TIMEOUT.as_secs()
+                    ),
+                    what_to_do: "See what the brokers do: `klar ctl events`".into(),
+                });
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Like [`JobContext::wait_until`], for a condition about partition leaders.
+    pub async fn wait_for_leaders(
+        &self,
+        holds: impl Fn(&ClusterSnapshot) -> bool,
+    ) -> Result<Arc<ClusterSnapshot>, Failure> {
+        self.wait_until("all partitions to have leaders", holds)
+            .await
+    }
+
+    /// Creates a driver with its own connections to the brokers.
+    pub async fn driver(&self) -> Result<ClientDriver, Failure> {
+        let (reply, connect_info) = oneshot::channel();
+        let _ = self.requests.send(ClusterRequest::ConnectInfo(reply)).await;
+        let connect_info = connect_info.await.map_err(|_| stopping_failure())?;
+        Ok(ClientDriver::new(connect_info))
+    }
+}
+
+/// Drives one client on the job's thread, in real time by default. Dropping it closes its connections.
+pub struct ClientDriver {
+    addresses: Vec<BrokerAddress>,
+    connections: ClientConnections,
+    events: mpsc::Receiver<ConnectionEvent>,
+    clock: ClusterClock,
+    time_scale: watch::Receiver<TimeScale>,
+}
+
+/// The key of the driven client's connections.
+const DRIVEN_CLIENT: OwnClientId = OwnClientId::Single(0);
+
+impl ClientDriver {
+    /// Creates a driver for any cluster. Use it inside a local runtime.
+    pub fn for_access(access: ClusterAccess) -> ClientDriver {
+        ClientDriver::new(ConnectInfo::from_access(access))
+    }
+
+    fn new(connect_info: ConnectInfo) -> ClientDriver {
+        let (events, incoming) = mpsc::channel(EVENT_QUEUE_CAPACITY);
+        let mut connections = ClientConnections::new(events, connect_info.access);
+        for (port, own) in connect_info.own_connection_senders {
+            connections.register_broker(port, own);
+        }
+        ClientDriver {
+            addresses: connect_info.addresses,
+            connections,
+            events: incoming,
+            clock: ClusterClock::new(),
+            time_scale: connect_info.time_scale,
+        }
+    }
+
+    /// Returns the connection config for a client.
+    pub fn links_config(&self, client_id: &str) -> ClientConfig {
+        links_config(&self.addresses, client_id)
+    }
+
+    /// Makes the client follow the cluster's time, which may be slowed or paused.
+    pub fn in_cluster_time(self) -> ClientDriver {
+        ClientDriver {
+            clock: ClusterClock::following(self.time_scale.clone()),
+            ..self
+        }
+    }
+
+    pub fn now(&self) -> Time {
+        self.clock.now()
+    }
+
+    /// Drives a client until `step`, which collects its output, returns `Finished`.
+    pub async fn drive<M: ClientMachine, T>(
+        mut self,
+        machine: &mut M,
+        mut step: impl FnMut(&mut M, Time) -> DriveStep<T>,
+    ) -> T {
+        loop {
+            let now = self.now();
+            self.execute_actions(machine);
+            match step(machine, now) {
+                DriveStep::Finished(result) => return result,
+                DriveStep::Busy => {}
+                DriveStep::Idle => self.next_event(machine).await,
+            }
+        }
+    }
+
+    /// Drives a client until it has a result.
+    pub async fn drive_until<M: ClientMachine, T>(
+        &mut self,
+        machine: &mut M,
+        poll: impl Fn(&mut M) -> Option<T>,
+    ) -> T {
+        loop {
+            if let Some(result) = poll(machine) {
+                return result;
+            }
+            self.next_event(machine).await;
+        }
+    }
+
+    /// Executes a client's pending actions, then waits for a connection event or its next timer, for at most
+    /// [`MAX_SLEEP`]. It is cancel-safe.
+    pub async fn next_event(&mut self, machine: &mut impl ClientMachine) {
+        self.execute_actions(machine);
+        let due = machine.next_wakeup();
+        let due = due.and_then(|time| self.clock.instant_of(time));
+        // While time is paused, no timer can be converted to a real instant, so the sleep is capped.
+        let latest = Instant::now() + MAX_SLEEP;
+        let due = due.map_or(latest, |due| latest.min(Instant::from_std(due)));
+        tokio::select! {
+            Some(incoming) = self.events.recv() => {
+                if self.connections.accept_event(&incoming) {
+                    let (_, link, event) = incoming;
+                    deliver_event(machine, self.now(), link, event);
+                }
+            }
+            () = tokio::time::sleep_until(due) => {}
+        }
+    }
+
+    /// Executes a client's pending actions.
+    pub fn execute_actions(&mut self, machine: &mut impl ClientMachine) {
+        let now = self.now();
+        while let Some(action) = machine.poll_action(now) {
+            self.connections.execute(DRIVEN_CLIENT, action);
+        }
+    }
+}

@@ -1,0 +1,323 @@
+//! The event loop of one remote cluster. It handles the window's requests, the brokers' responses, and timers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klar_base::ids::Time;
+use klar_client::ClientMachine as _;
+use klar_inspect::{ClusterSnapshot, Command, CommandId, Failure, RemoteState};
+use klar_runtime::ClusterClock;
+use klar_survey::Survey;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+use super::RemoteClusterConfig;
+use super::lock::{CommandEffect, WriteLock, command_effect, local_only_failure};
+use crate::command_result::CommandResult;
+use crate::commands::{CommandRunner, deliver_event};
+use crate::connections::{
+    ClientConnections, ConnectionEvent, EVENT_QUEUE_CAPACITY, LinkEvent, OwnClientId,
+};
+use crate::link::{ClusterRequest, ConnectInfo, stopping_failure};
+use crate::routing::{RoutedCommand, route};
+use crate::snapshot::merge::EventLog;
+use crate::snapshot::publisher::SnapshotPublisher;
+use crate::transfers::TransferManager;
+use crate::waiters::CommandWaiters;
+
+/// The survey is suspended once a snapshot has been unread for this long.
+const IDLE_AFTER_MS: i64 = 5_000;
+/// How long closing waits for consumers to leave their groups and for transfers to end.
+const CLOSE_TIMEOUT_MS: i64 = 2_000;
+/// The controller acknowledges a change before every broker knows it, so the survey refreshes again after this delay.
+const REFRESH_DELAY_MS: i64 = 700;
+const MAX_SLEEP: Duration = Duration::from_secs(1);
+
+pub struct RemoteLoop {
+    remote: RemoteClusterConfig,
+    clock: ClusterClock,
+    survey: Survey,
+    /// The survey's connections.
+    connections: ClientConnections,
+    commands: CommandRunner,
+    transfers: TransferManager,
+    waiters: CommandWaiters,
+    event_log: EventLog,
+    publisher: SnapshotPublisher,
+    lock: WriteLock,
+    /// Commands under way.
+    running: BTreeMap<CommandId, CommandEffect>,
+    refresh_at: Option<Time>,
+    /// When a snapshot was last wanted.
+    last_wanted: Time,
+    /// Deadline for closing.
+    closing: Option<Time>,
+}
+
+impl RemoteLoop {
+    /// Also returns the receiver of its connection events.
+    pub fn new(
+        remote: RemoteClusterConfig,
+        survey: Survey,
+        mut publisher: SnapshotPublisher,
+        waiters: CommandWaiters,
+        transfers: TransferManager,
+    ) -> (RemoteLoop, mpsc::Receiver<ConnectionEvent>) {
+        let (events, incoming) = mpsc::channel(EVENT_QUEUE_CAPACITY);
+        let connections = ClientConnections::new(events, Some(remote.access.clone()));
+        let clock = ClusterClock::new();
+        // The budget usage is published once a second.
+        publisher.set_counters_watched(true);
+        let event_loop = RemoteLoop {
+            commands: CommandRunner::new(remote.access.servers.clone(), connections.sibling()),
+            connections,
+            last_wanted: clock.now(),
+            remote,
+            clock,
+            survey,
+            transfers,
+            waiters,
+            event_log: EventLog::default(),
+            publisher,
+            lock: WriteLock::default(),
+            running: BTreeMap::new(),
+            refresh_at: None,
+            closing: None,
+        };
+        (event_loop, incoming)
+    }
+
+    /// Runs until `closed` resolves.
+    pub async fn run(
+        mut self,
+        mut requests: mpsc::Receiver<ClusterRequest>,
+        mut events: mpsc::Receiver<ConnectionEvent>,
+        mut closed: oneshot::Receiver<()>,
+    ) {
+        while self.step(self.clock.now()) {
+            tokio::select! {
+                Some(request) = requests.recv() => self.on_request(self.clock.now(), request),
+                Some(event) = events.recv() => self.on_event(self.clock.now(), event),
+                _ = &mut closed, if self.closing.is_none() => self.close(self.clock.now()),
+                () = tokio::time::sleep_until(self.next_due()) => self.commands.on_time(self.clock.now()),
+            }
+        }
+    }
+
+    /// Runs the work that is due. Returns false once closing is complete.
+    fn step(&mut self, now: Time) -> bool {
+        for result in self.commands.take_results() {
+            self.complete_command(now, result);
+        }
+        self.step_survey(now);
+        if let RemoteState::Refused(failure) = self.survey.state().clone() {
+            self.abandon_commands(now, &failure);
+        }
+        if self.check_is_open().is_err() {
+            self.lock.unlocked_until = self.lock.unlocked_until.map(|_| now);
+        }
+        let has_relocked = self.lock.relock_if_expired(now);
+        if has_relocked {
+            self.commands.stop_clients(now);
+            self.transfers.cancel_imports();
+            self.publisher.mark_changed();
+        }
+        if self.commands.take_changed() {
+            self.publisher.mark_changed();
+        }
+        // Publish even if the snapshot is unread: a copy takes the lock state from the cluster's last snapshot.
+        if has_relocked
+            || self
+                .publisher
+                .due()
+                .is_some_and(|due| due <= Instant::now())
+        {
+            let snapshot = self.snapshot(now);
+            self.publisher.publish(snapshot);
+        }
+        let is_busy = self.commands.is_finishing()
+            || self.commands.is_producing()
+            || self.transfers.any_running();
+        self.closing
+            .is_none_or(|deadline| is_busy && now < deadline)
+    }
+
+    /// Another cluster may answer at these addresses, so not even the requests under way are retried.
+    fn abandon_commands(&mut self, now: Time, failure: &Failure) {
+        self.commands = CommandRunner::new(
+            self.remote.access.servers.clone(),
+            self.connections.sibling(),
+        );
+        self.transfers.cancel_all();
+        while let Some((id, _)) = self.running.pop_first() {
+            self.complete_command(now, CommandResult::failed(id, failure.clone()));
+        }
+    }
+
+    fn step_survey(&mut self, now: Time) {
+        if self.publisher.is_wanted() {
+            self.last_wanted = now;
+        }
+        // While klar may write, it has to notice if another cluster answers.
+        self.survey.set_suspended(
+            self.lock.unlocked_until.is_none() && self.last_wanted.plus_ms(IDLE_AFTER_MS) <= now,
+        );
+        if self.refresh_at.take_if(|at| *at <= now).is_some() {
+            self.survey.refresh();
+        }
+        while let Some(action) = self.survey.poll_action(now) {
+            self.connections.execute(OwnClientId::Survey, action);
+        }
+        for event in self.survey.take_events() {
+            self.event_log.push_event(None, now, event);
+        }
+        if self.survey.take_changed() {
+            self.publisher.mark_changed();
+        } else if self.survey.next_wakeup().is_some() {
+            self.publisher.mark_idle_traffic();
+        }
+    }
+
+    fn next_due(&self) -> Instant {
+        let wakeups = [self.survey.next_wakeup(), self.commands.next_wakeup()];
+        let wakeups = wakeups
+            .into_iter()
+            .filter_map(|time| self.clock.instant_of(time?));
+        let deadlines = wakeups.map(Instant::from_std).chain(self.publisher.due());
+        deadlines.fold(Instant::now() + MAX_SLEEP, Instant::min)
+    }
+
+    fn on_event(&mut self, now: Time, incoming: ConnectionEvent) {
+        if incoming.0 != OwnClientId::Survey {
+            return self.commands.on_event(now, incoming);
+        }
+        if !self.connections.accept_event(&incoming) {
+            return;
+        }
+        match incoming {
+            (
+                _,
+                link,
+                LinkEvent::Disconnected {
+                    access_error: Some(trouble),
+                    ..
+                },
+            ) => {
+                self.survey
+                    .on_dial_failed(now, link, trouble.failure, trouble.is_final);
+            }
+            (_, link, event) => deliver_event(&mut self.survey, now, link, event),
+        }
+    }
+
+    /// A caller may have hung up, so failed replies are ignored.
+    fn on_request(&mut self, now: Time, request: ClusterRequest) {
+        let is_step = matches!(request, ClusterRequest::RunStep(..));
+        match request {
+            ClusterRequest::Command(id, command) => self.run_command(now, id, command),
+            ClusterRequest::Run(command, reply) | ClusterRequest::RunStep(command, reply) => {
+                let id = self.waiters.register(reply, is_step);
+                self.run_command(now, id, command);
+            }
+            ClusterRequest::Focus(focus) => {
+                self.survey.set_focus(now, focus);
+                self.publisher.mark_changed();
+            }
+            ClusterRequest::VisibleRows(visible_rows) => {
+                self.survey.set_visible_rows(now, visible_rows)
+            }
+            ClusterRequest::NextSnapshot => self.publisher.on_read(std::iter::empty()),
+            ClusterRequest::OnUpdate(wake) => self.publisher.on_update(wake),
+            ClusterRequest::ConnectInfo(reply) => {
+                drop(reply.send(ConnectInfo::from_access(self.remote.access.clone())))
+            }
+            ClusterRequest::Snapshot(reply) => drop(reply.send(self.snapshot(now))),
+            ClusterRequest::Transfer(id, update) => {
+                if let Some(result) = self.transfers.on_update(id, update) {
+                    self.complete_command(now, result);
+                }
+                self.publisher.mark_changed();
+            }
+            ClusterRequest::Stop { .. } => self.close(now),
+            // These come from start files, `klar ctl` and signals, which belong to klar's own cluster.
+            ClusterRequest::Files(_, reply) => drop(reply.send(Err(local_only_failure()))),
+            ClusterRequest::Read(.., reply) => drop(reply.send(Err(local_only_failure()))),
+            ClusterRequest::StartFileJobFinished(..) | ClusterRequest::HandleSignals { .. } => {}
+        }
+    }
+
+    fn run_command(&mut self, now: Time, id: CommandId, mut command: Command) {
+        let effect = command_effect(&command);
+        if let Err(failure) = self.check_is_open().and(self.lock.check(now, effect)) {
+            return self.complete_command(now, CommandResult::failed(id, failure));
+        }
+        self.running.insert(id, effect);
+        if let Command::CreateTopic { name, .. } | Command::DeleteTopic { name, .. } = &command {
+            self.survey.expect_change(now, name);
+        }
+        if let Command::DeleteTopic { now: at_once, .. } = &mut command {
+            // A delayed deletion could outlast the unlocked period.
+            *at_once = true;
+        }
+        let result = match route(command) {
+            RoutedCommand::Client(command) => {
+                self.commands.run(now, id, command);
+                None
+            }
+            RoutedCommand::Transfer(command) => self.transfers.run(now, id, command),
+            RoutedCommand::Unlock { minutes } => Some(match self.lock.unlock_for(now, minutes) {
+                Ok(sentence) => CommandResult::done(id, sentence),
+                Err(failure) => CommandResult::failed(id, failure),
+            }),
+            RoutedCommand::Local(_) => Some(CommandResult::failed(id, local_only_failure())),
+        };
+        if let Some(result) = result {
+            self.complete_command(now, result);
+        }
+        self.publisher.mark_changed();
+    }
+
+    fn check_is_open(&self) -> Result<(), Failure> {
+        match self.survey.state() {
+            RemoteState::Refused(failure) => Err(failure.clone()),
+            _ if self.closing.is_some() => Err(stopping_failure()),
+            _ => Ok(()),
+        }
+    }
+
+    fn complete_command(&mut self, now: Time, result: CommandResult) {
+        if self.running.remove(&result.id) == Some(CommandEffect::Writes) {
+            self.survey.refresh();
+            self.refresh_at = Some(now.plus_ms(REFRESH_DELAY_MS));
+        }
+        if let Some(outcome) = self.waiters.complete(result) {
+            self.event_log.push_outcome(outcome);
+        }
+        self.publisher.mark_changed();
+    }
+
+    fn close(&mut self, now: Time) {
+        self.closing.get_or_insert(now.plus_ms(CLOSE_TIMEOUT_MS));
+        self.transfers.cancel_all();
+    }
+
+    fn snapshot(&mut self, now: Time) -> Arc<ClusterSnapshot> {
+        let extras = self.commands.snapshot_extras();
+        Arc::new(ClusterSnapshot {
+            event_number: self.event_log.last_event_number,
+            events: self.event_log.events.iter().cloned().collect(),
+            outcomes: self.event_log.outcomes.iter().cloned().collect(),
+            browse: extras.browse,
+            producers: extras.producers,
+            consumers: extras.consumers,
+            transfers: self.transfers.snapshots(),
+            ..super::snapshot(
+                &self.remote,
+                &mut self.survey,
+                now,
+                self.lock.unlocked_until,
+            )
+        })
+    }
+}

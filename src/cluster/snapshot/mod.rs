@@ -1,0 +1,5 @@
+//! The snapshot of the whole cluster: merged from the brokers' snapshots, and published when it changes.
+
+pub mod merge;
+pub mod merge_topics;
+pub mod publisher;

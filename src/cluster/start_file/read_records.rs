@@ -1,0 +1,140 @@
+//! Reads records for an exported start file, with klar's own consumer over the Kafka protocol.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use klar_base::ids::Offset;
+use klar_client::{Consumer, ConsumerConfig, FetchedRecords, failure_name};
+use klar_formats::FileRecord;
+use klar_inspect::{ClusterSnapshot, Failure, NamedPartition, TopicSnapshot};
+use klar_wire::ErrorCode;
+use klar_wire::records::MAX_DECOMPRESSED_BYTES;
+
+use super::CLIENT_ID;
+use super::plan::has_all_leaders;
+use super::records::MAX_RECORDS_BYTES;
+use crate::job::{ClientDriver, JobContext};
+use crate::range_reader::{RangeEvent, RangeReader};
+use crate::transfers::reading::file_record;
+
+/// Without a timeout, a consumer would wait forever for a leaderless partition and block the other jobs.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Offsets to read: the first, and one past the last.
+pub type OffsetSpan = (Offset, Offset);
+
+/// The records of each partition with their offsets.
+pub type RecordsByPartition = BTreeMap<NamedPartition, Vec<(Offset, FileRecord)>>;
+
+/// Chooses the offsets of at most `limit` records of a topic: the newest ones, in proportion to the partitions'
+/// lengths.
+pub fn spans(topic: &TopicSnapshot, limit: u64) -> Vec<(NamedPartition, OffsetSpan)> {
+    let length = |p: &klar_inspect::PartitionSnapshot| {
+        u64::try_from(p.high_watermark - p.log_start).unwrap_or(0)
+    };
+    let all: u64 = topic.partitions.iter().map(length).sum();
+    let span = |p: &klar_inspect::PartitionSnapshot| {
+        let share = if all > limit {
+            u128::from(length(p)) * u128::from(limit) / u128::from(all)
+        } else {
+            u128::from(length(p))
+        };
+        let end = p.high_watermark;
+        let start = Offset(end.0 - i64::try_from(share).unwrap_or(i64::MAX));
+        ((topic.name.clone(), p.index), (start.max(p.log_start), end))
+    };
+    topic.partitions.iter().map(span).collect()
+}
+
+/// Reads everything in a topic that consumers can read now.
+pub async fn read_whole_topic(
+    context: &JobContext,
+    topic: &str,
+) -> Result<RecordsByPartition, Failure> {
+    let is_served =
+        |snapshot: &ClusterSnapshot| snapshot.topic(topic).is_none_or(|t| has_all_leaders(t));
+    let snapshot = context.wait_for_leaders(is_served).await?;
+    let Some(topic) = snapshot.topic(topic) else {
+        return Err(Failure {
+            name: failure_name(ErrorCode::UnknownTopicOrPartition),
+            what: "there is no such topic".into(),
+            what_to_do: "Create it first".into(),
+        });
+    };
+    read_spans(context.driver().await?, spans(topic, u64::MAX)).await
+}
+
+pub async fn read_spans(
+    mut driver: ClientDriver,
+    spans: Vec<(NamedPartition, OffsetSpan)>,
+) -> Result<RecordsByPartition, Failure> {
+    let mut reader = RangeReader::new(Consumer::new(ConsumerConfig::new(
+        driver.links_config(CLIENT_ID),
+    )));
+    for (topic_partition, (start, end)) in spans {
+        reader.handle_response(driver.now(), topic_partition, start..end);
+    }
+    let read_all = async {
+        let (mut records_by_partition, mut bytes_left) =
+            (RecordsByPartition::new(), MAX_RECORDS_BYTES);
+        while !reader.is_idle() {
+            match reader.next_event(&mut driver).await {
+                RangeEvent::Chunk(chunk) => {
+                    if let Some(fetched) = chunk.records {
+                        collect_records(
+                            &fetched,
+                            &mut bytes_left,
+                            records_by_partition.entry(chunk.place).or_default(),
+                        )?;
+                    }
+                }
+                RangeEvent::Failed(_, error) => return Err(error.to_failure()),
+                RangeEvent::Found(..) => {}
+            }
+        }
+        Ok(records_by_partition)
+    };
+    let read = tokio::time::timeout(READ_TIMEOUT, read_all).await;
+    read.unwrap_or_else(|_| {
+        Err(Failure {
+            name: "TIMED_OUT".into(),
+            what: format!(
+                "reading the records timed out after {} s",
+                READ_TIMEOUT.as_secs()
+            ),
+            what_to_do: "Read fewer of each topic, or none".into(),
+        })
+    })
+}
+
+fn collect_records(
+    fetched: &FetchedRecords,
+    bytes_left: &mut u64,
+    into: &mut Vec<(Offset, FileRecord)>,
+) -> Result<(), Failure> {
+    let mut bytes = 0;
+    let visited = fetched.visit(MAX_DECOMPRESSED_BYTES, |record| {
+        if bytes <= *bytes_left {
+            bytes += record.bytes as u64;
+            into.push((record.offset, file_record(fetched.partition, record)));
+        }
+    });
+    if let Err(error) = visited {
+        let (topic, partition) = (&fetched.topic, fetched.partition);
+        return Err(Failure {
+            name: error.failure_name().into(),
+            what: format!("records of {topic}-{partition} cannot be read: {error}"),
+            what_to_do: "Delete the records before it, or the topic".into(),
+        });
+    }
+    let Some(left) = bytes_left.checked_sub(bytes) else {
+        let limit = MAX_RECORDS_BYTES / 1024 / 1024;
+        return Err(Failure {
+            name: "TOO_LARGE".into(),
+            what: format!("the records have more than {limit} MiB together"),
+            what_to_do: "Read fewer of each topic".into(),
+        });
+    };
+    *bytes_left = left;
+    Ok(())
+}

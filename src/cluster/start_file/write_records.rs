@@ -1,0 +1,110 @@
+//! Writes a start file's records to the log: each once, in order, and acknowledged by all in-sync replicas.
+
+use std::collections::BTreeMap;
+
+use klar_client::{ClientError, Producer, ProducerConfig, ProducerRecord, SendError};
+use klar_formats::FileRecord;
+use klar_inspect::{Acks, Compression, Failure, ProducerSettings};
+
+use super::CLIENT_ID;
+use crate::job::{ClientDriver, DriveStep};
+use crate::transfers::{MAX_RECORD_BYTES, TopicLimits};
+
+/// A batch of this size is sent without waiting.
+const BATCH_BYTES: usize = 256 * 1024;
+
+/// How many records of a topic were written, and why others failed.
+#[derive(Debug, Default)]
+pub struct TopicWriteResult {
+    pub written: usize,
+    pub failure: Option<Failure>,
+}
+
+/// The records that a topic lacks, and the limits they must satisfy.
+pub struct MissingRecords<'a> {
+    pub topic: &'a str,
+    pub records: Vec<&'a FileRecord>,
+    pub limits: TopicLimits,
+}
+
+/// Writes records, each to its partition, and returns the results by topic.
+pub async fn produce_records(
+    driver: ClientDriver,
+    compression: Compression,
+    topics: &[MissingRecords<'_>],
+) -> Result<BTreeMap<String, TopicWriteResult>, Failure> {
+    let settings = ProducerSettings {
+        acks: Acks::All,
+        idempotence: true,
+        compression,
+        ..ProducerSettings::default()
+    };
+    let config = ProducerConfig::new(driver.links_config(CLIENT_ID), &settings);
+    let config = config.map_err(|error| error.to_failure())?;
+    let mut producer = Producer::new(ProducerConfig {
+        batch_bytes: topics
+            .iter()
+            .fold(BATCH_BYTES, |bytes, topic| topic.limits.batch_bytes(bytes)),
+        max_request_bytes: MAX_RECORD_BYTES,
+        ..config
+    });
+    let records = topics.iter().flat_map(|missing| {
+        missing
+            .records
+            .iter()
+            .map(|record| (missing.topic, *record))
+    });
+    let mut remaining = records.peekable();
+    let mut results: BTreeMap<String, TopicWriteResult> = BTreeMap::new();
+    let step = |producer: &mut Producer, now| {
+        let mut busy = false;
+        while let Some(delivery) = producer.poll_delivery() {
+            busy = true;
+            let result = results.entry(delivery.topic).or_default();
+            match delivery.outcome {
+                Ok(_) => result.written += delivery.records.len(),
+                Err(error) => result.fail(&error),
+            }
+        }
+        while let Some((topic, record)) = remaining.peek() {
+            match producer.send(now, producer_record(topic, record)) {
+                Ok(_) => {}
+                Err(SendError::BufferFull) => break,
+                Err(error) => {
+                    let error = ClientError::Malformed(error.to_string());
+                    results.entry((*topic).to_owned()).or_default().fail(&error);
+                }
+            }
+            busy = true;
+            remaining.next();
+        }
+        if remaining.peek().is_none() {
+            producer.flush();
+        }
+        match busy {
+            true => DriveStep::Busy,
+            false if remaining.peek().is_none() && producer.is_idle() => DriveStep::Finished(()),
+            false => DriveStep::Idle,
+        }
+    };
+    driver.drive(&mut producer, step).await;
+    Ok(results)
+}
+
+impl TopicWriteResult {
+    /// Keeps only the first failure, because later ones follow from it.
+    fn fail(&mut self, error: &ClientError) {
+        self.failure.get_or_insert_with(|| error.to_failure());
+    }
+}
+
+fn producer_record(topic: &str, record: &FileRecord) -> ProducerRecord {
+    ProducerRecord {
+        topic: topic.to_owned(),
+        partition: record.partition,
+        key: record.key.clone(),
+        value: record.value.clone(),
+        headers: record.headers.clone(),
+        timestamp_ms: record.timestamp_ms,
+    }
+}

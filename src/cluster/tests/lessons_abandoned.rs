@@ -1,0 +1,69 @@
+//! Tests lessons that the user leaves in the middle of an act, while brokers are dead, starting or newly added.
+//! Afterwards the cluster must be as it was before.
+
+use std::sync::Arc;
+
+use klar_cluster::sources::LiveSource;
+use klar_cluster::{Cluster, ClusterConfig};
+use klar_inspect::{ClusterSnapshot, Command, EventKind};
+use klar_source::SnapshotSource;
+use klar_source::lessons::{LessonPhase, LessonRun};
+
+use crate::lessons::{leave, read, until};
+
+fn leave_when(file: &str, moment: fn(&ClusterSnapshot) -> bool) {
+    let cluster = Cluster::start(ClusterConfig::default()).unwrap();
+    let source = LiveSource::new(cluster.link.clone());
+    let first = source.latest();
+    let mut run = LessonRun::begin(Arc::new(read(file)), &first);
+    until(&source, &mut run, |run, _| {
+        run.phase() == LessonPhase::Asking
+    });
+    run.guess(0);
+    until(&source, &mut run, |_, now| moment(now));
+    leave(&source, &mut run, &first);
+    source.send(Command::Stop);
+    cluster.wait();
+}
+
+/// Snapshots may skip a short-lived state, but never an event.
+fn has_happened(snapshot: &ClusterSnapshot, is_it: fn(&EventKind) -> bool) -> bool {
+    snapshot.events.iter().any(|event| is_it(&event.kind))
+}
+
+fn is_dead(snapshot: &ClusterSnapshot) -> bool {
+    has_happened(snapshot, |kind| {
+        matches!(kind, EventKind::BrokerKilled { .. })
+    })
+}
+
+#[test]
+fn while_replication_is_frozen() {
+    leave_when("06-is-acknowledged-safe", |now| now.pace.replication_frozen);
+}
+
+#[test]
+fn while_a_leader_is_dead() {
+    leave_when("06-is-acknowledged-safe", is_dead);
+}
+
+#[test]
+fn during_a_power_loss() {
+    leave_when("08-all-lose-power", is_dead);
+}
+
+#[test]
+fn while_brokers_start_again() {
+    leave_when("08-all-lose-power", |now| {
+        has_happened(now, |kind| matches!(kind, EventKind::PlugPulled { .. }))
+    });
+}
+
+#[test]
+fn while_a_new_broker_gets_its_replicas() {
+    leave_when("13-growing-while-it-runs", |now| {
+        has_happened(now, |kind| {
+            matches!(kind, EventKind::ReassignmentBegan { .. })
+        })
+    });
+}

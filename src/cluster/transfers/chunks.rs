@@ -1,0 +1,216 @@
+//! Reads the records of a file in chunks: on the caller's thread, or on another thread that stays a few chunks ahead.
+
+use std::fs::File;
+use std::io::{self, ErrorKind, Read as _, Seek as _};
+use std::path::Path;
+
+use klar_base::ids::PartitionIndex;
+use klar_formats::{FileRecord, RecordFormatError, RecordReader, SAMPLE_BYTES};
+use klar_inspect::{ImportPlan, PartitionBy, shell_word};
+use klar_system::open_regular;
+use tokio::sync::mpsc;
+
+use super::limits::{RejectedRecord, TopicLimits};
+
+/// Bytes read at a time.
+const READ_BYTES: usize = 256 * 1024;
+/// A chunk ends once its records have this many bytes. Records can be far larger than their rows, since each value
+/// repeats the column names.
+const CHUNK_BYTES: usize = 4 * 1024 * 1024;
+/// How many chunks the reader thread reads ahead.
+const CHUNKS_AHEAD: usize = 4;
+
+/// An open file at its start, and the bytes from which its format is detected.
+pub struct SampledFile {
+    pub file: File,
+    pub bytes: u64,
+    pub beginning: Vec<u8>,
+    /// Whether `beginning` is the entire file.
+    pub is_whole: bool,
+}
+
+impl SampledFile {
+    /// # Errors
+    /// The file is unreadable or is not a regular file.
+    pub fn open(path: &Path) -> io::Result<SampledFile> {
+        let mut file = open_regular(path)?;
+        let mut beginning = Vec::new();
+        (&mut file)
+            .take(SAMPLE_BYTES as u64)
+            .read_to_end(&mut beginning)?;
+        file.rewind()?;
+        let bytes = file.metadata()?.len();
+        let is_whole = bytes <= beginning.len() as u64;
+        Ok(SampledFile {
+            file,
+            bytes,
+            beginning,
+            is_whole,
+        })
+    }
+}
+
+/// The records parsed from the next part of a file.
+#[derive(Debug, Default)]
+pub struct RecordChunk {
+    pub records: Vec<FileRecord>,
+    /// The number of invalid records that were skipped.
+    pub invalid_count: u64,
+    pub first_invalid: Option<RecordFormatError>,
+    /// Bytes of the file read so far.
+    pub bytes_read: u64,
+    /// Set on the last chunk.
+    pub end: Option<ReadEnd>,
+}
+
+/// Why reading ended.
+#[derive(Debug)]
+pub enum ReadEnd {
+    /// The end of the file, with notes about content that is not a record, such as a row of totals.
+    EndOfFile(Vec<String>),
+    InvalidRecord(RejectedRecord),
+    Unreadable(io::Error),
+}
+
+/// Selects which records of a file are imported, and into which partition.
+#[derive(Debug, Clone, Default)]
+pub struct RecordSelection {
+    /// Records to leave out at the beginning.
+    pub skip: u64,
+    /// Skips invalid records, as long as reading can continue after them.
+    pub skip_wrong: bool,
+    /// Overrides the partitions that the file names.
+    pub partition: Option<PartitionIndex>,
+    /// A record that exceeds these limits is invalid.
+    pub limits: Option<TopicLimits>,
+}
+
+impl RecordSelection {
+    /// The selection for an import whose `reading` has been detected.
+    pub fn for_import(plan: &ImportPlan, mut limits: TopicLimits) -> RecordSelection {
+        limits.compression = plan.settings.compression;
+        let columns = plan.reading.columns.as_deref().unwrap_or_default();
+        limits.name_columns(columns, |kind, names| {
+            let options = names
+                .iter()
+                .map(|name| format!("--{kind}-column {}", shell_word(name)));
+            options.collect::<Vec<_>>().join(" ")
+        });
+        RecordSelection {
+            skip: plan.skip,
+            skip_wrong: plan.skip_wrong,
+            partition: match plan.settings.partition {
+                PartitionBy::Fixed(partition) => Some(partition),
+                PartitionBy::Automatic => None,
+            },
+            limits: Some(limits),
+        }
+    }
+
+    fn select(&mut self, mut record: FileRecord) -> Result<Option<FileRecord>, RejectedRecord> {
+        record.partition = self.partition.or(record.partition);
+        // `skip` resumes an earlier import, which did not count the invalid records that it skipped.
+        if let Some(limits) = self
+            .limits
+            .as_ref()
+            .filter(|_| self.skip == 0 || self.skip_wrong)
+        {
+            limits.check(&record)?;
+        }
+        let is_wanted = self.skip == 0;
+        self.skip = self.skip.saturating_sub(1);
+        Ok(is_wanted.then_some(record))
+    }
+}
+
+/// Reads one file in chunks.
+pub struct ChunkReader {
+    file: File,
+    reader: RecordReader,
+    selection: RecordSelection,
+    buffer: Vec<u8>,
+    bytes_read: u64,
+    /// The reader has records left that did not fit into the last chunk.
+    has_more: bool,
+    is_at_end: bool,
+}
+
+impl ChunkReader {
+    pub fn new(file: File, reader: RecordReader, selection: RecordSelection) -> ChunkReader {
+        ChunkReader {
+            file,
+            reader,
+            selection,
+            buffer: vec![0; READ_BYTES],
+            bytes_read: 0,
+            has_more: false,
+            is_at_end: false,
+        }
+    }
+
+    /// Reads on another thread, until the last chunk or until the receiver is dropped.
+    pub fn spawn(mut self) -> io::Result<mpsc::Receiver<RecordChunk>> {
+        let (sender, receiver) = mpsc::channel(CHUNKS_AHEAD);
+        let work = move || {
+            loop {
+                let chunk = self.next_chunk();
+                let is_last = chunk.end.is_some();
+                // The receiver is dropped when the transfer is cancelled.
+                if sender.blocking_send(chunk).is_err() || is_last {
+                    return;
+                }
+            }
+        };
+        std::thread::Builder::new()
+            .name("read records".into())
+            .spawn(work)?;
+        Ok(receiver)
+    }
+
+    /// Reads the next chunk. The last one has an `end`.
+    pub fn next_chunk(&mut self) -> RecordChunk {
+        let fed = if self.has_more { Ok(()) } else { self.feed() };
+        let mut chunk = RecordChunk {
+            bytes_read: self.bytes_read,
+            end: fed.err().map(ReadEnd::Unreadable),
+            ..RecordChunk::default()
+        };
+        let mut bytes = 0;
+        while chunk.end.is_none() && bytes < CHUNK_BYTES {
+            let Some(next) = self.reader.next() else {
+                chunk.end = self
+                    .is_at_end
+                    .then(|| ReadEnd::EndOfFile(self.reader.left_out().to_vec()));
+                break;
+            };
+            bytes += next.as_ref().map_or(0, FileRecord::bytes);
+            let next = next.map_err(RejectedRecord::from);
+            match next.and_then(|record| self.selection.select(record)) {
+                Ok(record) => chunk.records.extend(record),
+                Err(rejected) if self.selection.skip_wrong && !self.reader.has_failed() => {
+                    chunk.invalid_count += 1;
+                    chunk.first_invalid.get_or_insert(rejected.error);
+                }
+                Err(rejected) => chunk.end = Some(ReadEnd::InvalidRecord(rejected)),
+            }
+        }
+        self.has_more = bytes >= CHUNK_BYTES;
+        chunk
+    }
+
+    fn feed(&mut self) -> io::Result<()> {
+        let bytes = loop {
+            match self.file.read(&mut self.buffer) {
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                read => break read?,
+            }
+        };
+        match bytes {
+            0 => self.reader.finish(),
+            _ => self.reader.feed(&self.buffer[..bytes]),
+        }
+        self.bytes_read += bytes as u64;
+        self.is_at_end = bytes == 0;
+        Ok(())
+    }
+}

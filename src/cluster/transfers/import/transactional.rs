@@ -1,0 +1,150 @@
+//! An import in one transaction: a `read_committed` consumer sees all of the file or nothing.
+
+use klar_client::{ClientError, TransactionEvent, TransactionPhase};
+use klar_inspect::amounts::pluralize;
+use klar_inspect::{CommandSuccess, Failure, one_line};
+
+use super::{ImportStopReason, RunningImport, display_name};
+use crate::link::TransferResult;
+
+/// The transaction that an import is written in.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ImportTransactionConfig {
+    pub transactional_id: String,
+    pub timeout_ms: i32,
+}
+
+/// How an import's transaction ended.
+pub(super) enum ImportTransactionEnd {
+    Committed,
+    Aborted,
+    Fatal {
+        error: ClientError,
+        may_be_committed: bool,
+    },
+}
+
+impl RunningImport {
+    /// Whether records may be sent. It begins the transaction once that is possible.
+    pub(super) fn prepare_send(&mut self) -> bool {
+        while let Some(event) = self.producer.poll_transaction() {
+            match event {
+                TransactionEvent::Ready => {}
+                TransactionEvent::Committed => {
+                    self.transaction_end = Some(ImportTransactionEnd::Committed)
+                }
+                TransactionEvent::Aborted => {
+                    self.transaction_end = Some(ImportTransactionEnd::Aborted)
+                }
+                TransactionEvent::Failed(error) => {
+                    // The tally has this error too, unless it concerns only the transaction.
+                    self.transaction_error.get_or_insert(error);
+                    self.producer.abandon();
+                    self.stop(ImportStopReason::Rejected);
+                }
+                TransactionEvent::Over {
+                    error,
+                    may_be_committed,
+                } => {
+                    self.transaction_end = Some(ImportTransactionEnd::Fatal {
+                        error,
+                        may_be_committed,
+                    });
+                    self.stop(ImportStopReason::Rejected);
+                }
+            }
+        }
+        let may_commit = matches!(
+            self.stop_reason,
+            None | Some(ImportStopReason::EndOfFile(_))
+        );
+        if self.transaction_end.is_none() && may_commit {
+            // This fails if it is too early or too late to begin; the phase shows which.
+            let _ = self.producer.begin();
+        }
+        let phase = self.producer.transaction_phase();
+        phase.is_none_or(|phase| phase == TransactionPhase::Open)
+    }
+
+    /// Ends the transaction once everything is delivered. True when nothing is left to do.
+    pub(super) fn finish_transaction(&mut self) -> bool {
+        let Some(phase) = self.producer.transaction_phase() else {
+            return true;
+        };
+        let is_whole = matches!(self.stop_reason, Some(ImportStopReason::EndOfFile(_)))
+            && self.tally.rejected().is_none();
+        // A commit or abort that is already in progress is left to finish.
+        let _ = match phase {
+            TransactionPhase::Open if is_whole => self.producer.commit(),
+            TransactionPhase::Open | TransactionPhase::Failed => self.producer.abort(),
+            _ => Ok(()),
+        };
+        let never_began = matches!(phase, TransactionPhase::Starting | TransactionPhase::Ready);
+        self.transaction_end.is_some() || never_began && !is_whole
+    }
+
+    /// The outcome of an import in one transaction.
+    pub(super) fn into_transactional_result(
+        self,
+        transaction: &ImportTransactionConfig,
+    ) -> TransferResult {
+        let file = display_name(&self.plan.file);
+        let written = pluralize(self.tally.written(), "record");
+        match (self.stop_reason.as_ref(), &self.transaction_end) {
+            (Some(ImportStopReason::EndOfFile(notes)), Some(ImportTransactionEnd::Committed)) => {
+                let done = self.success_result(notes);
+                let id = one_line(&transaction.transactional_id);
+                let sentence = format!("{} Committed in one transaction of {id}.", done.sentence);
+                return TransferResult::Complete(CommandSuccess { sentence, ..done });
+            }
+            (Some(ImportStopReason::Cancelled), _) => {
+                let what = format!("the import of {file} was cancelled after {written}");
+                return super::cancelled_failure(what, self.commit_status_message());
+            }
+            _ => {}
+        }
+        let refused = self.tally.rejected();
+        let refused = refused.filter(|refused| refused.error != ClientError::Aborted);
+        let refused = refused.map(|refused| {
+            let failure = refused.error.to_failure();
+            Failure {
+                what: format!("{file}, line {}: {}", refused.line, failure.what),
+                ..failure
+            }
+        });
+        let of_transaction = match &self.transaction_end {
+            Some(ImportTransactionEnd::Fatal { error, .. }) => Some(error),
+            _ => self.transaction_error.as_ref(),
+        };
+        let nothing = self.commit_status_message();
+        let failure = match self.stop_reason {
+            Some(ImportStopReason::Failed(failure)) => failure,
+            _ => refused
+                .or(of_transaction.map(ClientError::to_failure))
+                .unwrap_or_else(|| Failure {
+                    name: "NOT_IMPORTED".into(),
+                    what: format!("the import of {file} was cancelled while it was committed"),
+                    what_to_do: String::new(),
+                }),
+        };
+        TransferResult::Failed(Failure {
+            what: format!("{}. {nothing}", failure.what.trim_end_matches('.')),
+            ..failure
+        })
+    }
+
+    fn commit_status_message(&self) -> String {
+        let is_unknown = match &self.transaction_end {
+            Some(ImportTransactionEnd::Fatal {
+                may_be_committed, ..
+            }) => *may_be_committed,
+            Some(_) => false,
+            None => self.producer.transaction_phase() == Some(TransactionPhase::Committing),
+        };
+        if is_unknown {
+            "Nobody said whether the file is committed".to_owned()
+        } else {
+            "Nothing of the file is committed".to_owned()
+        }
+    }
+}

@@ -1,0 +1,476 @@
+//! Builds a record from the fields of a row or the members of an object, according to each column's role.
+
+use std::mem;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use klar_base::ids::PartitionIndex;
+use klar_inspect::{ColumnUse, ImportColumn};
+
+use super::dumps::DumpFormat;
+use super::numbers::NumberFormat;
+use super::times::DateParser;
+use super::{FileRecord, RecordFormatError, json, names, writer};
+
+/// The roles that at most one column can have. A timestamp may be split into date and time columns.
+pub const SINGLE_COLUMN_USES: [ColumnUse; 3] =
+    [ColumnUse::Key, ColumnUse::Value, ColumnUse::Partition];
+/// The beginning of the error about a member that a start file's records do not have.
+pub const UNKNOWN_KEY: &str = "unknown key";
+
+/// The name of a header, and its value.
+pub type RawHeader = (Vec<u8>, Option<Vec<u8>>);
+
+/// The content of one column in one record.
+#[derive(Debug, Clone, Copy)]
+pub enum FieldContent<'a> {
+    Text(&'a str),
+    Json(&'a str),
+}
+
+impl FieldContent<'_> {
+    /// The bytes for a key, a value or a header. An empty field is null, like a missing member.
+    fn bytes(self) -> Option<Vec<u8>> {
+        match self {
+            FieldContent::Text("") => None,
+            FieldContent::Text(text) => Some(text.as_bytes().to_vec()),
+            FieldContent::Json(json) => json::payload(json),
+        }
+    }
+
+    fn text(self) -> String {
+        String::from_utf8(self.bytes().unwrap_or_default()).unwrap_or_default()
+    }
+
+    fn json(self) -> String {
+        match self {
+            FieldContent::Text(text) => json::quoted(text),
+            FieldContent::Json(json) => json::compact(json),
+        }
+    }
+}
+
+/// One column with its resolved role.
+pub struct MappedColumn {
+    pub name: String,
+    role: ColumnUse,
+    is_base64: bool,
+    /// Whether a key or timestamp column is also kept as a member of the value.
+    also_in_value: bool,
+    /// Whether klar generated its name. Such a column counts only where it is not empty.
+    is_unnamed: bool,
+}
+
+impl MappedColumn {
+    fn new(name: &str, role: ColumnUse, has_value: bool) -> MappedColumn {
+        let may_be_in_value = match role {
+            ColumnUse::Key => !names::is_only_key(name),
+            ColumnUse::Timestamp => true,
+            _ => false,
+        };
+        MappedColumn {
+            name: name.to_owned(),
+            role,
+            is_base64: name.ends_with(names::BASE64_SUFFIX) && role != ColumnUse::Member,
+            also_in_value: may_be_in_value && !has_value,
+            is_unnamed: false,
+        }
+    }
+}
+
+/// The roles of all columns, and the formats of their dates and numbers.
+pub struct ColumnMapping {
+    pub columns: Vec<MappedColumn>,
+    /// Whether a column is the whole value. Otherwise the value is an object of the members.
+    has_value: bool,
+    dates: DateParser,
+    numbers: NumberFormat,
+    /// Whether klar exported the table. Exports prefix an apostrophe to text that a spreadsheet would alter.
+    is_export: bool,
+    /// Whether objects are records with exactly klar's names, and can have no other members.
+    is_exact: bool,
+    /// The tool that wrote the file.
+    pub dump: Option<DumpFormat>,
+}
+
+impl ColumnMapping {
+    /// Fails if the columns' roles contradict each other.
+    pub fn new(
+        columns: &[ImportColumn],
+        dates: DateParser,
+        numbers: NumberFormat,
+    ) -> Result<ColumnMapping, RecordFormatError> {
+        let has_value = columns.iter().any(|c| c.is == ColumnUse::Value);
+        for (at, column) in columns.iter().enumerate() {
+            let is_base64 = |column: &ImportColumn| column.name.ends_with(names::BASE64_SUFFIX);
+            let is_same = |other: &&ImportColumn| {
+                other.is == column.is && is_base64(other) == is_base64(column)
+            };
+            if SINGLE_COLUMN_USES.contains(&column.is)
+                && let Some(other) = columns[..at].iter().find(is_same)
+            {
+                let why = format!("has the same use as column {}", other.name);
+                return Err(
+                    RecordFormatError::new("", why, "choose one of them").in_column(&column.name)
+                );
+            }
+            if has_value && matches!(column.is, ColumnUse::Member | ColumnUse::Number) {
+                let why = "cannot be a member of the value: another column is the whole value";
+                let remedy = "ignore one of them, or make both members";
+                return Err(RecordFormatError::new("", why, remedy).in_column(&column.name));
+            }
+        }
+        let part = |column: &ImportColumn| MappedColumn::new(&column.name, column.is, has_value);
+        Ok(ColumnMapping {
+            columns: columns.iter().map(part).collect(),
+            has_value,
+            dates,
+            numbers,
+            is_export: columns
+                .iter()
+                .any(|c| matches!(&*c.name, "key_base64" | "value_base64")),
+            is_exact: false,
+            dump: None,
+        })
+    }
+
+    /// The mapping for records in start files.
+    pub fn exact() -> ColumnMapping {
+        let parts = [
+            ("key", ColumnUse::Key),
+            ("value", ColumnUse::Value),
+            ("headers", ColumnUse::Header),
+            ("partition", ColumnUse::Partition),
+            ("timestamp", ColumnUse::Timestamp),
+            ("offset", ColumnUse::Ignored),
+            ("key_base64", ColumnUse::Key),
+            ("value_base64", ColumnUse::Value),
+            ("headers_base64", ColumnUse::Header),
+        ];
+        ColumnMapping {
+            columns: parts
+                .map(|(name, is)| MappedColumn::new(name, is, true))
+                .into(),
+            has_value: true,
+            dates: DateParser {
+                order: None,
+                zone: jiff::tz::TimeZone::UTC,
+                counts_ms: true,
+            },
+            numbers: NumberFormat {
+                decimal_mark: None,
+                assumes_decimal_point: true,
+            },
+            is_export: false,
+            is_exact: true,
+            dump: None,
+        }
+    }
+
+    pub fn set_unnamed(&mut self, at: usize) {
+        self.columns[at].is_unnamed = true;
+    }
+
+    pub fn builder(&self, line: u64) -> FileRecordBuilder<'_> {
+        FileRecordBuilder {
+            mapping: self,
+            record: FileRecord {
+                line,
+                ..FileRecord::default()
+            },
+            members: String::new(),
+            timestamp_text: String::new(),
+        }
+    }
+
+    /// Maps a member that did not occur in the sample.
+    fn map_unsampled_member(
+        &self,
+        name: &str,
+        cell: FieldContent<'_>,
+    ) -> Result<MappedColumn, RecordFormatError> {
+        if self.is_exact {
+            let why = format!("{UNKNOWN_KEY} `{}`", super::excerpt(name));
+            let remedy = "a record has key, value, headers, partition and timestamp";
+            return Err(RecordFormatError::new("", why, remedy));
+        }
+        let is = match (self.has_value, self.dump) {
+            (false, _) => Some(ColumnUse::Member),
+            (true, Some(_)) => Some(DumpFormat::column(name).is),
+            // No note has reported this member as ignored, so it is an error.
+            (true, None) => names::role_for_name(name).filter(|is| *is != ColumnUse::Ignored),
+        };
+        let Some(is) = is else {
+            let remedy = "correct its name, or choose what each member becomes";
+            let error = RecordFormatError::new(&cell.text(), "is in no part of a record", remedy);
+            return Err(error.in_column(name));
+        };
+        Ok(MappedColumn::new(name, is, self.has_value))
+    }
+}
+
+/// A record that is being built.
+pub struct FileRecordBuilder<'a> {
+    mapping: &'a ColumnMapping,
+    record: FileRecord,
+    members: String,
+    /// Date and time of day may stand in two columns.
+    timestamp_text: String,
+}
+
+impl FileRecordBuilder<'_> {
+    pub fn field(&mut self, at: usize, text: &str) -> Result<(), RecordFormatError> {
+        let part = &self.mapping.columns[at];
+        if part.is_unnamed && text.is_empty() {
+            Ok(())
+        } else {
+            self.put(part, FieldContent::Text(text))
+        }
+    }
+
+    /// Adds a member of an object. `at` is its expected position, to avoid a search.
+    pub fn member(&mut self, at: usize, name: &str, json: &str) -> Result<(), RecordFormatError> {
+        let parts = &self.mapping.columns;
+        let expected = parts.get(at).filter(|part| part.name == name);
+        let found = expected.or_else(|| parts.iter().find(|part| part.name == name));
+        match found {
+            Some(part) => self.put(part, FieldContent::Json(json)),
+            None => {
+                let part = self
+                    .mapping
+                    .map_unsampled_member(name, FieldContent::Json(json))?;
+                self.put(&part, FieldContent::Json(json))
+            }
+        }
+    }
+
+    /// Ends an object. One without members for the value is the value `{}`: only a missing value column makes a tombstone.
+    pub fn end_object(&mut self, is_empty: bool) {
+        let mut parts = self.mapping.columns.iter();
+        let has_members =
+            parts.any(|part| matches!(part.role, ColumnUse::Member | ColumnUse::Number));
+        if self.members.is_empty() && (has_members || (is_empty && !self.mapping.is_exact)) {
+            self.record.value = Some(b"{}".to_vec());
+        }
+    }
+
+    /// Sets the value from JSON that is not an object.
+    pub fn value(&mut self, json: &str) {
+        self.record.value = json::payload(json);
+    }
+
+    fn put(
+        &mut self,
+        part: &MappedColumn,
+        cell: FieldContent<'_>,
+    ) -> Result<(), RecordFormatError> {
+        let put = match part.role {
+            ColumnUse::Ignored => Ok(()),
+            ColumnUse::Member => {
+                self.add_member(&part.name, &cell.json());
+                Ok(())
+            }
+            ColumnUse::Number => self.number(part, cell),
+            ColumnUse::Key | ColumnUse::Value => self.payload(part, cell),
+            ColumnUse::Timestamp => {
+                let text = cell.text();
+                if !self.timestamp_text.is_empty() && !text.is_empty() {
+                    self.timestamp_text.push(' ');
+                }
+                self.timestamp_text.push_str(&text);
+                Ok(())
+            }
+            ColumnUse::Partition => self.partition(&cell.text()),
+            ColumnUse::Header => self.header(part, cell),
+        };
+        put.map_err(|error| match error.column {
+            None => error.in_column(&part.name),
+            Some(_) => error,
+        })?;
+        if part.also_in_value {
+            self.add_member(&part.name, &cell.json());
+        }
+        Ok(())
+    }
+
+    fn add_member(&mut self, name: &str, json: &str) {
+        if !self.members.is_empty() {
+            self.members.push(',');
+        }
+        self.members.push_str(&json::quoted(name));
+        self.members.push(':');
+        self.members.push_str(json);
+    }
+
+    fn number(
+        &mut self,
+        part: &MappedColumn,
+        cell: FieldContent<'_>,
+    ) -> Result<(), RecordFormatError> {
+        let json = match cell {
+            FieldContent::Text("") | FieldContent::Json("null") => "null".to_owned(),
+            FieldContent::Json(json)
+                if json.starts_with(|c: char| c == '-' || c.is_ascii_digit()) =>
+            {
+                json.to_owned()
+            }
+            cell => self.mapping.numbers.parse(&cell.text())?,
+        };
+        self.add_member(&part.name, &json);
+        Ok(())
+    }
+
+    fn payload(
+        &mut self,
+        part: &MappedColumn,
+        cell: FieldContent<'_>,
+    ) -> Result<(), RecordFormatError> {
+        let bytes = match (part.is_base64, cell) {
+            (false, FieldContent::Json(json)) if let Some(dump) = self.mapping.dump => {
+                dump.payload(json)?
+            }
+            (true, cell) => cell.bytes().map(|text| decode_base64(&text)).transpose()?,
+            (false, FieldContent::Text(text)) if self.mapping.is_export => {
+                let unmarked = text.strip_prefix('\'');
+                let unmarked = unmarked.filter(|text| writer::needs_apostrophe(text));
+                unmarked.map(Vec::from).or_else(|| cell.bytes())
+            }
+            (false, cell) => cell.bytes(),
+        };
+        let into = match part.role {
+            ColumnUse::Key => &mut self.record.key,
+            _ => &mut self.record.value,
+        };
+        if bytes.is_some() && into.is_some() {
+            let why = "is given although the record has one already";
+            return Err(RecordFormatError::new(
+                &cell.text(),
+                why,
+                "remove one of them",
+            ));
+        }
+        if bytes.is_some() {
+            *into = bytes;
+        }
+        Ok(())
+    }
+
+    fn partition(&mut self, text: &str) -> Result<(), RecordFormatError> {
+        if text.is_empty() {
+            return Ok(());
+        }
+        let number = text.parse().ok().filter(|number| *number >= 0);
+        let Some(number) = number else {
+            let remedy = "write its number, or leave the column out";
+            return Err(RecordFormatError::new(text, "is not a partition", remedy));
+        };
+        self.record.partition = Some(PartitionIndex(number));
+        Ok(())
+    }
+
+    fn header(
+        &mut self,
+        part: &MappedColumn,
+        cell: FieldContent<'_>,
+    ) -> Result<(), RecordFormatError> {
+        if names::has_all_headers(&part.name) {
+            return self.all_headers(part, cell);
+        }
+        let value = if part.is_base64 {
+            cell.bytes().map(|text| decode_base64(&text)).transpose()?
+        } else {
+            cell.bytes()
+        };
+        let name = part.name.trim_end_matches(names::BASE64_SUFFIX);
+        if value.is_some() || matches!(cell, FieldContent::Json(_)) {
+            self.record.headers.push((name.as_bytes().to_vec(), value));
+        }
+        Ok(())
+    }
+
+    fn all_headers(
+        &mut self,
+        part: &MappedColumn,
+        cell: FieldContent<'_>,
+    ) -> Result<(), RecordFormatError> {
+        let written = match cell {
+            FieldContent::Text("") | FieldContent::Json("null") => return Ok(()),
+            FieldContent::Text(text) => text.to_owned(),
+            FieldContent::Json(json) if json.starts_with('"') => json::unquote(json),
+            FieldContent::Json(json) => json.to_owned(),
+        };
+        let headers = match self.mapping.dump {
+            _ if json::check(&written, 0).is_err() => None,
+            Some(dump) => dump.headers(written.trim())?,
+            None => parse_headers(written.trim()),
+        };
+        let Some(headers) = headers else {
+            let remedy = "write them as {\"name\":\"value\"}";
+            return Err(RecordFormatError::new(
+                &written,
+                "is not a list of headers",
+                remedy,
+            ));
+        };
+        for (name, value) in headers {
+            self.record.headers.push(if part.is_base64 {
+                (
+                    decode_base64(&name)?,
+                    value.map(|v| decode_base64(&v)).transpose()?,
+                )
+            } else {
+                (name, value)
+            });
+        }
+        Ok(())
+    }
+
+    pub fn finish(mut self) -> Result<FileRecord, RecordFormatError> {
+        let line = self.record.line;
+        if !self.timestamp_text.is_empty() {
+            let mut parts = self.mapping.columns.iter();
+            let column = parts.rfind(|part| part.role == ColumnUse::Timestamp);
+            let name = column.map_or("timestamp", |part| &part.name);
+            let moment = self.mapping.dates.parse(&self.timestamp_text);
+            self.record.timestamp_ms = Some(moment.map_err(|w| w.in_column(name).at(line))?);
+        }
+        if !self.members.is_empty() {
+            let members = mem::take(&mut self.members);
+            self.record.value = Some(format!("{{{members}}}").into_bytes());
+        }
+        Ok(self.record)
+    }
+}
+
+/// Headers from `{"trace":"7f"}`, or from a list of `["trace","7f"]` or of `{"key":"trace","value":"7f"}`.
+pub fn parse_headers(json: &str) -> Option<Vec<RawHeader>> {
+    let of_element = |element: &str| {
+        let parts = element
+            .starts_with(['[', '{'])
+            .then(|| json::parts(element))?;
+        let (name, value) = match (&element[..1], &parts[..]) {
+            ("[", [name, value]) => (*name, *value),
+            ("{", [_, _, _, _]) => (
+                json::member(element, "key")?,
+                json::member(element, "value")?,
+            ),
+            _ => return None,
+        };
+        name.starts_with('"')
+            .then(|| (json::unquote(name).into_bytes(), json::payload(value)))
+    };
+    let of_member = |(name, value): (String, &str)| (name.into_bytes(), json::payload(value));
+    match json.get(..1)? {
+        "{" => Some(json::members(json).into_iter().map(of_member).collect()),
+        "[" => json::parts(json).into_iter().map(of_element).collect(),
+        _ => None,
+    }
+}
+
+pub fn decode_base64(base64: &[u8]) -> Result<Vec<u8>, RecordFormatError> {
+    let decoded = STANDARD.decode(base64.trim_ascii());
+    decoded.map_err(|_| {
+        let text = String::from_utf8_lossy(base64);
+        RecordFormatError::new(&text, "is not base64", "correct it")
+    })
+}

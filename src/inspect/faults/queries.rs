@@ -1,0 +1,61 @@
+//! Snapshot queries that fault tracking needs.
+
+use klar_base::ids::BrokerId;
+
+use crate::{BrokerState, ClusterSnapshot, ConnectionSnapshot, NamedPartition, TopicSnapshot};
+
+/// Whether an external client has produced over this connection.
+pub fn is_external_producer(connection: &ConnectionSnapshot) -> bool {
+    let mut asked = connection.contact.asked.iter();
+    let produces = connection.last_api.starts_with("Produce") || asked.any(|a| a.api == "Produce");
+    !connection.own && produces
+}
+
+pub fn led_by(topic: &TopicSnapshot, broker: BrokerId) -> impl Iterator<Item = NamedPartition> {
+    let led = topic.partitions.iter();
+    let led = led.filter(move |partition| partition.leader == Some(broker));
+    led.map(|partition| (topic.name.clone(), partition.index))
+}
+
+pub fn is_internal(snapshot: &ClusterSnapshot, topic: &str) -> bool {
+    snapshot.topic(topic).is_some_and(|topic| topic.internal)
+}
+
+/// min.insync.replicas of a topic.
+pub fn min_insync_replicas(snapshot: &ClusterSnapshot, topic: &str) -> usize {
+    let config = snapshot.topic(topic);
+    let config = config.and_then(|topic| topic.config("min.insync.replicas"));
+    config
+        .and_then(|config| config.value.parse().ok())
+        .unwrap_or(1)
+}
+
+fn is_running(snapshot: &ClusterSnapshot, id: BrokerId) -> bool {
+    let broker = snapshot.broker(id);
+    broker.is_some_and(|broker| broker.state == BrokerState::Running)
+}
+
+/// The numbers of running and of all voters, if the running ones are not a majority.
+pub fn lost_majority(snapshot: &ClusterSnapshot) -> Option<(usize, usize)> {
+    let voters = snapshot.quorum.as_ref()?.replicas.iter();
+    let voters: Vec<BrokerId> = voters
+        .filter(|replica| replica.voter)
+        .map(|replica| replica.broker)
+        .collect();
+    let left = voters
+        .iter()
+        .filter(|id| is_running(snapshot, **id))
+        .count();
+    (left * 2 <= voters.len()).then_some((left, voters.len()))
+}
+
+/// Whether every user partition has a leader, and all its replicas on running brokers are in sync.
+pub fn is_fully_recovered(snapshot: &ClusterSnapshot) -> bool {
+    let users = snapshot.topics.iter().filter(|topic| !topic.internal);
+    let mut partitions = users.flat_map(|topic| &topic.partitions);
+    partitions.all(|partition| {
+        let mut replicas = partition.replicas.iter().map(|replica| replica.broker);
+        partition.leader.is_some()
+            && replicas.all(|id| !is_running(snapshot, id) || partition.isr.contains(&id))
+    })
+}

@@ -1,0 +1,501 @@
+//! Describes a fault in plain sentences.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+
+use klar_base::ids::{BrokerId, Time};
+
+use super::fault::{FailureDetection, FaultKind, PartitionOutage, TrackedFault, UnderMinIsr};
+use super::losses::{LostRange, ProducerAcks};
+use super::phrases::{brokers, brokers_capitalized, format_elapsed, list};
+use super::timeline::{AvailabilityPeriod, FaultStep};
+use crate::amounts::pluralize;
+use crate::{Durability, NamedPartition, one_line};
+
+const SESSION_TIMEOUT_KEY: &str = "broker.session.timeout.ms";
+const UNCLEAN_ELECTION_KEY: &str = "unclean.leader.election.enable";
+const MIN_ISR_KEY: &str = "min.insync.replicas";
+/// The settings that fault reports mention.
+pub const SETTINGS: [&str; 3] = [SESSION_TIMEOUT_KEY, UNCLEAN_ELECTION_KEY, MIN_ISR_KEY];
+/// Apache Kafka's default for [`SESSION_TIMEOUT_KEY`].
+const KAFKA_DEFAULT_SESSION_MS: i64 = 9_000;
+/// The most names that are listed. Beyond that, only a count is given.
+const MAX_LISTED: usize = 3;
+/// The most characters shown of a crash message.
+const MESSAGE_CHARS: usize = 200;
+
+/// A description of a fault and its effects.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FaultReport {
+    /// What was done, who took over after how long, and what was lost.
+    pub headline: String,
+    /// The effect on clients.
+    pub felt: String,
+    /// What determined the duration; empty if there is nothing to explain.
+    pub why: String,
+    /// In chronological order.
+    pub steps: Vec<FaultStep>,
+    pub stretches: Vec<AvailabilityPeriod>,
+    /// `orders-1: 1,204 to 1,250 lost`.
+    pub lost: Vec<String>,
+}
+
+impl FaultReport {
+    /// The whole report as plain text. `began` is the formatted start time.
+    pub fn text(&self, began: &str) -> String {
+        let mut text = self.headline.clone();
+        for part in [&self.felt, &self.why].into_iter().chain(&self.lost) {
+            if !part.is_empty() {
+                let _ = write!(text, "\n{part}");
+            }
+        }
+        text.push('\n');
+        for step in &self.steps {
+            let at = match step.at_us {
+                0 => began.to_owned(),
+                us => format!("+{}", format_elapsed(us)),
+            };
+            let _ = write!(text, "\n{at}  {}", step.word);
+        }
+        text
+    }
+}
+
+impl TrackedFault {
+    pub fn report(&self) -> FaultReport {
+        let lost = self.lost.iter();
+        let named =
+            |lost: &LostRange| format!("{}-{}: {}", lost.topic, lost.partition, lost.describe());
+        FaultReport {
+            headline: join_sentences([self.summary(), self.outcome(), self.loss_summary()]),
+            felt: join_sentences(self.client_impact()),
+            why: join_sentences(self.explain_duration()),
+            steps: self.steps(),
+            stretches: self.periods(),
+            lost: lost.map(named).collect(),
+        }
+    }
+
+    /// What was done: `Broker 2 was killed.`
+    pub fn summary(&self) -> String {
+        let first = brokers_capitalized(&self.brokers);
+        match &self.kind {
+            FaultKind::Killed => format!("{first} was killed."),
+            FaultKind::Crashed { .. } => format!("{first} crashed."),
+            FaultKind::Stopped => format!("{first} was stopped cleanly."),
+            FaultKind::Paused => format!("{first} was paused."),
+            FaultKind::Silent => format!(
+                "The controller heard nothing more from {}.",
+                brokers(&self.brokers)
+            ),
+            FaultKind::Plug { .. } => format!("The plug was pulled on {}.", brokers(&self.brokers)),
+            FaultKind::Cut { from } => {
+                let mut ends = self.brokers.clone();
+                ends.push(*from);
+                ends.sort_unstable();
+                format!("The link between {} was cut.", brokers(&ends))
+            }
+        }
+    }
+
+    /// How a follow-up sentence refers to the broker.
+    fn pronoun(&self) -> String {
+        match self.kind {
+            FaultKind::Cut { .. } | FaultKind::Silent => brokers_capitalized(&self.brokers),
+            _ => "It".to_owned(),
+        }
+    }
+
+    fn elapsed_text(&self, time: Time) -> String {
+        format_elapsed(time.since_us(self.began))
+    }
+
+    pub(super) fn is_power_loss(&self) -> bool {
+        matches!(self.kind, FaultKind::Plug { .. })
+    }
+
+    /// The users' partitions that lost their leader.
+    pub(super) fn user_outages(&self) -> impl Iterator<Item = (&NamedPartition, &PartitionOutage)> {
+        self.outages.iter().filter(|(_, outage)| !outage.internal)
+    }
+
+    /// The user partitions that were leaderless for a while.
+    pub(super) fn interrupted_outages(
+        &self,
+    ) -> impl Iterator<Item = (&NamedPartition, &PartitionOutage)> {
+        self.user_outages().filter(|(_, outage)| outage.was_down)
+    }
+
+    /// The user partitions that still have no leader.
+    fn leaderless(&self) -> Vec<&NamedPartition> {
+        let none = self
+            .user_outages()
+            .filter(|(_, outage)| outage.leader.is_none());
+        none.map(|(place, _)| place).collect()
+    }
+
+    /// When the last of these partitions had a leader again.
+    pub(super) fn last_election_time<'a>(
+        &self,
+        of: impl Iterator<Item = (&'a NamedPartition, &'a PartitionOutage)>,
+    ) -> Option<Time> {
+        let all: Option<Vec<Time>> = of.map(|(_, outage)| outage.elected).collect();
+        all?.into_iter().max()
+    }
+
+    /// When all user partitions had been written to again, with `true`; otherwise when the first was, with `false`.
+    pub(super) fn write_resumed_time(&self) -> Option<(Time, bool)> {
+        let acked: Vec<Time> = self
+            .user_outages()
+            .filter_map(|(_, outage)| outage.acked)
+            .collect();
+        let all = acked.len() == self.user_outages().count();
+        let time = if all {
+            acked.into_iter().max()
+        } else {
+            acked.into_iter().min()
+        };
+        Some((time?, all))
+    }
+
+    /// Whether the affected broker itself leads its partitions again, because no other could.
+    fn is_leader_again(&self) -> bool {
+        let mut leaders = self
+            .user_outages()
+            .map(|(_, outage)| outage.leader)
+            .peekable();
+        let own = |id: Option<BrokerId>| id.is_some_and(|id| self.brokers.contains(&id));
+        leaders.peek().is_some() && leaders.all(own)
+    }
+
+    /// Whether the broker was back before the controller noticed.
+    pub(super) fn returned_undetected(&self) -> bool {
+        self.back.is_some() && self.is_undetected()
+    }
+
+    /// Whether none of the broker's partitions is still waiting for the controller.
+    pub(super) fn is_taken_over(&self) -> bool {
+        let decided = self.fenced.is_some() || self.ended.is_some();
+        self.kind == FaultKind::Stopped || self.back.is_some() || decided && self.led.is_empty()
+    }
+
+    /// Who took over, or why nobody did.
+    fn outcome(&self) -> String {
+        if self.is_power_loss() {
+            return String::new();
+        }
+        if self.single_broker {
+            return match self.back {
+                Some(back) => format!("It was back after {}.", self.elapsed_text(back)),
+                None => "It is the only broker, so nothing can be written or read.".to_owned(),
+            };
+        }
+        if let Some((left, all)) = self.votes {
+            let are = if left == 1 { "is" } else { "are" };
+            let needed = all / 2 + 1;
+            return format!(
+                "{left} of {all} controllers {are} left and {needed} must agree, so nobody can take over."
+            );
+        }
+        let leaderless = self.leaderless();
+        if !leaderless.is_empty() {
+            return format!("Nobody can lead {}.", self.partition_names(&leaderless));
+        }
+        match self.last_election_time(self.user_outages()) {
+            Some(time) => self.takeover(&self.elapsed_text(time)),
+            None => self.no_takeover(),
+        }
+    }
+
+    fn takeover(&self, after: &str) -> String {
+        if self.is_leader_again() {
+            let places: Vec<&NamedPartition> =
+                self.user_outages().map(|(place, _)| place).collect();
+            let places = self.partition_names(&places);
+            return format!("{places} had no leader until it was back, {after} later.");
+        }
+        let leaders = self.user_outages().filter_map(|(_, outage)| outage.leader);
+        let leaders: Vec<BrokerId> = leaders.collect::<BTreeSet<_>>().into_iter().collect();
+        let first = brokers_capitalized(&leaders);
+        match self.kind {
+            FaultKind::Stopped => format!(
+                "It handed its partitions over to {} in {after}.",
+                brokers(&leaders)
+            ),
+            FaultKind::Cut { .. } | FaultKind::Silent => {
+                let from = brokers(&self.brokers);
+                format!("{first} took over from {from} after {after}.")
+            }
+            _ => format!("{first} took over after {after}."),
+        }
+    }
+
+    fn no_takeover(&self) -> String {
+        let it = self.pronoun();
+        if let Some(back) = self.back.filter(|_| self.returned_undetected()) {
+            let after = self.elapsed_text(back);
+            return format!("{it} was back after {after}, before the controller missed it.");
+        }
+        if self.is_undetected() {
+            return match self.kind {
+                FaultKind::Stopped => String::new(),
+                _ => "The controller has not missed it yet.".to_owned(),
+            };
+        }
+        if !self.is_taken_over() {
+            return "Its partitions wait for another leader.".to_owned();
+        }
+        if self.outages.is_empty() {
+            format!("{it} led no partition, so nobody had to take over.")
+        } else {
+            format!("{it} led internal partitions only.")
+        }
+    }
+
+    /// What was lost, or that nothing was where that is known.
+    fn loss_summary(&self) -> String {
+        let records: u64 = self.lost.iter().map(LostRange::records).sum();
+        let are = if records == 1 { "is" } else { "are" };
+        let of = match self.lost.as_slice() {
+            [] if self.is_known_lossless() => return "Nothing acknowledged was lost.".to_owned(),
+            [] => return String::new(),
+            [one] => format!("{}-{}", one.topic, one.partition),
+            several => pluralize(several.len() as u64, "partition"),
+        };
+        format!("{} of {of} {are} lost.", pluralize(records, "record"))
+    }
+
+    fn is_known_lossless(&self) -> bool {
+        if self.is_power_loss() {
+            return self.back.is_some();
+        }
+        let mut users = self.user_outages().peekable();
+        users.peek().is_some()
+            && self.untracked_partitions == 0
+            && users.all(|(_, outage)| outage.is_lossless())
+    }
+
+    /// The effect on clients, sentence by sentence.
+    fn client_impact(&self) -> Vec<String> {
+        let mut felt = vec![self.outage(), self.unaffected_partitions()];
+        let shortage = self.under_min_isr.iter().take(MAX_LISTED);
+        felt.extend(shortage.map(|(place, shortage)| describe_rejected_writes(place, shortage)));
+        felt.extend(self.clients.sentences());
+        felt.push(self.unreplicated_records());
+        let already_mentioned =
+            self.single_broker || self.returned_undetected() || self.is_leader_again();
+        let already_mentioned = already_mentioned && !self.is_power_loss();
+        if let Some(back) = self.back.filter(|_| !already_mentioned) {
+            let it = if self.is_power_loss() {
+                "Everything".to_owned()
+            } else {
+                brokers_capitalized(&self.brokers)
+            };
+            felt.push(format!("{it} was back after {}.", self.elapsed_text(back)));
+        }
+        if let FaultKind::Crashed { message } = &self.kind {
+            let message: String = message.chars().take(MESSAGE_CHARS).collect();
+            felt.push(format!("It said: {}", one_line(&message)));
+        }
+        felt
+    }
+
+    /// Which partitions had no leader, and for how long.
+    fn outage(&self) -> String {
+        if self.single_broker || self.is_power_loss() {
+            return String::new();
+        }
+        if let Some(back) = self.back.filter(|_| self.returned_undetected()) {
+            return if self.led.is_empty() {
+                String::new()
+            } else {
+                format!(
+                    "{} answered nobody for {}.",
+                    self.led_partition_names(),
+                    self.elapsed_text(back)
+                )
+            };
+        }
+        let (leaderless, down) = (
+            self.leaderless(),
+            self.interrupted_outages().map(|(place, _)| place),
+        );
+        let down: Vec<&NamedPartition> = down.collect();
+        if !leaderless.is_empty() || down.is_empty() && !self.is_taken_over() {
+            let places = if leaderless.is_empty() {
+                self.led_partition_names()
+            } else {
+                self.partition_names(&leaderless)
+            };
+            return format!("{places} can be neither written nor read.");
+        }
+        let Some(led) = self.last_election_time(self.interrupted_outages()) else {
+            return match self.user_outages().next() {
+                Some(_) => "Every partition had a leader all the time.".to_owned(),
+                None => String::new(),
+            };
+        };
+        let lasted = self.elapsed_text(led);
+        let mut text = format!("{} had no leader for {lasted}", self.partition_names(&down));
+        if let Some((time, all)) = self.write_resumed_time() {
+            let after = self.elapsed_text(time);
+            text.push_str(&match (all, down.len()) {
+                (_, 1) => format!("; the first write to it was acknowledged after {after}"),
+                (true, _) => format!("; each was written to again within {after}"),
+                (false, _) => format!("; the first write to them was acknowledged after {after}"),
+            });
+        }
+        text + "."
+    }
+
+    fn unaffected_partitions(&self) -> String {
+        let outage = self.user_outages().count();
+        let decided = self.fenced.is_some() && self.kind != FaultKind::Stopped;
+        let others = self.partitions > outage && self.votes.is_none() && !self.is_power_loss();
+        match outage {
+            _ if !decided || !others || self.single_broker => String::new(),
+            0 if self.led.is_empty() => "Every partition kept its leader.".to_owned(),
+            0 => String::new(),
+            _ => "Every other partition kept its leader.".to_owned(),
+        }
+    }
+
+    /// Describes unreplicated records that are gone and may or may not have been acknowledged.
+    fn unreplicated_records(&self) -> String {
+        let unsure = |outage: &PartitionOutage| {
+            !outage.tail_counts_as_lost() && outage.producer_acks == ProducerAcks::Unknown
+        };
+        let unsure = self.user_outages().filter(|(_, outage)| unsure(outage));
+        let records: u64 = unsure.map(|(_, outage)| outage.tail.records()).sum();
+        let (were, are) = match records {
+            0 => return String::new(),
+            1 => ("was", "is"),
+            _ => ("were", "are"),
+        };
+        format!(
+            "{} {were} on {} alone and {are} gone; only a producer with acks=1 or acks=0 counts them as written.",
+            pluralize(records, "record"),
+            brokers(&self.brokers)
+        )
+    }
+
+    /// Explains what determined the duration.
+    fn explain_duration(&self) -> Vec<String> {
+        let mut why = Vec::new();
+        if let Some((time, by)) = self.controller.filter(|_| self.kind != FaultKind::Stopped) {
+            let after = self.elapsed_text(time);
+            let it = brokers_capitalized(&self.brokers);
+            why.push(format!(
+                "{it} was the controller, so the others elected broker {by} first, after {after}."
+            ));
+        }
+        why.extend(match (&self.kind, self.declared_dead) {
+            (FaultKind::Plug { durability }, _) => {
+                durability.map(|kept| explain_durability(kept).to_owned())
+            }
+            (FaultKind::Stopped, _) if !self.is_undetected() && !self.single_broker => Some(
+                "A clean stop waits for no timeout: the controller moves every leadership first."
+                    .to_owned(),
+            ),
+            (_, Some(missed)) => Some(self.explain_timeout(&missed)),
+            _ => None,
+        });
+        if !self.leaderless().is_empty() {
+            why.push(format!(
+                "No other replica was in sync, and one that may lack records leads only with {UNCLEAN_ELECTION_KEY}."
+            ));
+        }
+        let mut careless = self
+            .user_outages()
+            .filter(|(_, outage)| outage.tail.records() > 0);
+        if !self.lost.is_empty()
+            && careless.any(|(_, outage)| outage.producer_acks == ProducerAcks::Weaker)
+        {
+            why.push("With acks=1 a record is acknowledged before another broker has it.".into());
+        }
+        why
+    }
+
+    fn explain_timeout(&self, missed: &FailureDetection) -> String {
+        let timeout = match missed.timeout_ms {
+            KAFKA_DEFAULT_SESSION_MS => {
+                format!("{SESSION_TIMEOUT_KEY} ({KAFKA_DEFAULT_SESSION_MS})")
+            }
+            ms => format!(
+                "{SESSION_TIMEOUT_KEY} (here {ms}, Kafka\u{2019}s default {KAFKA_DEFAULT_SESSION_MS})"
+            ),
+        };
+        let by = match missed.by {
+            Some(id) => format!("controller {id}"),
+            None => "the controller".to_owned(),
+        };
+        let led = self.last_election_time(self.user_outages()).or(self.fenced);
+        let duration = self.elapsed_text(led.unwrap_or(missed.time));
+        match missed.lost {
+            Some(lost) => format!(
+                "Why {duration}: {by} lost the connection after {} and gives a broker a third of {timeout} to come back.",
+                self.elapsed_text(lost)
+            ),
+            None => format!(
+                "Why {duration}: the connection stayed open, so {by} waited for a heartbeat for all of {timeout}."
+            ),
+        }
+    }
+
+    /// Names the partitions that the broker led when the fault began.
+    pub(super) fn led_partition_names(&self) -> String {
+        self.partition_names(&self.led.iter().collect::<Vec<_>>())
+    }
+
+    /// Names up to [`MAX_LISTED`] partitions, or counts them if there are more.
+    pub(super) fn partition_names(&self, places: &[&NamedPartition]) -> String {
+        if places.len() > MAX_LISTED || self.untracked_partitions > 0 {
+            let number = pluralize(places.len() as u64, "partition");
+            return match self.untracked_partitions {
+                0 => number,
+                _ => format!("more than {number}"),
+            };
+        }
+        let names = places.iter();
+        let names = names.map(|(topic, index)| format!("{topic}-{index}"));
+        list(&names.collect::<Vec<_>>())
+    }
+}
+
+/// Describes writes that are rejected because too few replicas are in sync.
+fn describe_rejected_writes((topic, index): &NamedPartition, shortage: &UnderMinIsr) -> String {
+    let (min_isr, only) = (shortage.min_isr, brokers(&shortage.in_sync));
+    let are = if shortage.in_sync.len() == 1 {
+        "is"
+    } else {
+        "are"
+    };
+    match shortage.until {
+        None => format!(
+            "Writes to {topic}-{index} with acks=all are refused: only {only} {are} in sync, and {MIN_ISR_KEY} is {min_isr}."
+        ),
+        Some(until) => {
+            let lasted = format_elapsed(until.since_us(shortage.since));
+            format!(
+                "Writes to {topic}-{index} with acks=all were refused for {lasted}, because {MIN_ISR_KEY} is {min_isr}."
+            )
+        }
+    }
+}
+
+/// Explains what survives a power loss with this durability.
+fn explain_durability(durability: Durability) -> &'static str {
+    match durability {
+        Durability::Os => {
+            "With durability os an acknowledgement does not wait for the disk, so what was not synced can be lost."
+        }
+        Durability::Batch => "With durability batch an acknowledgement waits for the disk.",
+        Durability::Memory => "With durability memory nothing is on a disk, so everything is lost.",
+    }
+}
+
+/// Joins the non-empty sentences into one line.
+fn join_sentences(sentences: impl IntoIterator<Item = String>) -> String {
+    let sentences = sentences.into_iter().filter(|one| !one.is_empty());
+    sentences.collect::<Vec<_>>().join(" ")
+}

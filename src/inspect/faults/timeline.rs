@@ -1,0 +1,135 @@
+//! The timeline of a fault: its steps, and the periods in which partitions had no leader.
+
+use std::fmt::Write as _;
+
+use klar_base::ids::Time;
+
+use super::fault::{FaultKind, TrackedFault};
+use crate::NamedPartition;
+
+/// Steps closer together than this are merged, in microseconds.
+const MERGE_WINDOW_US: u64 = 20_000;
+/// The label of the step that ends the outage, which is never merged into an earlier step.
+const FIRST_ACK_LABEL: &str = "first write acknowledged";
+
+/// One point on a fault's timeline.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FaultStep {
+    pub word: String,
+    /// Microseconds after the beginning.
+    pub at_us: u64,
+}
+
+/// A period with one level of availability. The first begins with the fault, and each later one where the previous one
+/// ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AvailabilityPeriod {
+    /// Its end, in microseconds after the fault began; `None` if it is ongoing.
+    pub to_us: Option<u64>,
+    pub leads: LeaderAvailability,
+    pub label: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LeaderAvailability {
+    /// Some partition has no leader.
+    Nobody,
+    /// Every partition has a leader, but the new leaders have not been written to yet.
+    Elected,
+    Everybody,
+}
+
+impl TrackedFault {
+    pub(super) fn steps(&self) -> Vec<FaultStep> {
+        let began = match self.kind {
+            FaultKind::Killed => "killed",
+            FaultKind::Crashed { .. } => "crashed",
+            FaultKind::Stopped => "asked to stop",
+            FaultKind::Paused => "paused",
+            FaultKind::Cut { .. } => "cut",
+            FaultKind::Silent => "missed",
+            FaultKind::Plug { .. } => "pulled",
+        };
+        let stops = self.kind == FaultKind::Stopped;
+        let missed = self
+            .declared_dead
+            .filter(|_| self.kind != FaultKind::Silent);
+        let missed = missed.map(|missed| match missed.lost {
+            Some(lost) => (lost, "connection lost"),
+            None => (missed.time, "missed"),
+        });
+        let fenced = self.fenced.filter(|time| !stops && *time > self.began);
+        let elected = if stops { "handed over" } else { "elected" };
+        let led = self.last_election_time(self.user_outages());
+        let counts_back = self.single_broker || self.returned_undetected() || self.is_power_loss();
+        let all = [
+            Some((self.began, began)),
+            self.controller.map(|(time, _)| (time, "new controller")),
+            missed,
+            fenced.map(|time| (time, "fenced")),
+            led.map(|time| (time, elected)),
+            self.ended.map(|time| (time, "stopped")),
+            self.write_resumed_time()
+                .map(|(time, _)| (time, FIRST_ACK_LABEL)),
+            self.back.filter(|_| counts_back).map(|time| (time, "back")),
+        ];
+        let mut all: Vec<(Time, &str)> = all.into_iter().flatten().collect();
+        all.sort_by_key(|(time, _)| *time);
+        let mut steps: Vec<FaultStep> = Vec::new();
+        for (time, word) in all {
+            let at_us = time.since_us(self.began);
+            let last = steps
+                .last_mut()
+                .filter(|last| last.at_us > 0 && word != FIRST_ACK_LABEL);
+            if let Some(last) = last.filter(|last| at_us - last.at_us < MERGE_WINDOW_US) {
+                let _ = write!(last.word, ", {word}");
+                last.at_us = at_us;
+            } else {
+                let word = word.to_owned();
+                steps.push(FaultStep { word, at_us });
+            }
+        }
+        steps
+    }
+
+    /// The periods of the fault: without a leader, elected but not yet written to, and fully available.
+    pub(super) fn periods(&self) -> Vec<AvailabilityPeriod> {
+        let period = |to: Option<Time>, leads, label: String| AvailabilityPeriod {
+            to_us: to.map(|to| to.since_us(self.began)),
+            leads,
+            label,
+        };
+        let available = |label: &str| period(None, LeaderAvailability::Everybody, label.to_owned());
+        if self.single_broker || self.returned_undetected() || self.is_power_loss() {
+            let down = if self.led.is_empty() {
+                "it is away".to_owned()
+            } else {
+                format!("nobody answers for {}", self.led_partition_names())
+            };
+            let mut all = vec![period(self.back, LeaderAvailability::Nobody, down)];
+            all.extend(self.back.map(|_| available("")));
+            return all;
+        }
+        let down: Vec<&NamedPartition> =
+            self.interrupted_outages().map(|(place, _)| place).collect();
+        if down.is_empty() {
+            return if self.is_taken_over() {
+                vec![available("every partition has a leader")]
+            } else {
+                let label = format!("nobody leads {}", self.led_partition_names());
+                vec![period(None, LeaderAvailability::Nobody, label)]
+            };
+        }
+        let label = format!("nobody leads {}", self.partition_names(&down));
+        let Some(led) = self.last_election_time(self.interrupted_outages()) else {
+            return vec![period(None, LeaderAvailability::Nobody, label)];
+        };
+        let written = self.write_resumed_time().map(|(time, _)| time.max(led));
+        let mut all = vec![
+            period(Some(led), LeaderAvailability::Nobody, label),
+            period(written, LeaderAvailability::Elected, String::new()),
+        ];
+        all.extend(written.map(|_| available("")));
+        all
+    }
+}

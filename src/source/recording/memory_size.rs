@@ -1,0 +1,394 @@
+//! Estimates a snapshot's memory use by walking it with a serializer that only counts.
+//!
+//! Padding between fields is not counted, and the allocator's overhead is an estimate.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+use std::fmt::Error;
+use std::sync::Arc;
+
+use klar_inspect::{ClusterSnapshot, ConfigValue, TopicSnapshot};
+use serde::Serialize;
+use serde::ser::{self, Serializer};
+
+/// The allocator's overhead per allocation.
+const ALLOCATION_OVERHEAD: usize = 16;
+/// The size of an enum's discriminant.
+const TAG: usize = 4;
+
+/// The size of a value, including what it owns.
+pub fn of(value: &(impl Serialize + ?Sized)) -> usize {
+    ALLOCATION_OVERHEAD + walk(value).bytes
+}
+
+/// The largest absolute value of any offset or time in a value.
+pub fn max_magnitude(value: &impl Serialize) -> u64 {
+    walk(value).max_magnitude
+}
+
+fn walk(value: &(impl Serialize + ?Sized)) -> SizeCounter {
+    let mut counter = SizeCounter::default();
+    // Counting never fails, and everything in a snapshot is serializable.
+    let _ = value.serialize(&mut counter);
+    counter
+}
+
+/// The size of a snapshot without the parts that other snapshots may share.
+pub fn of_own(snapshot: &ClusterSnapshot) -> usize {
+    let lists = snapshot.topics.len() + snapshot.groups.len() + snapshot.lanes.len();
+    let lists = lists + snapshot.transactions.len();
+    let own = of(&(
+        &snapshot.cluster_id,
+        &snapshot.bootstrap,
+        &snapshot.data_dir,
+        &snapshot.quorum,
+        &snapshot.brokers,
+        &snapshot.links,
+        &snapshot.pace,
+        &snapshot.connections,
+        &snapshot.gone,
+        &snapshot.polls,
+        &snapshot.in_flight,
+        &snapshot.outcomes,
+        &snapshot.producers,
+        &snapshot.consumers,
+        &snapshot.deleting,
+        (&snapshot.made, &snapshot.transfers, &snapshot.remote),
+    ));
+    size_of::<ClusterSnapshot>() + own + lists * size_of::<usize>()
+}
+
+/// The size of the shareable parts of a snapshot that its neighbour does not share.
+pub fn of_shared(snapshot: &ClusterSnapshot, neighbour: &ClusterSnapshot) -> usize {
+    let mut bytes = 0;
+    let by_name = |a: &TopicSnapshot, b: &TopicSnapshot| a.name.cmp(&b.name);
+    for_each_unshared(
+        &snapshot.topics,
+        &neighbour.topics,
+        by_name,
+        |topic, counterpart| {
+            bytes += of_topic(topic, counterpart);
+        },
+    );
+    for_each_unshared(
+        &snapshot.groups,
+        &neighbour.groups,
+        |a, b| a.group.cmp(&b.group),
+        |group, _| bytes += of(group),
+    );
+    for_each_unshared(
+        &snapshot.transactions,
+        &neighbour.transactions,
+        |a, b| a.id.cmp(&b.id),
+        |one, _| bytes += of(one),
+    );
+    // Lanes are not sorted: they follow the order of the views that requested them.
+    let others: BTreeSet<_> = neighbour.lanes.iter().map(Arc::as_ptr).collect();
+    for lane in &snapshot.lanes {
+        if !others.contains(&Arc::as_ptr(lane)) {
+            bytes += of(lane);
+        }
+    }
+    bytes += of_one(&snapshot.record, &neighbour.record);
+    bytes += of_one(&snapshot.segment, &neighbour.segment);
+    bytes + of_one(&snapshot.files, &neighbour.files)
+}
+
+/// The size of a topic. Its configurations are not counted if it shares them with `before`.
+pub fn of_topic(topic: &TopicSnapshot, before: Option<&TopicSnapshot>) -> usize {
+    let bytes = of(&(&topic.name, &topic.partitions)) + size_of::<TopicSnapshot>();
+    if before.is_some_and(|before| Arc::ptr_eq(&before.configs, &topic.configs)) {
+        return bytes;
+    }
+    let configs = topic.configs.iter();
+    let one =
+        |config: &ConfigValue| size_of::<ConfigValue>() + config.value.len() + ALLOCATION_OVERHEAD;
+    bytes + configs.map(one).sum::<usize>()
+}
+
+fn of_one<T: Serialize>(part: &Option<Arc<T>>, neighbour: &Option<Arc<T>>) -> usize {
+    match (part, neighbour) {
+        (Some(part), Some(neighbour)) if Arc::ptr_eq(part, neighbour) => 0,
+        (Some(part), _) => of(&**part),
+        (None, _) => 0,
+    }
+}
+
+/// Calls `found` with each part of `list` that the other list does not share, and with its counterpart there. Both
+/// lists are sorted by `order`.
+fn for_each_unshared<T>(
+    list: &[Arc<T>],
+    neighbour: &[Arc<T>],
+    order: impl Fn(&T, &T) -> Ordering,
+    mut found: impl FnMut(&T, Option<&T>),
+) {
+    let mut at = 0;
+    'parts: for part in list {
+        let mut counterpart = None;
+        while let Some(other) = neighbour.get(at) {
+            if Arc::ptr_eq(other, part) {
+                at += 1;
+                continue 'parts;
+            }
+            match order(other, part) {
+                Ordering::Less => at += 1,
+                Ordering::Equal => {
+                    counterpart = Some(other.as_ref());
+                    break;
+                }
+                Ordering::Greater => break,
+            }
+        }
+        found(part, counterpart);
+    }
+}
+
+/// A serializer that adds up sizes instead of writing.
+#[derive(Default)]
+struct SizeCounter {
+    bytes: usize,
+    /// The largest absolute value of any `i64`, which is the type of offsets and times.
+    max_magnitude: u64,
+}
+
+/// Primitive values count with their own size.
+macro_rules! plain {
+    ($($name:ident $of:ty),*) => {$(
+        fn $name(self, _: $of) -> Result<(), Error> {
+            self.bytes += size_of::<$of>();
+            Ok(())
+        }
+    )*};
+}
+
+impl Serializer for &mut SizeCounter {
+    type Ok = ();
+    type Error = Error;
+    type SerializeSeq = Self;
+    type SerializeTuple = Self;
+    type SerializeTupleStruct = Self;
+    type SerializeTupleVariant = Self;
+    type SerializeMap = Self;
+    type SerializeStruct = Self;
+    type SerializeStructVariant = Self;
+
+    plain!(serialize_bool bool, serialize_i8 i8, serialize_i16 i16, serialize_i32 i32);
+    plain!(serialize_u8 u8, serialize_u16 u16, serialize_u32 u32, serialize_u64 u64);
+    plain!(serialize_f32 f32, serialize_f64 f64, serialize_char char);
+
+    fn serialize_i64(self, number: i64) -> Result<(), Error> {
+        self.bytes += size_of::<i64>();
+        self.max_magnitude = self.max_magnitude.max(number.unsigned_abs());
+        Ok(())
+    }
+
+    fn serialize_str(self, text: &str) -> Result<(), Error> {
+        self.bytes += size_of::<String>() + ALLOCATION_OVERHEAD + text.len();
+        Ok(())
+    }
+
+    fn serialize_bytes(self, bytes: &[u8]) -> Result<(), Error> {
+        self.bytes += size_of::<Vec<u8>>() + ALLOCATION_OVERHEAD + bytes.len();
+        Ok(())
+    }
+
+    fn serialize_none(self) -> Result<(), Error> {
+        self.bytes += 2 * TAG;
+        Ok(())
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
+        self.bytes += TAG;
+        value.serialize(self)
+    }
+
+    fn serialize_unit(self) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn serialize_unit_struct(self, _: &'static str) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn serialize_unit_variant(self, _: &'static str, _: u32, _: &'static str) -> Result<(), Error> {
+        self.bytes += TAG;
+        Ok(())
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(
+        self,
+        _: &'static str,
+        value: &T,
+    ) -> Result<(), Error> {
+        value.serialize(self)
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        _: &'static str,
+        _: u32,
+        _: &'static str,
+        value: &T,
+    ) -> Result<(), Error> {
+        self.bytes += TAG;
+        value.serialize(self)
+    }
+
+    fn serialize_seq(self, _: Option<usize>) -> Result<Self, Error> {
+        self.bytes += size_of::<Vec<u8>>() + ALLOCATION_OVERHEAD;
+        Ok(self)
+    }
+
+    fn serialize_tuple(self, _: usize) -> Result<Self, Error> {
+        Ok(self)
+    }
+
+    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Self, Error> {
+        Ok(self)
+    }
+
+    fn serialize_tuple_variant(
+        self,
+        _: &'static str,
+        _: u32,
+        _: &'static str,
+        _: usize,
+    ) -> Result<Self, Error> {
+        self.bytes += TAG;
+        Ok(self)
+    }
+
+    fn serialize_map(self, _: Option<usize>) -> Result<Self, Error> {
+        self.bytes += size_of::<Vec<u8>>() + ALLOCATION_OVERHEAD;
+        Ok(self)
+    }
+
+    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Self, Error> {
+        Ok(self)
+    }
+
+    fn serialize_struct_variant(
+        self,
+        _: &'static str,
+        _: u32,
+        _: &'static str,
+        _: usize,
+    ) -> Result<Self, Error> {
+        self.bytes += TAG;
+        Ok(self)
+    }
+}
+
+/// Compound values count as the sum of their parts.
+macro_rules! parts {
+    ($($of:ident $name:ident),*) => {$(
+        impl ser::$of for &mut SizeCounter {
+            type Ok = ();
+            type Error = Error;
+
+            fn $name<T: Serialize + ?Sized>(&mut self, part: &T) -> Result<(), Error> {
+                part.serialize(&mut **self)
+            }
+
+            fn end(self) -> Result<(), Error> {
+                Ok(())
+            }
+        }
+    )*};
+}
+
+macro_rules! fields {
+    ($($of:ident),*) => {$(
+        impl ser::$of for &mut SizeCounter {
+            type Ok = ();
+            type Error = Error;
+
+            fn serialize_field<T: Serialize + ?Sized>(
+                &mut self,
+                _: &'static str,
+                field: &T,
+            ) -> Result<(), Error> {
+                field.serialize(&mut **self)
+            }
+
+            fn end(self) -> Result<(), Error> {
+                Ok(())
+            }
+        }
+    )*};
+}
+
+parts!(SerializeSeq serialize_element, SerializeTuple serialize_element);
+parts!(SerializeTupleStruct serialize_field, SerializeTupleVariant serialize_field);
+fields!(SerializeStruct, SerializeStructVariant);
+
+impl ser::SerializeMap for &mut SizeCounter {
+    type Ok = ();
+    type Error = Error;
+
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
+        key.serialize(&mut **self)
+    }
+
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        value.serialize(&mut **self)
+    }
+
+    fn end(self) -> Result<(), Error> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::ids::{Offset, PartitionIndex};
+    use klar_inspect::{CellKind, RecordCell, RecordLane};
+
+    use super::*;
+
+    #[test]
+    fn records_take_about_what_they_take_in_memory() {
+        let cells = 1_000;
+        let lane = RecordLane {
+            transactions: Vec::new(),
+            topic: "orders".into(),
+            partition: PartitionIndex(0),
+            from: Offset(0),
+            to: Offset(cells),
+            cells: (0..cells)
+                .map(|offset| RecordCell {
+                    offset: Offset(offset),
+                    key_hash: Some(7),
+                    bytes: 187,
+                    kind: CellKind::Record,
+                })
+                .collect(),
+            batches: Vec::new(),
+            keys: Vec::new(),
+        };
+        let real = size_of::<RecordLane>() + lane.cells.len() * size_of::<RecordCell>();
+        let counted = of(&lane);
+        assert!(
+            counted * 10 >= real * 8 && counted * 10 <= real * 12,
+            "{counted} of {real}"
+        );
+    }
+
+    #[test]
+    fn shared_parts_are_skipped_and_others_are_paired() {
+        let part = |name: &str| Arc::new(name.to_owned());
+        let (a, b, c) = (part("a"), part("b"), part("c"));
+        let before = [a.clone(), b.clone(), c.clone()];
+        let after = [a, part("aa"), part("b"), c, part("d")];
+        let mut found = Vec::new();
+        for_each_unshared(&after, &before, String::cmp, |part, counterpart| {
+            found.push((part.clone(), counterpart.cloned()));
+        });
+        let expected = [
+            ("aa".to_owned(), None),
+            ("b".to_owned(), Some("b".to_owned())),
+            ("d".to_owned(), None),
+        ];
+        assert_eq!(found, expected);
+    }
+}

@@ -1,0 +1,92 @@
+//! The context that a shard operation takes besides its request, and the output that it returns.
+
+use klar_base::ids::{ConnectionId, ProducerEpoch, ProducerId, Time, TopicId};
+
+use super::classic_join::JoinGroupResult;
+use super::classic_sync::SyncGroupResult;
+use super::consumer_heartbeat::ConsumerHeartbeatResult;
+use super::{GroupError, GroupRecord};
+use crate::metadata::MetadataImage;
+
+/// The sender and circumstances of a request.
+#[derive(Debug, Clone, Copy)]
+pub struct GroupCaller<'a> {
+    pub now: Time,
+    /// Where the reply goes. A connection has one request in flight.
+    pub connection: ConnectionId,
+    pub client_id: &'a str,
+    /// The address it came from, as Kafka writes it: `/127.0.0.1`.
+    pub client_host: &'a str,
+    /// A unique number, from which new member ids are made.
+    pub unique_id: u128,
+    pub topics: &'a MetadataImage,
+}
+
+impl GroupCaller<'_> {
+    /// A new member id for the consumer protocol: 16 bytes as 22 characters, like Kafka's other ids.
+    pub(super) fn new_member_id(&self) -> String {
+        TopicId(self.unique_id.to_be_bytes()).to_string()
+    }
+}
+
+/// The id and epoch of a transactional producer.
+pub type ProducerIdAndEpoch = (ProducerId, ProducerEpoch);
+
+/// The records, replies and events that an operation produces.
+#[derive(Debug, Default)]
+pub struct GroupOutput {
+    /// The records count once this producer's transaction commits, and are appended as part of it.
+    pub transaction: Option<ProducerIdAndEpoch>,
+    /// To be appended together, in order. They are already applied: if the append fails, the shard must be dropped and
+    /// loaded again.
+    pub records: Vec<GroupRecord>,
+    /// The indexes in `records` at which decisions end. The records of one decision are appended atomically.
+    pub decision_ends: Vec<usize>,
+    /// Each is sent once everything appended so far is committed.
+    pub replies: Vec<(ConnectionId, GroupReply)>,
+    pub events: Vec<GroupNotice>,
+}
+
+/// The response to one request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum GroupReply {
+    Joined(Box<JoinGroupResult>),
+    /// The error, with the member id for the response.
+    JoinFailed(GroupError, String),
+    Synced(Result<SyncGroupResult, GroupError>),
+    Heartbeat(Result<(), GroupError>),
+    ConsumerHeartbeat(Result<ConsumerHeartbeatResult, GroupError>),
+    /// One result for each leaving member.
+    Left(Vec<Result<(), GroupError>>),
+    /// One result for each offset, in the request's order.
+    OffsetsCommitted(Vec<Result<(), GroupError>>),
+    Deleted(Result<(), GroupError>),
+    /// One result for each offset, in the request's order.
+    OffsetsDeleted(Result<Vec<Result<(), GroupError>>, GroupError>),
+}
+
+/// A change to a group that is reported to the user.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum GroupNotice {
+    /// The generation and member count are those after the change.
+    StateChanged {
+        group: String,
+        /// Kafka's names of states.
+        from: &'static str,
+        to: &'static str,
+        generation: i32,
+        members: usize,
+        reason: String,
+    },
+}
+
+impl GroupOutput {
+    /// A decision is complete; what follows is another.
+    pub fn end_decision(&mut self) {
+        self.decision_ends.push(self.records.len());
+    }
+
+    pub fn reply(&mut self, to: ConnectionId, reply: GroupReply) {
+        self.replies.push((to, reply));
+    }
+}
