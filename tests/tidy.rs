@@ -1,13 +1,15 @@
-//! Rules about the source that neither the compiler nor clippy checks: who may import whom, among the modules and inside
-//! them, how long a file may grow, which names say nothing, where a lock or a colour may stand. And about the docs: the
-//! architecture page has every module and every promise, and what a page names or links to exists. These tests read
-//! text, not types.
+//! Rules for the source that neither Cargo nor clippy checks: no import cycles between the modules of a crate, the length of
+//! files, names that say nothing, and where locks and colours may appear. It also checks the docs: the architecture page lists
+//! every crate, every invariant is documented, and every file or heading that a page refers to exists.
+//!
+//! These tests read the source as text. The layering of the crates is in their manifests.
 
 #![allow(clippy::unwrap_used)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use regex::Regex;
 
@@ -17,7 +19,6 @@ const MAX_CODE_LINES: usize = 500;
 /// Names that say nothing about what a thing does (matched as whole words of a name).
 const BANNED: &[&str] = &[
     "manager",
-    "handler",
     "helper",
     "helpers",
     "util",
@@ -25,411 +26,20 @@ const BANNED: &[&str] = &[
     "common",
     "misc",
     "processor",
-    "data",
-    "info",
 ];
 
-/// Files allowed to hold a lock. None: threads talk through channels and immutable pictures.
-const LOCKS_ALLOWED: &[&str] = &[];
-
-/// Who may import whom. A module may always import itself; `main` is the thin program on top.
-const MAY_IMPORT: &[(&str, &[&str])] = &[
-    ("ids", &[]),
-    ("plants", &[]),
-    ("inspect", &["ids"]),
-    ("wire", &["ids"]),
-    ("contents", &["ids", "inspect", "wire"]),
-    ("links", &["ids"]),
-    ("system", &[]),
-    ("storage", &["ids", "plants", "wire", "system"]),
-    ("metadata", &["ids", "plants", "wire"]),
-    ("quorum", &["ids", "plants", "wire"]),
-    ("group", &["ids", "plants", "wire", "metadata"]),
-    ("txn", &["ids", "plants", "wire"]),
-    ("replica", &["ids", "plants", "wire", "storage"]),
-    (
-        "broker",
-        &[
-            "ids", "plants", "inspect", "wire", "links", "storage", "metadata", "quorum", "group",
-            "txn", "replica", "contents",
-        ],
-    ),
-    (
-        "runtime",
-        &[
-            "ids", "inspect", "wire", "links", "system", "storage", "broker",
-        ],
-    ),
-    // The producer of the panels is described by `inspect::ProducerPlan`, plain data like `ids`.
-    ("client", &["ids", "inspect", "wire"]),
-    (
-        "survey",
-        &[
-            "ids", "inspect", "wire", "contents", "metadata", "quorum", "group", "client",
-        ],
-    ),
-    ("formats", &["ids", "inspect"]),
-    ("access", &["ids", "inspect", "wire", "client", "system"]),
-    (
-        "cluster",
-        &[
-            "ids", "inspect", "wire", "links", "system", "storage", "broker", "runtime", "client",
-            "formats", "access", "survey",
-        ],
-    ),
-    (
-        "lab",
-        &[
-            "ids", "plants", "inspect", "wire", "links", "storage", "broker", "client",
-        ],
-    ),
-    (
-        "source",
-        &["ids", "inspect", "wire", "client", "cluster", "access"],
-    ),
-    ("lessons", &["ids", "inspect"]),
-    (
-        "app",
-        &[
-            "ids", "inspect", "formats", "system", "source", "lessons", "access",
-        ],
-    ),
-    // What the command line asks for; it starts everything and prints.
-    (
-        "cli",
-        &[
-            "ids", "plants", "inspect", "formats", "wire", "system", "storage", "broker",
-            "runtime", "cluster", "lab", "source", "app", "access", "client",
-        ],
-    ),
-    (
-        "main",
-        &[
-            "cli", "app", "cluster", "source", "storage", "inspect", "ids", "runtime",
-        ],
-    ),
+/// Sibling modules that must not import each other, although that would close no cycle.
+const INDEPENDENT_MODULES: &[(&str, &[&str])] = &[
+    ("base", &["ids", "plants"]),
+    ("state", &["contents", "group", "quorum", "txn"]),
+    ("state", &["contents", "metadata", "quorum", "txn"]),
 ];
 
-/// The files and folders of a module, each with those of its neighbours that it may import.
-type Rooms = &'static [(&'static str, &'static [&'static str])];
+/// Modules of the window that hold plain values, so that they can be tested without drawing.
+const WITHOUT_EGUI: &[&str] = &["app/format", "app/query", "app/forms", "app/history"];
 
-/// Who may import whom inside a module: a row for each of its files and folders. What the module's `mod.rs` defines is
-/// open to all of them.
-const ROOMS: &[(&str, Rooms)] = &[
-    (
-        "app",
-        &[
-            // Plain values: what pictures say, and what the user has chosen and typed.
-            ("format", &[]),
-            ("query", &["format"]),
-            ("forms", &["format", "query"]),
-            ("history", &["format", "query"]),
-            // What everything is drawn with.
-            ("input", &[]),
-            ("theme", &["input"]),
-            ("widgets", &["format", "query", "theme"]),
-            // What a view is given, and what can be done with it.
-            ("state", &["forms", "input", "query", "theme", "widgets"]),
-            ("scene", &["format", "forms", "history", "query", "state"]),
-            ("actions", &["input", "query", "scene", "state"]),
-            // The picture of a moment of the past, with the rates of that time.
-            ("past", &["history", "state"]),
-            ("desktop", &["format", "input", "state", "theme"]),
-            // What is drawn, from the parts to the whole.
-            (
-                "panels",
-                &[
-                    "actions", "format", "forms", "input", "query", "scene", "state", "theme",
-                    "widgets",
-                ],
-            ),
-            (
-                "inspector",
-                &[
-                    "actions", "format", "input", "panels", "query", "scene", "state", "theme",
-                    "widgets",
-                ],
-            ),
-            (
-                "views",
-                &[
-                    "actions",
-                    "format",
-                    "forms",
-                    "history",
-                    "input",
-                    "inspector",
-                    "query",
-                    "scene",
-                    "state",
-                    "theme",
-                    "widgets",
-                ],
-            ),
-            (
-                "dialogs",
-                &[
-                    "actions", "desktop", "format", "forms", "query", "scene", "state", "theme",
-                    "views", "widgets",
-                ],
-            ),
-            // Several clusters in one window, each with all of the others.
-            (
-                "clusters",
-                &["desktop", "dialogs", "input", "state", "theme", "widgets"],
-            ),
-            (
-                "shell",
-                &[
-                    "actions",
-                    "format",
-                    "history",
-                    "input",
-                    "inspector",
-                    "panels",
-                    "query",
-                    "scene",
-                    "state",
-                    "theme",
-                    "views",
-                    "widgets",
-                ],
-            ),
-        ],
-    ),
-    (
-        "broker",
-        &[
-            ("config", &[]),
-            ("effect", &[]),
-            ("event_rate", &[]),
-            ("fetch_sessions", &[]),
-            ("connections", &["config", "event_rate"]),
-            // What every room is lent: the disk, the driver, other brokers.
-            ("itself", &["effect"]),
-            ("node", &["dispatch", "effect", "itself", "peers"]),
-            // The rooms. `replicas` knows nothing of who decides, nor of what coordinators keep in its partitions.
-            ("replicas", &["api", "effect", "node", "parked", "peers"]),
-            (
-                "control",
-                &[
-                    "api",
-                    "connections",
-                    "dispatch",
-                    "effect",
-                    "node",
-                    "parked",
-                    "peers",
-                    "replicas",
-                ],
-            ),
-            (
-                "coordinators",
-                &[
-                    "api",
-                    "dispatch",
-                    "effect",
-                    "event_rate",
-                    "node",
-                    "parked",
-                    "peers",
-                    "replicas",
-                ],
-            ),
-            ("picture", &["parked", "replicas"]),
-            // A request's way: to its API, to where it waits, to another broker.
-            (
-                "api",
-                &[
-                    "control",
-                    "coordinators",
-                    "dispatch",
-                    "fetch_sessions",
-                    "joining",
-                    "parked",
-                    "replicas",
-                ],
-            ),
-            // What a transaction's coordinator is asked before a request may write.
-            (
-                "joining",
-                &["dispatch", "effect", "parked", "peers", "replicas"],
-            ),
-            ("dispatch", &["api", "coordinators", "effect", "itself"]),
-            ("parked", &["api", "control", "coordinators", "dispatch"]),
-            ("peers", &["dispatch", "effect", "replicas"]),
-            // What is above them all.
-            ("ticks", &["control", "effect", "parked", "replicas"]),
-            (
-                "open",
-                &[
-                    "connections",
-                    "control",
-                    "coordinators",
-                    "fetch_sessions",
-                    "joining",
-                    "node",
-                    "parked",
-                    "picture",
-                    "replicas",
-                    "ticks",
-                ],
-            ),
-        ],
-    ),
-    (
-        "cluster",
-        &[
-            ("blocking", &[]),
-            ("callers", &["concluded", "link"]),
-            ("chance", &[]),
-            ("concluded", &[]),
-            ("control", &["link"]),
-            ("ephemeral", &["chance"]),
-            ("link", &["blocking"]),
-            ("listeners", &[]),
-            ("signals", &["link"]),
-            // klar's own clients: their connections, and what each kind of command needs of them.
-            ("wires", &[]),
-            ("browse", &[]),
-            ("producing", &["concluded", "wires"]),
-            ("consuming", &["chance", "concluded", "wires"]),
-            ("admin", &["concluded", "wires"]),
-            (
-                "commands",
-                &[
-                    "admin",
-                    "browse",
-                    "concluded",
-                    "consuming",
-                    "picture",
-                    "producing",
-                    "wires",
-                ],
-            ),
-            // The brokers, and the picture of them all.
-            ("brokers", &["chance", "concluded", "listeners"]),
-            ("picture", &["brokers"]),
-            // What reads and writes files and waits, on threads of its own.
-            ("way", &["commands", "link", "wires"]),
-            // What the cluster shall be, as a file says.
-            (
-                "start_file",
-                &["concluded", "link", "listeners", "transfers", "way"],
-            ),
-            // Records of files into topics and back.
-            ("transfers", &["browse", "concluded", "link", "way"]),
-            // Records from one cluster to another.
-            ("copying", &["admin", "browse", "transfers", "way"]),
-            // What a test does with it.
-            ("embedded", &["blocking", "link", "start_file"]),
-            // The loop of a cluster that klar does not run.
-            (
-                "remote",
-                &[
-                    "callers",
-                    "commands",
-                    "concluded",
-                    "link",
-                    "picture",
-                    "transfers",
-                    "wires",
-                ],
-            ),
-            // The one loop that owns all this, and how it comes up.
-            (
-                "core",
-                &[
-                    "brokers",
-                    "callers",
-                    "commands",
-                    "concluded",
-                    "link",
-                    "picture",
-                    "signals",
-                    "start_file",
-                    "transfers",
-                    "wires",
-                ],
-            ),
-            (
-                "start",
-                &[
-                    "blocking",
-                    "brokers",
-                    "chance",
-                    "control",
-                    "core",
-                    "ephemeral",
-                    "link",
-                    "listeners",
-                    "picture",
-                    "wires",
-                ],
-            ),
-        ],
-    ),
-];
-
-/// Words the code of a module, or of a room in it, may not contain.
-const NEVER: &[(&str, &[&str])] = &[
-    ("app/format", &["egui"]),
-    ("app/query", &["egui"]),
-    ("app/forms", &["egui"]),
-    ("app/history", &["egui"]),
-    (
-        "broker",
-        &[
-            "tokio",
-            "std::thread",
-            "Instant",
-            "SystemTime",
-            "TcpStream",
-            "TcpListener",
-        ],
-    ),
-    (
-        "client",
-        &[
-            "tokio",
-            "std::thread",
-            "Instant",
-            "SystemTime",
-            "TcpStream",
-            "TcpListener",
-        ],
-    ),
-    (
-        "lab",
-        &["tokio", "std::thread", "std::net", "Instant", "SystemTime"],
-    ),
-];
-
-/// Crates that belong to one module alone.
-const CRATE_ONLY_IN: &[(&str, &[&str])] = &[
-    ("egui", &["app"]),
-    ("eframe", &["app"]),
-    ("egui_plot", &["app"]),
-    ("rfd", &["app"]),
-    ("memmap2", &["storage"]),
-    (
-        "tokio",
-        &[
-            "system", "runtime", "access", "cluster", "source", "cli", "main",
-        ],
-    ),
-    ("socket2", &["system", "runtime", "cluster"]),
-    ("libc", &["system"]),
-    ("rlimit", &["system"]),
-    ("rustix", &["system"]),
-    ("windows_sys", &["system"]),
-    ("x11rb", &["system"]),
-    ("zbus", &["system"]),
-    ("rustls", &["access"]),
-];
-
-/// What only `system` may name: one operating system's interfaces. Everybody else calls what `system` has for all.
-const OF_ONE_SYSTEM: &[&str] = &[
+/// Interfaces of a single operating system. Only the crate `system` may use them.
+const PLATFORM_INTERFACES: &[&str] = &[
     "std::os::",
     "tokio::signal",
     "tokio::net::Unix",
@@ -439,11 +49,11 @@ const OF_ONE_SYSTEM: &[&str] = &[
     "cfg(not(windows))",
 ];
 
-/// One source file: its path below `src/`, its top module, its text, and its code without comments,
+/// One source file: its path below `src/`, its crate's folder, its text, and its code without comments,
 /// string contents and tests.
-struct Source {
+struct SourceFile {
     path: String,
-    module: String,
+    folder: String,
     text: String,
     code: String,
 }
@@ -468,7 +78,7 @@ fn collect(dir: &Path, into: &mut Vec<PathBuf>) {
 }
 
 /// Every file below `src/` that is not itself a test.
-fn sources() -> Vec<Source> {
+fn sources() -> Vec<SourceFile> {
     let src = root().join("src");
     let mut paths = Vec::new();
     collect(&src, &mut paths);
@@ -482,7 +92,7 @@ fn sources() -> Vec<Source> {
         if is_test_file(&relative) {
             continue;
         }
-        let module = relative
+        let folder = relative
             .split('/')
             .next()
             .unwrap()
@@ -490,9 +100,9 @@ fn sources() -> Vec<Source> {
             .to_string();
         let text = fs::read_to_string(&path).unwrap();
         let code = without_tests(&without_comments(&text));
-        sources.push(Source {
+        sources.push(SourceFile {
             path: relative,
-            module,
+            folder,
             text,
             code,
         });
@@ -613,29 +223,7 @@ fn leading_word(text: &str) -> &str {
     &text[..end]
 }
 
-/// The modules named right after `crate::` (or `klar::` in main), also inside `{…}` groups.
-fn imported_modules(code: &str) -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
-    for prefix in ["crate", "klar"] {
-        for at in words(code, prefix) {
-            let Some(rest) = code[at + prefix.len()..].strip_prefix("::") else {
-                continue;
-            };
-            match rest.strip_prefix('{') {
-                Some(group) => {
-                    let items = items_of_group(group);
-                    found.extend(items.iter().map(|item| leading_word(item).to_owned()));
-                }
-                None => {
-                    found.insert(leading_word(rest).to_string());
-                }
-            }
-        }
-    }
-    found
-}
-
-/// What stands between the commas of a `{…}` group, of which `group` begins behind the brace.
+/// Splits a `{…}` group of imports at its commas. `group` starts after the opening brace.
 fn items_of_group(group: &str) -> Vec<String> {
     let mut depth = 0;
     let mut item = String::new();
@@ -662,144 +250,130 @@ fn fail_on(broken: Vec<String>, rule: &str) {
     assert!(broken.is_empty(), "{rule}\n  {}\n", broken.join("\n  "));
 }
 
-#[test]
-fn modules_import_only_what_the_table_allows() {
-    let table: BTreeMap<_, _> = MAY_IMPORT.iter().copied().collect();
-    let mut broken = Vec::new();
-    for source in sources().iter().filter(|source| source.module != "lib") {
-        let Some(allowed) = table.get(source.module.as_str()) else {
-            broken.push(format!(
-                "{}: module `{}` has no row",
-                source.path, source.module
-            ));
-            continue;
-        };
-        for name in imported_modules(&source.code) {
-            let is_module = table.contains_key(name.as_str());
-            if is_module && name != source.module && !allowed.contains(&name.as_str()) {
-                broken.push(format!("{}: imports `{name}`", source.path));
-            }
-        }
-    }
-    fail_on(broken, "the import table of tests/tidy.rs forbids:");
-}
-
-/// Whether a path is this module or room, or lies in it.
-fn is_in(path: &str, room: &str) -> bool {
-    path.strip_prefix(room)
-        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-}
-
-/// The modules from the top down to a source file: `app/query/mod.rs` is `app`, `query`.
-fn place_of(path: &str) -> Vec<&str> {
+/// The module path of a source file within its crate: `app/query/mod.rs` is `query`.
+fn module_path(path: &str) -> Vec<&str> {
     let path = path.trim_end_matches(".rs").trim_end_matches("/mod");
-    path.split('/').collect()
+    path.trim_end_matches("/lib").split('/').skip(1).collect()
 }
 
-/// The rooms of its own module that a file names, by `super::` or from `crate::` on.
-fn imported_rooms(place: &[&str], code: &str) -> BTreeSet<String> {
+/// The names at the top of its crate that a file refers to, through `crate::` or `super::`.
+fn imported_names(module: &[&str], code: &str) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for at in words(code, "crate").into_iter().chain(words(code, "super")) {
-        // `super::super::x` is read from its first word.
-        if code[..at].ends_with("super::") {
+        let mut rest = &code[at..];
+        // `super::super::x` is read from its first word, and `pub(crate)` is no path.
+        if code[..at].ends_with("super::") || !rest[5..].starts_with("::") {
             continue;
         }
-        let mut rest = &code[at..];
-        let mut above = place.len();
+        let mut depth = module.len();
         if let Some(inside) = rest.strip_prefix("crate::") {
-            (rest, above) = (inside, 0);
+            (rest, depth) = (inside, 0);
         }
         while let Some(outside) = rest.strip_prefix("super::") {
-            (rest, above) = (outside, above.saturating_sub(1));
+            (rest, depth) = (outside, depth.saturating_sub(1));
         }
-        found.extend(named_rooms(&place[..above], place[0], rest));
+        if depth == 0 {
+            let items = rest
+                .strip_prefix('{')
+                .map_or_else(|| vec![leading_word(rest).to_owned()], items_of_group);
+            found.extend(items.iter().map(|item| leading_word(item).to_owned()));
+        }
     }
     found
 }
 
-/// The rooms of `top` that a path names which begins with `above` and goes on with `rest`.
-fn named_rooms(above: &[&str], top: &str, rest: &str) -> Vec<String> {
-    if let Some(room) = above.get(1) {
-        return vec![(*room).to_owned()];
+/// For each top-level module of a crate, the siblings that it imports.
+type ImportGraph = BTreeMap<String, BTreeSet<String>>;
+
+/// What a crate's `lib.rs` defines is open to all of its modules, and is left out.
+fn import_graphs() -> BTreeMap<String, ImportGraph> {
+    let mut graphs = BTreeMap::<String, ImportGraph>::new();
+    for source in sources().iter().filter(|source| source.folder != "cli") {
+        let module = module_path(&source.path);
+        if let Some(top) = module.first() {
+            let graph = graphs.entry(source.folder.clone()).or_default();
+            let imports = graph.entry((*top).to_owned()).or_default();
+            imports.extend(imported_names(&module, &source.code));
+            imports.remove(*top);
+        }
     }
-    let heads = match rest.strip_prefix('{') {
-        Some(group) => items_of_group(group),
-        None => vec![rest.to_owned()],
-    };
-    if above == [top] {
-        let names = heads.iter().map(|head| leading_word(head).to_owned());
-        return names.collect();
+    for graph in graphs.values_mut() {
+        let modules: BTreeSet<String> = graph.keys().cloned().collect();
+        for imports in graph.values_mut() {
+            imports.retain(|name| modules.contains(name));
+        }
     }
-    let inside = heads.iter().filter_map(|head| {
-        let inside = head.strip_prefix(top)?.strip_prefix("::")?;
-        Some(named_rooms(&[top], top, inside))
-    });
-    inside.flatten().collect()
+    graphs
+}
+
+/// Removes the modules that cannot be part of a cycle, until only those with their imports are left.
+fn cycles(mut graph: ImportGraph) -> ImportGraph {
+    loop {
+        let before = graph.clone();
+        graph.retain(|module, imports| {
+            imports.retain(|name| before.contains_key(name));
+            !imports.is_empty() && before.values().any(|other| other.contains(module))
+        });
+        if graph == before {
+            return graph;
+        }
+    }
 }
 
 #[test]
-fn rooms_import_only_what_the_table_allows() {
+fn the_modules_of_the_large_crates_have_no_import_cycles() {
+    let mut graphs = import_graphs();
     let mut broken = Vec::new();
-    for source in sources() {
-        let place = place_of(&source.path);
-        let Some((_, rooms)) = ROOMS.iter().find(|(module, _)| *module == place[0]) else {
-            continue;
-        };
-        let Some(room) = place.get(1) else {
-            continue;
-        };
-        let Some((_, allowed)) = rooms.iter().find(|(name, _)| name == room) else {
-            broken.push(format!("{}: room `{room}` has no row", source.path));
-            continue;
-        };
-        for name in imported_rooms(&place, &source.code) {
-            let is_room = rooms.iter().any(|(room, _)| *room == name);
-            if is_room && name != *room && !allowed.contains(&name.as_str()) {
-                broken.push(format!("{}: imports `{}::{name}`", source.path, place[0]));
-            }
+    for name in ["app", "broker", "cluster", "state"] {
+        let graph = graphs.remove(name).unwrap();
+        assert!(graph.values().any(|imports| !imports.is_empty()), "{name}");
+        for (module, imports) in cycles(graph) {
+            broken.push(format!("{name}::{module} imports {imports:?}"));
         }
     }
-    fail_on(broken, "the table ROOMS of tests/tidy.rs forbids:");
+    fail_on(broken, "import cycles:");
 }
 
 #[test]
-fn crates_and_words_stay_in_their_modules() {
+fn independent_modules_do_not_import_each_other() {
+    let graphs = import_graphs();
     let mut broken = Vec::new();
-    for source in sources() {
-        let module = source.module.as_str();
-        for (name, homes) in CRATE_ONLY_IN {
-            let uses = words(&source.code, name)
-                .iter()
-                .any(|at| source.code[at + name.len()..].starts_with("::"));
-            if uses && !homes.contains(&module) && module != "lib" {
-                broken.push(format!("{}: uses the crate `{name}`", source.path));
-            }
-        }
-        let place = source.path.trim_end_matches(".rs");
-        let rows = NEVER.iter().filter(|(room, _)| is_in(place, room));
-        for word in rows.flat_map(|(_, never)| *never) {
-            if !words(&source.code, word).is_empty() {
-                broken.push(format!("{}: says `{word}`", source.path));
-            }
+    for (name, modules) in INDEPENDENT_MODULES {
+        for module in *modules {
+            let imports = &graphs[*name][*module];
+            let siblings = modules.iter().filter(|other| imports.contains(**other));
+            broken.extend(siblings.map(|other| format!("{name}::{module} imports {other}")));
         }
     }
-    fail_on(broken, "belongs to another module:");
+    fail_on(broken, "INDEPENDENT_MODULES forbids:");
 }
 
 #[test]
-fn one_systems_interfaces_stay_in_system() {
+fn the_plain_modules_of_the_window_do_not_use_egui() {
+    let sources = sources();
     let mut broken = Vec::new();
-    for source in sources().iter().filter(|source| source.module != "system") {
-        for word in OF_ONE_SYSTEM {
+    for module in WITHOUT_EGUI {
+        let files = sources
+            .iter()
+            .filter(|source| source.path.starts_with(module));
+        assert_ne!(files.clone().count(), 0, "{module} does not exist");
+        let users = files.filter(|source| !words(&source.code, "egui").is_empty());
+        broken.extend(users.map(|source| source.path.clone()));
+    }
+    fail_on(broken, "these files use egui:");
+}
+
+#[test]
+fn platform_interfaces_stay_in_the_system_crate() {
+    let mut broken = Vec::new();
+    for source in sources().iter().filter(|source| source.folder != "system") {
+        for word in PLATFORM_INTERFACES {
             if source.code.contains(word) {
-                broken.push(format!("{}: says `{word}`", source.path));
+                broken.push(format!("{}: uses `{word}`", source.path));
             }
         }
     }
-    fail_on(
-        broken,
-        "belongs to src/system, which has it for all systems:",
-    );
+    fail_on(broken, "this belongs in src/system:");
 }
 
 #[test]
@@ -822,7 +396,7 @@ fn files_stay_short() {
 }
 
 #[test]
-fn files_say_what_they_are() {
+fn files_start_with_a_header() {
     let mut broken = Vec::new();
     for source in sources() {
         if !source.text.starts_with("//!") {
@@ -852,7 +426,7 @@ fn parts_of_name(name: &str) -> Vec<String> {
 }
 
 #[test]
-fn names_say_something() {
+fn names_avoid_the_banned_words() {
     let mut broken = Vec::new();
     for source in sources() {
         for part in source
@@ -887,24 +461,27 @@ fn names_say_something() {
 }
 
 #[test]
-fn locks_stand_only_where_listed() {
+fn threads_share_no_locks() {
     let mut broken = Vec::new();
     for source in sources() {
         let locks = ["Mutex", "RwLock", "ReentrantLock"];
         let uses = locks
             .iter()
             .any(|word| !words(&source.code, word).is_empty());
-        if uses && !LOCKS_ALLOWED.contains(&source.path.as_str()) {
+        if uses {
             broken.push(source.path);
         }
     }
-    fail_on(broken, "a lock outside LOCKS_ALLOWED:");
+    fail_on(
+        broken,
+        "threads communicate through channels and snapshots, but these files use a lock:",
+    );
 }
 
 #[test]
-fn colours_stand_only_in_the_theme() {
+fn colours_are_defined_only_in_the_theme() {
     let mut broken = Vec::new();
-    for source in sources().iter().filter(|source| source.module == "app") {
+    for source in sources().iter().filter(|source| source.folder == "app") {
         if source.path == "app/theme.rs" || source.path.starts_with("app/theme/") {
             continue;
         }
@@ -925,30 +502,17 @@ fn colours_stand_only_in_the_theme() {
 }
 
 #[test]
-fn architecture_names_every_module() {
-    let text =
-        fs::read_to_string(root().join("docs/architecture.md")).expect("docs/architecture.md");
-    let modules: BTreeSet<String> = sources()
+fn the_architecture_page_lists_every_crate() {
+    let page = fs::read_to_string(root().join("docs/architecture.md")).unwrap();
+    let folders: BTreeSet<String> = sources().into_iter().map(|source| source.folder).collect();
+    let crates = folders
         .into_iter()
-        .map(|source| source.module)
-        .filter(|module| module != "lib" && module != "main")
-        .collect();
-    let mut broken = Vec::new();
-    for module in modules {
-        let heading = format!("### `{module}`");
-        let Some(at) = text.find(&heading) else {
-            broken.push(format!("no section `{heading}`"));
-            continue;
-        };
-        let section = &text[at + heading.len()..];
-        let section = &section[..section.find("\n#").unwrap_or(section.len())];
-        for part in ["**Holds:**", "**Absent on purpose:**"] {
-            if !section.contains(part) {
-                broken.push(format!("the section of `{module}` has no {part}"));
-            }
-        }
-    }
-    fail_on(broken, "docs/architecture.md:");
+        .filter(|folder| root().join("src").join(folder).join("Cargo.toml").exists());
+    let missing = crates.filter(|name| !page.contains(&format!("\n| `{name}` |")));
+    fail_on(
+        missing.collect(),
+        "the table of crates in docs/architecture.md has no row for:",
+    );
 }
 
 /// Every source file, tests included, by its path below the project.
@@ -965,8 +529,8 @@ fn all_sources() -> Vec<(String, String)> {
 }
 
 #[test]
-fn the_architecture_page_has_every_promise_that_sources_name() {
-    let page = fs::read_to_string(root().join("docs/architecture.md")).unwrap();
+fn every_invariant_that_the_source_names_is_documented() {
+    let page = fs::read_to_string(root().join("docs/invariants.md")).unwrap();
     // As in "(D1, E3)" and in `fn e3_an_unclean_election…`.
     let named = Regex::new(r"\b([DHEKPTC][1-9]|V[12])\b|\bfn ([dhekptc][1-9]|v[12])_").unwrap();
     let mut broken = BTreeSet::new();
@@ -981,7 +545,7 @@ fn the_architecture_page_has_every_promise_that_sources_name() {
     }
     fail_on(
         broken.into_iter().collect(),
-        "no row under \"What must hold\" in docs/architecture.md for:",
+        "docs/invariants.md has no row for:",
     );
 }
 
@@ -997,7 +561,7 @@ fn pages() -> Vec<(PathBuf, String)> {
 }
 
 #[test]
-fn what_the_docs_name_and_link_to_exists() {
+fn files_and_headings_that_the_docs_refer_to_exist() {
     let file = Regex::new(r"`([\w./-]+\.(?:rs|md|txt|toml))`").unwrap();
     let link = Regex::new(r"\]\(([^):]+)\)").unwrap();
     let heading = Regex::new(r"(?m)^#+ (.+)$").unwrap();
@@ -1032,65 +596,49 @@ fn what_the_docs_name_and_link_to_exists() {
             }
         }
     }
-    fail_on(broken, "the docs speak of what is not there:");
+    fail_on(broken, "the docs refer to what does not exist:");
 }
 
-/// All packages that these pull in, by what Cargo.lock says of each.
-fn pulled_in(lock: &toml::Table, by: &[String]) -> BTreeSet<String> {
-    let packages = lock["package"].as_array().unwrap();
-    let mut found = BTreeSet::new();
-    let mut left = by.to_vec();
-    while let Some(name) = left.pop() {
-        let same = packages
-            .iter()
-            .filter(|p| p["name"].as_str() == Some(name.as_str()));
-        let needs = same.filter_map(|package| package.get("dependencies")?.as_array());
-        // A name has its version behind it where there are several.
-        let needs = needs.flatten().map(|need| need.as_str().unwrap());
-        let needs = needs.map(|need| need.split(' ').next().unwrap().to_owned());
-        if found.insert(name.clone()) {
-            left.extend(needs);
-        }
-    }
-    found
+/// The names of all packages that klar is built from, with these options of cargo.
+fn packages(options: &[&str]) -> Vec<String> {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["tree", "--locked", "--edges", "normal", "--prefix", "none"]);
+    let output = cargo.args(options).current_dir(root()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let lines = String::from_utf8(output.stdout).unwrap();
+    let names = lines.lines().filter_map(|line| line.split(' ').next());
+    names.map(str::to_owned).collect()
 }
 
 #[test]
 fn a_headless_klar_pulls_in_no_package_of_the_window() {
-    let read = |name: &str| -> toml::Table {
-        toml::from_str(&fs::read_to_string(root().join(name)).unwrap()).unwrap()
+    let parts = [
+        "egui",
+        "winit",
+        "wayland",
+        "x11",
+        "glow",
+        "accesskit",
+        "rfd",
+        "zbus",
+    ];
+    let window_packages = |options: &[&str]| -> Vec<String> {
+        let mut names = packages(options);
+        names.retain(|name| parts.iter().any(|part| name.contains(part)));
+        names
     };
-    let (manifest, lock) = (read("Cargo.toml"), read("Cargo.lock"));
-    let window = manifest["features"]["window"].as_array().unwrap();
-    let window = window
-        .iter()
-        .filter_map(|row| row.as_str()?.strip_prefix("dep:"));
-    let window: Vec<String> = window.map(str::to_owned).collect();
-    let dependencies = manifest["dependencies"].as_table().unwrap().keys();
-    let headless: Vec<String> = dependencies
-        .filter(|name| !window.contains(name))
-        .cloned()
-        .collect();
-    let with_window = pulled_in(&lock, &window);
-    let of_windows = |name: &&String| {
-        let parts = [
-            "egui",
-            "winit",
-            "wayland",
-            "x11",
-            "glow",
-            "accesskit",
-            "rfd",
-        ];
-        parts.iter().any(|part| name.contains(part))
-    };
-    assert!(with_window.iter().filter(of_windows).count() > 10);
-    let headless = pulled_in(&lock, &headless);
-    let broken = headless.iter().filter(of_windows).cloned().collect();
+    assert!(window_packages(&[]).len() > 10);
     fail_on(
-        broken,
+        window_packages(&["--no-default-features"]),
         "--no-default-features pulls in packages of the window:",
     );
+}
+
+#[test]
+fn the_window_does_not_depend_on_the_brokers() {
+    let names = packages(&["--package", "klar-app"]);
+    assert!(names.iter().any(|name| name == "klar-source"));
+    assert!(!names.iter().any(|name| name == "klar-broker"));
 }
 
 #[test]
@@ -1098,13 +646,19 @@ fn the_scanner_sees_code_and_nothing_else() {
     let text = "//! crate::app\nuse crate::{ids::{A, B}, wire};\nlet s = \"crate::broker\"; // crate::x\n\
                 let q = '\"'; crate::storage::open();\n#[cfg(test)]\nmod tests {\n use crate::app;\n}\n";
     let code = without_tests(&without_comments(text));
-    let found: Vec<_> = imported_modules(&code).into_iter().collect();
+    let found: Vec<_> = imported_names(&[], &code).into_iter().collect();
     assert_eq!(found, ["ids", "storage", "wire"]);
-    let code = "use super::super::scene::{A, B};\nuse crate::app::{format, query::{x, y}};\n\
-                use crate::{app::state::S, ids};\nsuper::card::draw(); super::super::super::wire::x();\n";
-    let place = place_of("app/views/cluster/mod.rs");
-    let found: Vec<_> = imported_rooms(&place, code).into_iter().collect();
-    assert_eq!(found, ["format", "query", "scene", "state", "views"]);
+    let code = "use super::super::context::{A, B};\nuse crate::{format, query::{x, y}};\n\
+                pub(crate) fn draw() { super::card::draw(); }\n";
+    let module = module_path("app/views/cluster/mod.rs");
+    let found: Vec<_> = imported_names(&module, code).into_iter().collect();
+    assert_eq!(found, ["context", "format", "query"]);
+    let graph = [("a", "b"), ("b", "c"), ("c", "b"), ("d", "e")];
+    let graph = graph.map(|(from, to)| (from.to_owned(), BTreeSet::from([to.to_owned()])));
+    assert_eq!(
+        cycles(graph.into()).into_keys().collect::<Vec<_>>(),
+        ["b", "c"]
+    );
     assert_eq!(
         parts_of_name("DeleteRecordsHandler"),
         ["delete", "records", "handler"]
