@@ -3,6 +3,10 @@
 //! Everything comes from files and values that the user chose. Nothing in them starts a program, loads a class or
 //! fetches an address. Secrets are never written, logged or shown.
 //!
+//! A connection that [`ClusterAccess::dial`] returns is encrypted and authenticated as the user's file says; there is no
+//! fallback. Until its first success, a dial also tests whether the security protocol fits, and `explain` names the one
+//! that does. Requests after the login are up to `klar-client`.
+//!
 //! Reading order: `profile` (settings become a [`ClusterAccess`]), `dial` (a `ClusterAccess` opens a connection),
 //! `explain`.
 

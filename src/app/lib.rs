@@ -1,11 +1,30 @@
-//! The desktop window. This is the only module that depends on egui.
+//! The desktop window. This is the only crate that depends on egui.
 //!
-//! Each frame reads one immutable snapshot, draws it and sends commands. It never waits for a broker, a disk or a
-//! socket. It repaints only on updates, on input, and once a second for the clock while the pointer is inside the
-//! window.
+//! Each frame reads one immutable snapshot, draws it and sends commands. The window keeps no second copy of a broker's
+//! state, and never waits for a broker, a disk or a socket: exports, file samples and the file dialog run in the
+//! background. It repaints only on updates, on input, and once a second for the clock while the pointer is inside the
+//! window. It reaches clusters only through `klar-source`, and defines colours only in `theme`.
 //!
-//! Reading order: `query` (values derived from a snapshot), `state` and `scene` (what a view is given), `actions` (what
-//! the user can do), one of the `views`, `shell` (the frame around them).
+//! The modules, from the bottom up:
+//!
+//! - `query` (values derived from a snapshot), `forms` (typed input, its validation and its command) and `history` (rates,
+//!   lags and rebalances, in bounded memory). They do not use egui. What several views show is decided once in `query`,
+//!   such as key colours, active faults and what each isolation level can read.
+//! - `playback`: recorded snapshots, with the rates of their time.
+//! - `theme`, `input` and `widgets`: what every view is drawn with.
+//! - `state` (what is selected and open) and `view_context` (what a view gets for one frame).
+//! - `actions`: one table of everything that shortcuts and the palette can do.
+//! - `desktop`: the native window, the settings file and file dialogs.
+//! - `panels`, `inspector`, `views`, `dialogs` and `shell`: what is drawn, from the parts to the frame around them.
+//! - `clusters`: the whole window, with one [`App`] per open cluster.
+//!
+//! Every view follows these rules. Nothing moves or changes its meaning under the pointer within a second of a click.
+//! Destructive shortcuts work only after a click or an arrow key in the view, and never while a form or dialog is open.
+//! A replica is moved only after the window has shown what will be copied. A record is drawn on a follower only where
+//! leader epochs prove that the follower has it. Internal topics are counted separately. A label that is a Kafka term
+//! explains itself, an empty list says why it is empty, and every widget that shows a topic accepts dropped files.
+//!
+//! Reading order: `query`, `state`, `view_context`, `actions`, one of the `views`, `shell`.
 
 pub mod actions;
 mod clusters;

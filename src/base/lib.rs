@@ -1,4 +1,8 @@
 //! The types that every other crate of klar uses. *Pure.*
+//!
+//! `ids` gives offsets, epochs, ids and times a type each, `links` describes network faults between brokers as data, and
+//! `typed_time` parses the times that users type. `plants` holds the planted bugs. They are enabled by a Cargo feature and
+//! never by configuration, so a build that serves clients cannot contain one.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 

@@ -1,20 +1,32 @@
 //! One whole broker without threads: requests and time go in, effects come out.
 //!
-//! The driver (a thread with sockets, or a test) calls the methods of [`Broker`] and carries out what [`Broker::take_effects`] returns,
-//! in order. Nothing here knows sockets, clocks or threads; the disk is the one exception, because an append is a copy into the
-//! page cache.
+//! The driver (a thread with sockets, the simulator or a test) calls the methods of [`Broker`] and executes what
+//! [`Broker::take_effects`] returns, in order. Nothing here uses sockets, clocks or threads. The disk is the only I/O, because an
+//! append is a copy into the page cache.
 //!
-//! The modules form layers, and none imports from a layer above it:
+//! The modules form layers, and none imports from a layer with a higher number:
 //!
 //! 1. Shared types: `config`, `effect`, `request` (the request context and its routing), `principal`, `partition_key`.
-//! 2. What every part may use: `node` (settings, the applied metadata, the disk) with `peers` and `itself`.
+//! 2. What every part may use: `node` (settings, the applied metadata, the disk) with `peers` and `loopback`.
 //! 3. The parts, which own their state and their methods: `control/` (quorum and controller), `replicas/` (partitions and their
-//!    logs), `coordinators/` (groups and transactions), `joining`, `connections`, `fetch_sessions`, `parked/` (requests that wait)
-//!    and `picture/` (snapshots for the window).
+//!    logs), `coordinators/` (groups and transactions), `txn_verification`, `connections`, `fetch_sessions`, `timers`, `parked/`
+//!    (requests that wait) and `snapshot/` (snapshots for the window).
 //! 4. `state`: the [`Broker`] that holds the parts.
 //! 5. Functions that coordinate several parts: `responses`, `control_steps/`, `coordinator_steps/`, and the handlers in `api/`.
 //! 6. Routing: `dispatch` (frames), `peer_responses`, `syncs`, and `settle` (the work that follows every input).
 //! 7. The public methods: `open`, `inputs`, `ticks`, `outputs`.
+//!
+//! Guarantees:
+//!
+//! - The same inputs, times and seed give the same effects. Responses leave in the order of their requests.
+//! - Every broker is a member of the metadata quorum; a standalone broker is a quorum of one voter. The metadata image holds only
+//!   what is committed and synced here, and a partition's role follows the image.
+//! - A standalone broker applies metadata before it is synced. Two things wait for that sync: deleting records
+//!   (`replicas/deletions`), and syncing a partition that the metadata created or changed (`replicas/flush`). It syncs its
+//!   registration before it serves, because that raises its leader epochs (`open`).
+//! - A request that changes metadata gets its response once the change is applied, or its connection is closed.
+//! - The metadata log is deleted only up to a synced metadata snapshot. A damaged one is never used or sent to another broker, and
+//!   a fetched one takes effect in one step (`control/snapshots`).
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 

@@ -4,6 +4,11 @@
 //! sockets and a clock executes them, or the simulator does on virtual time. The clients speak the Kafka protocol to
 //! any broker, find leaders through Metadata and work with any number of brokers. They have no threads, sockets, clocks
 //! or source of randomness.
+//!
+//! Guarantees: a retried idempotent batch keeps its sequence number, and the records of one partition keep their order. A
+//! transaction with a failed record can only abort, and the producer retries EndTxn until a coordinator responds. With
+//! `read_committed`, a consumer returns nothing that was aborted and nothing from the last stable offset on, whatever a
+//! broker sends.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 

@@ -1,10 +1,25 @@
-//! A cluster of brokers on threads: starts, stops, kills and pauses them, runs commands, joins their pictures.
+//! A cluster of brokers on threads: starts, stops, kills and pauses them, runs commands, and merges their snapshots.
 //!
-//! One thread owns everything here (`core`). It takes the brokers' reports and what the window or `klar ctl` asks for, runs
-//! klar's own clients over TCP, and publishes pictures to its readers. It holds no lock and no broker's memory; a broker
-//! that crashes is a report like any other.
+//! One thread owns all state here (`event_loop`). It takes the brokers' reports and the commands of the window and `klar ctl`,
+//! runs klar's own clients over TCP, and publishes snapshots. It holds no lock and no broker's memory; a broker's crash is a
+//! report like any other. Work that reads files or blocks runs on a separate thread (`job`), and reaches the cluster as any user
+//! does.
 //!
-//! Reading order: `start`, `core`, `routing`, `brokers`, `picture`, `commands` with klar's own clients.
+//! There is no back door into a broker's state. Commands change it only through Kafka requests, and a broker dies, pauses or loses
+//! a link as a separate process would. Brokers know only each other's addresses and what they exchange over their own
+//! connections. Slowing time affects the brokers and klar's own clients; other clients keep real time.
+//!
+//! The same data directory brings back the same brokers with the same voters. A start is complete when all brokers see each other
+//! as live and the preferred leaders lead, or after five seconds. Dropping a [`Cluster`] ends its brokers, and it handles no
+//! signals unless its program asks for that.
+//!
+//! With durability `memory`, a broker's files outlive its thread, including its vote, so it restarts with everything that it had
+//! promised. Only the end of the program or a simulated power loss discards them, and then for all voters alike. A power loss
+//! truncates files to their synced length after the last broker has ended, and reports the loss that it measures on them.
+//!
+//! Reading order: `start`, `event_loop`, `routing`, `brokers`, `snapshot`, then `commands` with klar's own clients (`admin`,
+//! `browse`, `producers`, `consumers`). The rest builds on those: `start_file`, `transfers` (imports and exports), `copying`,
+//! `remote` (clusters that klar does not run) and `embedded` (the blocking API for tests).
 
 mod admin;
 mod aliases;

@@ -3,7 +3,10 @@
 //!
 //! [`sample`] detects a file's format from its beginning. [`RecordReader`] reads the file in chunks, with memory that
 //! does not grow with its size. [`RecordWriter`] writes records so that they read back unchanged. `docs/files.md`
-//! describes the user-visible behaviour. This module uses no files, threads or clocks.
+//! describes the user-visible behaviour. This crate uses no files, threads or clocks.
+//!
+//! The window uses it for previews, and the cluster for imports, exports and start files. It never guesses silently: for
+//! an ambiguous file, klar asks the user or reports an error.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 

@@ -2,7 +2,11 @@
 //!
 //! This is the whole boundary between the window (or `klar ctl`) and the running cluster: snapshots come out and
 //! commands go in. The types hold no live handles and nothing that a broker did not report; `failover` and `faults`
-//! only derive summaries from snapshots.
+//! only derive summaries from snapshots. `faults` reads successive snapshots, so its report of a fault outlives the
+//! fault's events.
+//!
+//! Snapshots are immutable, and holding one never blocks a broker. `klar ctl` deserializes them with these types,
+//! possibly from an older klar, so a new field needs `#[serde(default)]`.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 

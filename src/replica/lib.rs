@@ -4,8 +4,11 @@
 //! `leader` (the high watermark and the ISR), `follower` (what to do with the leader's response), `fetcher` (one
 //! request for all partitions that follow the same broker).
 //!
+//! The high watermark passes only what every replica that may count as in sync has fetched in this leader epoch. The
+//! ISR shrinks only when the controller says so. A log is truncated only where leader epochs prove that it diverges.
+//!
 //! Nothing here reads a log, sends a frame or looks at a clock: log state, responses and the time come in, positions
-//! and steps go out. It implements guarantees H1 to H4, E4, E7 and E8 of docs/architecture.md. `tests/` checks them
+//! and steps go out. It implements guarantees H1 to H4, E4, E7 and E8 of docs/invariants.md. `tests/` checks them
 //! with a controller, messages that are lost, delayed and duplicated, and brokers that crash.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]

@@ -1,7 +1,17 @@
 //! Threads, sockets and the clock that drive a broker.
 //!
-//! One OS thread per broker with its own event loop; connection tasks share the broker on that thread, so nothing here
-//! holds a lock. `broker` interprets the bytes; this module only moves them, within limits (`limits`).
+//! Each broker has one OS thread with its own event loop. Connection tasks share the broker on that thread, so nothing here
+//! holds a lock. `klar-broker` interprets the bytes and decides when to retry; this crate only moves them.
+//!
+//! - A connection has one request in flight. The bytes of unfinished requests are limited per connection and per broker
+//!   (`limits`, `budget`). A response takes one vectored write, and shares its records with the log's tail cache and memory maps.
+//! - There is one connection per channel to each other broker, and its loss is reported once (`peers`). Messages on it are
+//!   subject to link faults, and can be held until the user steps time (`peers/link_shaper`).
+//! - A kill stops all output and resets every socket (`kill`). A dead broker's ports stay reserved (`listener`).
+//! - All clocks of a cluster follow one time scale, which can be slowed and paused (`clock`). Time in which a broker's thread
+//!   could not run is measured (`stalls`), and every broker extends its timeouts by it.
+//!
+//! Reading order: `broker_thread`, `driver`, `transport`, `connection`, `peers`, `flush`, `snapshots`.
 
 mod broker_thread;
 mod budget;

@@ -1,15 +1,17 @@
-//! Brokers and clients in one thread, on virtual time, from one seed: the simulator. *Pure.*
+//! The simulator: brokers and clients in one thread, on virtual time, from one seed. *Pure.*
 //!
-//! A [`SimSchedule`] says everything: who takes part, what clients do, which faults strike when. [`plan`] makes one from a
-//! seed, [`run`] carries it out with the very [`Broker`](klar_broker::Broker) that live mode runs and the very clients of
-//! [`client`](klar_client), over encoded frames, and reports what broke. The same schedule always gives the same trace
-//! hash. After the last fault everything is healed and must come to rest, and the clients' answers are checked against what
-//! can then be read ([`check`], usable on any history).
+//! A [`SimSchedule`] describes a whole run: who takes part, what the clients do, and which faults happen when. [`plan`] makes one
+//! from a seed. [`run`] executes it over encoded frames, with the same [`Broker`](klar_broker::Broker) and the same
+//! [clients](klar_client) as a live cluster, and reports every violation. The same schedule always gives the same trace hash.
+//! After the last fault everything is healed and must settle, and the responses that clients got are checked against what can
+//! then be read ([`check`], usable on any history).
 //!
-//! Reading order: `schedule`, `plan`, `world` (the loop), `seat` (one broker's place), `connections`, `faults`, `rot`,
-//! `clients`, `transactor`, `history`, `checker`, `superseded` (compacted topics), `committed` (transactions), `across`,
-//! `in_sync` and `stable` (what holds between brokers), `shrink`. The simulator has no threads, sockets or clocks; running
-//! many seeds at once is up to the caller.
+//! The simulator reaches a broker only through its public methods, its snapshots and its disk. It has no threads, sockets or
+//! clocks; running many seeds at once is up to the caller. `planted_bugs` lists the bugs that it must catch.
+//!
+//! Reading order: `schedule`, `plan`, `world` (the loop), `node` (one simulated broker), `connections`, `faults`, `bit_rot`,
+//! `clients`, `txn_producer`, `history`, `checker`, `compaction_model`, `txn_checker`, then `invariants`, `isr_invariants` and
+//! `txn_invariants` (what holds between brokers), and `shrink`.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 

@@ -2,6 +2,14 @@
 //!
 //! The window knows only [`SnapshotSource`]: it reads the latest snapshot once per frame, reports what it is showing,
 //! and sends commands. A source never blocks its caller.
+//!
+//! Reading the latest snapshot never slows a broker, and a reader may miss snapshots in between. `recording` keeps the
+//! snapshots that a window has seen, within limits of time and memory; it counts shared parts once, and trusts nothing in a
+//! file that it reads. `recorded` presents one of them as a source that rejects every command. `remote` and `copying` let
+//! the window open other clusters without depending on `klar-cluster`.
+//!
+//! `lessons` runs the experiments. A lesson reads snapshots and sends commands, one at a time, and has no timers, so the
+//! window and a test run the same file. It sends only commands that it can undo, and undoes them when the user leaves.
 
 mod aliases;
 #[doc(hidden)]

@@ -1,5 +1,19 @@
-//! The state machines that brokers replicate through logs: the cluster's metadata with its quorum, consumer groups and
-//! transactions. `contents` turns record batches into what snapshots show. *Pure.*
+//! The state machines that brokers replicate through logs. *Pure.*
+//!
+//! They decide and return records and responses. The broker appends the records, and sends the responses once the records are
+//! committed. Replaying the records rebuilds the state. Nothing here has a log or a connection, or waits.
+//!
+//! - `metadata`: the metadata image and the controller's decisions. The image's own records (`image_records`), which make up a
+//!   metadata snapshot, rebuild it, too. Heartbeat times are soft state that a new controller starts afresh.
+//! - `quorum`: KRaft, which decides who is controller and which metadata is committed. A member whose log ends before the
+//!   leader's log start fetches a metadata snapshot, whose contents the quorum does not interpret.
+//! - `group`: consumer groups. A partition has one owner per generation, and a commit from any other generation is rejected. In
+//!   the consumer protocol (KIP-848), a member keeps a partition until it confirms the revocation, whatever the target
+//!   assignment says, and rebalances in progress are stored, too.
+//! - `txn`: the transaction coordinator. A transaction has one outcome, and is aborted when it times out. A transactional id
+//!   expires only when it has no open transaction. The partitions' side of transactions is in `klar-storage`.
+//! - `contents`: turns record batches into what snapshots show. The same batches give the same result, whether a broker read
+//!   them from its log or a survey fetched them. The caller decides how much to read.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 

@@ -1,12 +1,18 @@
-//! One replica's log on disk, and the files a data directory holds around it.
+//! One replica's log on disk, and the other files of a data directory. docs/storage.md describes every file.
 //!
-//! In reading order: `disk` (files, memory, failures), `format` (the checksummed envelope of klar's own files),
-//! `offset_index` and `time_index`, `scan` (which bytes of a segment are valid), `segment`, `segment_list`, `tail` (the newest batches,
-//! still in memory), `epochs`, `producers`, `snapshots`, `transactions` and `aborted` (what a log knows besides records), `log` with
-//! `append`, `read`, `consumer_read`, `times`, `ages`, `recovery`, `retention` and `sync`, `cleaner` (compaction), then `broker_dir` (lock,
-//! identity, checkpoints) and `dump`. docs/storage.md draws every file.
+//! Guarantees: offsets increase, leader epochs never decrease, index entries point at the start of a batch, and corruption
+//! below the recovery point is never truncated away.
 //!
-//! A log belongs to one thread and blocks only in short calls; it never calls `fsync` on the append path.
+//! A log belongs to one thread and blocks only in short calls. It does not call `fsync` while a broker serves: it names the
+//! files that need a sync, and the driver syncs them. It syncs by itself only when it is opened, truncated or stopped cleanly.
+//! The only threads started here sync many files at once (`disk/parallel_sync`). Compaction reads and writes files on another
+//! thread, and the log's owner swaps in each new segment with a few renames.
+//!
+//! Reading order: `disk` (files, memory, failures), `format` (the checksummed envelope of klar's own files), `offset_index` and
+//! `time_index`, `scan` (which bytes of a segment are valid), `segment`, `segment_list`, `tail` (the newest batches, still in
+//! memory), `epochs`, `producers`, `snapshots`, `transactions` and `aborted` (a log's state besides records), `log` with
+//! `append`, `read`, `consumer_read`, `times`, `segment_age`, `recovery`, `retention` and `sync`, `cleaner` (compaction), then
+//! `broker_dir` (lock, identity, checkpoints) and `dump`.
 
 mod aborted;
 mod append;

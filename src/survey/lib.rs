@@ -4,6 +4,9 @@
 //! visible rows. It keeps one connection to each broker, with one request in flight. Every request it can send is an
 //! entry in `probes`, and none of them writes.
 //!
+//! Its snapshots mark what the cluster has not reported. To show another fact, add an entry to `probes`. It does not use
+//! the connection handling of klar's other clients, because that refreshes metadata on its own and would exceed the budget.
+//!
 //! Reading order: `probes` (what is requested), `schedule` and `budget` (when), `pool` (where), `model` (the result).
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]

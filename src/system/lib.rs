@@ -2,7 +2,9 @@
 //! keyring, and the socket of `klar ctl`.
 //!
 //! `unix` and `windows` offer the same functions with the same guarantees. The Unix functions document them, and the
-//! Windows ones document only what differs. No other module uses an operating system's interfaces directly.
+//! Windows ones document only what differs. No other crate uses an operating system's interfaces directly.
+//!
+//! Windows can neither truncate nor delete a memory-mapped file, so klar reads files there instead of mapping them.
 
 #[cfg(feature = "window")]
 mod keyring;
