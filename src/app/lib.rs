@@ -480,7 +480,7 @@ impl App {
         }
         // While the pointer is in the window, keep the timeline and relative times ("3 s ago") current.
         let has_pointer = ctx.input(|input| input.pointer.has_pointer());
-        // A remote cluster's lock counts down, and its rates fade between pictures.
+        // A remote cluster's lock counts down, and its rates fade between snapshots.
         if (has_pointer || snapshot.remote.is_some()) && time_advances {
             ctx.request_repaint_after(Duration::from_millis(CLOCK_FRAME_MS));
         }

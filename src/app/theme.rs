@@ -270,7 +270,7 @@ pub mod cluster {
     pub const BUTTON: [f32; 2] = [58.0, 24.0];
     /// Where the links between brokers run.
     pub const GUTTER: f32 = 104.0;
-    /// The same between two columns of cards, where most links cross.
+    /// The wider gutter between two columns of cards, where most links cross.
     pub const GUTTER_WIDE: f32 = 136.0;
     /// The minimum height of a replica's lane.
     pub const LANE: f32 = 17.0;

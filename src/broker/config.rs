@@ -33,7 +33,7 @@ impl BrokerConfig {
         found.expect("every broker has an inter-broker listener")
     }
 
-    /// The index of the listener that a client came in through, by the port it reached.
+    /// Returns the index of the listener that has this local port.
     pub(crate) fn listener_for_port(&self, port: u16) -> usize {
         let listeners = || self.listeners.iter();
         let found = listeners().position(|listener| listener.address.port() == port);

@@ -143,8 +143,8 @@ pub(crate) fn retry_requests_awaiting_coordinator(broker: &mut Broker, now: Time
     true
 }
 
-/// Handles a request again that waited for its coordinator. Unless `must_keep_request_frame` is set, it gets a response now, whatever
-/// the state.
+/// Retries a request that waited for its coordinator. If `patient` is false, the request may not wait again and gets a
+/// response now.
 pub(crate) fn retry_parked_request(
     broker: &mut Broker,
     now: Time,

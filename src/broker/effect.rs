@@ -50,13 +50,13 @@ pub enum BrokerEffect {
     Disconnect { to: BrokerId, channel: PeerChannel },
     /// Sync these files, then call `on_flushed` with the token.
     Flush { token: u64, files: Vec<PathBuf> },
-    /// Call `step` of this cleaning on a thread that may block, then pass it to `on_cleaned`. Only one cleaning runs at
+    /// Call `step` of this cleaning on a thread that may block, then pass it to `apply_cleaning_step`. Only one cleaning runs at
     /// a time in the whole program, and it reads and writes at most `bytes_per_s`.
     Clean {
         cleaning: Box<CleanerRun>,
         bytes_per_s: f64,
     },
-    /// The compaction requested through `compact_now` with this token is complete.
+    /// The compaction requested through `request_compaction` with this token is complete.
     Compacted { token: u64, saved_bytes: u64 },
     /// An event to report.
     Event(EventKind),

@@ -115,7 +115,7 @@ impl FetchSessionCache {
         }
     }
 
-    /// Resolves a request to its session and all its partitions, in read order. `new_member_id` is used if a session is
+    /// Resolves a request to its session and all its partitions, in read order. `fresh_id` is used if a session is
     /// created.
     pub fn new_fetch_context(
         &mut self,

@@ -1,6 +1,6 @@
 //! Requests of this broker to itself, as the coordinator of a transaction that writes markers to its own partitions.
 //!
-//! `Node::send_peer_request` treats this broker like any other peer. Its requests pass through `dispatch`, wait in
+//! `BrokerNode::send_peer_request` treats this broker like any other peer. Its requests pass through `dispatch`, wait in
 //! `parked`, and their responses go back to the caller, all without a socket and within the same input. Each channel
 //! has a separate connection, with an id that no client connection ever has.
 
@@ -59,7 +59,7 @@ impl LoopbackQueue {
         self.responses.push_back((channel, None));
     }
 
-    /// Drops the request and the response that are queued on a lane.
+    /// Drops the request and the response that are queued on a channel.
     pub fn forget(&mut self, channel: PeerChannel) {
         self.requests
             .retain(|(queued_channel, _)| *queued_channel != channel);

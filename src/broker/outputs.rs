@@ -32,7 +32,7 @@ impl Broker {
         usize::try_from(limit).unwrap_or(0)
     }
 
-    /// Whether this incarnation is live, and at least `min_live_brokers` brokers are, according to this broker's
+    /// Whether this incarnation is live, and at least `all` brokers are, according to this broker's
     /// metadata.
     pub fn is_live_in_cluster(&self, all: usize) -> bool {
         self.node.is_joined(all)

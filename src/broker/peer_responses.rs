@@ -44,7 +44,7 @@ pub(crate) fn expire_peer_requests(broker: &mut Broker, now: Time) {
     }
 }
 
-/// Tells the sender of a channel's request that no response will come.
+/// Notifies the sender of a channel's request that no response will come.
 fn fail_peer_channel(broker: &mut Broker, now: Time, peer: BrokerId, lane: PeerChannel) {
     if let Some(purpose) = broker.node.peers.cancel_peer_request(peer, lane) {
         route_peer_failure(broker, now, peer, purpose);

@@ -1,4 +1,4 @@
-//! The context of a request, its routing, and what a handler can make of it.
+//! The context of a request, its routing, and the results that a handler can return.
 //!
 //! Every module that handles or parks a request shares these types. They know nothing of the broker's state.
 
@@ -44,7 +44,7 @@ pub(crate) fn check_nested_entry_count(
     check_entry_count(entries)
 }
 
-/// Which broker answers an API: a column of the API table.
+/// Which broker handles an API: a column of the API table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ApiRoute {
     /// The broker that receives the request.
@@ -235,7 +235,7 @@ impl RequestContext {
     }
 
     /// Responds once every live broker has applied the change, or after `timeout_ms` with the response as modified by
-    /// `on_timeout`. Without a timeout it responds once the change is committed.
+    /// `timeout_parts`. Without a timeout it responds once the change is committed.
     pub fn reply_after_propagation<R>(
         &self,
         timeout_ms: i32,

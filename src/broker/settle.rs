@@ -1,4 +1,4 @@
-//! Runs the work that an input made due, in a fixed order, until the broker has no request left to itself.
+//! Runs the work that an input made due, in a fixed order, until no loopback request is left.
 
 use klar_base::ids::Time;
 

@@ -18,7 +18,7 @@ use crate::snapshot;
 use crate::timers::BrokerTimers;
 use crate::txn_verification::TxnVerifications;
 
-/// Everything one broker knows. See the crate for how to drive it.
+/// The complete state of one broker. The crate's documentation explains how to drive it.
 pub struct Broker {
     pub(crate) node: BrokerNode,
     pub(crate) control: ControlPlane,

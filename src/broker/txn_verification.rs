@@ -1,12 +1,12 @@
-//! Whether a transaction may write to partitions that this broker leads (KIP-890).
+//! Verifies that a transaction may write to partitions that this broker leads (KIP-890).
 //!
 //! It may if it has already written there. Otherwise the broker asks the transaction's coordinator. For clients of
 //! transaction version 2, that request adds the partition to the transaction. Older clients add it themselves, and the
-//! answer confirms that. Produce and TxnOffsetCommit use the same function, [`Joining::verify_txn_writes`]. Their requests wait for
-//! the answer.
+//! response confirms that. Produce and TxnOffsetCommit use the same function, [`TxnVerifications::verify_txn_writes`],
+//! and wait for the result.
 //!
-//! A request to the coordinator that fails with a retriable error is repeated until the client's request has waited long
-//! enough. If the transaction ends meanwhile, the records sent for it must not begin the next one.
+//! A request to the coordinator that fails with a retriable error is repeated until the client's request times out. If
+//! the transaction ends meanwhile, the records sent for it must not begin the next one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,9 +50,9 @@ pub(super) struct TxnProducerInfo {
 /// What a client's version of a request says about how it handles transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TxnClientSupport {
-    /// It adds partitions itself and does not know TRANSACTION_ABORTABLE.
+    /// The client adds partitions itself and does not know TRANSACTION_ABORTABLE.
     Legacy,
-    /// It adds partitions itself.
+    /// The client adds partitions itself and knows TRANSACTION_ABORTABLE.
     Abortable,
     /// Transaction version 2: the leader adds the partition.
     LeaderAdds,
@@ -283,10 +283,11 @@ impl TxnVerifications {
         }
     }
 
-    /// Which of these partitions a transaction may write to; `None` while its coordinator is asked. Then the request has to
-    /// wait in `parked`, as `Waiting::TxnVerification` or to be answered later, and calls this again when it is woken.
+    /// Which of these partitions a transaction may write to; `None` while its coordinator has not responded. The
+    /// request then has to wait in `parked`, as `ParkedRequest::TxnVerification` or for a retry, and calls this again
+    /// when it is woken.
     ///
-    /// With each partition comes the first sequence that is to be written, −1 for none.
+    /// Each partition comes with the first sequence that is to be written, or −1 for none.
     pub(crate) fn verify_txn_writes(
         &mut self,
         node: &BrokerNode,

@@ -33,7 +33,7 @@ pub fn metadata(topics: Option<&[&str]>) -> MetadataRequest {
     }
 }
 
-/// With −1 partitions or replicas, the broker chooses.
+/// Builds the request for one topic. With −1 partitions or replicas, the broker chooses.
 pub fn create_topic(
     name: &str,
     partitions: i32,

@@ -13,21 +13,21 @@ use super::*;
 /// What a hostile broker does with one request.
 #[derive(Debug, Clone)]
 enum BrokerBehavior {
-    /// Answers as it should.
+    /// Sends the correct response.
     Honest,
-    /// Answers as it should, with one bit flipped.
+    /// Sends the correct response with one bit flipped.
     Flipped(usize),
-    /// Answers with a part of what it should.
+    /// Sends a part of the correct response.
     Cut(usize),
-    /// Answers with these bytes behind a right header.
+    /// Sends these bytes after a correct header.
     Bytes(Vec<u8>),
-    /// Answers as it should, but to a request that nobody made.
+    /// Sends a correct response, but to a request that nobody made.
     Misnumbered,
-    /// Answers without having been asked.
+    /// Sends a response without a request.
     Twice,
     /// Closes the connection.
     Closes,
-    /// Never answers.
+    /// Never responds.
     Silent,
 }
 

@@ -27,7 +27,7 @@ pub struct MockCluster {
     pub topics: BTreeMap<String, Vec<Vec<Vec<u8>>>>,
     /// Errors given to the next Produce partitions, then none.
     pub produce_errors: VecDeque<ErrorCode>,
-    /// Requests whose connection breaks after they are executed and before they are answered.
+    /// Requests whose connection breaks after they are executed and before their response is sent.
     pub drop_responses: VecDeque<ApiKey>,
     /// Ports that refuse connections.
     pub dead: BTreeSet<u16>,
@@ -506,7 +506,7 @@ impl ClientRig {
             if let Some(found) = done(machine) {
                 return found;
             }
-            // `done` may have taken something, which lets the machine go on.
+            // `done` may have taken something, which lets the machine continue.
             if self.execute_all(machine) {
                 continue;
             }
@@ -669,7 +669,7 @@ fn delivered_offsets_are_where_the_records_are() {
     }
 }
 
-/// KIP-98: sending again after a lost answer or a refusal never doubles or reorders a record.
+/// KIP-98: a retry after a lost response or an error never duplicates or reorders a record.
 #[test]
 fn an_idempotent_producer_survives_lost_answers_and_retriable_errors() {
     let mut cluster = MockCluster::new(2, "t", 2);
@@ -1048,7 +1048,7 @@ fn a_topic_that_is_not_there_is_not_asked_for_once_nothing_waits_for_it() {
     assert!(rig.cluster.seen.contains(&ApiKey::Metadata));
 }
 
-/// Found by a seed: the broker that was asked for metadata had not heard yet that the topic had grown.
+/// Found by a seed: the broker that got the Metadata request did not know yet that the topic had more partitions.
 #[test]
 fn a_record_waits_for_a_partition_that_was_just_added() {
     let mut rig = ClientRig::new(MockCluster::new(1, "t", 1));

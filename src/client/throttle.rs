@@ -1,10 +1,10 @@
-//! Quotas: a broker answers at once and expects the client to wait for `throttle_time_ms` (KIP-219).
+//! Quotas: a broker responds at once and expects the client to wait for `throttle_time_ms` (KIP-219).
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, Time};
 
-/// The longest wait that one answer can ask for, milliseconds.
+/// The longest wait that one response can demand, in milliseconds.
 const MAX_THROTTLE_MS: i32 = 300_000;
 
 /// The time until which each broker has throttled this client.

@@ -23,7 +23,7 @@ pub struct MockTxnCoordinator {
     ends: Vec<bool>,
     spans: Vec<MockTxnSpan>,
     offsets: Vec<((String, i32), i64)>,
-    /// Fetch answers go beyond the last stable offset, which no broker may do.
+    /// Fetch responses go beyond the last stable offset, which no broker may do.
     pub leaks: bool,
 }
 
@@ -138,7 +138,7 @@ impl MockCluster {
         } else if asked.producer_epoch + 1 == self.coordinator.epoch
             && last == Some(asked.committed)
         {
-            // Asked again because the answer was lost.
+            // The request was repeated because its response was lost.
             ErrorCode::None
         } else {
             ErrorCode::ProducerFenced
@@ -425,7 +425,7 @@ fn unanswered_end_txn_is_retried_and_applied_once() {
     producer.commit().unwrap();
     assert_eq!(end(&mut rig, &mut producer), TransactionEvent::Committed);
     assert_eq!(rig.cluster.coordinator.ends, [true]);
-    // The answer brought the epoch that the next transaction is written in.
+    // The response brought the epoch that the next transaction is written in.
     write(&mut rig, &mut producer, 2..3);
     producer.commit().unwrap();
     assert_eq!(end(&mut rig, &mut producer), TransactionEvent::Committed);

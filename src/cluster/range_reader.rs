@@ -30,7 +30,7 @@ pub enum RangeEvent {
     /// The result of [`RangeReader::look_up`]. The range is empty if it ends before it starts.
     Found(PartitionIndex, Range<Offset>),
     Chunk(RangeChunk),
-    /// A lookup or a fetch has failed for good.
+    /// A lookup or a fetch has failed and will not be retried.
     Failed(PartitionIndex, ClientError),
 }
 

@@ -85,7 +85,7 @@ impl FileRecord {
 /// Something in a file that cannot become a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordFormatError {
-    /// From 1; 0 if the whole file is meant.
+    /// The line number, counted from 1; 0 if the whole file is meant.
     pub line: u64,
     pub column: Option<String>,
     /// The text in question, shortened; may be empty.

@@ -14,7 +14,7 @@ pub struct FileReadOptions {
     pub columns: Vec<(String, ColumnUse)>,
 }
 
-/// The names that each option for columns was given.
+/// The column names that were passed to each of the column options.
 pub struct ColumnOptions<'a> {
     pub key: &'a [String],
     pub value: &'a [String],

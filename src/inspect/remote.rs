@@ -80,7 +80,7 @@ pub struct BudgetUsage {
     /// Requests since the cluster was opened. `bytes` is the size of their responses.
     pub requests: u64,
     pub bytes: u64,
-    /// The same within the last second.
+    /// Requests within the last second.
     pub requests_per_s: u32,
     pub bytes_per_s: u64,
     /// The limits apply to klar's background polling. What the user starts, such as a search or a copy, is not counted.

@@ -30,7 +30,7 @@ pub enum ColumnUse {
     Value,
     /// A member of the value, which is then a JSON object. Text stays text.
     Member,
-    /// The same, as a JSON number.
+    /// A member of the value, written as a JSON number.
     Number,
     Timestamp,
     Partition,

@@ -33,7 +33,7 @@ pub enum AnomalyKind {
     Duplicate,
     /// D3: read, and never sent or refused.
     Ghost,
-    /// C1: a poll does not go on where the last one ended.
+    /// C1: a poll does not continue where the last one ended.
     Gap,
     /// C1: a poll passes over a record that is there.
     Skipped,

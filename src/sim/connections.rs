@@ -27,7 +27,7 @@ pub(super) enum ConnectionOwner {
     Peer { broker: BrokerId, lane: PeerChannel },
 }
 
-/// From the caller to the broker.
+/// A message from the caller to the broker.
 #[derive(Debug, Clone)]
 pub(super) enum CallerMessage {
     Open,
@@ -35,7 +35,7 @@ pub(super) enum CallerMessage {
     Close,
 }
 
-/// From the broker to the caller.
+/// A message from the broker to the caller.
 #[derive(Debug, Clone)]
 pub(super) enum BrokerMessage {
     Accepted,

@@ -92,7 +92,7 @@ impl SimGroupMember {
         };
         config.instance_id = plan.is_static.then(|| format!("instance-{number}"));
         config.session_timeout_ms = plan.session_timeout_ms;
-        // A member that hears of a rebalance only after its timeout never takes part in one.
+        // A member that learns of a rebalance only after its timeout never takes part in one.
         let soonest_ms = plan.session_timeout_ms.min(plan.max_poll_interval_ms);
         config.heartbeat_interval_ms = soonest_ms / 4;
         config.max_poll_interval_ms = plan.max_poll_interval_ms;
@@ -270,7 +270,7 @@ impl SimGroupMember {
         }
     }
 
-    /// A commit was acknowledged, or its answer was lost with its connection.
+    /// A commit was acknowledged, or its response was lost with its connection.
     fn record_commit(
         &self,
         offsets: &[PartitionOffset],

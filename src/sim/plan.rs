@@ -217,7 +217,7 @@ fn plan_faults(
     }
 }
 
-/// Plans a fault of this kind that, if temporary, ends within `remaining_ms`. Some kinds need several simultaneous faults.
+/// Plans a fault of this kind that, if temporary, ends within `left_ms`. Some kinds need several simultaneous faults.
 fn plan_fault(
     rng: &mut SmallRng,
     kind: SimFaultKind,

@@ -151,7 +151,7 @@ mod tests {
         assert!(again.passed());
     }
 
-    /// `KLAR_PLANT=swap-before-sync cargo test --lib -- --ignored one_row`: what `klar plant` does, without a build of
+    /// `KLAR_PLANT=swap-before-sync cargo test -p klar-sim --lib -- --ignored one_row`: what `klar plant` does, without a build of
     /// its own.
     #[test]
     #[ignore = "takes minutes, and a name"]

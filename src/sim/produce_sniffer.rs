@@ -18,7 +18,7 @@ type SniffedBatchId = (String, TopicId, i32, i64, i16, i32);
 
 #[derive(Default)]
 pub(super) struct ProduceSniffer {
-    /// Batches seen, and the offset each was answered with.
+    /// The batches seen so far, each with the offset in its response.
     batches: BTreeMap<SniffedBatchId, Option<i64>>,
     /// The in-flight Produce request of each connection: its version and its batches.
     in_flight: BTreeMap<ConnectionId, (i16, Vec<SniffedBatchId>)>,

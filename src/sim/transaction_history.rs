@@ -39,7 +39,7 @@ pub struct TransactionHistory {
     outputs: BTreeSet<u64>,
     /// The producer that was the last to begin with each id.
     newest: BTreeMap<u32, u32>,
-    /// Ids and their producers whose InitProducerId is not answered yet. It may arrive after that of a later producer.
+    /// Ids and their producers whose InitProducerId has no response yet. It may arrive after that of a later producer.
     starting: BTreeSet<(u32, u32)>,
     /// Groups that transform everything in the first topic.
     pub groups: BTreeSet<u32>,
@@ -83,7 +83,7 @@ impl TransactionHistory {
         }
     }
 
-    /// A producer's InitProducerId was answered, whatever the answer.
+    /// A producer's InitProducerId got a response, successful or not.
     pub fn started(&mut self, id: u32, producer: u32) {
         self.starting.remove(&(id, producer));
     }

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 /// The source or the target of a copy.
 #[derive(Debug, Clone)]
 pub struct CopyEndpoint {
-    /// What messages call it.
+    /// The cluster's name in messages.
     pub name: String,
     pub access: ClusterAccess,
 }

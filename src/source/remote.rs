@@ -12,7 +12,7 @@ use crate::copying::{CopyHandle, CopyRequest};
 /// Which cluster to open.
 #[derive(Debug, Clone)]
 pub struct RemoteClusterConfig {
-    /// What the user calls it.
+    /// The name that the user gave the cluster.
     pub name: String,
     /// The cluster is marked as production and shown in red.
     pub marked: bool,
@@ -22,7 +22,7 @@ pub struct RemoteClusterConfig {
 /// The functions that connect to other clusters. The program passes them to the window when it opens it.
 #[derive(Debug, Clone, Copy)]
 pub struct RemoteBackend {
-    /// Opens a cluster and returns at once. Its snapshots report how connecting goes.
+    /// Opens a cluster and returns at once. Its snapshots report the state of the connection.
     pub open: fn(RemoteClusterConfig) -> io::Result<Box<dyn SnapshotSource>>,
     /// Begins to plan a copy. The callback runs on another thread whenever the copy's state changes.
     pub plan_copy: fn(CopyRequest, Box<dyn Fn() + Send>) -> CopyHandle,

@@ -144,7 +144,7 @@ pub fn at_or_after(entries: &[u8], relative: u32) -> Option<u32> {
     (before < count(entries)).then(|| entry(entries, before).0)
 }
 
-/// How many of the first `len` numbers satisfy `holds`, which is true and then false.
+/// How many of the first `len` numbers satisfy `predicate`, which must be true up to some number and false after it.
 pub fn partition_point(len: usize, predicate: impl Fn(usize) -> bool) -> usize {
     let (mut low, mut high) = (0, len);
     while low < high {

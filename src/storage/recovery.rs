@@ -229,7 +229,7 @@ impl LogRecovery<'_> {
     ) -> Result<(), StorageError> {
         let end = self.log.log_end();
         if end < self.log.log_start {
-            // Unsynced records were lost that had been deleted already.
+            // Records below the log start were not synced and are lost; they had been deleted already.
             for segment in self.log.segments.iter() {
                 report.truncated_bytes += segment.summary.bytes;
                 remove_segment(self.disk, &self.log.dir, segment.summary.base)?;

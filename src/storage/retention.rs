@@ -27,7 +27,7 @@ const STRAY_SUFFIX: &str = ".stray";
 /// Suffix of a damaged replica that is being fetched again.
 const DAMAGED_SUFFIX: &str = ".damaged";
 const MAX_STRAYS_PER_NAME: usize = 100;
-/// Bytes file systems allow in a name.
+/// The longest file name that file systems allow, in bytes.
 const MAX_NAME_BYTES: usize = 255;
 
 /// Milliseconds without an append after which a log's newest batches leave memory.
@@ -255,7 +255,7 @@ impl LogConfig {
 }
 
 impl SegmentList {
-    /// How many of the oldest segments may go, and why.
+    /// How many of the oldest segments may be deleted, and why.
     fn deletable_segments(
         &self,
         config: &LogConfig,
@@ -363,7 +363,7 @@ impl SegmentDeletion<'_> {
     }
 }
 
-/// Cuts the end off a log, and off everything that was derived from its batches.
+/// Truncates a log, together with everything that was derived from its batches.
 struct LogTruncation<'a> {
     log: &'a mut Log,
     disk: &'a mut dyn Disk,

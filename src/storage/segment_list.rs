@@ -1,4 +1,4 @@
-//! The segments of one log, oldest first, and what can be asked of them without the rest of the log.
+//! The segments of one log, oldest first, and the queries that need nothing else of the log.
 
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
@@ -42,7 +42,7 @@ impl SegmentList {
     pub fn save_indexes(&mut self, disk: &mut dyn Disk, dir: &Path) {
         let sealed = self.len() - 1;
         for segment in &mut self[..sealed] {
-            // One that fails is tried again next time: until then it serves from memory.
+            // An index that cannot be written is tried again next time, and is read from memory until then.
             if segment.has_unsaved_indexes() && segment.write_indexes(disk, dir, true).is_err() {
                 return;
             }

@@ -1,4 +1,4 @@
-//! The producer snapshots in a log's directory: which there are, what the newest sound one knows, and which may go.
+//! The producer snapshots in a log's directory: lists them, loads the newest valid one, and deletes old ones.
 
 use std::path::Path;
 

@@ -149,7 +149,7 @@ impl Log {
         self.sync.check_writable(&self.dir)
     }
 
-    /// Closes the log at a clean stop and returns what [`LogOpenMode::Clean`] needs. Call last; after an error the log must
+    /// Closes the log at a clean stop and returns what `LogOpenMode::Clean` needs. Call last; after an error the log must
     /// be opened as unclean.
     pub fn close_clean(&mut self, disk: &mut dyn Disk) -> Result<LogState, StorageError> {
         if let Some(ticket) = self.begin_close(disk)? {
@@ -188,7 +188,7 @@ impl Log {
         Ok(self.begin_sync())
     }
 
-    /// What [`LogOpenMode::Clean`] needs, once everything is synced.
+    /// Returns what `LogOpenMode::Clean` needs, once everything is synced.
     pub fn end_close(&self) -> Result<LogState, StorageError> {
         self.sync.check_writable(&self.dir)?;
         Ok(LogState {

@@ -123,7 +123,7 @@ impl Log {
     }
 }
 
-/// Looks through the batches of a log for timestamps, once the indexes have said where.
+/// Searches a log's batches for timestamps, from the positions that the indexes give.
 struct TimeSearch<'a> {
     log: &'a mut Log,
     disk: &'a mut dyn Disk,

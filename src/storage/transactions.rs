@@ -77,7 +77,7 @@ impl UnstableTransactions {
         ended.chain(open).min()
     }
 
-    /// Those without a marker, the oldest first.
+    /// The transactions that have no marker yet, the oldest first.
     pub fn open(&self) -> impl Iterator<Item = (Offset, ProducerId)> {
         self.open
             .iter()

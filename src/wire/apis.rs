@@ -1,6 +1,6 @@
-//! The API table, generated from `src/wire/protocol/`, and the ApiVersions answer made from it.
+//! The API table, generated from `src/wire/protocol/`, and the ApiVersions response built from it.
 //!
-//! Every API with a definition has a row; the broker decides which of them it answers.
+//! Every API with a definition has a row; the broker decides which of them it handles.
 
 use std::ops::RangeInclusive;
 

@@ -1,4 +1,4 @@
-//! The messages, generated from `src/wire/protocol/` by the build script in `wire/codegen`.
+//! The messages, generated from `src/wire/protocol/` by the build script in `src/wire/codegen`.
 //!
 //! One module per API with its request and response, one per kind of record value. Fields have the names
 //! and types of the definitions; `Default` gives the protocol's defaults, empty where it names none.

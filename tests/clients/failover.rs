@@ -85,9 +85,9 @@ struct FailoverRun {
     sent: u64,
     kills: Vec<BrokerKill>,
     cuts: usize,
-    /// With when each was acked, microseconds since the Unix epoch.
+    /// The acknowledged records, with the time of each acknowledgement in microseconds since the Unix epoch.
     acked: RunsByPartition,
-    /// With the leader epoch.
+    /// The records that were read back, with their leader epochs.
     read: RunsByPartition,
 }
 

@@ -280,7 +280,7 @@ fn a_restart_without_a_port_listens_where_it_did() {
     assert_eq!(taken["kind"]["ports"][0].to_string(), port);
 }
 
-/// Some clients take `localhost` for `::1`, others for 127.0.0.1; each stays on the address by which it came in.
+/// Some clients resolve `localhost` to `::1`, others to 127.0.0.1; each stays on the address by which it came in.
 /// On a machine without IPv6, such as many containers, klar must still serve at 127.0.0.1.
 #[test]
 fn clients_connect_on_either_loopback_address() {

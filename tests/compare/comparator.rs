@@ -39,9 +39,9 @@ pub struct ClusterComparator<'a> {
     pub kafka: ComparedCluster,
     pub klar: ComparedCluster,
     pub known_differences: &'a KnownDifferences,
-    /// Whether Apache Kafka's answers are printed.
+    /// Whether Apache Kafka's responses are printed.
     pub show: bool,
-    /// Requests whose answers were compared.
+    /// Requests whose responses were compared.
     pub compared: usize,
     /// Sequences that were run. Both clusters remember transactional ids, so each run gets new ones.
     pub runs: usize,

@@ -7,7 +7,7 @@
 //!     make compare ARGS=1797700000  the random sequence of this seed
 //!     make compare ARGS="show FILE" a file with sequences of your own, and what Apache Kafka answers to them
 //!
-//! The same requests go to both, and the answers are compared field by field. A difference fails unless
+//! The same requests go to both, and the responses are compared field by field. A difference fails unless
 //! `docs/differences.md` has its reason. `tests/compare/sequence.rs` says how sequences are written.
 
 #![allow(clippy::unwrap_used)]
@@ -168,7 +168,7 @@ struct ComparisonCounts {
     differing: usize,
 }
 
-/// What differs in a sequence, also when it is asked a second time. On a busy machine a broker of Apache Kafka may learn
+/// What differs in a sequence, also when it is sent a second time. On a busy machine a broker of Apache Kafka may learn
 /// of a new topic only after the next request has come.
 fn run_with_retry(
     comparator: &mut ClusterComparator<'_>,

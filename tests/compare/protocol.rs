@@ -46,7 +46,7 @@ pub fn root(definition: &MessageDef) -> &StructDef {
     definition.find_struct(&body.expect("each has one").root)
 }
 
-/// FieldDef names that no version of the API has, which are typos in the sequence.
+/// Field names that no version of the API has, which are typos in the sequence.
 pub fn unknown_fields(
     definition: &MessageDef,
     structure: &StructDef,

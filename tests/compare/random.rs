@@ -148,7 +148,7 @@ fn partitions(body: &mut Value) -> impl Iterator<Item = &mut Value> {
     topics.flat_map(|topic| topic["partitions"].as_array_mut().into_iter().flatten())
 }
 
-/// Of two batches for one partition, Apache Kafka may store one and answer with the other's error (`docs/differences.md`).
+/// Of two batches for one partition, Apache Kafka may store one and respond with the other's error (`docs/differences.md`).
 /// A line of that page for it would excuse every batch that klar accepts by mistake.
 fn keep_one_batch_per_partition(body: &mut Value) {
     let mut named = BTreeSet::new();

@@ -12,7 +12,7 @@
 //!
 //! A request without a version uses the highest advertised one. `v*` and `v2-5` make one step per version. An indented
 //! line continues the line above it. `b` names the client that asks; each client has its own connection. `b!` sends
-//! without waiting for the answer, and `b?` takes it later. A client asks broker 1, unless its name ends with another
+//! without waiting for the response, and `b?` takes it later. A client asks broker 1, unless its name ends with another
 //! id: `b3`. `pause 3` stops broker 3 as SIGSTOP does, until `resume 3` or the end of the sequence.
 
 use serde_json::{Value, json};

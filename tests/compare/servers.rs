@@ -43,7 +43,7 @@ const JAVA: &[&str] = &["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1
 #[derive(PartialEq)]
 pub struct ClusterSetup {
     pub brokers: usize,
-    /// In addition to [`SETTINGS`].
+    /// Settings in addition to [`SETTINGS`].
     pub settings: &'static [&'static str],
 }
 

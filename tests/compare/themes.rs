@@ -10,7 +10,7 @@ pub type FieldValues = (
 /// One kind of sequence.
 pub struct SequenceTheme {
     pub opening_steps: &'static [&'static str],
-    /// APIs and how often each is asked.
+    /// APIs and how often each is sent.
     pub apis: &'static [(&'static str, usize)],
     /// Values that override those of `VALUES`.
     pub values: &'static [FieldValues],
@@ -187,7 +187,7 @@ const VALUES_OF_TRANSACTIONS: &[FieldValues] = &[
     ),
 ];
 
-/// APIs and how often each is asked, in tenths.
+/// APIs and how often each is sent, in tenths.
 const APIS: &[(&str, usize)] = &[
     ("Produce", 12),
     ("Fetch", 8),

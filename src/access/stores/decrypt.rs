@@ -10,7 +10,8 @@ use ring::{digest, pbkdf2};
 use super::{KeyStoreError, utf16};
 use crate::der::{DerReader, MalformedDer, OCTETS};
 
-/// Java has the same limit. A fuzzer would take that many iterations for a hang, so it gets no more than keytool writes.
+/// Java has the same limit. A fuzzer would report that many iterations as a hang, so it gets no more than keytool
+/// writes.
 #[allow(unexpected_cfgs, reason = "tests/fuzz sets it")]
 const MAX_ITERATIONS: u32 = if cfg!(fuzzing) { 10_000 } else { 5_000_000 };
 const UNSUPPORTED_ENCRYPTION: KeyStoreError =

@@ -40,7 +40,7 @@ impl Default for RecordSearchOptions {
     }
 }
 
-/// What is said where an offset cannot be read.
+/// The hint for an offset that cannot be parsed.
 pub const INVALID_OFFSET_HINT: &str = "An offset is a whole number, such as 1,042.";
 
 /// Where reading records begins.

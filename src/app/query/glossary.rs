@@ -1,6 +1,6 @@
 //! The glossary of Kafka terms: two sentences each, and an example from the cluster in view.
 //!
-//! A UI label that refers to a term is listed verbatim in [`GlossaryEntry::labels`]; `tests/window/words.rs` checks all
+//! A UI label that refers to a term is listed verbatim in [`GlossaryEntry::labels`]; `src/app/tests/glossary.rs` checks all
 //! labels of the window. The palette finds a term by each of its aliases.
 
 mod clients;
@@ -81,7 +81,7 @@ mod tests {
 
     use super::*;
 
-    /// PRODUCT.md's list.
+    /// The terms that the glossary must explain.
     const PROMISED: &[&str] = &[
         "broker",
         "controller",

@@ -23,7 +23,7 @@ pub struct PartitionStats {
     /// Only filled for a remote cluster.
     replicas_by_broker: BTreeMap<BrokerId, BrokerReplicaCounts>,
     pub problems: ProblemsByTopicKind,
-    /// Without internal topics.
+    /// The number of topics, without internal ones.
     pub topics: usize,
     pub partitions: usize,
     pub moving: usize,

@@ -277,7 +277,7 @@ impl ReassignmentPreview {
     }
 }
 
-/// Those of `all` that are not among `others`.
+/// The brokers in `all` that are not in `others`.
 fn difference(all: &[BrokerId], others: &[BrokerId]) -> Vec<BrokerId> {
     let new = all.iter().filter(|id| !others.contains(id));
     new.copied().collect()

@@ -20,7 +20,7 @@ pub struct CopyList {
     pub data_dir: Option<PathBuf>,
     /// Holds the journals of copies between two remote clusters, which must outlive a temporary `data_dir`.
     pub remote_journal_dir: Option<PathBuf>,
-    /// Plans copies and lists unfinished ones. The whole window sets it; a lone `App` has none.
+    /// Plans copies and lists unfinished ones. The real window sets it; an `App` that is created on its own has none.
     pub backend: Option<RemoteBackend>,
     pub lines: Vec<CopyStatusLine>,
     /// When each cluster becomes read-only again, in cluster time and as an `Instant`. The copies are given this

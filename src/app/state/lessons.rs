@@ -1,7 +1,7 @@
 //! The running lesson: when it begins, which part is shown, and what follows it.
 //!
-//! The engine (`klar_source::lessons`) sees each picture once a frame and sends its commands itself. The panel and the keys
-//! only [`LessonInput`].
+//! The engine (`klar_source::lessons`) sees the current snapshot once per frame and sends its own commands. The panel
+//! and the keyboard only pass a [`LessonInput`] to it.
 
 use std::sync::{Arc, LazyLock};
 

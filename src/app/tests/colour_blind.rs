@@ -437,7 +437,7 @@ fn a_simulation_keeps_greys_and_confuses_what_it_should() {
     assert!(deuteranopia < all / 2.0, "{deuteranopia:.0} of {all:.0}");
 }
 
-/// Writes how the cluster looks to those who lack a kind of cone.
+/// Saves screenshots of the cluster as people with each kind of colour blindness see it.
 fn save_screenshots(name: &str, fixture: &Fixture, selection: &SelectedItem) {
     for dark in [true, false] {
         let mut window = open(fixture, SIZES[0], dark, |_| {});

@@ -1,7 +1,7 @@
-//! What a frame costs: ui, layout and tessellation, without the painting.
+//! The cost of a frame: ui, layout and tessellation, without the painting.
 //!
-//! Prints the figures; they are only judged when klar is optimised, as `make bench` does with
-//! `cargo test --config profile.dev.package.klar.opt-level=3 --test window cost -- --nocapture`.
+//! The tests print their figures, and judge them only in a release build or with `KLAR_JUDGE_COST` set:
+//! `cargo test --release -p klar-app --test window cost:: -- --nocapture`.
 
 use std::time::{Duration, Instant};
 

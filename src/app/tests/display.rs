@@ -1,6 +1,6 @@
 //! Opens the real window on made-up snapshots: the only test that needs a display and OpenGL.
 //!
-//! `xvfb-run -s "-screen 0 1440x900x24" cargo test --test display` passes when the window drew, was idle while nothing
+//! `xvfb-run -s "-screen 0 1440x900x24" cargo test -p klar-app --test display` passes when the window drew, was idle while nothing
 //! changed, and closed. Without a display it must say so instead of failing.
 
 #[allow(dead_code)]
@@ -36,7 +36,7 @@ fn main() {
     panic!("the window closed by itself");
 }
 
-/// CPU time of this process, where the system tells it.
+/// The CPU time of this process, if the operating system reports it.
 fn cpu_seconds() -> f64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let after_name = stat.rsplit(')').next().unwrap_or_default();

@@ -1,7 +1,7 @@
 //! Golden-image tests of three views that never change by themselves: log lanes, the cards of three brokers, and the
 //! timeline.
 //!
-//! Each is compared with its file in `tests/window/looks/`. If they differ, the new image is written to
+//! Each is compared with its file in `src/app/tests/looks/`. If they differ, the new image is written to
 //! `target/pictures/`; if it is correct, `make looks` accepts it.
 
 use std::path::{Path, PathBuf};

@@ -68,7 +68,7 @@ impl LaneSections {
         }
     }
 
-    /// Like [`Self::new`], with transactions above the cells and delivery bars for `readers` groups below them.
+    /// Like [`Self::new`], with transactions above the cells and delivery bars for `group_bars` groups below them.
     pub fn with_transactions(
         rect: Rect,
         replicas: usize,

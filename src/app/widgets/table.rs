@@ -21,9 +21,9 @@ use crate::theme::{self, ColorTheme, radius, size, space};
 #[derive(Debug, Clone, Copy)]
 pub struct TableColumn {
     pub name: &'static str,
-    /// Points; columns without a width share what is left.
+    /// The width in points. Columns without a width share the remaining space.
     pub width: Option<f32>,
-    /// `LaneAlignment::Max` for numbers.
+    /// `Align::Max` for numbers.
     pub align: Align,
     /// The order in which columns are hidden when space is short: 1 first, then 2. A column with 0 is never hidden.
     hide_order: u8,
@@ -92,7 +92,7 @@ impl TableCell {
         }
     }
 
-    /// Numbers, offsets, ids, bytes.
+    /// Creates a monospace cell, for numbers, offsets, ids and bytes.
     pub fn mono(text: impl Into<String>) -> TableCell {
         TableCell {
             font: theme::mono(),
@@ -108,7 +108,7 @@ impl TableCell {
         }
     }
 
-    /// The same in another colour.
+    /// Sets the colour of the text.
     pub fn color(mut self, color: Color32) -> TableCell {
         self.color = Some(color);
         self

@@ -47,7 +47,7 @@ pub(super) fn handle(
     let mut duplicates = find_duplicate_topics(&broker.node, &broker.control, &topics);
     let mut seen = BTreeSet::new();
     for topic in topics {
-        // An entry with both name and id, or with neither, is refused each time.
+        // An entry with both a name and an id, or with neither, is rejected each time it occurs.
         let names_one = topic.name.is_some() == (topic.topic_id == TopicId::ZERO);
         if names_one && !seen.insert((topic.name.clone(), topic.topic_id)) {
             continue;

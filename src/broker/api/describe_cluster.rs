@@ -1,6 +1,6 @@
 //! DescribeCluster (60): the cluster's id, controller and brokers (KIP-700).
 //!
-//! Brokers are described with the addresses that Metadata tells the same client.
+//! Brokers are described with the addresses that Metadata returns to the same client.
 //!
 //! Differs from Apache Kafka: only broker endpoints can be described.
 

@@ -27,7 +27,7 @@ use crate::state::Broker;
 
 /// A resource's result lists its configurations, so it counts as this many entries towards the request limit.
 const ENTRIES_PER_RESOURCE: usize = 10;
-/// The same for a broker, which a request may name repeatedly.
+/// The entries that a broker resource counts as, because a request may name it repeatedly.
 const ENTRIES_PER_BROKER: usize = BROKER_CONFIGS.len() + IGNORED_CONFIGS.len();
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 const METRICS_DOC: &str = "klar collects no metrics of clients.";

@@ -159,7 +159,7 @@ pub(super) fn handle(
     Ok(Disposition::Parked)
 }
 
-/// The limits of a request, within the broker's own limit of `max_bytes`.
+/// Returns the limits of a request, capped by the broker's own limit `max_bytes`.
 fn limits_of(request: &FetchRequest, version: i16, max_bytes: i64) -> FetchReadLimits {
     FetchReadLimits {
         min_bytes: usize::try_from(request.min_bytes).unwrap_or(0),

@@ -156,7 +156,7 @@ pub(super) const API_HANDLERS: &[ApiHandler] = &[
     handler(ApiKey::Envelope, envelope::handle, ApiRoute::PeersOnly),
 ];
 
-/// The row of the API with this key, if this broker answers it.
+/// Returns the table's row for this API key, if the broker handles that API.
 pub(super) fn row_of(key: i16) -> Option<&'static ApiHandler> {
     API_HANDLERS
         .iter()

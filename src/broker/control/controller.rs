@@ -1,8 +1,9 @@
-//! Deciding and applying metadata.
+//! The active controller's state while it decides on metadata changes.
 //!
-//! The active controller decides on a separate image that holds everything written, committed or not, and drops it with
-//! its leadership. A decision is answered once it is applied here (`control_steps/apply`).
-//! If leadership is lost before that, the connection is closed, because nobody knows the outcome.
+//! The active controller decides on a separate image that holds everything written, committed or not, and drops that
+//! image when it loses the leadership. A request gets its response once its change is applied here
+//! (`control_steps/apply`). If the leadership is lost before that, the connection is closed, because the outcome is
+//! unknown.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +41,7 @@ impl ControlPlane {
     }
 
     /// The broker to which clients send requests for the controller. Every broker forwards them, so without a controller,
-    /// or with one that is no live broker, another one is named: clients look for it among the brokers, and some give up
+    /// or with one that is not a live broker, another broker is named: clients look for it among the brokers, and some give up
     /// if it is not there.
     pub(crate) fn controller_for_clients(&self, node: &BrokerNode) -> Option<BrokerId> {
         let controller = self.controller_id();

@@ -1,4 +1,4 @@
-//! The Kafka error codes for the controller's refusals.
+//! Maps the controller's errors to Kafka's error codes.
 
 use klar_state::metadata::decide::ControllerError;
 use klar_wire::ErrorCode;

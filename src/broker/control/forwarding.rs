@@ -1,9 +1,9 @@
 //! Forwards clients' requests to the controller (KIP-590), and keeps track of this broker's producer ids.
 //!
 //! A request goes to the controller unchanged, in an Envelope with the client's principal and address, and the response
-//! inside goes back unchanged. If the controller changes before it has answered, the request goes to the next one, as in
-//! Apache Kafka: it may then be decided twice, and the client gets the second answer. Without any answer in time, the
-//! client's connection is closed.
+//! inside goes back unchanged. If the controller changes before it has responded, the request goes to the next one, as
+//! in Apache Kafka. It may then be executed twice, and the client gets the second response. If no response arrives in
+//! time, the client's connection is closed.
 
 use std::net::IpAddr;
 

@@ -1,10 +1,10 @@
-//! The control plane: the metadata quorum, its log and snapshots, the controller, and how this broker registers with it.
+//! The control plane: the metadata quorum, its log and snapshots, the controller, and this broker's registration.
 //!
-//! [`ControlPlane`] owns it. Reading order: `quorum_log` (the quorum and the metadata log), `controller` (decide, write,
-//! apply), `telling` (the events that applied metadata makes), `registration` and `fencing` (heartbeats), `startup`
-//! (preferred leaders when a cluster starts), `forwarding` (requests that only the controller answers),
-//! `metadata_log`, `metadata_snapshots`, `snapshot_file` and `snapshots` (what is on disk). Steps that also change other parts of
-//! the broker are in `control_steps`.
+//! [`ControlPlane`] owns the state. Reading order: `quorum_log` (the quorum and the metadata log), `controller`
+//! (decide, write, apply), `metadata_events` (the events that applied metadata emits), `registration` and `fencing`
+//! (heartbeats), `startup` (preferred leaders when a cluster starts), `forwarding` (requests that only the controller
+//! handles), `metadata_log`, `metadata_snapshots`, `snapshot_file` and `snapshots` (what is on disk). Steps that also
+//! change other parts of the broker are in `control_steps`.
 
 pub(crate) mod controller;
 pub(crate) mod error_codes;

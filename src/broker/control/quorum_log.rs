@@ -1,12 +1,12 @@
-//! The quorum and its metadata log: does what the quorum asks for, and reports the log's state to it.
+//! Connects the quorum to its metadata log: executes the quorum's actions, and reports the log's state to it.
 //!
-//! Every call into the quorum goes through `with_quorum` in `control_steps`, which carries its actions out in order. Records that
-//! are committed and synced here are applied (`controller`); no others reach the image. A quorum state that cannot be
-//! written, or a leader that contradicts what was committed, ends this broker: it panics, which its driver treats as a
-//! crash, because continuing could break a promise.
+//! Every call into the quorum goes through `with_quorum` in `control_steps`, which executes its actions in order. Only
+//! records that are committed and synced here are applied to the image (`control_steps/apply`). If the quorum state
+//! cannot be written, or a leader contradicts what was committed, this broker panics, which its driver treats as a
+//! crash, because continuing could violate the quorum's guarantees.
 //!
-//! A lone broker ([`ControlPlane::is_standalone`]) promises nothing to others: a record is committed once it is written. A disk that
-//! refuses writes stops its decisions, but it keeps serving.
+//! No other broker depends on a standalone broker ([`ControlPlane::is_standalone`]), so its records are committed as
+//! soon as they are written. If its disk rejects writes, it makes no more metadata changes but keeps serving.
 
 use std::collections::BTreeSet;
 
@@ -86,7 +86,7 @@ impl ControlPlane {
         });
     }
 
-    /// Gives up the quorum leadership, because this broker cannot write metadata.
+    /// Resigns as the quorum's leader, because this broker cannot write metadata.
     pub(crate) fn resign_controller(&mut self, node: &BrokerNode, now: Time) {
         if node.is_only_voter() {
             return;

@@ -1,7 +1,6 @@
 //! How a broker registers with the controller and sends it heartbeats.
 //!
-//! Each run of a broker is one incarnation. It registers, then sends a heartbeat every `broker.heartbeat.interval.ms`,
-//! which says how far it has applied the metadata. The controller unfences it once it has applied its own registration.
+//! Each run of a broker is one incarnation. It registers, then sends a heartbeat every `broker.heartbeat.interval.ms` with the offset up to which it has applied the metadata. The controller unfences it once it has applied its own registration.
 //! The controller sends itself heartbeats without a connection.
 
 use klar_base::ids::{BrokerId, IncarnationId, Time, TopicId};
@@ -169,7 +168,7 @@ impl ControlPlane {
 }
 
 impl BrokerNode {
-    /// Whether the metadata shows this run of the broker as live, among at least `all` live brokers.
+    /// Whether the metadata shows this run of the broker as live, among at least `min_live_brokers` live brokers.
     pub(crate) fn is_joined(&self, min_live_brokers: usize) -> bool {
         let own = self.image.broker(self.config.id);
         let own = own.filter(|own| own.is_live() && self.epoch == Some(own.epoch));

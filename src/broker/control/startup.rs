@@ -43,7 +43,7 @@ fn preferred_leaders_lead(image: &MetadataImage) -> bool {
 }
 
 impl ControlPlane {
-    /// Begins to watch the start of a cluster with this many brokers.
+    /// Starts to track the startup of a cluster with this many brokers.
     pub(crate) fn start_with_cluster(&mut self, brokers: usize) {
         self.startup = (brokers > 1).then(|| ClusterStartup {
             brokers,
@@ -57,7 +57,7 @@ impl ControlPlane {
         self.startup.is_some()
     }
 
-    /// Ends the startup once it is complete or late. Returns whether this broker should elect preferred leaders now.
+    /// Ends the startup once it is complete or has timed out. Returns whether this broker should elect preferred leaders now.
     pub(crate) fn advance_startup(&mut self, node: &BrokerNode, now: Time) -> bool {
         let Some(startup) = &mut self.startup else {
             return false;

@@ -1,4 +1,4 @@
-//! The active controller writes decisions to the metadata log, and gives up its work when the leadership changes.
+//! The active controller writes decisions to the metadata log, and drops its pending work when the leadership changes.
 //!
 //! It also decides without a request: it fences silent brokers and returns partitions to their preferred leaders.
 

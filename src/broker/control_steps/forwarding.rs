@@ -34,7 +34,7 @@ pub(crate) fn forward_to_controller(
     Some(Ok(Disposition::Parked))
 }
 
-/// Takes in an Envelope response, and sends the response inside to the client.
+/// Handles an Envelope response, and sends the response inside to the client.
 pub(crate) fn on_forward_response(
     broker: &mut Broker,
     now: Time,

@@ -1,4 +1,4 @@
-//! The steps of the control plane that reach beyond `Control`, to partitions, coordinators and parked requests.
+//! The steps of the control plane that reach beyond `ControlPlane`, to partitions, coordinators and parked requests.
 //!
 //! They call each other, because a decision changes the metadata log, the quorum then commits it, and applying it may lead to the
 //! next decision. Reading order: `quorum_log`, `controller`, `apply` and `telling`, `registration`, `snapshots`, then what a broker

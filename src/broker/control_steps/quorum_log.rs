@@ -1,6 +1,6 @@
-//! Drives the metadata quorum and carries out its actions; serves and receives fetches of the metadata log.
+//! Drives the metadata quorum and executes its actions; serves and receives fetches of the metadata log.
 //!
-//! Every call that changes the quorum goes through [`with_quorum`], which carries its actions out in order.
+//! Every call that changes the quorum goes through [`with_quorum`], which executes its actions in order.
 
 use std::collections::{BTreeSet, VecDeque};
 

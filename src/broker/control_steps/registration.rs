@@ -52,7 +52,7 @@ pub(crate) fn send_controller_requests(broker: &mut Broker, now: Time) {
     }
 }
 
-/// When [`send_controller_requests`] has something to send that only waits for its moment.
+/// When [`send_controller_requests`] next has a request that becomes due.
 pub(crate) fn controller_requests_wakeup(broker: &Broker) -> Option<Time> {
     let controller = broker.control.controller_id()?;
     let able = if controller == broker.node.config.id {
@@ -162,7 +162,7 @@ pub(super) fn leave_standalone_mode(broker: &mut Broker, now: Time) -> Result<()
     }
     let (me, epoch) = (broker.node.config.id, broker.node.epoch);
     if let (Some(epoch), Some(controller)) = (epoch, broker.control.controller_mut()) {
-        // Nobody expected heartbeats from it until now.
+        // The session starts now: no heartbeats were expected before the registration.
         controller.sessions.on_registered(now, me, epoch);
     }
     on_metadata_synced(broker, now, &Ok(()));

@@ -246,7 +246,7 @@ fn replace_metadata_image(broker: &mut Broker, now: Time, image: MetadataImage) 
             todo.partitions.insert((topic.id, index.0));
         }
     }
-    // A broker's settings concern every topic.
+    // A broker's settings can affect every topic.
     todo.settings.insert(ConfigResourceId::Broker(None));
     todo.brokers_changed = true;
     apply_metadata_delta(broker, now, todo);

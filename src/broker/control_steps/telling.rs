@@ -1,6 +1,6 @@
 //! Emits the events for a metadata record, including the reason why a replica left the ISR.
 //!
-//! `control/telling` describes which broker emits which event.
+//! `control/metadata_events` describes which broker emits which event.
 
 use std::collections::BTreeSet;
 

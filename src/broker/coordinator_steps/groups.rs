@@ -115,7 +115,7 @@ fn apply_group_output(
     }
 }
 
-/// The decision is not in the log, so it must not count: the partition is read again.
+/// Reloads the partition after a failed write, because a change that is not in the log must not take effect.
 fn on_group_write_failed(broker: &mut Broker, now: Time, index: i32, why: &str) {
     let path = format!("{OFFSETS_TOPIC}-{index}");
     let cause = format!("its groups could not be written down and are read again: {why}");
@@ -133,7 +133,7 @@ fn on_group_write_failed(broker: &mut Broker, now: Time, index: i32, why: &str) 
     }
 }
 
-/// Starts to coordinate the partitions that this broker leads now, and gives up those it does not lead any more.
+/// Starts to coordinate the partitions that this broker leads now, and unloads those that it no longer leads.
 fn update_group_leaderships(broker: &mut Broker, now: Time) {
     for mut shard in broker.groups.shards.resign(&broker.replicas) {
         for (to, _) in shard.deactivate().replies {

@@ -33,7 +33,7 @@ pub(crate) fn ensure_internal_topic(
     }
     let facts = broker.control.decision_inputs(&broker.node);
     if facts.image.topic_by_name(topic.name).is_some() {
-        // It is written and not committed yet.
+        // The topic's creation is written, but not committed yet.
         return;
     }
     let id = broker.node.new_topic_id();

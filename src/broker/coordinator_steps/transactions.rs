@@ -61,7 +61,7 @@ pub(crate) fn update_txn_shard<T>(
     }
 }
 
-/// As [`update_txn_shard`], once; without a gate if what was decided could not be written.
+/// One attempt of [`update_txn_shard`]. It returns no commit barrier if the change could not be written.
 fn try_update_txn_shard<T>(
     broker: &mut Broker,
     context: &RequestContext,

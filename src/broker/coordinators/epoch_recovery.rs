@@ -58,7 +58,7 @@ pub(crate) enum EpochSafety {
     Safe,
     /// Replicas are being asked.
     Pending,
-    /// Some have not reported in time.
+    /// Some replicas have not reported in time.
     Unknown,
 }
 
@@ -148,7 +148,7 @@ fn describe_producers_request(targets: &[MarkerTarget]) -> DescribeProducersRequ
 }
 
 impl TxnCoordinator {
-    /// Call it before a stop is marked as clean.
+    /// Must be called before a stop is marked as clean.
     pub(crate) fn save_epoch_recovery(
         &self,
         node: &mut BrokerNode,
@@ -163,7 +163,7 @@ impl TxnCoordinator {
             return written.map_err(|error| error.to_string());
         }
         if recovery.has_file {
-            // If it stays, the next run checks once more.
+            // If the file cannot be removed, the next run checks once more.
             let _ = node.disk.remove(&node.dir.path().join(UNCHECKED_FILE));
         }
         Ok(())
@@ -213,7 +213,7 @@ impl TxnCoordinator {
     ) -> bool {
         let may_write = can_write_shard(replicas, &self.shards, index);
         let highest = &self.recovery.highest;
-        // One that is still loading is checked when it is loaded.
+        // A partition that is still loading is checked once it is loaded.
         let Some(shard) = self.shards.active_mut(index) else {
             return true;
         };

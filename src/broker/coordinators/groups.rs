@@ -1,12 +1,12 @@
-//! The groups this broker coordinates: the partitions of `__consumer_offsets` it leads.
+//! The group coordinator: the partitions of `__consumer_offsets` that this broker leads.
 //!
-//! When this broker starts to lead a partition, it reads it from its start before it answers anything (`loading`). From
-//! then on a group's decisions are appended to the partition and take effect at once. Every answer that reveals one
-//! waits until the high watermark has passed it, so what clients know survives the coordinator (C2). A broker that
-//! stops leading forgets everything and answers the requests that wait.
+//! When this broker becomes a partition's leader, it loads the partition from its start before it responds to anything
+//! (`loading`). From then on a group's changes are appended to the partition and take effect at once. Every response
+//! that reveals a change waits until the high watermark has passed it, so what clients know survives a change of
+//! coordinator (C2). A broker that loses the leadership drops the state and fails the waiting requests.
 //!
-//! A request that comes while the topic is made, a leader is elected or a partition is read waits a moment
-//! (`PATIENCE_MS`) instead of being sent away to try again.
+//! A request that arrives while the topic is being created, a leader is being elected or a partition is loading waits
+//! briefly (`COORDINATOR_WAIT_MS`) instead of failing with a retriable error.
 
 use std::collections::BTreeSet;
 

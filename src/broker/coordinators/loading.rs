@@ -201,7 +201,7 @@ impl<S: ShardState> CoordinatorShards<S> {
         expired.map(|(index, _)| index).collect()
     }
 
-    /// Gives up the partitions that this broker does not lead any more, and returns their states.
+    /// Unloads the partitions that this broker does not lead any more, and returns their states.
     pub fn resign(&mut self, replicas: &ReplicaManager) -> Vec<S> {
         let resigned = self.by_partition.iter();
         let resigned = resigned.filter(|(_, coordinator)| !coordinator.still_leads(replicas));

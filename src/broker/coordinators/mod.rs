@@ -1,10 +1,11 @@
-//! The coordinators this broker runs: state that is kept in the partitions of an internal topic it leads.
+//! The group and transaction coordinators. Their state is stored in the partitions of an internal topic that this
+//! broker leads.
 //!
-//! Reading order: `finding` (who coordinates what), `loading` (how a partition of any internal topic becomes a coordinator's
-//! state, and how that ends), `writing` (how decisions get there), `groups` (consumer groups, in `__consumer_offsets`),
-//! `transactions`, `markers` and `epoch_recovery` (transactions, in `__transaction_state`), `waits`, `answers` and
-//! `txn_responses` (answers that wait until what they reveal is committed). Steps that need connections, parked requests
-//! or the controller are in `coordinator_steps`.
+//! Reading order: `lookup` (which broker coordinates what), `loading` (how a partition is loaded into a coordinator's
+//! state, and unloaded), `writing` (how changes are appended), `groups` (consumer groups, in `__consumer_offsets`),
+//! `transactions`, `markers` and `epoch_recovery` (transactions, in `__transaction_state`), `waits`, `group_responses`
+//! and `txn_responses` (responses that wait until the state they reveal is committed). Steps that need connections,
+//! parked requests or the controller are in `coordinator_steps`.
 
 pub(crate) mod epoch_recovery;
 pub(crate) mod group_config;

@@ -1,4 +1,4 @@
-//! A DeleteRecords that waits for the other replicas, and its response.
+//! A DeleteRecords request that waits for the other replicas, and its response.
 
 use std::collections::BTreeMap;
 
@@ -15,9 +15,9 @@ use crate::request::{Disposition, HandlerResult, RequestContext};
 #[derive(Debug)]
 pub(crate) struct DelayedDeleteRecords {
     pub context: RequestContext,
-    /// By topic and partition.
+    /// The status of each partition, by topic name and index.
     pub statuses: BTreeMap<(String, i32), DeleteRecordsStatus>,
-    /// The partitions that wake it.
+    /// The partitions that wake this request.
     pub watched: Vec<PartitionKey>,
 }
 

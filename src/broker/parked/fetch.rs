@@ -1,4 +1,4 @@
-//! A Fetch that waits for records.
+//! A Fetch request that waits for records.
 
 use klar_base::ids::{BrokerEpoch, BrokerId};
 use klar_wire::records::GapMarker;

@@ -1,4 +1,4 @@
-//! A WriteTxnMarkers that waits for the in-sync replicas, and its response.
+//! A WriteTxnMarkers request that waits for the in-sync replicas, and its response.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub(crate) struct DelayedTxnMarkers {
     pub context: RequestContext,
     pub results: BTreeMap<MarkerKey, ErrorCode>,
     pub pending: Vec<AppendedMarker>,
-    /// The partitions that wake it.
+    /// The partitions that wake this request.
     pub watched: Vec<PartitionKey>,
 }
 
@@ -30,7 +30,7 @@ pub(crate) struct AppendedMarker {
     pub marker_key: MarkerKey,
     pub key: PartitionKey,
     pub leader_epoch: LeaderEpoch,
-    /// Where it ends.
+    /// The offset after the marker.
     pub end_offset: Offset,
     /// The first offset of the transaction that it ended, if one was open.
     pub txn_first_offset: Option<Offset>,

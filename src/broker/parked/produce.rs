@@ -1,4 +1,4 @@
-//! A Produce that waits for the disk, for replicas or for its transaction's coordinator.
+//! A Produce request that waits for the disk, for replicas or for its transaction's coordinator.
 
 use klar_base::ids::{LeaderEpoch, Offset, Time};
 use klar_wire::ErrorCode;
@@ -16,9 +16,9 @@ pub(crate) struct DelayedProduce {
     pub response: ProduceResponse,
     /// The appends that are not replicated yet.
     pub pending: Vec<PendingAck>,
-    /// When it stops waiting for replicas.
+    /// When the request stops waiting for replicas.
     pub deadline: Option<Time>,
-    /// The partitions that wake it.
+    /// The partitions that wake this request.
     pub watched: Vec<PartitionKey>,
 }
 

@@ -156,7 +156,8 @@ impl CleanerScheduler {
 }
 
 impl HostedPartition {
-    /// Everything below may be compacted: it is committed, in no open transaction and, where logs are synced, synced.
+    /// The offset below which records may be compacted: they are committed, in no open transaction, and synced if logs
+    /// are synced.
     fn cleanable_end(&self, log: &Log, syncs: bool) -> Offset {
         if is_planted(PlantedBug::CleansAboveHighWatermark) {
             return log.log_end();
@@ -246,7 +247,7 @@ impl ReplicaManager {
         found.map(|(key, _)| *key)
     }
 
-    /// Hands a run over a log to the driver; false if there is nothing to do.
+    /// Asks the driver to run the cleaner over a log. Returns `false` if there is nothing to do.
     fn start_cleaning_run(
         &mut self,
         node: &mut BrokerNode,

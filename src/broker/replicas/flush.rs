@@ -221,7 +221,7 @@ impl FlushScheduler {
             .is_some()
     }
 
-    /// Takes out the sync of logs that has this token.
+    /// Removes and returns the log sync that has this token.
     pub fn take_finished(&mut self, token: u64) -> Option<SyncInProgress> {
         self.in_progress.remove(&token)
     }

@@ -75,7 +75,7 @@ pub(crate) fn send_assign_replicas(
 }
 
 impl ReplicaManager {
-    /// The lost replicas that are due to be reported to the controller. They count as reported from now on.
+    /// Returns the lost replicas that are due to be reported to the controller, and marks them as reported.
     pub(crate) fn take_due_lost(&mut self, now: Time) -> Vec<PartitionKey> {
         let due = self.lost.iter_mut();
         let due = due.filter(|(_, lost)| lost.needs_report() && lost.due <= now);

@@ -11,7 +11,7 @@ use super::roles::find_partition_mut;
 use crate::partition_key::PartitionKey;
 
 impl ReplicaManager {
-    /// Undoes `Partition::add_watcher`.
+    /// Undoes `HostedPartition::add_watcher`.
     pub(crate) fn unwatch_fetch_partitions(
         &mut self,
         connection: ConnectionId,
@@ -33,7 +33,7 @@ impl ReplicaManager {
         }
     }
 
-    /// The replication status of records that this broker appended in `leader_epoch` and that end at `end_offset`: `Ok`
+    /// The replication status of records that this broker appended in `leader_epoch` and that end at `next`: `Ok`
     /// if all in-sync replicas have them, an error if this broker will never know, and `None` while they are pending.
     pub(crate) fn replication_status(
         &self,

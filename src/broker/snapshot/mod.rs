@@ -59,15 +59,15 @@ pub struct BrokerStateSnapshot {
     pub applied: Offset,
     /// Every broker in this broker's metadata, by id.
     pub registrations: Vec<RegistrationSnapshot>,
-    /// What this broker asked others, then what clients asked it; at most [`IN_FLIGHT_SHOWN`].
+    /// This broker's requests to other brokers, then its clients' requests; at most [`IN_FLIGHT_SHOWN`].
     ///
     /// [`IN_FLIGHT_SHOWN`]: klar_inspect::IN_FLIGHT_SHOWN
     pub in_flight: Vec<InFlightRequest>,
     /// The newest first, at most [`crate::MAX_CONNECTIONS_IN_SNAPSHOT`].
     pub connections: Arc<Vec<ConnectionSnapshot>>,
-    /// Clients' connections that ended, oldest first, at most [`MAX_CLOSED_CONNECTIONS`].
+    /// Client connections that were closed, oldest first, at most [`MAX_CLOSED_CONNECTIONS`].
     ///
-    /// [`MAX_CLOSED_CONNECTIONS`]: klar_inspect::GONE_KEPT
+    /// [`MAX_CLOSED_CONNECTIONS`]: klar_inspect::MAX_CLOSED_CONNECTIONS
     pub closed_connections: Arc<Vec<ConnectionSnapshot>>,
     pub lanes: Vec<Arc<RecordLane>>,
     pub record: Option<Arc<RecordLookup>>,

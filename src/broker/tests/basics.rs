@@ -118,7 +118,7 @@ fn offsets_are_listed_by_name_and_by_time() {
     assert_eq!(list(i64::MIN).0, 35);
 }
 
-/// kcat asks in version 2, which has no leader epoch: putting one into the answer closed its connection.
+/// kcat sends version 2, which has no leader epoch: putting one into the response closed its connection.
 #[test]
 fn offsets_are_listed_in_every_version() {
     let mut rig = TestBroker::new();

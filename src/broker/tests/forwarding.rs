@@ -17,7 +17,7 @@ use crate::rig::ask;
 /// `User:ANONYMOUS`: the version, two compact strings, "not token-authenticated", and no tagged fields.
 const ANONYMOUS: &[u8] = b"\0\0\x05User\x0aANONYMOUS\0\0";
 
-/// A cluster, its controller and another broker.
+/// Starts a cluster, and returns it with its controller and another broker.
 fn three_brokers() -> (TestCluster, BrokerId, BrokerId) {
     let mut cluster = TestCluster::new(3, Durability::Os);
     cluster.wait_until_all_live();

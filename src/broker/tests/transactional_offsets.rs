@@ -136,7 +136,7 @@ impl TestCluster {
         next
     }
 
-    /// What the group has committed, asked for with `require_stable` or without: error and offset.
+    /// Fetches the group's committed offset, with or without `require_stable`. Returns the error and the offset.
     fn offset(&mut self, require_stable: bool) -> (i16, i64) {
         let at = self.coordinator_of_x(GROUP);
         let client = self.connect(at);

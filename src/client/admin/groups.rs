@@ -236,7 +236,7 @@ mod tests {
         GroupChange::CommitOffsets(vec![("orders".into(), PartitionIndex(1), Offset(offset))])
     }
 
-    /// Three brokers, and an admin that was asked for a change of the group "billing".
+    /// Starts three brokers, and an admin client that requests a change of the group "billing".
     fn start(change: GroupChange) -> (ClientRig, AdminClient, OperationId) {
         let rig = ClientRig::new(MockCluster::new(3, "orders", 2));
         let mut admin = AdminClient::new(client_config());

@@ -1,8 +1,8 @@
 //! The admin client: creates, changes, empties and deletes topics, reads their configuration, requests reassignments
 //! and leader elections, and changes consumer groups.
 //!
-//! Every request ends in exactly one answer. The client retries temporary errors until its timeout. It also resends a
-//! request whose answer was lost, so a topic that the first attempt created is reported as existing, as in Kafka's own
+//! Every request yields exactly one result. The client retries temporary errors until its timeout. It also resends a
+//! request whose response was lost, so a topic that the first attempt created is reported as existing, as in Kafka's own
 //! admin client.
 
 mod groups;
@@ -26,7 +26,7 @@ use super::{BrokerAddress, ClientConfig, ClientError, ClusterView};
 
 /// How long an operation is retried, in milliseconds.
 const OPERATION_TIMEOUT_MS: i64 = 15_000;
-/// A topic that does not exist is waited for this long, milliseconds.
+/// How long to wait for a topic that does not exist, in milliseconds.
 const UNKNOWN_TOPIC_TIMEOUT_MS: i64 = 2_000;
 
 /// An admin operation.
@@ -228,7 +228,7 @@ impl AdminClient {
         self.links.refresh_soon(now);
     }
 
-    /// Notes that one of an operation's requests was answered or lost.
+    /// Notes that one of an operation's requests got its response or was lost.
     fn complete_request(&mut self, id: OperationId) {
         if let Some(operation) = self.operations.get_mut(&id) {
             operation.in_flight -= 1;

@@ -19,7 +19,7 @@ use super::{AdminResponse, ResponseStatus};
 use crate::admin_requests::metadata;
 use crate::connections::ClientResponse;
 
-/// Milliseconds the controller may take to answer.
+/// Milliseconds the controller may take to respond.
 const TIMEOUT_MS: i32 = super::OPERATION_TIMEOUT_MS as i32;
 /// Kafka's number for a preferred election.
 const PREFERRED: i8 = 0;

@@ -271,7 +271,7 @@ impl TransactionAdmin {
     /// Looks up the coordinator again, because it has moved or is unreachable.
     fn rediscover_coordinator(&mut self, now: Time) {
         self.retry(now, "no connection to the coordinator");
-        // A hanging transaction has no coordinator to look for: `try_again` has sent it back to the partition's leader.
+        // A hanging transaction has no coordinator to look for: `retry` has sent it back to the partition's leader.
         if let Some(task) = self.tasks.front_mut()
             && matches!(task.request, AbortRequest::OfId(_))
         {

@@ -29,7 +29,7 @@ pub struct ConsumerConfig {
     pub max_wait_ms: i32,
     /// The most bytes in one fetch response. The first batch is returned whole, whatever its size.
     pub max_bytes: i32,
-    /// The same for one partition.
+    /// The most bytes for one partition in a fetch response.
     pub partition_max_bytes: i32,
     /// The time after which an offset lookup fails, in milliseconds.
     pub patience_ms: i64,

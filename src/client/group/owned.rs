@@ -27,7 +27,7 @@ pub(super) struct OwnedPartitions {
     pub revocation: Option<PendingRevocation>,
     /// Records that wait for their offsets to be committed (`CommitPolicy::BeforeProcessing`).
     pub staged: Option<StagedRecords>,
-    /// Whom [`poll`](GroupConsumer::poll) serves first.
+    /// The partition that was polled last. The next [`poll`](GroupConsumer::poll) begins after it.
     last_polled: Option<PartitionKey>,
     /// Since when the caller has had records to take or to process.
     pub busy_since: Option<Time>,
@@ -49,7 +49,7 @@ pub(super) struct OwnedPartition {
     pub moved: Option<PositionJump>,
     /// The committed offset, as far as this member knows.
     pub committed: Option<Offset>,
-    /// The offset whose commit was refused for good.
+    /// The offset whose commit failed with an error that is not retriable.
     pub refused: Option<Offset>,
 }
 
@@ -129,7 +129,7 @@ impl OwnedPartitions {
         }
     }
 
-    /// Reads a partition from there on.
+    /// Starts to read a partition at this position.
     pub(super) fn read_from(&mut self, now: Time, key: &PartitionKey, start: OffsetSpec) {
         let Some(owned) = self.owned.get_mut(key) else {
             return;

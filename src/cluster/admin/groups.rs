@@ -1,7 +1,7 @@
-//! Commands about consumer groups: commits and deletes offsets, deletes groups, finds offsets by time.
+//! Commands about consumer groups: commit and delete offsets, delete groups, and look up offsets by timestamp.
 //!
-//! Each command has exactly one outcome. The admin client asks the group's coordinator for changes; klar's own consumer
-//! asks the partitions' leaders for offsets by time.
+//! Each command has exactly one result. The admin client sends changes to the group's coordinator; klar's own consumer
+//! looks up offsets at the partition leaders.
 
 use std::collections::BTreeMap;
 

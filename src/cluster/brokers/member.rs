@@ -180,7 +180,7 @@ impl ManagedBroker {
         !std::mem::replace(&mut self.killed, true)
     }
 
-    /// Orders a clean stop; `others` is whether other brokers keep running. Returns false if the thread does not accept
+    /// Orders a clean stop. Returns false if the thread does not accept
     /// the order.
     pub fn stop(&mut self, cause: &str, others_keep_running: bool) -> bool {
         let Some(thread) = &mut self.thread else {

@@ -28,7 +28,7 @@ pub struct PartitionScan {
 }
 
 impl PartitionScan {
-    /// From `start` to `end`, forward.
+    /// Creates a scan that runs forward from `start` to `end`.
     pub fn forward(start: Offset, end: Offset) -> PartitionScan {
         PartitionScan {
             low: start,

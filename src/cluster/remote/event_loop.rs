@@ -56,7 +56,7 @@ pub struct RemoteLoop {
 }
 
 impl RemoteLoop {
-    /// Also returns the receiver of its connection events.
+    /// Creates the loop, and returns it with the receiver of its connection events.
     pub fn new(
         remote: RemoteClusterConfig,
         survey: Survey,
@@ -143,7 +143,7 @@ impl RemoteLoop {
             .is_none_or(|deadline| is_busy && now < deadline)
     }
 
-    /// Another cluster may answer at these addresses, so not even the requests under way are retried.
+    /// Another cluster may respond at these addresses, so not even the requests under way are retried.
     fn abandon_commands(&mut self, now: Time, failure: &Failure) {
         self.commands = CommandRunner::new(
             self.remote.access.servers.clone(),
@@ -159,7 +159,7 @@ impl RemoteLoop {
         if self.publisher.is_wanted() {
             self.last_wanted = now;
         }
-        // While klar may write, it has to notice if another cluster answers.
+        // While klar may write, it has to notice if another cluster responds.
         self.survey.set_suspended(
             self.lock.unlocked_until.is_none() && self.last_wanted.plus_ms(IDLE_AFTER_MS) <= now,
         );

@@ -1,4 +1,4 @@
-//! What the window gets of this crate: klar's own cluster and remote clusters as sources of snapshots.
+//! What this crate offers to the window: klar's own cluster and remote clusters as sources of snapshots.
 
 mod live;
 mod remote;

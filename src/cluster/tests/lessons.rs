@@ -1,8 +1,8 @@
 //! Runs every lesson from its first step to its last on three real brokers: each answer appears and describes what
 //! happened, and nothing is left behind, even if the user leaves in the middle.
 //!
-//! Lessons are read when the test runs, so their texts and acts can be tried without a build: `KLAR_LESSON=crash cargo
-//! test --test cluster -- --ignored --nocapture lessons` runs the files with that in their names.
+//! Lessons are read when the test runs, so their texts and actions can be tried without a build: `KLAR_LESSON=crash cargo
+//! test -p klar-cluster --test embedded -- --ignored --nocapture lessons` runs the files with that in their names.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -438,7 +438,7 @@ fn run_lesson(file: &str, check: Check) {
     let is_ready =
         |run: &LessonRun| matches!(run.phase(), LessonPhase::Asking | LessonPhase::Answered);
 
-    // Leaves while the first act is in progress.
+    // Leaves while the first action is in progress.
     let mut run = LessonRun::begin(Arc::clone(&lesson), &first);
     until(&source, &mut run, |run, _| is_ready(run));
     run.guess(0);

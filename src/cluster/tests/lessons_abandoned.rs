@@ -1,4 +1,4 @@
-//! Tests lessons that the user leaves in the middle of an act, while brokers are dead, starting or newly added.
+//! Tests lessons that the user leaves in the middle of an action, while brokers are dead, starting or newly added.
 //! Afterwards the cluster must be as it was before.
 
 use std::sync::Arc;

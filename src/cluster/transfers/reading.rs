@@ -1,6 +1,6 @@
 //! The records of a topic's ranges as one filtered sequence, for exports and copies.
 //!
-//! It reads a piece of each partition ahead, and `merge` puts the records in order. A piece is decompressed a few batches at a
+//! It prefetches a chunk of each partition, and `merge` puts the records in order. A chunk is decompressed a few batches at a
 //! time, as its records are taken, because it may expand to thousands of times its size.
 
 use std::collections::{BTreeMap, VecDeque};

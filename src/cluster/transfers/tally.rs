@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use klar_base::ids::PartitionIndex;
 use klar_client::{ClientError, DeliveryReport, SendId};
 
-/// Counts outcomes of records that were handed to a producer. It numbers them from 0, as [`klar_client::SendId`] does.
+/// Counts outcomes of records that were handed to a producer. It numbers them from 0, as [`SendId`] does.
 #[derive(Debug, Default)]
 pub struct DeliveryTally {
     /// The line numbers of the records from `settled` on; [`HAS_OUTCOME`] marks those that completed out of order.

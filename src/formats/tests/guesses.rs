@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Everything that the user is told about a file.
+/// Everything that is reported to the user about a file.
 fn notes(sample: &FormatSample) -> String {
     [&sample.notes[..], &sample.left_out].concat().join(" ")
 }

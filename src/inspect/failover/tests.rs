@@ -283,7 +283,7 @@ fn the_newest_failure_counts_until_the_broker_is_back_and_after() {
     }
 }
 
-/// A broker that was killed and runs again, as the picture shows it.
+/// A broker that was killed and runs again, as the snapshot shows it.
 fn with_restarted_broker(mut snapshot: ClusterSnapshot, started_ms: i64) -> ClusterSnapshot {
     snapshot.brokers[1].started = Time::from_ms(started_ms);
     snapshot.brokers[1].registration = Some(RegistrationSnapshot {

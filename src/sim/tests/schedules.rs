@@ -1,5 +1,5 @@
 //! Replays every schedule that once found a bug, and runs a few fixed seeds; `make sim` runs fresh ones. `klar sim`
-//! prints how to keep a schedule: copy its file to `tests/sim/kept/` under a name that says what it found.
+//! prints how to keep a schedule: copy its file to `src/sim/tests/kept/` under a name that says what it found.
 
 #![allow(clippy::unwrap_used)]
 

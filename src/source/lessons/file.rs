@@ -120,7 +120,7 @@ pub enum LessonMetric {
     Records,
     /// Records that klar's own members of a group have processed since.
     Read,
-    /// The same for each of them: `34 and 26`.
+    /// Records that each of those members has processed: `34 and 26`.
     Shares,
     /// The member count of a group that is stable or empty.
     Members,
@@ -130,7 +130,7 @@ pub enum LessonMetric {
     Idle,
     /// The id of klar's own consumer that reads a partition for a group.
     Reader,
-    /// The same, once it has changed.
+    /// Like `Reader`, once the partition has moved to another consumer.
     NewReader,
     /// Milliseconds from the crash of one of klar's own group members until its partitions were reassigned.
     Unread,

@@ -122,7 +122,7 @@ impl SnapshotPair<'_> {
         reader(self.now, subject)
     }
 
-    /// The same, once it has changed.
+    /// Like [`Self::reader`], once the partition has moved to another consumer.
     pub(super) fn new_reader(&self, subject: &str) -> Option<u64> {
         let before = reader(self.before, subject);
         self.reader(subject).filter(|now| Some(*now) != before)

@@ -1,9 +1,10 @@
-//! Experiments that drive the cluster in view: a question with a guess to make, one act, and what happened then.
+//! Lessons: guided experiments on the running cluster. Each step asks for a guess, performs an action and explains what
+//! happened.
 //!
-//! A lesson is a file (`src/source/lessons/files/`): its texts, what it does, the events it waits for, and what to look at. A [`LessonRun`]
-//! takes somebody through it. It reads pictures and returns commands, so the window, a test without one, and any other
-//! source of pictures run the same file. It waits for what happens, never for a time, and undoes its changes when the user
-//! leaves.
+//! A lesson is a file in `src/source/lessons/files/` with its texts, its actions, the conditions it waits for and what
+//! to highlight. A [`LessonRun`] takes a user through it. It reads snapshots and returns commands, so the window and
+//! headless tests run the same file. It waits for conditions, never for a fixed time, and undoes its changes when the
+//! user leaves.
 
 mod disruption;
 mod facts;

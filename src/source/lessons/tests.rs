@@ -1,4 +1,4 @@
-//! Every built-in lesson is complete: its texts name only known facts, and all its acts can be undone.
+//! Every built-in lesson is complete: its texts name only known facts, and all its actions can be undone.
 
 use std::collections::BTreeSet;
 

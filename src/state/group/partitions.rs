@@ -21,7 +21,7 @@ impl PartitionSet {
         self.0.iter().map(|(topic, indexes)| (*topic, indexes))
     }
 
-    /// Those of one topic.
+    /// The partitions of one topic.
     pub fn for_topic(&self, topic: TopicId) -> Option<&BTreeSet<i32>> {
         self.0.get(&topic)
     }

@@ -77,7 +77,7 @@ const OFFSET_KIND: i16 = 1;
 const CLASSIC_KIND: i16 = 2;
 /// The versions values are written in.
 const OFFSET_VERSION: i16 = 3;
-/// With the topic's id.
+/// The version of an offset's value that includes the topic id.
 const OFFSET_VERSION_ID: i16 = 4;
 /// The only version with an expiry timestamp.
 const OFFSET_VERSION_EXPIRES: i16 = 1;

@@ -37,7 +37,7 @@ pub struct GroupConfig {
     pub consumer_heartbeat_interval_ms: i32,
     /// Members of one group of the new protocol.
     pub consumer_max_size: usize,
-    /// Those its members may choose from; the first if none chooses.
+    /// The assignors that members may choose from. The first is the default.
     pub assignors: Vec<ServerAssignor>,
     pub migration: MigrationPolicy,
     /// Per-group overrides.
@@ -51,19 +51,19 @@ pub struct GroupTimeoutOverrides {
     pub heartbeat_interval_ms: Option<i32>,
 }
 
-/// Whether a group with members in it may go over from one protocol to the other.
+/// Whether a group that has members may change from one protocol to the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MigrationPolicy {
     Disabled,
-    /// To the new one, when a member of it joins.
+    /// A classic group moves to the consumer protocol when a member of that protocol joins.
     Upgrade,
-    /// To the classic one, when the last member of the new one is gone.
+    /// A group returns to the classic protocol when its last member of the consumer protocol is gone.
     Downgrade,
     Bidirectional,
 }
 
 impl MigrationPolicy {
-    /// By the value of `group.consumer.migration.policy`.
+    /// Parses a value of `group.consumer.migration.policy`.
     pub fn from_name(name: &str) -> Option<MigrationPolicy> {
         Some(match name {
             "disabled" => MigrationPolicy::Disabled,

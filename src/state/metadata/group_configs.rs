@@ -26,7 +26,7 @@ pub enum GroupConfigFallback {
     /// The same, and the value lies between what two other broker configurations say: `group.consumer.min.…` and
     /// `group.consumer.max.…`.
     Bounded,
-    /// The same, with an upper bound only.
+    /// Like `Bounded`, with an upper bound only.
     Capped,
     /// The first element of a broker configuration's list; a group's value must be in that list.
     FirstOf(&'static str),

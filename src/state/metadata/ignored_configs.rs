@@ -110,7 +110,7 @@ pub fn why_ignored(name: &str) -> Option<&'static str> {
     })
 }
 
-/// Those without effect, by name. `doc` says why.
+/// The configurations that have no effect, by name. `doc` says why.
 #[rustfmt::skip]
 pub const IGNORED_CONFIGS: &[BrokerConfigDef] = &[
     read_only("add.partitions.to.txn.retry.backoff.max.ms", Int, AtLeast(0), Some("100"), ADDING),

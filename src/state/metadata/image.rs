@@ -21,7 +21,7 @@ const MAX_REMOVED: usize = 10_000;
 pub struct MetadataImage {
     topics: BTreeMap<TopicId, TopicImage>,
     names: BTreeMap<String, TopicId>,
-    /// Topics with a `.` in their name by [`metric_name`]; other names are their own plain name.
+    /// Topics with a `.` in their name, by [`metric_name`]. Any other name is its own metric name.
     dotted: BTreeMap<String, TopicId>,
     /// Names of deleted topics whose directories may still lie around after a crash.
     removed: VecDeque<String>,

@@ -50,7 +50,7 @@ pub struct TxnMarker {
 /// A decided transaction whose markers are being written.
 #[derive(Debug)]
 struct PendingTxnEnd {
-    /// Without targets.
+    /// The marker to write, without its target partitions.
     marker: TxnMarker,
     /// The partitions that have not confirmed the marker.
     remaining: BTreeSet<MarkerTarget>,

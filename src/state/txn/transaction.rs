@@ -68,7 +68,7 @@ impl TxnState {
         TxnState::CompleteAbort,
     ];
 
-    /// By Kafka's number.
+    /// Returns the state that has this number in Kafka.
     pub(super) fn from_number(number: i8) -> Option<TxnState> {
         let mut all = TxnState::ALL.into_iter();
         all.find(|state| *state as i8 == number)

@@ -1,5 +1,5 @@
-//! Benchmarks without assertions on speed: run with
-//! `cargo test --release --no-default-features --lib storage::tests::measure -- --ignored --nocapture --test-threads 1`.
+//! Benchmarks without assertions on speed. Run them with
+//! `cargo test --release -p klar-storage --lib tests::measure -- --ignored --nocapture --test-threads 1`.
 
 use std::collections::BTreeMap;
 use std::fs::File;

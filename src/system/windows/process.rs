@@ -92,7 +92,7 @@ pub fn leave_own_console() -> bool {
     let stderr = io::stderr();
     let is_redirected = !stderr.as_raw_handle().is_null() && !stderr.is_terminal();
     let mut processes = [0; 2];
-    // SAFETY: there is room for as many numbers as the call is told.
+    // SAFETY: there is room for as many numbers as the length argument says.
     let sharing = unsafe { GetConsoleProcessList(processes.as_mut_ptr(), 2) };
     if sharing == 1 {
         // SAFETY: what is printed from now on is dropped.

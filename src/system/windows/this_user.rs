@@ -76,7 +76,7 @@ fn this_user() -> io::Result<String> {
     }
     let mut user = [0_u64; USER_WORDS];
     let mut len = 0;
-    // SAFETY: the buffer is as long as the call is told, and aligned for what is written to it.
+    // SAFETY: the buffer is as long as the length argument says, and aligned for what is written to it.
     let known = unsafe {
         let room = size_of_val(&user) as u32;
         GetTokenInformation(token, TokenUser, user.as_mut_ptr().cast(), room, &mut len)

@@ -15,7 +15,7 @@ pub enum BodyContent {
     UnknownTags,
 }
 
-/// Those that are written back byte for byte.
+/// The kinds of content that are encoded again byte for byte.
 pub const CONTENTS: [BodyContent; 3] = [BodyContent::Full, BodyContent::Null, BodyContent::Empty];
 
 /// A false value for one of the lengths.
@@ -32,7 +32,7 @@ pub struct GoldenBody {
     pub lengths: usize,
 }
 
-/// The body of `shape` in `version`.
+/// The body of `schema` in `version`.
 pub fn body(
     schema: &MessageSchema,
     version: i16,

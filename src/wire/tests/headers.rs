@@ -84,7 +84,7 @@ fn a_header_cut_or_flipped_does_no_harm() {
     }
 }
 
-/// Trap 1: the answer to ApiVersions always has the old header, whatever its version.
+/// Trap 1: the response to ApiVersions always has the old header, whatever its version.
 #[test]
 fn only_api_versions_has_a_response_header_without_tags() {
     for api in apis::APIS {

@@ -1,7 +1,7 @@
 //! Writes the starting corpus of the fuzz targets, because the bodies are made here already.
 //!
 //! Every message once in its highest version, every codec once, and a short life of a broker. Run it after
-//! a definition changes: `cargo test --test wire -- --ignored`.
+//! a definition changes: `cargo test -p klar-wire --test wire -- --ignored`.
 
 use std::fs;
 use std::path::Path;

@@ -45,7 +45,7 @@ pub struct ServerSpec {
 pub struct BenchServer {
     shape: ServerSpec,
     pub bootstrap: String,
-    /// From starting the process to its ready line.
+    /// The time from starting the process to its ready line.
     pub ready_after: Duration,
     dir: PathBuf,
     child: Child,

@@ -103,7 +103,7 @@ fn ports_of(listeners: &[TcpListener]) -> io::Result<Vec<u16>> {
     listeners.iter().map(port).collect()
 }
 
-/// The connections over which one client's frames go on to the other sinks of a chain.
+/// The connections over which one client's frames are forwarded to the other sinks of a chain.
 struct FollowerChain {
     followers: Vec<TcpStream>,
     response: Vec<u8>,

@@ -24,7 +24,7 @@ const INTERVALS: [Duration; 2] = [Duration::from_millis(10), Duration::from_mill
 const ROUND: Duration = Duration::from_secs(5);
 /// librdkafka's queue limit. It is small so that flushing at the end of a transaction is quick.
 const MAX_QUEUED_RECORDS: &str = "10000";
-/// What a lone broker of Apache Kafka needs to make its internal topics.
+/// The settings that a single Apache Kafka broker needs to create its internal topics.
 pub const SINGLE_BROKER_SETTINGS: &[&str] = &[
     "offsets.topic.replication.factor=1",
     "transaction.state.log.replication.factor=1",

@@ -133,7 +133,7 @@ impl Drive {
         });
     }
 
-    /// Sends a request and carries out what follows.
+    /// Sends a request and executes the resulting effects.
     pub fn send(
         &mut self,
         slot: usize,

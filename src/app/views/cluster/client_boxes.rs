@@ -257,7 +257,7 @@ pub fn pending_requests<'a>(
     all.filter(move |pending| pending.from == by && pending.to == connection.broker)
 }
 
-/// The widget id of a client's box, made from its `id`.
+/// The widget id of a client's box.
 pub fn box_id(ui: &Ui, client_box: &str) -> Id {
     ui.scope_id().with(("end", client_box))
 }

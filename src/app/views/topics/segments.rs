@@ -62,7 +62,7 @@ enum SegmentListing {
     TimeIndex,
 }
 
-/// The tab's choices.
+/// What the user has chosen in the Segments tab.
 #[derive(Default)]
 pub struct SegmentsTab {
     listing: SegmentListing,
@@ -427,7 +427,7 @@ fn draw_batch_strip(ui: &mut Ui, detail: &SegmentDetail) {
     for batch in &detail.batches {
         let left = rect.left() + (batch.position - start) as f32 * scale;
         let right = left + batch.bytes as f32 * scale - size::LINE;
-        // Batches narrower than a pixel share one.
+        // Batches that are narrower than a pixel are drawn as one.
         if right - drawn_to < size::LINE {
             continue;
         }

@@ -10,7 +10,7 @@ use klar_wire::{ApiKey, EncodeError, ErrorCode, WireReader, WireWriter, response
 
 use super::kip848_coordinator::MockKip848Group;
 
-/// A request to answer, now or later.
+/// A request that gets its response now or later.
 #[derive(Debug, Clone, Copy)]
 pub struct MockRequest {
     pub connection: u64,
@@ -24,7 +24,7 @@ pub struct MockGroup {
     pub now: Time,
     /// Number of the coordinating broker.
     pub broker: i32,
-    /// Ports by broker, to answer FindCoordinator.
+    /// Ports by broker, for FindCoordinator responses.
     pub first_port: u16,
     /// Names by topic id.
     pub names: BTreeMap<TopicId, String>,

@@ -125,7 +125,7 @@ fn some(topic: &str, indexes: &[i32]) -> PartitionSet {
 }
 
 impl ConsumerFixture {
-    /// With a topic `t` of this many partitions.
+    /// Creates a fixture with a topic `t` of this many partitions.
     fn new(partitions: i32) -> ConsumerFixture {
         ConsumerFixture::with(config(), partitions)
     }

@@ -164,7 +164,7 @@ fn a_group_outlives_its_last_offset_until_it_is_deleted_or_found_empty() {
     }
 }
 
-/// Also one that was committed by hand since then.
+/// This also holds for an offset that was committed by hand since then.
 #[test]
 fn retention_of_an_empty_group_counts_from_when_it_became_empty() {
     let mut fixture = ClassicFixture::new();

@@ -38,7 +38,7 @@ pub struct AlterPartitionResult {
     pub new_leader: bool,
 }
 
-/// Decides on one partition of AlterPartition, asked by `from`, whose broker epoch
+/// Decides on one partition of AlterPartition, sent by `from`, whose broker epoch
 /// [`super::check_broker_epoch`] has compared for the whole request.
 ///
 /// # Errors

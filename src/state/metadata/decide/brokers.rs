@@ -90,7 +90,7 @@ pub fn check_broker_epoch(
     }
 }
 
-/// Decides on BrokerRegistration. The first record of the answer must be appended at `next`, the metadata log's
+/// Decides on BrokerRegistration. The first returned record must be appended at `next`, the metadata log's
 /// end: that offset is the new broker epoch. The broker begins fenced; a heartbeat unfences it.
 ///
 /// # Errors

@@ -9,7 +9,7 @@
 //! |---|---|---|
 //! | a controller becomes active | [`BrokerSessions::new`], [`reconcile_partitions`] | look at `next_wakeup` |
 //! | BrokerRegistration | [`register`] with the log's end | [`BrokerSessions::on_registered`] |
-//! | a lone broker starts | [`register_alone`] with the log's end | |
+//! | a standalone broker starts | [`register_alone`] with the log's end | |
 //! | BrokerHeartbeat | [`heartbeat`] | [`BrokerSessions::on_heartbeat`] |
 //! | `BrokerSessions::next_wakeup` | [`BrokerSessions::expired`], [`fence`] for each | apply before the next one |
 //! | UnregisterBroker | [`unregister`] | [`BrokerSessions::on_unregistered`] |

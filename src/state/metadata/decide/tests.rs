@@ -256,7 +256,7 @@ const BROKERS: i32 = 5;
 struct Model {
     rig: ControllerFixture,
     random: SmallRng,
-    /// By broker id − 1.
+    /// How many committed records each broker has, indexed by broker id − 1.
     has: Vec<u64>,
     committed: u64,
     leader: Option<Leader>,

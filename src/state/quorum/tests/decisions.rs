@@ -289,7 +289,7 @@ fn the_high_watermark_waits_for_a_record_of_the_epoch() {
     assert_eq!(quorum.high_watermark(), Some(Offset(5)));
 }
 
-/// Whatever peers and strangers send, a member answers and holds its own invariants.
+/// Whatever peers and strangers send, a member responds and keeps its own invariants.
 #[test]
 fn no_request_makes_a_member_panic() {
     for seed in 0..300 {

@@ -95,7 +95,7 @@ impl QuorumChecker {
         }
     }
 
-    /// A follower is told to cut its log.
+    /// A follower is told to truncate its log.
     pub fn check_truncation(
         &mut self,
         who: BrokerId,

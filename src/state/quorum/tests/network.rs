@@ -64,7 +64,7 @@ pub enum Link {
     Open,
     /// Connections break and none can be made.
     Cut,
-    /// Bytes vanish, and nobody is told.
+    /// Bytes vanish without an error on either side.
     Silent,
     /// Every message takes this much longer.
     Slow {
@@ -201,7 +201,7 @@ impl Network {
         self.nodes[&id].quorum.is_some()
     }
 
-    /// Those that believe to lead.
+    /// The nodes that consider themselves the leader.
     pub fn leaders(&self) -> Vec<BrokerId> {
         let leads = |node: &Node| node.quorum.as_ref().is_some_and(QuorumNode::is_leader);
         let nodes = self.nodes.iter();

@@ -1,4 +1,4 @@
-//! Epochs: repeated requests, producers that go on after an error, and what happens when epochs run out.
+//! Epochs: repeated requests, producers that recover from an error, and what happens when epochs run out.
 
 use super::*;
 

@@ -203,7 +203,7 @@ fn only_members_in_their_epoch_commit_and_fetch() {
     assert_eq!(fixture.commit(&Consumer::new(""), -1), Ok(()));
 }
 
-/// KIP-1251: a commit may be under way while its member goes on to the next epoch.
+/// KIP-1251: a commit may be under way while its member moves to the next epoch.
 #[test]
 fn an_older_epoch_commits_what_was_the_members_own_since_then() {
     let mut fixture = ConsumerFixture::new(2);

@@ -613,7 +613,7 @@ fn one_step(
             let classic = &mut old[at];
             fixture.step_classic(classic);
             if rng.below(8) == 0 {
-                // The answer is lost.
+                // The response is lost.
                 if let Some(connection) = classic.waits.take() {
                     fixture.replies.retain(|(to, _)| *to != connection);
                     classic.joins = true;
