@@ -1,7 +1,8 @@
 //! klar: a Kafka cluster you can see through.
 //!
-//! The public modules are [`cluster`], [`inspect`], [`source`] and [`client`], and [`ids`] for the types in them. The crates
-//! behind them (`klar-*`), and every item that is hidden from this documentation, are internal and can change at any time.
+//! The public modules are [`cluster`], [`inspect`], [`source`] and [`client`], and [`ids`] for the types in them. The
+//! crates behind them (`klar-*`), and every item that is hidden from this documentation, are internal and can change at
+//! any time.
 #![doc = include_str!("../docs/library.md")]
 
 #[doc(inline)]

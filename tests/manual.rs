@@ -21,7 +21,8 @@ fn root() -> PathBuf {
     given.map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from)
 }
 
-/// Compares the lines between `<!-- NAME: begin -->` and `<!-- NAME: end -->` of a page with these, or writes them there.
+/// Compares the lines between `<!-- NAME: begin -->` and `<!-- NAME: end -->` of a page with these, or writes them
+/// there.
 fn check_or_write_section(page: &str, name: &str, lines: &[String]) {
     let path = root().join("docs").join(page);
     let text = fs::read_to_string(&path).unwrap();

@@ -1,6 +1,7 @@
-//! Rules for the source that neither Cargo nor clippy checks: no import cycles between the modules of a crate, the length of
-//! files, names that say nothing, and where locks and colours may appear. It also checks the docs: the architecture page lists
-//! every crate, every invariant is documented, and every file or heading that a page refers to exists.
+//! Rules for the source that neither Cargo nor clippy checks: no import cycles between the modules of a crate, the
+//! length of files, names that say nothing, and where locks and colours may appear. It also checks the docs: the
+//! architecture page lists every crate, every invariant is documented, and every file or heading that a page refers to
+//! exists.
 //!
 //! These tests read the source as text. The layering of the crates is in their manifests.
 

@@ -1,8 +1,8 @@
 //! Verifies the chain of a broker's certificate that says `CA:TRUE`.
 //!
 //! openssl's default configuration sets that flag, and Java and librdkafka do not mind it. webpki refuses such a
-//! certificate and has no option to allow it. So webpki gets a copy in which that one byte is cleared, and applies all its
-//! rules to the copy. The issuer's signature is verified over the original bytes.
+//! certificate and has no option to allow it. So webpki gets a copy in which that one byte is cleared, and applies all
+//! its rules to the copy. The issuer's signature is verified over the original bytes.
 
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::{

@@ -1,4 +1,5 @@
-//! A cursor over ASN.1 values in DER, the encoding of certificates, keys and PKCS12 stores. It never allocates or recurses.
+//! A cursor over ASN.1 values in DER, the encoding of certificates, keys and PKCS12 stores. It never allocates or
+//! recurses.
 
 pub const INTEGER: u8 = 0x02;
 pub const BITS: u8 = 0x03;

@@ -1,8 +1,8 @@
 //! The syntax of client configuration files: Java's `.properties`, and kcat's `key=value` lines.
 //!
-//! They differ in the backslash: Java reads it as an escape, kcat as itself, except that it drops those before `:` and `=`.
-//! A key that only librdkafka has is always read as kcat reads it. So are all others in a file that has such a key and none
-//! that only Java has.
+//! They differ in the backslash: Java reads it as an escape, kcat as itself, except that it drops those before `:` and
+//! `=`. A key that only librdkafka has is always read as kcat reads it. So are all others in a file that has such a key
+//! and none that only Java has.
 
 use super::SecretString;
 

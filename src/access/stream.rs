@@ -25,8 +25,8 @@ impl AsyncRead for MaybeTlsStream {
             MaybeTlsStream::Plain(stream) => Pin::new(stream).poll_read(context, buffer),
             MaybeTlsStream::Tls(stream) => {
                 match ready!(Pin::new(stream).poll_read(context, buffer)) {
-                    // A broker that dies sends no close_notify. Frames carry their length, so a truncated one is detected
-                    // anyway.
+                    // A broker that dies sends no close_notify. Frames carry their length, so a truncated one is
+                    // detected anyway.
                     Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                         Poll::Ready(Ok(()))
                     }

@@ -1,8 +1,9 @@
 //! Decides whether a broker's certificate is trusted.
 //!
-//! rustls applies the rules of the web. Kafka's clients accept four more kinds of certificate, which private clusters often
-//! have. klar accepts them only from a truststore that the user named: a certificate that is itself in the truststore, one
-//! of version 1 that a CA in it signed directly, one that says `CA:TRUE`, and one that has its host only as its common name.
+//! rustls applies the rules of the web. Kafka's clients accept four more kinds of certificate, which private clusters
+//! often have. klar accepts them only from a truststore that the user named: a certificate that is itself in the
+//! truststore, one of version 1 that a CA in it signed directly, one that says `CA:TRUE`, and one that has its host
+//! only as its common name.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;

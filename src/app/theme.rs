@@ -1,7 +1,7 @@
 //! Every colour and size of the window, in both themes, and the fonts.
 //!
-//! Views use tokens from here and never define a colour or a size themselves. Contrast of text (4.5:1) and of shapes (3:1)
-//! is tested below. It draws nothing.
+//! Views use tokens from here and never define a colour or a size themselves. Contrast of text (4.5:1) and of shapes
+//! (3:1) is tested below. It draws nothing.
 
 use std::sync::Arc;
 

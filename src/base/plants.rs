@@ -2,8 +2,8 @@
 //!
 //! Code that upholds an invariant asks [`is_planted`] whether to break it. Without the feature `plants`, and outside of
 //! unit tests, the result is `false` at compile time, so no production build contains a planted bug. With the feature,
-//! [`plant_bug`] enables a bug on this thread until its guard is dropped. `planted_bugs` in `klar-sim` lists which simulation must
-//! catch which bug, and how soon; the models of `quorum` and `replica` have their own tables.
+//! [`plant_bug`] enables a bug on this thread until its guard is dropped. `planted_bugs` in `klar-sim` lists which
+//! simulation must catch which bug, and how soon; the models of `quorum` and `replica` have their own tables.
 
 #[cfg(any(test, feature = "plants"))]
 use std::cell::Cell;

@@ -1,7 +1,7 @@
 //! The one parser of times that a user types: in the window, on the command line and in start files.
 //!
-//! Timestamps inside imported files follow other rules, such as a unit that is guessed from a number's size; `klar-formats`
-//! reads those.
+//! Timestamps inside imported files follow other rules, such as a unit that is guessed from a number's size;
+//! `klar-formats` reads those.
 
 use std::ops::RangeInclusive;
 
@@ -14,13 +14,14 @@ use crate::ids::Time;
 pub const INVALID_TIME: &str =
     "A time is 14:05, 2026-11-22 14:05, 2026-11-22T14:05:30Z or milliseconds since 1970.";
 
-/// The years of a date that is not in ISO 8601 form. The limit keeps `26-11-22` from being read as a day of the year 26.
+/// The years of a date that is not in ISO 8601 form. The limit keeps `26-11-22` from being read as a date in the first
+/// century.
 const LENIENT_YEARS: RangeInclusive<i16> = 1970..=9998;
 
 /// Parses a time into milliseconds since the Unix epoch.
 ///
-/// A time without an offset is in the time zone of `now`, and a time of day alone is on the date of `now`. A local time that
-/// occurs twice means the earlier one, and one that the clock skips is moved forward by the length of the gap.
+/// A time without an offset is in the time zone of `now`, and a time of day alone is on the date of `now`. A local time
+/// that occurs twice means the earlier one, and one that the clock skips is moved forward by the length of the gap.
 ///
 /// # Errors
 /// Returns [`INVALID_TIME`] if the text is in none of the accepted forms.

@@ -125,8 +125,8 @@ impl Broker {
         after_input(self, now);
     }
 
-    /// Compacts one topic or all compacted ones at once, whatever their dirty ratio. The active segment is sealed for it.
-    /// [`BrokerEffect::Compacted`] says when it is done.
+    /// Compacts one topic or all compacted ones at once, whatever their dirty ratio. The active segment is sealed for
+    /// it. [`BrokerEffect::Compacted`] says when it is done.
     ///
     /// # Errors
     /// There is nothing to compact, or the cleaner is switched off.

@@ -1,7 +1,7 @@
 //! Requests of this broker to itself, as the coordinator of a transaction that writes markers to its own partitions.
 //!
-//! `BrokerNode::send_peer_request` treats this broker like any other peer. Its requests pass through `dispatch`, wait in
-//! `parked`, and their responses go back to the caller, all without a socket and within the same input. Each channel
+//! `BrokerNode::send_peer_request` treats this broker like any other peer. Its requests pass through `dispatch`, wait
+//! in `parked`, and their responses go back to the caller, all without a socket and within the same input. Each channel
 //! has a separate connection, with an id that no client connection ever has.
 
 use std::collections::VecDeque;

@@ -1,6 +1,7 @@
 //! The last step of every request: its response is sent or parked, or its connection is closed.
 //!
-//! A response that reveals a metadata change waits until the change is committed, and some until every live broker knows it.
+//! A response that reveals a metadata change waits until the change is committed, and some until every live broker
+//! knows it.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! The parts that make up a broker.
 //!
-//! Only the modules that coordinate several parts import this one. The public methods are in `open`, `inputs`, `ticks` and
-//! `outputs`.
+//! Only the modules that coordinate several parts import this one. The public methods are in `open`, `inputs`, `ticks`
+//! and `outputs`.
 
 use klar_inspect::ClusterTotals;
 

@@ -203,7 +203,8 @@ impl PendingVerification {
 }
 
 impl TxnVerifications {
-    /// Ends the verifications that are overdue and sends those that are due. Returns the connections that have a result.
+    /// Ends the verifications that are overdue and sends those that are due. Returns the connections that have a
+    /// result.
     pub fn drive(&mut self, node: &mut BrokerNode, now: Time) -> Vec<ConnectionId> {
         if self.by_connection.is_empty() {
             return Vec::new();

@@ -1,7 +1,8 @@
 //! The variables of the container images of Apache, Confluent, Bitnami and wurstmeister.
 //!
-//! `KAFKA_LOG_RETENTION_MS` and `KAFKA_CFG_LOG_RETENTION_MS` are `log.retention.ms`; `__` stands for `_`, and `___` for `-`.
-//! Only names of Apache Kafka's broker configurations count. The log names every other `KAFKA_*` variable, but no value.
+//! `KAFKA_LOG_RETENTION_MS` and `KAFKA_CFG_LOG_RETENTION_MS` are `log.retention.ms`; `__` stands for `_`, and `___` for
+//! `-`. Only names of Apache Kafka's broker configurations count. The log names every other `KAFKA_*` variable, but no
+//! value.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -53,7 +54,8 @@ impl EnvironmentConfig {
     /// Reads the variables. An empty one counts as unset.
     ///
     /// # Errors
-    /// A value that cannot be read, under its variable's name. The values of settings are checked when the cluster starts.
+    /// A value that cannot be read, under its variable's name. The values of settings are checked when the cluster
+    /// starts.
     pub fn read(
         variables: impl IntoIterator<Item = (OsString, OsString)>,
     ) -> Result<EnvironmentConfig, String> {

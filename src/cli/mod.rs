@@ -251,7 +251,8 @@ fn dump(file: &std::path::Path) -> ExitCode {
     }
 }
 
-/// Logs go to stderr, filtered by `KLAR_LOG` (such as `debug` or `klar_runtime=trace`). By default only klar's own messages appear, not those of its libraries.
+/// Logs go to stderr, filtered by `KLAR_LOG` (such as `debug` or `klar_runtime=trace`). By default only klar's own
+/// messages appear, not those of its libraries.
 fn write_logs_to_stderr() {
     let filter =
         EnvFilter::try_from_env("KLAR_LOG").unwrap_or_else(|_| EnvFilter::new("klar=info"));

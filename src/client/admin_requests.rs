@@ -1,7 +1,7 @@
 //! Builds the admin requests that more than one of klar's clients sends.
 //!
-//! The admin client, copies, the command-line tools and the survey of a remote cluster each read the responses in their own
-//! way, but build the requests here.
+//! The admin client, copies, the command-line tools and the survey of a remote cluster each read the responses in their
+//! own way, but build the requests here.
 
 use klar_wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,

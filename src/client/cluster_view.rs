@@ -117,8 +117,8 @@ impl TopicView {
         }
     }
 
-    /// Ignores leaders of earlier epochs than those already known (KIP-320). A broker that is cut off still names itself, and
-    /// would respond to a consumer beyond its log end with OFFSET_OUT_OF_RANGE.
+    /// Ignores leaders of earlier epochs than those already known (KIP-320). A broker that is cut off still names
+    /// itself, and would respond to a consumer beyond its log end with OFFSET_OUT_OF_RANGE.
     fn keep_newer_leaders(&mut self, known: &TopicView) {
         if self.id != known.id || self.id == TopicId::ZERO {
             return;

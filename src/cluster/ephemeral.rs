@@ -1,8 +1,8 @@
 //! Directories of ephemeral clusters. They are in the system's temporary directory and are deleted with their cluster.
 //!
-//! A cluster that is killed leaves its directory behind, and the next ephemeral one removes it. The directory's name, its
-//! owner and a file in it mark it as ephemeral. Its lock shows whether it is still in use: the system releases the lock
-//! when the process ends, however it ends.
+//! A cluster that is killed leaves its directory behind, and the next ephemeral one removes it. The directory's name,
+//! its owner and a file in it mark it as ephemeral. Its lock shows whether it is still in use: the system releases the
+//! lock when the process ends, however it ends.
 
 use std::fs;
 use std::io;

@@ -1,7 +1,8 @@
 //! Reads ranges of offsets from partitions, with klar's own consumer.
 //!
-//! Browsing, exports, start files and copies all read through [`RangeReader`]. It finds where ranges begin and end, fetches
-//! nothing beyond their ends, and returns no offset twice. Its owner drives the consumer, from a loop or with `next_event`.
+//! Browsing, exports, start files and copies all read through [`RangeReader`]. It finds where ranges begin and end,
+//! fetches nothing beyond their ends, and returns no offset twice. Its owner drives the consumer, from a loop or with
+//! `next_event`.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

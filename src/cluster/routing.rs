@@ -1,7 +1,7 @@
 //! Routes each [`Command`] to the part of the cluster that runs it.
 //!
-//! This is the only place that takes a command apart. Neither its `match` nor those of the parts have a wildcard, so a new
-//! command does not compile until something runs it.
+//! This is the only place that takes a command apart. Neither its `match` nor those of the parts have a wildcard, so a
+//! new command does not compile until something runs it.
 
 use klar_base::ids::BrokerId;
 use klar_client::{AbortRequest, AdminRequest, GroupChange};

@@ -79,8 +79,8 @@ pub fn with_original_bytes(mut record: FileRecord) -> FileRecord {
 }
 
 impl DumpFormat {
-    /// The tool that writes objects with these members, in this order. Offsets without a key or a value, as in a report of
-    /// lag, are not a dump: each would become a tombstone.
+    /// The tool that writes objects with these members, in this order. Offsets without a key or a value, as in a report
+    /// of lag, are not a dump: each would become a tombstone.
     pub fn detect_object(names: &[String]) -> Option<DumpFormat> {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let has = |name: &str| names.contains(&name);

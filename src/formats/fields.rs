@@ -1,7 +1,7 @@
 //! Drops, replaces or pseudonymises parts of records.
 //!
-//! Rules fail closed: if a field could be hidden in something that cannot be read, the record is refused. Errors never quote
-//! a record. Untouched JSON keeps its order and its digits.
+//! Rules fail closed: if a field could be hidden in something that cannot be read, the record is refused. Errors never
+//! quote a record. Untouched JSON keeps its order and its digits.
 
 use std::collections::BTreeSet;
 
@@ -188,7 +188,8 @@ fn in_member<'a>(paths: &PathRemainders<'a>, name: &str) -> PathRemainders<'a> {
     rests
 }
 
-/// A `*` stands for the elements, or for their members. The second reading passes every text member, so it is not strict.
+/// A `*` stands for the elements, or for their members. The second reading passes every text member, so it is not
+/// strict.
 fn in_elements<'a>(paths: &PathRemainders<'a>) -> PathRemainders<'a> {
     let mut rests = PathRemainders::new();
     for &(path, is_strict) in paths {

@@ -244,7 +244,8 @@ impl FileRecordBuilder<'_> {
         }
     }
 
-    /// Ends an object. One without members for the value is the value `{}`: only a missing value column makes a tombstone.
+    /// Ends an object. One without members for the value is the value `{}`: only a missing value column makes a
+    /// tombstone.
     pub fn end_object(&mut self, is_empty: bool) {
         let mut parts = self.mapping.columns.iter();
         let has_members =

@@ -271,7 +271,8 @@ pub fn find_layout(text: &str, rows: &[DelimitedRow], has_header: Option<bool>) 
     layout
 }
 
-/// The first record below a title, in a table without column names: all records fill several fields, the title only one.
+/// The first record below a title, in a table without column names: all records fill several fields, the title only
+/// one.
 fn first_below_title(rows: &[&DelimitedRow]) -> Option<usize> {
     let first = rows.iter().position(|row| row.filled() > 1)?;
     let is_title = (1..HEADER_ROWS).contains(&first) && rows.len() > first + 1;

@@ -33,8 +33,8 @@ const WEEKDAYS: [&str; 7] = [
 ];
 /// Numbers below this one, which as seconds since 1970 is a day in 1973, are milliseconds.
 const MIN_EPOCH_SECONDS: u64 = 100_000_000;
-/// The years 1980 to 2099, in milliseconds since 1970. A number outside them is more likely a year, a duration or a date such
-/// as 202401311200 than a time since 1970.
+/// The years 1980 to 2099, in milliseconds since 1970. A number outside them is more likely a year, a duration or a
+/// date such as 202401311200 than a time since 1970.
 const PLAUSIBLE_MS: std::ops::Range<i64> = 315_532_800_000..4_102_444_800_000;
 /// Longer text is not parsed as a time.
 const MAX_TIME_BYTES: usize = 64;

@@ -22,7 +22,8 @@ const COLUMNS: [&str; 9] = [
     "headers_base64",
 ];
 
-/// Writes records in a format that [`super::RecordReader`] reads back as the same records. Plain lines have only values.
+/// Writes records in a format that [`super::RecordReader`] reads back as the same records. Plain lines have only
+/// values.
 pub struct RecordWriter {
     format: FileFormat,
     separator: char,

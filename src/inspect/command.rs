@@ -342,7 +342,8 @@ pub struct ProduceOne {
 /// A stream of templated records.
 ///
 /// Templates are text with placeholders: `{n}` counter, `{uuid}`, `{int LOW HIGH}`, `{float LOW HIGH}`,
-/// `{pick A|B|C}` (any), `{cycle A|B|C}` (in turn), `{name}`, `{email}`, `{city}`, `{word}`, `{now}` (ISO time), `{now_ms}`.
+/// `{pick A|B|C}` (any), `{cycle A|B|C}` (in turn), `{name}`, `{email}`, `{city}`, `{word}`, `{now}` (ISO time),
+/// `{now_ms}`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ProducerPlan {
     pub name: String,

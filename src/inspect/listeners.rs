@@ -1,7 +1,7 @@
 //! Where clients of each listener connect: from this machine, from a container, from another machine.
 //!
-//! klar cannot know how a name resolves elsewhere. It assumes that a name leads to klar, unless the name is known to mean
-//! the client's own machine or to exist only in containers.
+//! klar cannot know how a name resolves elsewhere. It assumes that a name leads to klar, unless the name is known to
+//! mean the client's own machine or to exist only in containers.
 
 use klar_base::ids::BrokerId;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! Why a client does not reach the advertised addresses, and how to fix it.
 //!
-//! Brokers see only the first connection. klar infers why the second one fails from the two addresses and from where the
-//! client seems to run.
+//! Brokers see only the first connection. klar infers why the second one fails from the two addresses and from where
+//! the client seems to run.
 
 use std::collections::BTreeSet;
 

@@ -31,8 +31,8 @@ pub struct TransactionSnapshot {
     pub began: Option<Time>,
     /// `transaction.timeout.ms`: how long the coordinator leaves a transaction open.
     pub timeout_ms: i32,
-    /// What the transaction under way writes to, the first [`TRANSACTION_PARTITIONS`]. Partitions of `__consumer_offsets`
-    /// stand for the groups whose offsets it commits.
+    /// What the transaction under way writes to, the first [`TRANSACTION_PARTITIONS`]. Partitions of
+    /// `__consumer_offsets` stand for the groups whose offsets it commits.
     pub partitions: Vec<(String, PartitionIndex)>,
     pub partition_count: u32,
 }

@@ -165,7 +165,8 @@ pub struct TransferSnapshot {
     pub since: Time,
     /// Records that were acknowledged, or written to the file.
     pub records: u64,
-    /// Progress towards `of`: records looked at for an export; for an import, bytes of the file, whose check is the first half.
+    /// Progress towards `of`: records looked at for an export; for an import, bytes of the file, whose check is the
+    /// first half.
     pub done: u64,
     pub of: u64,
     pub state: TransferState,

@@ -1,9 +1,10 @@
-//! Measures the time in which the brokers' threads could not run: a suspended process, a sleeping or overloaded machine.
+//! Measures the time in which the brokers' threads could not run: a suspended process, a sleeping or overloaded
+//! machine.
 //!
-//! Each thread wakes at a fixed interval and publishes when it is due next. A thread that is overdue is stalled. Every broker
-//! learns of every thread's stalls, because a starved broker looks dead to the others. A broker that was killed or paused on
-//! purpose is not watched, so its silence counts in full. All times are the cluster's, so slow motion is no stall, and a
-//! system clock that jumps ahead after the machine slept is one.
+//! Each thread wakes at a fixed interval and publishes when it is due next. A thread that is overdue is stalled. Every
+//! broker learns of every thread's stalls, because a starved broker looks dead to the others. A broker that was killed
+//! or paused on purpose is not watched, so its silence counts in full. All times are the cluster's, so slow motion is
+//! no stall, and a system clock that jumps ahead after the machine slept is one.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -20,9 +21,11 @@ const TOLERATED_US: u64 = 20_000;
 /// One part in this many of the other threads' stalls still counts, so that a dead broker is detected however often
 /// they stall.
 const COUNTED_SHARE: u64 = 20;
-/// The others wait for no more than this of one stall, so a thread that hangs for good is fenced about as late as in Kafka.
+/// The others wait for no more than this of one stall, so a thread that hangs for good is fenced about as late as in
+/// Kafka.
 const MAX_SHARED_STALL_US: u64 = 10_000_000;
-/// Stalls are passed to the broker once they add up to this, because postponing visits every partition and group member.
+/// Stalls are passed to the broker once they add up to this, because postponing visits every partition and group
+/// member.
 const MIN_REPORTED_STALL_US: u64 = 50_000;
 /// A busy broker reads the other threads' state at most this often.
 const READ_INTERVAL_US: u64 = 1_000;

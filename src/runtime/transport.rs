@@ -1,7 +1,7 @@
 //! The byte stream of one connection, to a client or to another broker.
 //!
-//! Only this file knows that the stream is a TCP socket; TLS belongs here, too. A transport has no buffer of its own and
-//! copies nothing. It is reset instead of closed when it is dropped after its broker was killed.
+//! Only this file knows that the stream is a TCP socket; TLS belongs here, too. A transport has no buffer of its own
+//! and copies nothing. It is reset instead of closed when it is dropped after its broker was killed.
 
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;

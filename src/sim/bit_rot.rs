@@ -1,8 +1,8 @@
 //! Bit rot on a disk.
 //!
 //! At most one broker's disk rots, only where another broker is in sync, and only if nothing else can lose records: no
-//! power loss, no durability other than the system's cache, no reassignments. So no acknowledged record may be missing in
-//! the end, and the broker that finds the damage must fetch the records again.
+//! power loss, no durability other than the system's cache, no reassignments. So no acknowledged record may be missing
+//! in the end, and the broker that finds the damage must fetch the records again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

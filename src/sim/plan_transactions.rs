@@ -79,8 +79,8 @@ fn settings(rng: &mut SmallRng, transforms: bool) -> Vec<(String, String)> {
     let partitions = rng.random_range(1..=3);
     set("transaction.state.log.num.partitions", partitions);
     if rng.random_ratio(1, 3) {
-        // A member whose id has expired is replaced, and its partitions go to the next idle member a session later. If ids
-        // expired before each member had its turn, the members would be replaced for ever.
+        // A member whose id has expired is replaced, and its partitions go to the next idle member a session later. If
+        // ids expired before each member had its turn, the members would be replaced for ever.
         let round_ms = (MAX_MEMBERS.cast_signed() + 2) * SESSION_MS;
         let expiration_ms = if transforms { round_ms } else { 600 };
         set("transactional.id.expiration.ms", expiration_ms);

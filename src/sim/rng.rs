@@ -1,7 +1,7 @@
 //! Independent streams of random numbers from one seed.
 //!
-//! Each has one purpose, so that an extra draw from one does not change the others: a fault taken out of a schedule does
-//! not change what clients write.
+//! Each has one purpose, so that an extra draw from one does not change the others: a fault taken out of a schedule
+//! does not change what clients write.
 
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};

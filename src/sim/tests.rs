@@ -1,4 +1,5 @@
-//! Tests of the simulator itself: the same schedule gives the same run, files preserve schedules, and a quiet run passes.
+//! Tests of the simulator itself: the same schedule gives the same run, files preserve schedules, and a quiet run
+//! passes.
 
 use super::*;
 

@@ -49,8 +49,8 @@ pub(super) struct SimTxnProducer {
     /// The input of the transaction in progress.
     input_ranges: Vec<InputRange>,
     group_metadata: Option<ConsumerGroupMetadata>,
-    /// Its member lost partitions during the transaction. Unlike Kafka's consumer, it rejoins and fetches offsets without a
-    /// poll, so it may hold positions from before the transaction's commit.
+    /// Its member lost partitions during the transaction. Unlike Kafka's consumer, it rejoins and fetches offsets
+    /// without a poll, so it may hold positions from before the transaction's commit.
     lost_positions: bool,
     replace_at: Option<Time>,
     /// Descriptions of corrupt records that it received.

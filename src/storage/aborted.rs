@@ -62,8 +62,8 @@ impl AbortedIndex {
     }
 }
 
-/// Adds those that have a record before `below` and their marker at `from` or later. Returns whether no later segment can
-/// have more.
+/// Adds those that have a record before `below` and their marker at `from` or later. Returns whether no later segment
+/// can have more.
 pub fn collect(
     list: &[AbortedTransaction],
     (from, below): (Offset, Offset),

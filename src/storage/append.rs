@@ -110,7 +110,8 @@ impl Log {
         })
     }
 
-    /// Appends batches that the leader of `leader_epoch` sent, with their offsets and epochs; they must continue this log.
+    /// Appends batches that the leader of `leader_epoch` sent, with their offsets and epochs; they must continue this
+    /// log.
     pub fn append_as_follower(
         &mut self,
         disk: &mut dyn Disk,

@@ -1,7 +1,7 @@
 //! The sequence with which a producer has to begin its transaction in a partition (KIP-890).
 //!
-//! The first batch of a transaction waits for the coordinator and may be refused. A later batch must not overtake it, so
-//! the leader remembers the lowest sequence it was sent until the transaction has a batch or a marker in the log.
+//! The first batch of a transaction waits for the coordinator and may be refused. A later batch must not overtake it,
+//! so the leader remembers the lowest sequence it was sent until the transaction has a batch or a marker in the log.
 
 use std::collections::BTreeMap;
 

@@ -7,8 +7,8 @@
 //! 16 body
 //!  … checksum   u32, CRC-32 (IEEE) of everything before it
 //! ```
-//! Integers are big-endian. An unknown version is distinguished from damage: such a file is left alone, a damaged one is
-//! rebuilt.
+//! Integers are big-endian. An unknown version is distinguished from damage: such a file is left alone, a damaged one
+//! is rebuilt.
 
 use thiserror::Error;
 

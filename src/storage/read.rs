@@ -1,7 +1,7 @@
 //! Reading: whole batches from an offset on.
 //!
-//! Recent offsets are read from memory, others from one segment's file. Bytes are returned as stored; each batch is checked
-//! against its CRC-32C the first time it is read back from a file.
+//! Recent offsets are read from memory, others from one segment's file. Bytes are returned as stored; each batch is
+//! checked against its CRC-32C the first time it is read back from a file.
 
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset};

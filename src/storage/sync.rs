@@ -149,8 +149,8 @@ impl Log {
         self.sync.check_writable(&self.dir)
     }
 
-    /// Closes the log at a clean stop and returns what `LogOpenMode::Clean` needs. Call last; after an error the log must
-    /// be opened as unclean.
+    /// Closes the log at a clean stop and returns what `LogOpenMode::Clean` needs. Call last; after an error the log
+    /// must be opened as unclean.
     pub fn close_clean(&mut self, disk: &mut dyn Disk) -> Result<LogState, StorageError> {
         if let Some(ticket) = self.begin_close(disk)? {
             let synced = disk.sync_all(&ticket.files);

@@ -1,7 +1,7 @@
 //! The desktop's keyring: the Secret Service on Linux, the keychain on macOS, the Credential Manager on Windows.
 //!
-//! The stores of the keyring project do the work. This file only names the entries, so that those which a released klar saved
-//! are still found. Secrets are stored as bytes, because `set_password` would convert them to UTF-16 on Windows.
+//! The stores of the keyring project do the work. This file only names the entries, so that those which a released klar
+//! saved are still found. Secrets are stored as bytes, because `set_password` would convert them to UTF-16 on Windows.
 
 use std::io;
 
@@ -53,8 +53,8 @@ fn unless_missing<T>(result: Result<T, Error>) -> io::Result<Option<T>> {
     }
 }
 
-/// Items that a released klar saved have the attribute `account` where the store writes `username`. They come first and are
-/// updated in place. Each call connects anew, so that a service which starts after klar is found.
+/// Items that a released klar saved have the attribute `account` where the store writes `username`. They come first and
+/// are updated in place. Each call connects anew, so that a service which starts after klar is found.
 #[cfg(all(unix, not(target_os = "macos")))]
 fn entries(account: &str) -> io::Result<Vec<Entry>> {
     let store = zbus_secret_service_keyring_store::Store::new()

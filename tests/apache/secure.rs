@@ -45,8 +45,8 @@ ssl.truststore.type=PEM
 "#;
 
 impl ApacheCluster {
-    /// Starts them with a listener for each security protocol. `bootstrap` is the first broker's SASL_SSL listener, which
-    /// has every mechanism. SASL_PLAINTEXT has SCRAM-SHA-512 only, and SSL requires a client certificate.
+    /// Starts them with a listener for each security protocol. `bootstrap` is the first broker's SASL_SSL listener,
+    /// which has every mechanism. SASL_PLAINTEXT has SCRAM-SHA-512 only, and SSL requires a client certificate.
     pub fn start_secure(dir: &Path) -> io::Result<ApacheCluster> {
         let inline = |key: &str, pem: &str| format!("{key}={}", pem.replace('\n', " "));
         let trust = inline("ssl.truststore.certificates", CA);

@@ -1,7 +1,7 @@
 //! klar's container image under a real container engine, started as people start Kafka's images.
 //!
-//! The engine is the one that `DOCKER_HOST` names or that listens where Docker does; otherwise the script `engine` starts
-//! podman's. A machine that can run neither says so on stderr, even when the tests' output is captured.
+//! The engine is the one that `DOCKER_HOST` names or that listens where Docker does; otherwise the script `engine`
+//! starts podman's. A machine that can run neither says so on stderr, even when the tests' output is captured.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;

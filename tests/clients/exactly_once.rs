@@ -1,9 +1,9 @@
-//! Programs that read, transform and write in transactions, unchanged, while brokers die: a `read_committed` consumer gets
-//! the original records, each once and in order.
+//! Programs that read, transform and write in transactions, unchanged, while brokers die: a `read_committed` consumer
+//! gets the original records, each once and in order.
 //!
 //! librdkafka writes numbered records. Two processes of one program copy them into another topic, as Apache Kafka's
-//! exactly-once demo does, or count them with Kafka Streams. Every few seconds a broker is killed, even if it is the only
-//! one. `KLAR_EXACTLY_ONCE_SECONDS` makes the test run longer.
+//! exactly-once demo does, or count them with Kafka Streams. Every few seconds a broker is killed, even if it is the
+//! only one. `KLAR_EXACTLY_ONCE_SECONDS` makes the test run longer.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,5 +1,5 @@
-//! The projects of `docs/examples`, tested as a developer would after copying one: once with klar as a program, and once
-//! with klar in a container, which Testcontainers starts.
+//! The projects of `docs/examples`, tested as a developer would after copying one: once with klar as a program, and
+//! once with klar in a container, which Testcontainers starts.
 
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! Every client reads logs whose offsets have gaps to their end: after compaction, aborted transactions and DeleteRecords.
+//! Every client reads logs whose offsets have gaps to their end: after compaction, aborted transactions and
+//! DeleteRecords.
 
 use std::fs;
 use std::path::Path;

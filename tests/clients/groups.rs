@@ -1,5 +1,5 @@
-//! Foreign clients in consumer groups: members come, go and die, and every record is read by one owner at a time. No record
-//! is read again after its offset was committed.
+//! Foreign clients in consumer groups: members come, go and die, and every record is read by one owner at a time. No
+//! record is read again after its offset was committed.
 //!
 //! A member is a process that reports what it owns, reads and has committed, line by line (see the README). The
 //! coordinator's own account, from `klar ctl snapshot`, must agree at the end.

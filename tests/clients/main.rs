@@ -1,8 +1,8 @@
 //! Foreign Kafka clients against three brokers of klar, with three replicas of every partition (or against as many as
 //! `KLAR_TEST_BROKERS` says): each creates a topic, produces 10,000 keyed records with headers in every codec it has,
-//! idempotent and not; every reader then reads them back and must see the same bytes in the same order, and find its place
-//! by offset and by time. The tests also check the files on disk, the responses to admin clients, and the effects of broker
-//! deaths.
+//! idempotent and not; every reader then reads them back and must see the same bytes in the same order, and find its
+//! place by offset and by time. The tests also check the files on disk, the responses to admin clients, and the effects
+//! of broker deaths.
 //!
 //! `make clients` runs it. The clients are installed by the tests (see `install.rs`); an installation that
 //! fails is a failed test. `KLAR_BIN` names another klar; `KLAR_TEST_BOOTSTRAP` and `KLAR_TEST_LOG_DIR`

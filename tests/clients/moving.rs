@@ -1,5 +1,5 @@
-//! `klar copy` moves a million records to three brokers of Apache Kafka over SASL_SSL. It is killed once and interrupted
-//! once. Kafka's own tools then read what arrived, and the test compares that with what it generated.
+//! `klar copy` moves a million records to three brokers of Apache Kafka over SASL_SSL. It is killed once and
+//! interrupted once. Kafka's own tools then read what arrived, and the test compares that with what it generated.
 //!
 //! `make clients ARGS="moving:: --ignored --nocapture"`
 

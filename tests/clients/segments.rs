@@ -1,5 +1,5 @@
-//! Looks at the batches on disk with a separate reader (61 bytes of header, nothing of klar's code): a client that quietly
-//! does not compress, or is not idempotent, is found here.
+//! Looks at the batches on disk with a separate reader (61 bytes of header, nothing of klar's code): a client that
+//! quietly does not compress, or is not idempotent, is found here.
 
 use std::fs;
 use std::path::Path;

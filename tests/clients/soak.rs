@@ -1,5 +1,5 @@
-//! Everything at once for a given time: foreign clients in groups, classic and new, while brokers die, links are cut and
-//! members die.
+//! Everything at once for a given time: foreign clients in groups, classic and new, while brokers die, links are cut
+//! and members die.
 //!
 //! librdkafka writes numbered records to a topic of three replicas. Four groups read all of them, each with members of
 //! another client or protocol; every so often one member is killed and another one comes. Nobody may be stuck: at the

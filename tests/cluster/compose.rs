@@ -1,5 +1,6 @@
-//! What compose files for Kafka's images rely on: their variables, and the tools of their health checks and init containers.
-//! The expected output is that of Apache Kafka 4.4's tools; `tests/clients/containers.rs` compares with those.
+//! What compose files for Kafka's images rely on: their variables, and the tools of their health checks and init
+//! containers. The expected output is that of Apache Kafka 4.4's tools; `tests/clients/containers.rs` compares with
+//! those.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};

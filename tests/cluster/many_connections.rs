@@ -1,7 +1,7 @@
 //! Many connections and slow senders do not block an active client.
 //!
-//! `KLAR_CROWD` is the number of connections (default 300; the promise is for 10,000). How long the active client waits is
-//! printed; the benchmark compares it with an ideal.
+//! `KLAR_CROWD` is the number of connections (default 300; the promise is for 10,000). How long the active client waits
+//! is printed; the benchmark compares it with an ideal.
 
 use std::io::Write as _;
 use std::net::TcpStream;

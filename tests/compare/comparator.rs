@@ -288,7 +288,8 @@ fn end_offsets_of_led_partitions(
     server.raw_request_to(broker, &request)
 }
 
-/// Waits until no transaction is ending. EndTxn is answered before its markers are written, and the next request would race them.
+/// Waits until no transaction is ending. EndTxn is answered before its markers are written, and the next request would
+/// race them.
 fn wait_for_markers(server: &mut ComparedCluster) {
     let begun = Instant::now();
     while begun.elapsed() < SETTLE_TIMEOUT {
@@ -393,8 +394,8 @@ fn clean(server: &mut ComparedCluster) {
     println!("what the next sequence finds: {}", notation::print(&groups));
 }
 
-/// Whether there was a group that a list did not have. Apache Kafka lists a group only once its first record is committed,
-/// and a join that is refused is answered before.
+/// Whether there was a group that a list did not have. Apache Kafka lists a group only once its first record is
+/// committed, and a join that is refused is answered before.
 fn has_unlisted_groups(server: &mut ComparedCluster) -> bool {
     let deleted = server.raw_request(&format!("DeleteGroups {{groups_names: {GROUPS}}}"));
     let mut results = deleted["results"].as_array().into_iter().flatten();

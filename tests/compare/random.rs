@@ -148,8 +148,8 @@ fn partitions(body: &mut Value) -> impl Iterator<Item = &mut Value> {
     topics.flat_map(|topic| topic["partitions"].as_array_mut().into_iter().flatten())
 }
 
-/// Of two batches for one partition, Apache Kafka may store one and respond with the other's error (`docs/differences.md`).
-/// A line of that page for it would excuse every batch that klar accepts by mistake.
+/// Of two batches for one partition, Apache Kafka may store one and respond with the other's error
+/// (`docs/differences.md`). A line of that page for it would excuse every batch that klar accepts by mistake.
 fn keep_one_batch_per_partition(body: &mut Value) {
     let mut named = BTreeSet::new();
     let topics = body.get_mut("topic_data").and_then(Value::as_array_mut);
@@ -160,8 +160,8 @@ fn keep_one_batch_per_partition(body: &mut Value) {
     }
 }
 
-/// A marker of a later epoch has the coordinator's own marker refused. Its transaction may then never end in Apache Kafka,
-/// and every later sequence would find it.
+/// A marker of a later epoch has the coordinator's own marker refused. Its transaction may then never end in Apache
+/// Kafka, and every later sequence would find it.
 fn fence_no_coordinator(body: &mut Value) {
     let markers = body.get_mut("markers").and_then(Value::as_array_mut);
     for marker in markers.into_iter().flatten() {
@@ -169,8 +169,8 @@ fn fence_no_coordinator(body: &mut Value) {
     }
 }
 
-/// A marker that names a partition twice stays unanswered in Apache Kafka, and a JoinGroup that names a protocol twice leaves
-/// a group that never ends its rebalance (`docs/differences.md`). Later requests would find both.
+/// A marker that names a partition twice stays unanswered in Apache Kafka, and a JoinGroup that names a protocol twice
+/// leaves a group that never ends its rebalance (`docs/differences.md`). Later requests would find both.
 fn leave_kafka_usable(body: &mut Value) {
     let markers = body.get_mut("markers").and_then(Value::as_array_mut);
     for marker in markers.into_iter().flatten() {

@@ -44,7 +44,8 @@ pub const THEMES: &[SequenceTheme] = &[
     SequenceTheme {
         opening_steps: &[
             T,
-            // Apache Kafka's coordinator learns of a topic after Metadata shows it, but before Metadata shows the next one.
+            // Apache Kafka's coordinator learns of a topic after Metadata shows it, but before Metadata shows the next
+            // one.
             "CreateTopics {topics: [{name: next, num_partitions: 1, replication_factor: 1}]}",
             "ConsumerGroupHeartbeat {group_id: g, member_id: m1, member_epoch: 0, rebalance_timeout_ms: 30000, \
              subscribed_topic_names: [t], topic_partitions: []}",

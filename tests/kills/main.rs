@@ -1,8 +1,8 @@
-//! 200 SIGKILLs at random moments under three writing clients, also while the broker starts: nothing acknowledged is lost,
-//! nothing is duplicated, nothing appears that was not sent (D2, D3, P1, P2).
+//! 200 SIGKILLs at random moments under three writing clients, also while the broker starts: nothing acknowledged is
+//! lost, nothing is duplicated, nothing appears that was not sent (D2, D3, P1, P2).
 //!
-//! Each client writes the numbers 0, 1, 2 … to its own partition as an idempotent producer, and after a kill sends again
-//! what was not acknowledged. So whatever happened, offset n must hold the number n.
+//! Each client writes the numbers 0, 1, 2 … to its own partition as an idempotent producer, and after a kill sends
+//! again what was not acknowledged. So whatever happened, offset n must hold the number n.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,4 +1,5 @@
-//! Certificates and private keys from PEM, DER, PKCS12 and JKS files. The content decides the format, as it does in Java.
+//! Certificates and private keys from PEM, DER, PKCS12 and JKS files. The content decides the format, as it does in
+//! Java.
 //!
 //! Only the containers are read here. Ciphers and hashes come from ring and RustCrypto.
 

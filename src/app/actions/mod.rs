@@ -2,7 +2,8 @@
 //!
 //! The palette, the shortcut sheet, the manual and the keyboard handler all read [`ACTION_TABLE`], so they cannot
 //! disagree. No shortcut fires while a text field has focus or a dialog is open. Letter keys do nothing if the last
-//! interaction was with a form ([`ShortcutScope`]), and open panels limit what a key may do to the cluster ([`KeyEffect`]).
+//! interaction was with a form ([`ShortcutScope`]), and open panels limit what a key may do to the cluster
+//! ([`KeyEffect`]).
 
 pub mod cluster;
 pub mod clusters;

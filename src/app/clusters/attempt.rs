@@ -1,5 +1,5 @@
-//! One attempt to connect to a cluster. It waits for the keyring, the disk and the network, so it runs on its own thread.
-//! It changes nothing, so cancelling it only discards its result.
+//! One attempt to connect to a cluster. It waits for the keyring, the disk and the network, so it runs on its own
+//! thread. It changes nothing, so cancelling it only discards its result.
 
 use klar_access::{ClusterAccess, ConnectionProfile, PasswordKind, Passwords};
 use klar_inspect::Failure;

@@ -1,4 +1,5 @@
-//! The dialogs that move a partition's replicas or its leader. For replicas they show what is copied and what is at risk.
+//! The dialogs that move a partition's replicas or its leader. For replicas they show what is copied and what is at
+//! risk.
 
 use egui::{Label, RichText, Role, Ui, WidgetInfo};
 use klar_base::ids::{BrokerId, PartitionIndex};

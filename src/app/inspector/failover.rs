@@ -1,5 +1,5 @@
-//! The failover stopwatch: the time of each step from a broker's death to the first acknowledged produce, and the setting
-//! that decides its duration.
+//! The failover stopwatch: the time of each step from a broker's death to the first acknowledged produce, and the
+//! setting that decides its duration.
 
 use egui::{CornerRadius, Role, Sense, Ui, WidgetInfo, pos2, vec2};
 use klar_inspect::failover::{Failover, FailoverStage, FailoverStep};

@@ -86,9 +86,9 @@ pub fn uncleanable_reason(
     }
 }
 
-/// The offsets in a lane, from `first` on, whose records the cleaner will remove, in ascending order: aborted ones, those
-/// without a key, and those with a later committed record of their key. It is inferred from the keys' hashes, and knows no
-/// record beyond the lane.
+/// The offsets in a lane, from `first` on, whose records the cleaner will remove, in ascending order: aborted ones,
+/// those without a key, and those with a later committed record of their key. It is inferred from the keys' hashes, and
+/// knows no record beyond the lane.
 pub fn obsolete_offsets(
     partition: &PartitionSnapshot,
     lane: &RecordLane,

@@ -1,7 +1,7 @@
 //! The glossary of Kafka terms: two sentences each, and an example from the cluster in view.
 //!
-//! A UI label that refers to a term is listed verbatim in [`GlossaryEntry::labels`]; `src/app/tests/glossary.rs` checks all
-//! labels of the window. The palette finds a term by each of its aliases.
+//! A UI label that refers to a term is listed verbatim in [`GlossaryEntry::labels`]; `src/app/tests/glossary.rs` checks
+//! all labels of the window. The palette finds a term by each of its aliases.
 
 mod clients;
 mod cluster;

@@ -1,8 +1,8 @@
 //! Decides which records get a distinct colour: those of the most frequent keys, and of the followed key.
 //!
-//! Guarantees: two keys never share a hue. A key keeps its hue while it is in view, even when others become more frequent.
-//! A key that is out of view loses its hue only when another key needs it. Records are counted once, however many frames
-//! show them. The colours themselves are in the theme.
+//! Guarantees: two keys never share a hue. A key keeps its hue while it is in view, even when others become more
+//! frequent. A key that is out of view loses its hue only when another key needs it. Records are counted once, however
+//! many frames show them. The colours themselves are in the theme.
 
 use std::cmp::Reverse;
 use std::sync::Arc;

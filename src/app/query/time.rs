@@ -9,8 +9,8 @@ const MIN_TIMESTAMP_DIGITS: usize = 9;
 
 /// Parses a field with [`typed_time::parse_time`], in the window's time zone.
 ///
-/// Fields are parsed at every keystroke, so a short number is an unfinished `14:05` or `2026-11-22`. Taking it as a time in
-/// 1970 would offer to reset a group to the start of its log.
+/// Fields are parsed at every keystroke, so a short number is an unfinished `14:05` or `2026-11-22`. Taking it as a
+/// time in 1970 would offer to reset a group to the start of its log.
 pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, &'static str> {
     let text = text.trim();
     let number = text.parse::<i64>();

@@ -175,8 +175,8 @@ impl<'a> OpenTransactionInfo<'a> {
         }
     }
 
-    /// Partitions of users' topics that it writes to: `payments 0, 1; orders 2`. `__consumer_offsets` if it only commits
-    /// offsets.
+    /// Partitions of users' topics that it writes to: `payments 0, 1; orders 2`. `__consumer_offsets` if it only
+    /// commits offsets.
     pub fn partitions_text(&self) -> String {
         let mut words = String::new();
         let mut before = "";

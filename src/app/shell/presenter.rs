@@ -2,8 +2,8 @@
 //! the timeline. A lesson's text appears beside it. Key presses and clicks are shown to the audience.
 //!
 //! The whole window is zoomed until it is [`ZOOMED_HEIGHT`] points high. Its smallest letters then are a seventieth of
-//! the screen's height, as `src/app/tests/presenter.rs` checks: eight minutes of arc from six screen heights away, where
-//! the last row of a room sits.
+//! the screen's height, as `src/app/tests/presenter.rs` checks: eight minutes of arc from six screen heights away,
+//! where the last row of a room sits.
 
 use std::time::Duration;
 

@@ -128,7 +128,8 @@ fn speed_slider(ui: &mut Ui, view: &mut ViewContext<'_>, slowdown: u32) {
     response.on_hover_text(text);
 }
 
-/// Where a slider was tapped, from 0 to 1. egui's slider senses only drags, and misses a tap that ends in the frame it began in.
+/// Where a slider was tapped, from 0 to 1. egui's slider senses only drags, and misses a tap that ends in the frame it
+/// began in.
 fn tapped_at(ui: &Ui, slider: &Response) -> Option<f32> {
     let tap = ui.input(|input| input.pointer.primary_pressed() && input.pointer.primary_released());
     let at = ui.input(|input| input.pointer.interact_pos());

@@ -1,5 +1,5 @@
-//! A line above the view for each import and export: its progress, then how it ended. In the past it shows the progress at
-//! that moment.
+//! A line above the view for each import and export: its progress, then how it ended. In the past it shows the progress
+//! at that moment.
 
 use egui::{
     Align, Button, Color32, CornerRadius, Frame, Label, Layout, Margin, Rect, Response, RichText,

@@ -1,7 +1,7 @@
 //! Remembers what lessons created in a cluster until it is gone.
 //!
-//! A lesson removes what it created when the user leaves it. If klar exited in the middle of a lesson, the next window on
-//! that cluster cleans up.
+//! A lesson removes what it created when the user leaves it. If klar exited in the middle of a lesson, the next window
+//! on that cluster cleans up.
 
 use std::collections::{BTreeMap, BTreeSet};
 

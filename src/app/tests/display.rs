@@ -1,7 +1,7 @@
 //! Opens the real window on made-up snapshots: the only test that needs a display and OpenGL.
 //!
-//! `xvfb-run -s "-screen 0 1440x900x24" cargo test -p klar-app --test display` passes when the window drew, was idle while nothing
-//! changed, and closed. Without a display it must say so instead of failing.
+//! `xvfb-run -s "-screen 0 1440x900x24" cargo test -p klar-app --test display` passes when the window drew, was idle
+//! while nothing changed, and closed. Without a display it must say so instead of failing.
 
 #[allow(dead_code)]
 mod fixture;

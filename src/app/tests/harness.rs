@@ -136,7 +136,8 @@ pub fn screenshots_are_wanted() -> bool {
     std::env::var_os("KLAR_PICTURES").is_some()
 }
 
-/// Views that scroll sideways, so that a text may end at their edge: a group's assignment, a long template, a log's lanes.
+/// Views that scroll sideways, so that a text may end at their edge: a group's assignment, a long template, a log's
+/// lanes.
 const SCROLL_SIDEWAYS: &[&str] = &[
     "group-assignment",
     "group-reset",

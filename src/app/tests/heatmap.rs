@@ -17,8 +17,8 @@ use crate::harness::{SIZES, Window, check_every_theme_and_size, click_at, open};
 const DEAD: BrokerId = BrokerId(4);
 const BEHIND: BrokerId = BrokerId(7);
 
-/// Ten brokers and 3,000 partitions with three replicas each. One broker is dead, and another is too slow for a tenth of
-/// what it holds.
+/// Ten brokers and 3,000 partitions with three replicas each. One broker is dead, and another is too slow for a tenth
+/// of what it holds.
 pub fn thousands() -> Fixture {
     let topics = [
         ("clicks", 900),

@@ -1,7 +1,8 @@
 //! The table widget: rows of one-line cells under named columns.
 //!
 //! Cells are painted, not laid out, and each row is one control. A scrolling table builds only its visible rows, so ten
-//! thousand rows cost as much as ten. It keeps nothing but its scroll position: the caller owns selection and sort order.
+//! thousand rows cost as much as ten. It keeps nothing but its scroll position: the caller owns selection and sort
+//! order.
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -210,8 +211,8 @@ pub struct DataTable<'a> {
 impl<'a> DataTable<'a> {
     /// Creates a table without lines between its rows.
     ///
-    /// When it is too narrow, it hides the columns marked with [`TableColumn::hide_order`] and then shrinks its text columns. A tooltip
-    /// shows text that was cut.
+    /// When it is too narrow, it hides the columns marked with [`TableColumn::hide_order`] and then shrinks its text
+    /// columns. A tooltip shows text that was cut.
     pub fn plain(columns: &'a [TableColumn]) -> Self {
         DataTable {
             columns,
@@ -221,8 +222,8 @@ impl<'a> DataTable<'a> {
 
     /// Creates a denser table with a line under each row.
     ///
-    /// When it is too narrow, its text columns keep a minimum width. It hides fixed columns instead, one by one from the right,
-    /// starting with those marked with [`TableColumn::hide_order`]. The first column always stays.
+    /// When it is too narrow, its text columns keep a minimum width. It hides fixed columns instead, one by one from
+    /// the right, starting with those marked with [`TableColumn::hide_order`]. The first column always stays.
     pub fn ruled(columns: &'a [TableColumn]) -> Self {
         DataTable {
             columns,

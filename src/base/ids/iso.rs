@@ -12,7 +12,8 @@ const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 struct IsoTime(Time);
 
 impl Time {
-    /// This moment in UTC with milliseconds: `2024-02-29T12:34:56.789Z`. Beyond the year 9999 it is `ms 253402300800000`.
+    /// This moment in UTC with milliseconds: `2024-02-29T12:34:56.789Z`. Beyond the year 9999 it is
+    /// `ms 253402300800000`.
     pub fn iso(self) -> impl fmt::Display {
         IsoTime(self)
     }

@@ -1,5 +1,5 @@
-//! DescribeConfigs (32): the configurations of topics, brokers, groups and client metrics subscriptions, with where each
-//! value comes from.
+//! DescribeConfigs (32): the configurations of topics, brokers, groups and client metrics subscriptions, with where
+//! each value comes from.
 //!
 //! Differs from Apache Kafka: a broker has no loggers to describe; the documentation of a configuration says so if klar
 //! accepts it without effect.

@@ -18,7 +18,8 @@ use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_cou
 use crate::state::Broker;
 
 const FIRST_VERSION_WITH_GROUP_NOT_FOUND: i16 = 6;
-/// Read, Delete, Describe, DescribeConfigs and AlterConfigs, as AclOperation bits: without an authorizer all are allowed.
+/// Read, Delete, Describe, DescribeConfigs and AlterConfigs, as AclOperation bits: without an authorizer all are
+/// allowed.
 pub(super) const GROUP_OPERATIONS: i32 = 0b1101_0100_1000;
 
 pub(super) fn handle(

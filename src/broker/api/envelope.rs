@@ -1,8 +1,8 @@
 //! Envelope (58): a client's request that another broker forwards to the controller (KIP-590).
 //!
-//! The request inside goes to its usual handler, with the client's principal and address in its context, and its response
-//! goes back inside the Envelope response. A broker that is not the controller responds with NOT_CONTROLLER, so a request is never
-//! forwarded twice.
+//! The request inside goes to its usual handler, with the client's principal and address in its context, and its
+//! response goes back inside the Envelope response. A broker that is not the controller responds with NOT_CONTROLLER,
+//! so a request is never forwarded twice.
 //!
 //! Differs from Apache Kafka: brokers have no controller listener, so the request is accepted on every listener, although
 //! none advertises it. A request inside whose body cannot be decoded closes the connection.

@@ -40,9 +40,9 @@ impl ControlPlane {
         self.quorum.leader()
     }
 
-    /// The broker to which clients send requests for the controller. Every broker forwards them, so without a controller,
-    /// or with one that is not a live broker, another broker is named: clients look for it among the brokers, and some give up
-    /// if it is not there.
+    /// The broker to which clients send requests for the controller. Every broker forwards them, so without a
+    /// controller, or with one that is not a live broker, another broker is named: clients look for it among the
+    /// brokers, and some give up if it is not there.
     pub(crate) fn controller_for_clients(&self, node: &BrokerNode) -> Option<BrokerId> {
         let controller = self.controller_id();
         let is_live = |id: &BrokerId| node.image.is_live(*id);

@@ -1,7 +1,8 @@
 //! How a broker registers with the controller and sends it heartbeats.
 //!
-//! Each run of a broker is one incarnation. It registers, then sends a heartbeat every `broker.heartbeat.interval.ms` with the offset up to which it has applied the metadata. The controller unfences it once it has applied its own registration.
-//! The controller sends itself heartbeats without a connection.
+//! Each run of a broker is one incarnation. It registers, then sends a heartbeat every `broker.heartbeat.interval.ms`
+//! with the offset up to which it has applied the metadata. The controller unfences it once it has applied its own
+//! registration. The controller sends itself heartbeats without a connection.
 
 use klar_base::ids::{BrokerId, IncarnationId, Time, TopicId};
 use klar_state::metadata::RegisteredEndpoint;

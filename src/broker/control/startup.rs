@@ -1,8 +1,8 @@
 //! Gives each partition its preferred leader when a whole cluster starts.
 //!
-//! Brokers register one after the other, and each registration takes its broker out of the ISRs, so one broker ends up leading
-//! everything. Apache Kafka leaves it so until its next check for imbalance. Here the controller elects each preferred leader
-//! as soon as it is in sync again, and the cluster waits a few seconds for that before it is ready.
+//! Brokers register one after the other, and each registration takes its broker out of the ISRs, so one broker ends up
+//! leading everything. Apache Kafka leaves it so until its next check for imbalance. Here the controller elects each
+//! preferred leader as soon as it is in sync again, and the cluster waits a few seconds for that before it is ready.
 
 use klar_base::ids::{Offset, Time};
 use klar_state::metadata::MetadataImage;
@@ -10,8 +10,8 @@ use klar_state::metadata::MetadataImage;
 use super::ControlPlane;
 use crate::node::BrokerNode;
 
-/// How long preferred leaders are waited for once all brokers are back. One that has much to catch up with takes over at the
-/// next regular check.
+/// How long preferred leaders are waited for once all brokers are back. One that has much to catch up with takes over
+/// at the next regular check.
 const CATCH_UP_MS: i64 = 3_000;
 
 /// The start of a whole cluster, until the preferred leaders lead.
@@ -57,7 +57,8 @@ impl ControlPlane {
         self.startup.is_some()
     }
 
-    /// Ends the startup once it is complete or has timed out. Returns whether this broker should elect preferred leaders now.
+    /// Ends the startup once it is complete or has timed out. Returns whether this broker should elect preferred
+    /// leaders now.
     pub(crate) fn advance_startup(&mut self, node: &BrokerNode, now: Time) -> bool {
         let Some(startup) = &mut self.startup else {
             return false;

@@ -1,7 +1,7 @@
 //! Applies committed metadata to the image, and then to this broker's partitions and groups.
 //!
-//! All newly committed records are applied to the image before any log changes, so that a topic that was deleted and created again is never mistaken
-//! for the old one.
+//! All newly committed records are applied to the image before any log changes, so that a topic that was deleted and
+//! created again is never mistaken for the old one.
 
 use klar_base::ids::{Offset, Time};
 use klar_state::metadata::MetadataRecord;

@@ -1,8 +1,8 @@
 //! The steps of the control plane that reach beyond `ControlPlane`, to partitions, coordinators and parked requests.
 //!
-//! They call each other, because a decision changes the metadata log, the quorum then commits it, and applying it may lead to the
-//! next decision. Reading order: `quorum_log`, `controller`, `apply` and `telling`, `registration`, `snapshots`, then what a broker
-//! sends to the controller: `forwarding`, `producer_ids` and `replica_reports`.
+//! They call each other, because a decision changes the metadata log, the quorum then commits it, and applying it may
+//! lead to the next decision. Reading order: `quorum_log`, `controller`, `apply` and `telling`, `registration`,
+//! `snapshots`, then what a broker sends to the controller: `forwarding`, `producer_ids` and `replica_reports`.
 
 pub(crate) mod apply;
 pub(crate) mod controller;

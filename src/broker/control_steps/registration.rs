@@ -1,6 +1,7 @@
 //! Registrations and heartbeats on both sides, and the order of all requests on `PeerChannel::Control`.
 //!
-//! One request is in flight at a time: a due heartbeat first, then ISR proposals, lost replicas and a request for producer ids.
+//! One request is in flight at a time: a due heartbeat first, then ISR proposals, lost replicas and a request for
+//! producer ids.
 
 use klar_base::ids::{BrokerEpoch, Offset, Time};
 use klar_inspect::Durability;

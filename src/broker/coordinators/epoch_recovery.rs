@@ -1,12 +1,13 @@
 //! Finds the producer epochs that a power loss took from `__transaction_state`.
 //!
-//! Each log loses its own unsynced end, so a partition may keep batches of an epoch that the coordinator has forgotten. If the
-//! coordinator gave that epoch out again, the partition would acknowledge the new producer's batches as duplicates. So a broker
-//! that did not stop cleanly asks the in-sync replicas of all partitions for their producers (DescribeProducers) when it first
-//! loads a transactional id, and moves every id past the epochs that they have seen. Where nothing was lost, nothing changes.
+//! Each log loses its own unsynced end, so a partition may keep batches of an epoch that the coordinator has forgotten.
+//! If the coordinator gave that epoch out again, the partition would acknowledge the new producer's batches as
+//! duplicates. So a broker that did not stop cleanly asks the in-sync replicas of all partitions for their producers
+//! (DescribeProducers) when it first loads a transactional id, and moves every id past the epochs that they have seen.
+//! Where nothing was lost, nothing changes.
 //!
-//! InitProducerId waits for that. If a partition stays offline, a new producer gets a new producer id, which no partition can know.
-//! A clean stop before the check is complete leaves a file, so that the next run checks again.
+//! InitProducerId waits for that. If a partition stays offline, a new producer gets a new producer id, which no
+//! partition can know. A clean stop before the check is complete leaves a file, so that the next run checks again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -109,8 +110,8 @@ impl EpochRecovery {
         }
     }
 
-    /// Drops the partitions that are known or deleted, and returns what each broker has yet to report. The leader alone is
-    /// not enough: after a power loss any in-sync replica may be elected, and have more.
+    /// Drops the partitions that are known or deleted, and returns what each broker has yet to report. The leader alone
+    /// is not enough: after a power loss any in-sync replica may be elected, and have more.
     fn unreported_partitions(
         &mut self,
         image: &MetadataImage,

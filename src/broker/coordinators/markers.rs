@@ -103,7 +103,8 @@ impl TxnCoordinator {
             for target in &marker.targets {
                 let (topic, index) = target;
                 match results.get(&(marker.producer.id.0, topic.as_str(), *index)) {
-                    // A newer epoch of the producer has written there, which began only after this transaction had ended.
+                    // A newer epoch of the producer has written there, which began only after this transaction had
+                    // ended.
                     Some(ErrorCode::None | ErrorCode::InvalidProducerEpoch) => {
                         tracker.on_written(marker, target);
                     }

@@ -1,7 +1,7 @@
 //! The partitions a broker hosts, with their counters.
 //!
-//! The high watermark is what the in-sync replicas have (`replica`), with durability `batch` only what they have synced:
-//! records that a consumer has seen must not vanish (H5).
+//! The high watermark is what the in-sync replicas have (`replica`), with durability `batch` only what they have
+//! synced: records that a consumer has seen must not vanish (H5).
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;

@@ -25,7 +25,8 @@ const APPEND: i8 = 2;
 
 const KAFKA_CONFIGS: &str = include_str!("kafka-4.4-configs.txt");
 
-/// Defaults that differ from Kafka's, because klar's brokers are neighbours in one process. `metadata::configs` says why for each.
+/// Defaults that differ from Kafka's, because klar's brokers are neighbours in one process. `metadata::configs` says
+/// why for each.
 const OTHER_DEFAULTS: &[&str] = &[
     "broker.heartbeat.interval.ms",
     "broker.session.timeout.ms",

@@ -207,7 +207,8 @@ fn a_segment_is_shown_with_its_files_indexes_and_batches() {
 }
 
 /// At 100,000 records/s over 50 partitions, with a snapshot every 33 ms. The figure of an optimised build is printed by
-/// `cargo test --release -p klar-broker --test whole-broker -- --nocapture snapshots_are_cheap`; here only gross mistakes fail.
+/// `cargo test --release -p klar-broker --test whole-broker -- --nocapture snapshots_are_cheap`; here only gross
+/// mistakes fail.
 #[test]
 fn snapshots_are_cheap() {
     let mut rig = TestBroker::new();

@@ -159,7 +159,8 @@ async fn matching_topics(
     Ok(names)
 }
 
-/// As in Kafka, a comma separates alternatives, spaces and surrounding quotes do not count, and the whole name must match.
+/// As in Kafka, a comma separates alternatives, spaces and surrounding quotes do not count, and the whole name must
+/// match.
 fn topic_pattern(text: &str) -> Result<Regex, ToolError> {
     let pattern = text.replace(',', "|").replace(' ', "");
     let pattern = pattern.trim_matches(['"', '\'']);

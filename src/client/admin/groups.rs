@@ -1,7 +1,7 @@
 //! The admin client's changes to consumer groups: OffsetCommit without membership, OffsetDelete and DeleteGroups.
 //!
-//! Each attempt sends FindCoordinator to the next bootstrap broker, and then the change to the coordinator. Changes run one
-//! at a time, in the order of their requests, so a retry never overwrites a later change.
+//! Each attempt sends FindCoordinator to the next bootstrap broker, and then the change to the coordinator. Changes run
+//! one at a time, in the order of their requests, so a retry never overwrites a later change.
 
 use std::collections::BTreeMap;
 

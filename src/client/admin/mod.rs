@@ -2,8 +2,8 @@
 //! and leader elections, and changes consumer groups.
 //!
 //! Every request yields exactly one result. The client retries temporary errors until its timeout. It also resends a
-//! request whose response was lost, so a topic that the first attempt created is reported as existing, as in Kafka's own
-//! admin client.
+//! request whose response was lost, so a topic that the first attempt created is reported as existing, as in Kafka's
+//! own admin client.
 
 mod groups;
 mod placement;
@@ -107,7 +107,8 @@ pub struct AdminClient {
     last_step: Time,
 }
 
-/// What an operation does. Group changes are not variants of [`AdminRequest`], because that enum is released and exhaustive.
+/// What an operation does. Group changes are not variants of [`AdminRequest`], because that enum is released and
+/// exhaustive.
 #[derive(Clone)]
 enum AdminTask {
     Request(AdminRequest),

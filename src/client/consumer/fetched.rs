@@ -86,8 +86,8 @@ impl FetchedRecords {
         Ok(visited)
     }
 
-    /// As [`FetchedRecords::visit`], but stops after the batch with which the records reach `enough_bytes`. `from` moves past
-    /// what was visited, so the next call continues there.
+    /// As [`FetchedRecords::visit`], but stops after the batch with which the records reach `enough_bytes`. `from`
+    /// moves past what was visited, so the next call continues there.
     #[doc(hidden)]
     pub fn visit_next(
         &mut self,

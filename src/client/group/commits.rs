@@ -1,4 +1,5 @@
-//! OffsetCommit: commits offsets after or before processing, depending on the policy. One commit is in flight at a time.
+//! OffsetCommit: commits offsets after or before processing, depending on the policy. One commit is in flight at a
+//! time.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
-//! The KIP-848 protocol: a single heartbeat joins the group, reports the member's partitions, and returns its assignment.
+//! The KIP-848 protocol: a single heartbeat joins the group, reports the member's partitions, and returns its
+//! assignment.
 //!
-//! The member applies an assignment in steps: it revokes the removed partitions, takes the new ones, and reports that in a
-//! heartbeat at once.
+//! The member applies an assignment in steps: it revokes the removed partitions, takes the new ones, and reports that
+//! in a heartbeat at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 

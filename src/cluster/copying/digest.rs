@@ -1,5 +1,5 @@
-//! A SHA-256 chain over the records of a partition. It depends on their order, not on their batches or offsets, and it can
-//! be saved and continued.
+//! A SHA-256 chain over the records of a partition. It depends on their order, not on their batches or offsets, and it
+//! can be saved and continued.
 
 use std::fmt;
 

@@ -1,8 +1,8 @@
 //! The journal of a copy: everything that a later run needs to resume it.
 //!
-//! A batch is in the journal, synced, before it is sent. Each partition has at most one such batch, and a broker stores a
-//! batch whole or not at all, so after a crash a partition is either at `done` or at `pending`. The journal has no record
-//! content and no credentials. It is deleted when the copy is complete.
+//! A batch is in the journal, synced, before it is sent. Each partition has at most one such batch, and a broker stores
+//! a batch whole or not at all, so after a crash a partition is either at `done` or at `pending`. The journal has no
+//! record content and no credentials. It is deleted when the copy is complete.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};

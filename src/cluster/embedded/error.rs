@@ -47,8 +47,8 @@ impl ClusterError {
         }
     }
 
-    /// Kafka's name of the error with its code, such as `TOPIC_ALREADY_EXISTS (36)`, or klar's own; `TIMED_OUT` if it took
-    /// too long.
+    /// Kafka's name of the error with its code, such as `TOPIC_ALREADY_EXISTS (36)`, or klar's own; `TIMED_OUT` if it
+    /// took too long.
     pub fn name(&self) -> &str {
         &self.name
     }

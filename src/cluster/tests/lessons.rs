@@ -1,8 +1,9 @@
 //! Runs every lesson from its first step to its last on three real brokers: each answer appears and describes what
 //! happened, and nothing is left behind, even if the user leaves in the middle.
 //!
-//! Lessons are read when the test runs, so their texts and actions can be tried without a build: `KLAR_LESSON=crash cargo
-//! test -p klar-cluster --test embedded -- --ignored --nocapture lessons` runs the files with that in their names.
+//! Lessons are read when the test runs, so their texts and actions can be tried without a build: `KLAR_LESSON=crash
+//! cargo test -p klar-cluster --test embedded -- --ignored --nocapture lessons` runs the files with that in their
+//! names.
 
 use std::path::Path;
 use std::sync::Arc;

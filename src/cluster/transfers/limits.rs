@@ -72,7 +72,8 @@ impl TopicLimits {
         TopicLimits::after_changes(&snapshot, topic, &BTreeMap::new(), &defaults.collect())
     }
 
-    /// The limits of a topic with changes to its own and to the brokers' configurations, which a snapshot may not show yet.
+    /// The limits of a topic with changes to its own and to the brokers' configurations, which a snapshot may not show
+    /// yet.
     pub fn after_changes(
         snapshot: &ClusterSnapshot,
         topic: &str,
@@ -156,8 +157,8 @@ impl TopicLimits {
         self.timestamp_remedy = names.first().map(|name| ((*name).to_owned(), remedy));
     }
 
-    /// The size at which a producer must close a batch, so that records that fit one by one also fit together. The margin is
-    /// for data that grows when it is compressed.
+    /// The size at which a producer must close a batch, so that records that fit one by one also fit together. The
+    /// margin is for data that grows when it is compressed.
     pub fn batch_bytes(&self, wanted: usize) -> usize {
         wanted.min(self.max_batch.0 / 4 * 3)
     }

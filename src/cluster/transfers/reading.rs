@@ -1,7 +1,7 @@
 //! The records of a topic's ranges as one filtered sequence, for exports and copies.
 //!
-//! It prefetches a chunk of each partition, and `merge` puts the records in order. A chunk is decompressed a few batches at a
-//! time, as its records are taken, because it may expand to thousands of times its size.
+//! It prefetches a chunk of each partition, and `merge` puts the records in order. A chunk is decompressed a few
+//! batches at a time, as its records are taken, because it may expand to thousands of times its size.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;

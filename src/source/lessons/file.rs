@@ -162,7 +162,8 @@ pub enum LessonMetric {
     Appended,
     /// The number of segments on a partition's leader.
     Segments,
-    /// Offsets of a topic or a partition that readers of committed records do not get yet, because of open transactions.
+    /// Offsets of a topic or a partition that readers of committed records do not get yet, because of open
+    /// transactions.
     Unstable,
     /// Records that the cleaner has removed from a topic or a partition, in runs that ended since.
     Cleaned,

@@ -4,9 +4,9 @@
 //! "klar rec"  version, u32 LE  zstd frame with checksum: one JSON value a line
 //! ```
 //!
-//! Each line is either a part, such as one version of a topic, or a snapshot that refers to its parts by index. Parts that
-//! snapshots share are written once and shared again when read. A part comes before the first snapshot that uses it.
-//! The reader validates order, indexes and sizes. A damaged file is shown up to the first damage.
+//! Each line is either a part, such as one version of a topic, or a snapshot that refers to its parts by index. Parts
+//! that snapshots share are written once and shared again when read. A part comes before the first snapshot that uses
+//! it. The reader validates order, indexes and sizes. A damaged file is shown up to the first damage.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::File;

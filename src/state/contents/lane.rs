@@ -14,8 +14,8 @@ use klar_wire::records::{BatchView, CompressionCodec, ControlType, RecordSummary
 
 use super::spans::{LaneBatch, spans};
 
-/// A lane decompresses at most this much of one batch, because a broker's thread does the work. Records beyond it get no
-/// cells, like those that cannot be read.
+/// A lane decompresses at most this much of one batch, because a broker's thread does the work. Records beyond it get
+/// no cells, like those that cannot be read.
 const LANE_BATCH_BYTES: usize = 40 * 1024 * 1024;
 
 /// A batch that cannot be read is charged this many bytes beyond its records, which its decoder may have produced.

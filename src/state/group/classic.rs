@@ -1,7 +1,7 @@
 //! A classic group's state: its members, their protocols, and where it is in a rebalance.
 //!
-//! The coordinator stores only the generation, protocol, leader and the members with their assignments. It does so when the
-//! leader has sent the assignment and when the last member has left.
+//! The coordinator stores only the generation, protocol, leader and the members with their assignments. It does so when
+//! the leader has sent the assignment and when the last member has left.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,8 @@
 //! Members that speak the classic protocol in a group of the new one (KIP-848).
 //!
-//! The coordinator reconciles them like all other members, but through their own protocol. In JoinGroup a member reports
-//! its partitions and takes one step; its generation is its member epoch. SyncGroup returns its new assignment. Heartbeats
-//! get REBALANCE_IN_PROGRESS while another step remains. None of these members leads or assigns.
+//! The coordinator reconciles them like all other members, but through their own protocol. In JoinGroup a member
+//! reports its partitions and takes one step; its generation is its member epoch. SyncGroup returns its new assignment.
+//! Heartbeats get REBALANCE_IN_PROGRESS while another step remains. None of these members leads or assigns.
 
 use std::collections::BTreeSet;
 

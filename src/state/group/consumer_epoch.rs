@@ -1,8 +1,8 @@
 //! When a group's epoch increases, and the target assignment that follows (KIP-848).
 //!
-//! The epoch increases when members, subscriptions or the subscribed topics change; the topics' ids and partition counts
-//! are kept as a hash. The next heartbeat of any member detects a topic that was created, expanded or deleted. A member of
-//! the classic protocol is then asked to rejoin.
+//! The epoch increases when members, subscriptions or the subscribed topics change; the topics' ids and partition
+//! counts are kept as a hash. The next heartbeat of any member detects a topic that was created, expanded or deleted. A
+//! member of the classic protocol is then asked to rejoin.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,7 @@
 //! ConsumerGroupHeartbeat: joining, reporting owned partitions, receiving an assignment, leaving (KIP-848).
 //!
-//! One request does it all. With member epoch 0 a member joins, with −1 it leaves, with −2 a static member is away for a
-//! while; otherwise the epoch is the one it last received. Omitted fields keep their values.
+//! One request does it all. With member epoch 0 a member joins, with −1 it leaves, with −2 a static member is away for
+//! a while; otherwise the epoch is the one it last received. Omitted fields keep their values.
 
 use klar_base::ids::Time;
 use klar_wire::messages::consumer_group_heartbeat::{

@@ -1,8 +1,8 @@
 //! Upgrades a group with live members to the new protocol, or downgrades it (KIP-848).
 //!
-//! The group is upgraded when the first member of the new protocol joins. Its existing members keep the classic protocol
-//! and their partitions, and their generation becomes their epoch. It is downgraded, and rebalances, when the last member
-//! of the new protocol has left. `group.consumer.migration.policy` says which is allowed.
+//! The group is upgraded when the first member of the new protocol joins. Its existing members keep the classic
+//! protocol and their partitions, and their generation becomes their epoch. It is downgraded, and rebalances, when the
+//! last member of the new protocol has left. `group.consumer.migration.policy` says which is allowed.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;

@@ -1,8 +1,9 @@
 //! Reconciles a member's current assignment with its target assignment (KIP-848).
 //!
-//! The member first revokes the partitions that are not in its target, and stays in its epoch until it confirms that. Then
-//! it moves to the target epoch and gets the free partitions; it gets the others once their owners have revoked them. So a
-//! partition never has two owners (C3), and every member reaches its target after enough heartbeats from all (C4).
+//! The member first revokes the partitions that are not in its target, and stays in its epoch until it confirms that.
+//! Then it moves to the target epoch and gets the free partitions; it gets the others once their owners have revoked
+//! them. So a partition never has two owners (C3), and every member reaches its target after enough heartbeats from all
+//! (C4).
 
 use klar_base::ids::TopicId;
 

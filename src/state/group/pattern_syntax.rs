@@ -1,8 +1,8 @@
 //! Translates RE2/J's syntax, in which Kafka's consumers write regular expressions, into that of the `regex` crates.
 //!
-//! The two differ where it is easy to miss: `[a&&b]`, `[[a]`, `a{,5}`, `\Q…\E`, `a**`. An expression that RE2/J accepts is
-//! rewritten in the few forms that both read alike; one that it refuses is refused. The translation preserves only whether
-//! a whole name matches, not lazy operators or captures.
+//! The two differ where it is easy to miss: `[a&&b]`, `[[a]`, `a{,5}`, `\Q…\E`, `a**`. An expression that RE2/J accepts
+//! is rewritten in the few forms that both read alike; one that it refuses is refused. The translation preserves only
+//! whether a whole name matches, not lazy operators or captures.
 
 use std::collections::BTreeSet;
 use std::iter::Peekable;

@@ -1,8 +1,8 @@
 //! The records that a coordinator writes, and their format in `__consumer_offsets`.
 //!
 //! Bytes are Kafka's own: a key begins with its kind (also its version) as an int16, a value with its version. A record
-//! without a value is a tombstone for its key. klar skips kinds that it does not know, as Kafka does: another coordinator
-//! may have written them.
+//! without a value is a tombstone for its key. klar skips kinds that it does not know, as Kafka does: another
+//! coordinator may have written them.
 
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, TopicId};

@@ -1,7 +1,7 @@
 //! Regular expressions that members subscribe to, resolved by the coordinator.
 //!
-//! Their syntax is that of RE2/J (`pattern_syntax`), and matching takes time linear in the name, as there. An expression
-//! stands for the topics it matches whole.
+//! Their syntax is that of RE2/J (`pattern_syntax`), and matching takes time linear in the name, as there. An
+//! expression stands for the topics it matches whole.
 
 use regex_automata::meta::{Config, Regex};
 use regex_automata::util::syntax;

@@ -1,6 +1,7 @@
 //! The tables of topic and broker configurations: Kafka's names, types, defaults, limits, in one row each.
 //!
-//! Defaults are Kafka's unless the row says why not. `ignored_configs` holds the broker configurations without any effect here.
+//! Defaults are Kafka's unless the row says why not. `ignored_configs` holds the broker configurations without any
+//! effect here.
 
 use std::fmt;
 

@@ -1,8 +1,8 @@
 //! The configurations of groups and of client metrics subscriptions, with the limits on their values.
 //!
-//! Of the group configurations, klar obeys `consumer.session.timeout.ms` and `consumer.heartbeat.interval.ms`. The others
-//! belong to share groups and streams groups, which klar does not have; they are checked, kept and described as Kafka does.
-//! Client metrics subscriptions have no effect in Kafka either, unless a plugin receives the metrics.
+//! Of the group configurations, klar obeys `consumer.session.timeout.ms` and `consumer.heartbeat.interval.ms`. The
+//! others belong to share groups and streams groups, which klar does not have; they are checked, kept and described as
+//! Kafka does. Client metrics subscriptions have no effect in Kafka either, unless a plugin receives the metrics.
 
 use super::configs::ConfigConstraint::{self, Any, AtLeast, OneOf};
 use super::configs::ConfigType::{self, Boolean, Int, List, Long, String as Text};

@@ -335,8 +335,8 @@ impl TxnShard {
         }
     }
 
-    /// Moves each transactional id past the `highest` epoch that a partition has of its producer, if a power loss left it
-    /// behind. Returns false if one of those has to complete its transaction first: call it again then.
+    /// Moves each transactional id past the `highest` epoch that a partition has of its producer, if a power loss left
+    /// it behind. Returns false if one of those has to complete its transaction first: call it again then.
     pub fn raise_epochs(
         &mut self,
         output: &mut TxnOutput,

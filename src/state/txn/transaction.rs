@@ -17,8 +17,8 @@ pub(super) const NO_TIMEOUT: i32 = i32::MAX;
 /// Partitions by topic; no topic without partitions.
 pub type TxnPartitions = BTreeMap<String, BTreeSet<i32>>;
 
-/// What a transactional id is doing, with the numbers Kafka writes. `Dead` and `PrepareEpochFence` are never written: here an
-/// id is forgotten, and a producer fenced, in one step.
+/// What a transactional id is doing, with the numbers Kafka writes. `Dead` and `PrepareEpochFence` are never written:
+/// here an id is forgotten, and a producer fenced, in one step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TxnState {
     Empty = 0,
@@ -212,8 +212,8 @@ impl TransactionMetadata {
         })
     }
 
-    /// With the epoch after one that a partition has `seen`, which fences the producer that had it; `None` if this id is not
-    /// behind, or gets a new producer id next anyway.
+    /// With the epoch after one that a partition has `seen`, which fences the producer that had it; `None` if this id
+    /// is not behind, or gets a new producer id next anyway.
     pub(super) fn raised_past(
         &self,
         now: Time,

@@ -1,8 +1,9 @@
 //! Recovery from a kill in the middle of a merge of segments.
 //!
-//! The new segment takes the place of the first old one in one rename. From then on the others are superseded, though their
-//! files are still there. A file that describes the new segment stays beside it until they are removed. When a log is
-//! opened and the segment is the one described, they are deleted; otherwise the rename has not happened, and they stay.
+//! The new segment takes the place of the first old one in one rename. From then on the others are superseded, though
+//! their files are still there. A file that describes the new segment stays beside it until they are removed. When a
+//! log is opened and the segment is the one described, they are deleted; otherwise the rename has not happened, and
+//! they stay.
 
 use std::io;
 use std::path::Path;

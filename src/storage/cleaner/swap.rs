@@ -150,8 +150,8 @@ pub struct CleanerConfig {
 }
 
 impl Log {
-    /// What may be cleaned of a compacted log; `stable`: everything below is committed, and no open transaction lies there.
-    /// `None` if the log is not compacted.
+    /// What may be cleaned of a compacted log; `stable`: everything below is committed, and no open transaction lies
+    /// there. `None` if the log is not compacted.
     pub fn cleanable(&self, now: Time, stable: Offset) -> Option<CleanableRange> {
         let compaction = self.config.compaction?;
         let sealed = &self.segments[..self.segments.len() - 1];

@@ -92,8 +92,9 @@ fn control_type(batch: &BatchView<'_>) -> Option<ControlType> {
 pub(super) struct LastProducerBatches {
     /// First offsets, in order.
     batches: Vec<Offset>,
-    /// Producers of which no batch is remembered, with the epoch that fences earlier ones (P3) and the timestamp of their
-    /// last write. Clients before transaction version 2 have any number of markers in one epoch, and the last is enough.
+    /// Producers of which no batch is remembered, with the epoch that fences earlier ones (P3) and the timestamp of
+    /// their last write. Clients before transaction version 2 have any number of markers in one epoch, and the last is
+    /// enough.
     markers: Vec<(ProducerId, ProducerEpoch, i64)>,
 }
 

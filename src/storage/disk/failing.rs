@@ -1,8 +1,8 @@
 //! A disk that fails on purpose: for tests, and for the window's "fill the disk".
 //!
-//! Wraps another disk. [`FaultPlan`] is a handle that stays with the code that injects the faults, while the broker owns
-//! the disk. A fault either refuses an operation outright or lets part of a write through first, as a full disk does; a
-//! crash refuses everything from one operation on.
+//! Wraps another disk. [`FaultPlan`] is a handle that stays with the code that injects the faults, while the broker
+//! owns the disk. A fault either refuses an operation outright or lets part of a write through first, as a full disk
+//! does; a crash refuses everything from one operation on.
 
 use std::cell::RefCell;
 use std::io;

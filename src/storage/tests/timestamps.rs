@@ -1,4 +1,5 @@
-//! Offsets by time where headers overstate the max timestamp, and where the latest records are deleted or not readable yet.
+//! Offsets by time where headers overstate the max timestamp, and where the latest records are deleted or not readable
+//! yet.
 
 use bytes::Bytes;
 use klar_base::ids::Offset;

@@ -1,5 +1,5 @@
-//! Transactions of a log: markers, fences, the last stable offset, and what was aborted, also after crashes, cuts and lost
-//! files.
+//! Transactions of a log: markers, fences, the last stable offset, and what was aborted, also after crashes, cuts and
+//! lost files.
 
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};

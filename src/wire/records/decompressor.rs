@@ -1,7 +1,7 @@
 //! Reads the records of a compressed batch from a decoder, one at a time.
 //!
-//! A whole record costs a buffer of its size, which grows as its bytes arrive. For a summary only the key of a large record
-//! is kept, and the rest passes through a small buffer. Both end at the caller's limit for the batch.
+//! A whole record costs a buffer of its size, which grows as its bytes arrive. For a summary only the key of a large
+//! record is kept, and the rest passes through a small buffer. Both end at the caller's limit for the batch.
 
 use std::io::{self, Read};
 

@@ -1,8 +1,9 @@
 //! Filters a batch for the cleaner: it removes records and leaves everything else unchanged.
 //!
-//! Offsets, leader epoch, producer and sequence never change, so readers, followers and idempotent producers find what they
-//! know (KIP-98). A batch that holds tombstones or a marker gets the time after which they may be removed: the delete
-//! horizon, in place of the base timestamp (KIP-534). Where whole batches are removed, a filler covers their offsets.
+//! Offsets, leader epoch, producer and sequence never change, so readers, followers and idempotent producers find what
+//! they know (KIP-98). A batch that holds tombstones or a marker gets the time after which they may be removed: the
+//! delete horizon, in place of the base timestamp (KIP-534). Where whole batches are removed, a filler covers their
+//! offsets.
 
 use bytes::{Bytes, BytesMut};
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};

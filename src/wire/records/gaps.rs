@@ -45,8 +45,8 @@ impl GapMarker {
     }
 }
 
-/// A copy of the batch whose offsets end with its last record, and the offset after that record. `None` if they end there
-/// already, or if the batch has no record that can be read.
+/// A copy of the batch whose offsets end with its last record, and the offset after that record. `None` if they end
+/// there already, or if the batch has no record that can be read.
 pub fn ending_at_last_record(batch: &BatchView<'_>) -> Option<(Vec<u8>, Offset)> {
     let mut records = batch.records(MAX_SEARCHED_BYTES).ok()?;
     let mut last = None;

@@ -77,7 +77,8 @@ mod tests {
             assert_eq!(EndMarker::from_batch(&view), Some(marker));
             assert!(view.crc_ok() && view.header().is_transactional());
             assert_eq!(view.header().base_sequence, -1);
-            // Length 16, attributes, deltas; key of 4 bytes: version and type; value of 6: version and epoch; no headers.
+            // Length 16, attributes, deltas; key of 4 bytes: version and type; value of 6: version and epoch; no
+            // headers.
             let kind = u8::from(committed);
             let record = [32, 0, 0, 0, 8, 0, 0, 0, kind, 12, 0, 0, 0, 0, 0, 7, 0];
             assert_eq!(view.body(), record);

@@ -1,8 +1,8 @@
 //! The max timestamp of a batch's records.
 //!
-//! The header has it, but some producers write it wrong: retention would then delete recent records, and a search by time
-//! would miss them. As in Apache Kafka the records decide, and a leader corrects the header before it appends the batch. No
-//! key and no value is read for it.
+//! The header has it, but some producers write it wrong: retention would then delete recent records, and a search by
+//! time would miss them. As in Apache Kafka the records decide, and a leader corrects the header before it appends the
+//! batch. No key and no value is read for it.
 
 use bytes::{Bytes, BytesMut};
 

@@ -105,8 +105,8 @@ fn to_result(error: *mut c::rd_kafka_error_t) -> Result<(), String> {
     Err(text)
 }
 
-/// Writes to all partitions for a round, in transactions that commit every `interval`. A commit is timed from when all its
-/// records are acknowledged.
+/// Writes to all partitions for a round, in transactions that commit every `interval`. A commit is timed from when all
+/// its records are acknowledged.
 fn transact(bootstrap: &str, interval: Duration, taken: &mut TransactionRounds) -> BenchResult {
     let client = RdKafkaClient::producer(&[
         ("bootstrap.servers", bootstrap),

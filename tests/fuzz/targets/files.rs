@@ -1,7 +1,7 @@
 //! A broker started on damaged files: segments, indexes, snapshots, checkpoints, the metadata log.
 //!
-//! The input picks a disk (stopped or killed), a file on it and how it is damaged. Starting may be refused with a sentence;
-//! it may not panic, and a broker that starts must keep its invariants.
+//! The input picks a disk (stopped or killed), a file on it and how it is damaged. Starting may be refused with a
+//! sentence; it may not panic, and a broker that starts must keep its invariants.
 #![no_main]
 
 use std::path::Path;

@@ -1,7 +1,8 @@
 //! Dragging a replica from one broker's card to another's: where it may go, what that would do, and why not.
 //!
-//! Dropping a leader on a follower makes that follower the leader. Any other drop on a broker without a replica opens the
-//! dialog that says what will be copied. Nothing moves before that is confirmed. The dialogs do the same without a pointer.
+//! Dropping a leader on a follower makes that follower the leader. Any other drop on a broker without a replica opens
+//! the dialog that says what will be copied. Nothing moves before that is confirmed. The dialogs do the same without a
+//! pointer.
 
 use std::sync::Arc;
 

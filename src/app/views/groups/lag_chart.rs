@@ -1,5 +1,5 @@
-//! Lag over time, a curve per partition, with the rebalances marked. With many partitions, those that lag most get a curve
-//! each, and the others share one.
+//! Lag over time, a curve per partition, with the rebalances marked. With many partitions, those that lag most get a
+//! curve each, and the others share one.
 
 use std::collections::BTreeMap;
 

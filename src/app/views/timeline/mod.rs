@@ -1,5 +1,5 @@
-//! The Timeline view: every event as a sentence, newest first, filtered by kind, subject or text. It is the text form of
-//! the strip below.
+//! The Timeline view: every event as a sentence, newest first, filtered by kind, subject or text. It is the text form
+//! of the strip below.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

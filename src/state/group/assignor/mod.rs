@@ -1,7 +1,7 @@
 //! The coordinator's assignors (KIP-848).
 //!
-//! An assignor gets every member's subscribed topics and previous target assignment, and returns the new target assignment.
-//! It does not know the current owners: reconciliation moves the members to the target.
+//! An assignor gets every member's subscribed topics and previous target assignment, and returns the new target
+//! assignment. It does not know the current owners: reconciliation moves the members to the target.
 
 mod range;
 mod uniform;

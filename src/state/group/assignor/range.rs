@@ -1,7 +1,7 @@
 //! The assignor `range`: each member gets consecutive partitions of each topic it subscribes to.
 //!
-//! Members have a fixed order, static ones first by instance id, so a member that restarts under another member id gets the
-//! same partitions. Racks are ignored.
+//! Members have a fixed order, static ones first by instance id, so a member that restarts under another member id gets
+//! the same partitions. Racks are ignored.
 
 use std::collections::BTreeMap;
 

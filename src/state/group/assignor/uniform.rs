@@ -2,8 +2,8 @@
 //!
 //! Members keep the partitions that they still subscribe to. The rest go to the member with the fewest. Then single
 //! partitions move from the member with the most to the one with the fewest while that improves the balance. With equal
-//! subscriptions, members differ by at most one partition. Otherwise no single move would improve the balance. Racks are
-//! ignored.
+//! subscriptions, members differ by at most one partition. Otherwise no single move would improve the balance. Racks
+//! are ignored.
 
 use std::collections::BTreeMap;
 

@@ -148,8 +148,8 @@ impl BrokerSessions {
         self.last_active = self.last_active.plus_us(by_us);
     }
 
-    /// Renews the sessions of brokers that wait for a response of this controller: they cannot send a heartbeat meanwhile,
-    /// however long a busy disk takes to commit their request.
+    /// Renews the sessions of brokers that wait for a response of this controller: they cannot send a heartbeat
+    /// meanwhile, however long a busy disk takes to commit their request.
     pub fn renew_waiting(&mut self, now: Time, waits: impl Fn(ConnectionId) -> bool) {
         self.account_for_pause(now);
         for session in self.brokers.values_mut() {

@@ -116,8 +116,8 @@ pub fn create_topic(
     Ok(records)
 }
 
-/// A name that differs from another only in `.` and `_` would share its metric names; one that differs only in case would
-/// share its directories on some file systems.
+/// A name that differs from another only in `.` and `_` would share its metric names; one that differs only in case
+/// would share its directories on some file systems.
 fn check_collision(context: DecisionContext, name: &str) -> Result<(), ControllerError> {
     let refuse = |other: &str, why: &str| {
         let why = format!("Topic '{name}' collides with existing topic: {other}{why}");

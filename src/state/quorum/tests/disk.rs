@@ -1,7 +1,7 @@
 //! A metadata log whose records are numbers, and a disk that forgets what was not synced.
 //!
-//! What a snapshot holds is modelled by the records themselves: `log` keeps them from 0 on, so that what a broker applied
-//! can be compared, but nothing before `start` is served as a record any more.
+//! What a snapshot holds is modelled by the records themselves: `log` keeps them from 0 on, so that what a broker
+//! applied can be compared, but nothing before `start` is served as a record any more.
 
 use bytes::{Buf, Bytes, BytesMut};
 use klar_base::ids::{LeaderEpoch, Offset};

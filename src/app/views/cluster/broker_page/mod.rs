@@ -1,5 +1,5 @@
-//! A broker's page: its facts, and tabs for its replicas, settings and connections. For a broker that is not running, it
-//! lists the files left on disk.
+//! A broker's page: its facts, and tabs for its replicas, settings and connections. For a broker that is not running,
+//! it lists the files left on disk.
 
 use egui::{Align, Layout as Place, Ui};
 use klar_inspect::{BrokerSnapshot, BrokerState, ConnectionSnapshot};

@@ -1,4 +1,5 @@
-//! Members read different topics: partitions go to the member with the fewest, then move while that improves the balance.
+//! Members read different topics: partitions go to the member with the fewest, then move while that improves the
+//! balance.
 
 use std::collections::{BTreeMap, BTreeSet};
 
