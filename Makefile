@@ -70,23 +70,23 @@ sim: build-packages
 plant: build-packages
 	cargo run --locked --profile sim --no-default-features --features plants --bin klar -- plant $(ARGS)
 
-# Loads in real time want the machine for themselves.
+# Loads in real time want the machine for themselves. With `--workspace`, these reuse what `make test` has built.
 clients: build-packages
-	cargo test --locked --test clients -- $(or $(ARGS),--skip failover:: --skip soak:: --skip exactly_once::)
-	$(if $(ARGS),true,cargo test --locked --test clients -- failover:: soak:: exactly_once:: --test-threads 1)
+	cargo test --locked --workspace --test clients -- $(or $(ARGS),--skip failover:: --skip soak:: --skip exactly_once::)
+	$(if $(ARGS),true,cargo test --locked --workspace --test clients -- failover:: soak:: exactly_once:: --test-threads 1)
 
 # ARGS=fixed is the written sequences alone: nothing in it is left to chance.
 compare: build-packages
 	@.ci/packages default-jre-headless=java maven=mvn
-	KLAR_COMPARE=$(or $(MINUTES),3) cargo test --locked --test compare -- $(ARGS)
+	KLAR_COMPARE=$(or $(MINUTES),3) cargo test --locked --workspace --test compare -- $(ARGS)
 
 failover: build-packages
 	KLAR_FAILOVER_SECONDS=$(or $(SECONDS),600) cargo test --release --locked --no-default-features --test clients \
-	  failover::for_as_long_as_told -- --ignored --exact --nocapture
+	  failover::for_the_given_time -- --ignored --exact --nocapture
 
 soak: build-packages
 	KLAR_SOAK_SECONDS=$(or $(SECONDS),3600) cargo test --release --locked --no-default-features --test clients \
-	  soak::for_as_long_as_told -- --ignored --exact --nocapture
+	  soak::for_the_given_time -- --ignored --exact --nocapture
 
 slow-motion: build-packages
 	cargo test --release --locked --no-default-features --test cluster \
@@ -107,10 +107,10 @@ fuzz: build-packages
 	tests/fuzz/run $(or $(SECONDS),600)
 
 manual: build-packages
-	KLAR_WRITE_MANUAL=1 cargo test --locked --test manual
+	KLAR_WRITE_MANUAL=1 cargo test --locked --workspace --test manual
 
 looks: build-packages
-	KLAR_WRITE_LOOKS=1 cargo test --locked -p klar-app --test window looks
+	KLAR_WRITE_LOOKS=1 cargo test --locked --workspace --test window looks
 
 screenshots: build-packages
 	cargo test --profile sim --locked -p klar-app --test window screenshots::for_the_docs -- --ignored --exact --nocapture

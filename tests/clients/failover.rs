@@ -42,7 +42,7 @@ fn nothing_acked_is_lost() {
 
 #[test]
 #[ignore = "takes ten minutes: make failover"]
-fn for_as_long_as_told() {
+fn for_the_given_time() {
     let seconds = std::env::var("KLAR_FAILOVER_SECONDS").expect("KLAR_FAILOVER_SECONDS");
     FailoverRun::run(seconds.parse().expect("seconds")).print();
 }

@@ -50,7 +50,7 @@ fn groups_go_on_while_brokers_and_members_die() {
 
 #[test]
 #[ignore = "takes an hour: make soak"]
-fn for_as_long_as_told() {
+fn for_the_given_time() {
     let seconds = std::env::var("KLAR_SOAK_SECONDS").expect("KLAR_SOAK_SECONDS");
     run(seconds.parse().expect("seconds"));
 }
