@@ -211,7 +211,7 @@ fn the_manual_has_every_api() {
 /// Each supported API with the file of its handler, read from the broker's table.
 fn files_of_apis() -> Vec<(String, String)> {
     let table = fs::read_to_string(root().join("src/broker/api/mod.rs")).unwrap();
-    let rows = Regex::new(r"row\(\s*ApiKey::(\w+),\s*(\w+)::\w+,").unwrap();
+    let rows = Regex::new(r"handler\(\s*ApiKey::(\w+),\s*(\w+)::\w+,").unwrap();
     let found = rows.captures_iter(&table);
     found
         .map(|row| (row[1].to_owned(), row[2].to_owned()))

@@ -29,6 +29,9 @@ const BANNED: &[&str] = &[
     "processor",
 ];
 
+/// Classes of Apache Kafka whose names klar uses for the same thing, although they contain a banned word.
+const KAFKA_NAMES: &[&str] = &["ReplicaManager", "TransactionManager"];
+
 /// Sibling modules that must not import each other, although that would close no cycle.
 const INDEPENDENT_MODULES: &[(&str, &[&str])] = &[
     ("base", &["ids", "plants"]),
@@ -443,9 +446,10 @@ fn names_avoid_the_banned_words() {
         for keyword in ["struct", "enum", "trait", "type", "mod"] {
             for at in words(&source.code, keyword) {
                 let name = leading_word(source.code[at + keyword.len()..].trim_start());
-                if parts_of_name(name)
-                    .iter()
-                    .any(|part| BANNED.contains(&part.as_str()))
+                if !KAFKA_NAMES.contains(&name)
+                    && parts_of_name(name)
+                        .iter()
+                        .any(|part| BANNED.contains(&part.as_str()))
                 {
                     broken.push(format!("{}: {keyword} {name}", source.path));
                 }

@@ -148,12 +148,12 @@ impl ConnectionTable {
     }
 
     /// Describes the sender of a request, for the cause of an event.
-    pub fn describe_requester(&self, stats: &RequestContext) -> String {
-        let Some(connection) = self.open.get(&stats.connection) else {
+    pub fn describe_requester(&self, context: &RequestContext) -> String {
+        let Some(connection) = self.open.get(&context.connection) else {
             return "asked for by a client that is gone".to_owned();
         };
         let (client, peer) = (connection.client_id.as_str(), connection.info.peer);
-        match &stats.envelope {
+        match &context.envelope {
             Some(envelope) => {
                 let client = sanitize_name(&envelope.client_id);
                 format!("asked for by {client} through another broker")

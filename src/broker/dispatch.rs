@@ -9,7 +9,7 @@ use klar_wire::request::decode_header;
 use klar_wire::{ApiKey, WireReader};
 
 use crate::api::produce_transactional::resume_verified_produce;
-use crate::api::{api_versions, row_of};
+use crate::api::{api_versions, handler_for};
 use crate::control_steps::forwarding::{forward_to_controller, on_forward_failed};
 use crate::coordinator_steps::waits::park_for_coordinator;
 use crate::coordinators::waits::CoordinatorWaits;
@@ -24,7 +24,7 @@ use crate::state::Broker;
 pub(crate) fn dispatch_request(broker: &mut Broker, now: Time, id: ConnectionId, frame: Bytes) {
     let key = frame.first_chunk::<2>().map(|key| i16::from_be_bytes(*key));
     let route = key
-        .and_then(row_of)
+        .and_then(handler_for)
         .map_or(ApiRoute::AnyBroker, |handler| handler.route);
     // The frame is kept only if the request may be forwarded or handled again, because records can be changed in place
     // only when the frame has no other owner.
@@ -84,7 +84,7 @@ fn run_handler(
     if broker.control.should_wait_for_catch_up(context) {
         return Ok(Disposition::RetryLater);
     }
-    match row_of(context.api as i16) {
+    match handler_for(context.api as i16) {
         Some(handler) => (handler.handle)(broker, context, reader),
         None => {
             let why = format!("{} is not answered", context.api.name());
@@ -143,13 +143,13 @@ pub(crate) fn retry_requests_awaiting_coordinator(broker: &mut Broker, now: Time
     true
 }
 
-/// Retries a request that waited for its coordinator. If `patient` is false, the request may not wait again and gets a
+/// Retries a request that waited for its coordinator. If `may_wait` is false, the request may not wait again and gets a
 /// response now.
 pub(crate) fn retry_parked_request(
     broker: &mut Broker,
     now: Time,
     connection: ConnectionId,
-    patient: bool,
+    may_wait: bool,
 ) {
     broker
         .coordinator_waits
@@ -157,7 +157,7 @@ pub(crate) fn retry_parked_request(
         .remove(&connection);
     if let Some(ParkedRequest::RetryLater(mut context)) = broker.parked.unpark(connection) {
         context.now = now;
-        if !patient {
+        if !may_wait {
             context.wait_deadline.set(None);
         }
         handle_request_again(broker, &context);

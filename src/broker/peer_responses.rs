@@ -23,8 +23,8 @@ pub(crate) fn receive_peer_frame(
     lane: PeerChannel,
     frame: Bytes,
 ) {
-    if let Some(told) = broker.node.peers.match_response(from, lane, &frame) {
-        route_peer_response(broker, now, from, told);
+    if let Some(response) = broker.node.peers.match_response(from, lane, &frame) {
+        route_peer_response(broker, now, from, response);
         broker.change_count += 1;
     }
 }
@@ -51,54 +51,62 @@ fn fail_peer_channel(broker: &mut Broker, now: Time, peer: BrokerId, lane: PeerC
     }
 }
 
-fn route_peer_response(broker: &mut Broker, now: Time, from: BrokerId, told: PeerResponse) {
-    match told.purpose {
+fn route_peer_response(broker: &mut Broker, now: Time, from: BrokerId, response: PeerResponse) {
+    match response.purpose {
         PeerRequestPurpose::Vote
         | PeerRequestPurpose::BeginQuorumEpoch
         | PeerRequestPurpose::EndQuorumEpoch
         | PeerRequestPurpose::MetadataFetch
         | PeerRequestPurpose::FetchSnapshot => {
-            on_quorum_response(broker, now, from, told);
+            on_quorum_response(broker, now, from, response);
         }
-        PeerRequestPurpose::Register => on_registration_response(broker, now, told),
+        PeerRequestPurpose::Register => on_registration_response(broker, now, response),
         PeerRequestPurpose::Heartbeat => {
             broker
                 .control
-                .on_broker_heartbeat_response(&mut broker.node, now, told)
+                .on_broker_heartbeat_response(&mut broker.node, now, response)
         }
         PeerRequestPurpose::AlterPartition(proposals) => {
-            broker
-                .replicas
-                .on_alter_partition_response(now, &proposals, told.version, told.body);
+            broker.replicas.on_alter_partition_response(
+                now,
+                &proposals,
+                response.version,
+                response.body,
+            );
         }
         PeerRequestPurpose::LostReplicas(keys) => {
             broker.replicas.on_lost_replicas_reported(now, &keys)
         }
-        PeerRequestPurpose::ProducerIds => on_producer_ids_response(broker, now, told),
+        PeerRequestPurpose::ProducerIds => on_producer_ids_response(broker, now, response),
         PeerRequestPurpose::ReplicaFetch => {
             broker
                 .replicas
-                .on_replica_fetch_response(&mut broker.node, now, from, told)
+                .on_replica_fetch_response(&mut broker.node, now, from, response)
         }
         PeerRequestPurpose::TxnMarkers(markers) => {
+            broker.transactions.on_txn_markers_response(
+                now,
+                &markers,
+                response.version,
+                response.body,
+            );
+        }
+        PeerRequestPurpose::DescribeProducers => {
             broker
                 .transactions
-                .on_txn_markers_response(now, &markers, told.version, told.body);
+                .on_producers_described(now, from, response.body)
         }
-        PeerRequestPurpose::DescribeProducers => broker
-            .transactions
-            .on_producers_described(now, from, told.body),
         PeerRequestPurpose::TxnVerification(connections) => {
             broker.txn_verifications.on_verification_response(
                 &broker.node,
                 now,
                 &connections,
-                told.version,
-                told.body,
+                response.version,
+                response.body,
             );
         }
         PeerRequestPurpose::Forward(forward) => {
-            on_forward_response(broker, now, *forward, told.version, told.body)
+            on_forward_response(broker, now, *forward, response.version, response.body)
         }
     }
 }

@@ -17,11 +17,7 @@ use crate::state::Broker;
 const NOT_SYNCED: &str = "the metadata log could not be synced, so the outcome is unknown";
 
 /// Executes a handler's result and counts its errors.
-pub(crate) fn finish_request(
-    broker: &mut Broker,
-    context: &RequestContext,
-    answered: HandlerResult,
-) {
+pub(crate) fn finish_request(broker: &mut Broker, context: &RequestContext, result: HandlerResult) {
     if let Some(error) = context.take_failure() {
         broker.totals.errors += 1;
         if let Some(connection) = broker.connections.get_mut(context.connection) {
@@ -30,7 +26,7 @@ pub(crate) fn finish_request(
     }
     let committed = std::mem::take(&mut broker.wrote_metadata)
         || broker.control.reads_uncommitted_metadata(context.route);
-    match answered {
+    match result {
         Ok(Disposition::AfterPropagation {
             parts,
             timeout_parts,

@@ -19,10 +19,10 @@ use super::admin::transactions::TransactionCommands;
 use super::browse::RecordBrowser;
 use super::command_result::CommandResult;
 use super::connections::{
-    ClientConnections, ConnectionEvent, LinkEvent, OwnClientId, links_config,
+    ClientConnections, ConnectionEvent, LinkEvent, OwnClientId, client_config,
 };
-use super::consumers::ConsumerManager;
-use super::producers::ProducerManager;
+use super::consumers::RunningConsumers;
+use super::producers::RunningProducers;
 use super::snapshot::merge::SnapshotExtras;
 
 /// A command that one of klar's own Kafka clients runs.
@@ -88,8 +88,8 @@ pub struct CommandRunner {
     groups: Option<GroupCommands>,
     /// Created by the first command that aborts another producer's transaction.
     transactions: Option<TransactionCommands>,
-    producers: ProducerManager,
-    consumers: ConsumerManager,
+    producers: RunningProducers,
+    consumers: RunningConsumers,
     browser: Option<RecordBrowser>,
     browse_id: u64,
     results: Vec<CommandResult>,
@@ -103,8 +103,8 @@ impl CommandRunner {
             topics: None,
             groups: None,
             transactions: None,
-            producers: ProducerManager::new(bootstrap.clone()),
-            consumers: ConsumerManager::new(bootstrap.clone()),
+            producers: RunningProducers::new(bootstrap.clone()),
+            consumers: RunningConsumers::new(bootstrap.clone()),
             bootstrap,
             browser: None,
             browse_id: 0,
@@ -133,19 +133,19 @@ impl CommandRunner {
         self.changed = true;
         match command {
             ClientCommand::Topic(command) => {
-                let links = links_config(&self.bootstrap, "klar-admin");
+                let links = client_config(&self.bootstrap, "klar-admin");
                 let topics = self.topics.get_or_insert_with(|| TopicCommands::new(links));
                 self.results.extend(topics.run(now, id, command));
                 self.pump(now, OwnClientId::Admin);
             }
             ClientCommand::Group(command) => {
-                let links = links_config(&self.bootstrap, "klar-groups");
+                let links = client_config(&self.bootstrap, "klar-groups");
                 let groups = self.groups.get_or_insert_with(|| GroupCommands::new(links));
                 let client = groups.run(now, id, command);
                 self.pump(now, client);
             }
             ClientCommand::Abort(request) => {
-                let links = links_config(&self.bootstrap, "klar-admin");
+                let links = client_config(&self.bootstrap, "klar-admin");
                 let transactions = self
                     .transactions
                     .get_or_insert_with(|| TransactionCommands::new(links));
@@ -211,7 +211,7 @@ impl CommandRunner {
         self.drop_browser();
         self.browse_id += 1;
         let message = format!("Reading topic {}.", query.topic);
-        let links = links_config(&self.bootstrap, "klar-browse");
+        let links = client_config(&self.bootstrap, "klar-browse");
         self.browser = Some(RecordBrowser::new(now, query, links));
         self.results.push(CommandResult::done(id, message));
         self.pump(now, OwnClientId::Browse(self.browse_id));

@@ -274,7 +274,7 @@ fn describe_bad_prefix(prefix: [u8; 4]) -> String {
 }
 
 /// Returns the connection config for a client of these brokers.
-pub fn links_config(bootstrap: &[BrokerAddress], client_id: &str) -> ClientConfig {
+pub fn client_config(bootstrap: &[BrokerAddress], client_id: &str) -> ClientConfig {
     ClientConfig {
         bootstrap: bootstrap.to_vec(),
         ..ClientConfig::new("", 0, client_id)

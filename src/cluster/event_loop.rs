@@ -29,7 +29,7 @@ use super::snapshot::merge::{EventLog, SnapshotExtras, merge_snapshots};
 use super::snapshot::merge_topics::MergedTopics;
 use super::snapshot::publisher::SnapshotPublisher;
 use super::start_file::StartFileRunner;
-use super::transfers::TransferManager;
+use super::transfers::RunningTransfers;
 use super::waiters::CommandWaiters;
 use super::{ClusterEnd, ClusterFacts};
 
@@ -60,7 +60,7 @@ pub struct ClusterLoop {
     /// The brokers to remove once their command has succeeded.
     removing: BTreeMap<CommandId, BrokerId>,
     start_files: StartFileRunner,
-    transfers: TransferManager,
+    transfers: RunningTransfers,
     handles_signals: bool,
     end: Option<ClusterEnd>,
 }
@@ -116,7 +116,7 @@ impl ClusterLoop {
             stays_after_crash: false,
             removing: BTreeMap::new(),
             start_files: StartFileRunner::new(job_requests.clone()),
-            transfers: TransferManager::new(job_requests),
+            transfers: RunningTransfers::new(job_requests),
             handles_signals: false,
             end: None,
         };
@@ -381,7 +381,7 @@ impl ClusterLoop {
     fn run_transfer(
         &mut self,
         id: CommandId,
-        run: impl FnOnce(&mut TransferManager, Time) -> Option<CommandResult>,
+        run: impl FnOnce(&mut RunningTransfers, Time) -> Option<CommandResult>,
     ) {
         let result = if self.is_stopping() {
             Some(CommandResult::failed(id, stopping_failure()))

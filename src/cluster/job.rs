@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::commands::deliver_event;
 use super::connections::{
-    ClientConnections, ConnectionEvent, EVENT_QUEUE_CAPACITY, OwnClientId, links_config,
+    ClientConnections, ConnectionEvent, EVENT_QUEUE_CAPACITY, OwnClientId, client_config,
 };
 use super::link::{ClusterRequest, ConnectInfo, stopping_failure};
 
@@ -188,8 +188,8 @@ impl ClientDriver {
     }
 
     /// Returns the connection config for a client.
-    pub fn links_config(&self, client_id: &str) -> ClientConfig {
-        links_config(&self.addresses, client_id)
+    pub fn client_config(&self, client_id: &str) -> ClientConfig {
+        client_config(&self.addresses, client_id)
     }
 
     /// Makes the client follow the cluster's time, which may be slowed or paused.

@@ -37,7 +37,7 @@ pub enum RangeEvent {
 
 /// The next part of a partition's range. The chunks of a range follow each other without gaps.
 pub struct RangeChunk {
-    pub place: NamedPartition,
+    pub topic_partition: NamedPartition,
     pub offsets: Range<Offset>,
     /// The batches, limited to `offsets`. `None` means that the records were deleted before they could be read.
     pub records: Option<FetchedRecords>,
@@ -54,8 +54,13 @@ impl RangeReader {
     }
 
     /// Asks the partition's leader for the offsets of two positions.
-    pub fn look_up(&mut self, now: Time, place: NamedPartition, positions: Range<OffsetSpec>) {
-        let (topic, partition) = (&place.0, place.1);
+    pub fn look_up(
+        &mut self,
+        now: Time,
+        topic_partition: NamedPartition,
+        positions: Range<OffsetSpec>,
+    ) {
+        let (topic, partition) = (&topic_partition.0, topic_partition.1);
         let lookup = RangeLookup {
             start_query: self
                 .consumer
@@ -65,15 +70,16 @@ impl RangeReader {
         };
         self.consumer
             .lookup_offset(now, topic, partition, positions.end);
-        self.lookups.insert(place, lookup);
+        self.lookups.insert(topic_partition, lookup);
     }
 
     /// Starts to read a range, in place of any earlier range of that partition. An empty range is ignored.
-    pub fn handle_response(&mut self, now: Time, place: NamedPartition, offsets: Range<Offset>) {
+    pub fn read(&mut self, now: Time, topic_partition: NamedPartition, offsets: Range<Offset>) {
         if !offsets.is_empty() {
             let start = OffsetSpec::Offset(offsets.start);
-            self.consumer.assign(now, &place.0, place.1, start);
-            self.remaining.insert(place, offsets);
+            self.consumer
+                .assign(now, &topic_partition.0, topic_partition.1, start);
+            self.remaining.insert(topic_partition, offsets);
         }
     }
 
@@ -103,8 +109,8 @@ impl RangeReader {
                     Err(error) => Some(RangeEvent::Failed(partition, error)),
                 },
                 ConsumerEvent::Records(fetched) => {
-                    let place = (fetched.topic.clone(), fetched.partition);
-                    self.advance(place, fetched.next, Some(fetched))
+                    let topic_partition = (fetched.topic.clone(), fetched.partition);
+                    self.advance(topic_partition, fetched.next, Some(fetched))
                 }
                 ConsumerEvent::Moved {
                     topic,
@@ -134,42 +140,43 @@ impl RangeReader {
 
     fn on_offset(
         &mut self,
-        place: NamedPartition,
+        topic_partition: NamedPartition,
         query: OffsetQuery,
         offset: Offset,
     ) -> Option<RangeEvent> {
-        let lookup = self.lookups.get_mut(&place)?;
+        let lookup = self.lookups.get_mut(&topic_partition)?;
         if query == lookup.start_query {
             lookup.start = Some(offset);
         } else {
             lookup.end = Some(offset);
         }
         let offsets = lookup.start?..lookup.end?;
-        self.lookups.remove(&place);
-        Some(RangeEvent::Found(place.1, offsets))
+        self.lookups.remove(&topic_partition);
+        Some(RangeEvent::Found(topic_partition.1, offsets))
     }
 
     fn advance(
         &mut self,
-        place: NamedPartition,
+        topic_partition: NamedPartition,
         to: Offset,
         mut records: Option<FetchedRecords>,
     ) -> Option<RangeEvent> {
-        let remaining = self.remaining.get_mut(&place)?;
+        let remaining = self.remaining.get_mut(&topic_partition)?;
         // After a truncation the consumer starts again at the log start, below what was already returned.
         let offsets = remaining.start..to.clamp(remaining.start, remaining.end);
         remaining.start = offsets.end;
         let is_last = remaining.is_empty();
         if is_last {
-            self.remaining.remove(&place);
-            self.consumer.unassign(&place.0, place.1);
+            self.remaining.remove(&topic_partition);
+            self.consumer
+                .unassign(&topic_partition.0, topic_partition.1);
         }
         if let Some(fetched) = &mut records {
             // A batch outside the range is never opened, so a user can read around a corrupt one.
             (fetched.from, fetched.next) = (offsets.start, offsets.end);
         }
         Some(RangeEvent::Chunk(RangeChunk {
-            place,
+            topic_partition,
             offsets,
             records,
             is_last,
@@ -187,21 +194,27 @@ mod tests {
     fn chunks_cover_a_range_once_wherever_the_consumer_moves() {
         let links = ClientConfig::new("127.0.0.1", 9092, "test");
         let mut reader = RangeReader::new(Consumer::new(ConsumerConfig::new(links)));
-        let place = ("orders".to_owned(), PartitionIndex(0));
-        reader.handle_response(Time(0), place.clone(), Offset(10)..Offset(10));
+        let topic_partition = ("orders".to_owned(), PartitionIndex(0));
+        reader.read(Time(0), topic_partition.clone(), Offset(10)..Offset(10));
         assert!(reader.is_idle());
-        reader.handle_response(Time(0), place.clone(), Offset(10)..Offset(20));
+        reader.read(Time(0), topic_partition.clone(), Offset(10)..Offset(20));
         for (to, start, end, is_last) in
             [(14, 10, 14, false), (3, 14, 14, false), (25, 14, 20, true)]
         {
-            let Some(RangeEvent::Chunk(chunk)) = reader.advance(place.clone(), Offset(to), None)
+            let Some(RangeEvent::Chunk(chunk)) =
+                reader.advance(topic_partition.clone(), Offset(to), None)
             else {
                 panic!("no chunk up to {to}");
             };
             assert_eq!(chunk.offsets, Offset(start)..Offset(end));
             assert_eq!((chunk.is_last, reader.is_idle()), (is_last, is_last));
         }
-        assert_eq!(reader.consumer.progress(&place.0, place.1), None);
-        assert!(reader.advance(place, Offset(30), None).is_none());
+        assert_eq!(
+            reader
+                .consumer
+                .progress(&topic_partition.0, topic_partition.1),
+            None
+        );
+        assert!(reader.advance(topic_partition, Offset(30), None).is_none());
     }
 }

@@ -81,12 +81,12 @@ pub enum FetchedRecordsError {
     Checksum(Offset),
     #[error("the log ends at {expected}, but the batch begins at {found}")]
     UnexpectedOffset { expected: Offset, found: Offset },
-    #[error("the batch at offset {at} has leader epoch {found}, outside {least} to {most}")]
+    #[error("the batch at offset {at} has leader epoch {found}, outside {min} to {max}")]
     Epoch {
         at: Offset,
         found: LeaderEpoch,
-        least: LeaderEpoch,
-        most: LeaderEpoch,
+        min: LeaderEpoch,
+        max: LeaderEpoch,
     },
 }
 
@@ -315,7 +315,7 @@ pub fn check_fetched_records(
     leader_epoch: LeaderEpoch,
 ) -> Result<(), FetchedRecordsError> {
     let mut next = log.end;
-    let mut least = log.epochs.latest();
+    let mut min = log.epochs.latest();
     for batch in batches(records) {
         let batch = batch?;
         let header = batch.header();
@@ -330,16 +330,16 @@ pub fn check_fetched_records(
             return Err(FetchedRecordsError::Checksum(at));
         }
         let found = header.leader_epoch;
-        if found < least || found > leader_epoch {
+        if found < min || found > leader_epoch {
             return Err(FetchedRecordsError::Epoch {
                 at,
                 found,
-                least,
-                most: leader_epoch,
+                min,
+                max: leader_epoch,
             });
         }
         next = header.next_offset();
-        least = found;
+        min = found;
     }
     Ok(())
 }

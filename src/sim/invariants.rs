@@ -213,10 +213,8 @@ impl ClusterInvariants {
             match read_log(&node.disk, Path::new(&dir)) {
                 Ok(log) => {
                     let replica = (*id, snapshot.quorum.high_watermark, log);
-                    replicas
-                        .entry(metadata_partition())
-                        .or_default()
-                        .push(replica);
+                    let copies = replicas.entry(metadata_partition()).or_default();
+                    copies.push(replica);
                 }
                 Err(what) => return Some(("D5", format!("{dir}: {what}"))),
             }

@@ -29,7 +29,10 @@ fn a_mistake_ends_klar_before_anything_starts() {
     for (arguments, why) in [
         (&["--config", "gone.properties"][..], "Cannot read"),
         (&["--connect", "9092"], "is not HOST:PORT"),
-        (&["--connect", "kafka:1", "serve"], "no command goes"),
+        (
+            &["--connect", "kafka:1", "serve"],
+            "cannot be used with a subcommand",
+        ),
     ] {
         let said = fails(home.path(), arguments);
         assert!(said.contains(why), "{said}");

@@ -163,7 +163,7 @@ fn a_bad_value_is_reported_under_the_name_of_its_variable() {
             "kafka:9092",
             "is not a valid listener",
         ),
-        ("KAFKA_ADVERTISED_HOST_NAME", "a b", "no host name"),
+        ("KAFKA_ADVERTISED_HOST_NAME", "a b", "not a valid host name"),
         ("KAFKA_CREATE_TOPICS", "a:many:1", "NAME:PARTITIONS"),
         ("KAFKA_CREATE_TOPICS", "a:1:1:squeeze", "cleanup.policy"),
         ("CLUSTER_ID", "a\nb", "one line"),

@@ -83,19 +83,24 @@ pub(super) fn layout_row(
             LabelStyle::Mono,
         );
     }
-    let problem = match (p.leader, is_under_replicated(p)) {
+
+    if let Some((text, label_style)) = problem_label(p) {
+        let at = pos2(layout.lanes.left() - m.gap * 2.0, rect.center().y);
+        layout.add_text(at, Align2::RIGHT_CENTER, text, label_style);
+    }
+    bar_placement(top, m.bar_height, rect)
+}
+
+/// The label of a partition that has no leader or too few replicas in sync.
+fn problem_label(p: &klar_inspect::PartitionSnapshot) -> Option<(String, LabelStyle)> {
+    match (p.leader, is_under_replicated(p)) {
         (None, _) => Some(("no leader".to_owned(), LabelStyle::Trouble)),
         (Some(_), true) => {
             let in_sync = format!("ISR {}/{}", p.isr.len(), replication_factor(p));
             Some((in_sync, LabelStyle::Warning))
         }
         (Some(_), false) => None,
-    };
-    if let Some((text, label_style)) = problem {
-        let at = pos2(layout.lanes.left() - m.gap * 2.0, rect.center().y);
-        layout.add_text(at, Align2::RIGHT_CENTER, text, label_style);
     }
-    bar_placement(top, m.bar_height, rect)
 }
 
 /// Marks the range above the last stable offset, in the lower half of a bar.

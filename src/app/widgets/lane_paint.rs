@@ -206,6 +206,8 @@ pub fn paint_symbol(painter: &Painter, rect: Rect, mark: LegendSymbol, theme: &C
         shade: KeyShade::Hue(hue),
         committed,
     };
+    let single = |color_role, style| vec![cell(0, color_role, style)];
+    let first_hue = KeyShade::Hue(LEGEND_HUES[0]);
     let quads = match mark {
         LegendSymbol::Keys => LEGEND_HUES
             .iter()
@@ -214,25 +216,13 @@ pub fn paint_symbol(painter: &Painter, rect: Rect, mark: LegendSymbol, theme: &C
             .collect(),
         LegendSymbol::Waiting => vec![cell(0, key(LEGEND_HUES[0], false), QuadStyle::Round)],
         LegendSymbol::Tombstone => vec![cell(0, key(LEGEND_HUES[0], true), QuadStyle::Struck)],
-        LegendSymbol::Control => vec![cell(
-            0,
-            ColorRole::Control { committed: true },
-            QuadStyle::Round,
-        )],
+        LegendSymbol::Control => single(ColorRole::Control { committed: true }, QuadStyle::Round),
         LegendSymbol::Marker => {
             let outcome = TransactionOutcome::Committed;
             let committed = true;
-            vec![cell(
-                0,
-                ColorRole::Marker { outcome, committed },
-                QuadStyle::Outline,
-            )]
+            single(ColorRole::Marker { outcome, committed }, QuadStyle::Outline)
         }
-        LegendSymbol::Hidden => vec![cell(
-            0,
-            ColorRole::Hidden(KeyShade::Hue(LEGEND_HUES[0])),
-            QuadStyle::Outline,
-        )],
+        LegendSymbol::Hidden => single(ColorRole::Hidden(first_hue), QuadStyle::Outline),
         LegendSymbol::Obsolete => {
             let whole = cell(0, key(LEGEND_HUES[0], true), QuadStyle::Round);
             let rect = lane_cells::obsolete_rect(whole.rect, &metrics);

@@ -13,7 +13,7 @@ use klar_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 use klar_wire::request::{RequestHeader, decode_header};
 use klar_wire::{ErrorCode, WireReader};
 
-use super::{ApiHandler, row_of};
+use super::{ApiHandler, handler_for};
 use crate::principal::KafkaPrincipal;
 use crate::request::{Disposition, HandlerResult, RequestContext};
 use crate::responses::finish_request;
@@ -38,8 +38,8 @@ pub(super) fn handle(
         // Snapshots show the client's request while it waits for its commit.
         connection.last_api = Some((inner.api, inner.version));
     }
-    let answered = (row.handle)(broker, &inner, &mut body);
-    finish_request(broker, &inner, answered);
+    let result = (row.handle)(broker, &inner, &mut body);
+    finish_request(broker, &inner, result);
     Ok(Disposition::Parked)
 }
 
@@ -55,7 +55,7 @@ fn open(
     let header = decode_header(&mut body).ok();
     let header = header.filter(RequestHeader::is_version_supported);
     let header = header.ok_or(ErrorCode::UnsupportedVersion)?;
-    let row = row_of(header.api_key as i16).filter(|row| row.route.is_forwarded());
+    let row = handler_for(header.api_key as i16).filter(|row| row.route.is_forwarded());
     let row = row.ok_or(ErrorCode::InvalidRequest)?;
     Ok((
         row,

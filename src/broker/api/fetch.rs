@@ -83,51 +83,44 @@ pub(super) struct PartitionFetchResult {
 
 pub(super) fn handle(
     broker: &mut Broker,
-    asked: &RequestContext,
+    context: &RequestContext,
     reader: &mut WireReader,
 ) -> HandlerResult {
-    let request = FetchRequest::decode(reader, asked.version)?;
+    let request = FetchRequest::decode(reader, context.version)?;
     check_nested_entry_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     if let Some(fetch) = QuorumFetchRequest::from_request(&request) {
         let cluster_id = request.cluster_id.as_deref();
-        return handle_metadata_fetch(broker, asked, cluster_id, request.max_wait_ms, fetch);
+        return handle_metadata_fetch(broker, context, cluster_id, request.max_wait_ms, fetch);
     }
-    let replica = fetching_follower(asked.version, &request);
+    let replica = fetching_follower(context.version, &request);
     if replica.is_none() {
         record_isolation_level(
             &mut broker.connections,
-            asked.connection,
+            context.connection,
             request.isolation_level,
         );
     }
-    let by_id = asked.version >= FIRST_VERSION_WITH_TOPIC_IDS;
+    let by_id = context.version >= FIRST_VERSION_WITH_TOPIC_IDS;
     let (partitions, forgotten) =
         parse_fetch_partitions(&broker.node, &broker.replicas, &request, by_id);
-    let session = fetch_sessions::FetchSessionRequest {
-        session_id: request.session_id,
-        session_epoch: if asked.version < FIRST_VERSION_WITH_SESSIONS {
-            -1
-        } else {
-            request.session_epoch
-        },
-        by_id,
-    };
+    let session = session_request(&request, context.version, by_id);
     let fresh_id = new_fetch_session_id(&mut broker.node);
-    let begun = broker
-        .sessions
-        .new_fetch_context(asked.now, session, partitions, &forgotten, fresh_id);
+    let begun =
+        broker
+            .sessions
+            .new_fetch_context(context.now, session, partitions, &forgotten, fresh_id);
     let (fetch_context, partitions) = match begun {
         Ok(begun) => begun,
-        Err(error) => return session_error_response(asked, error),
+        Err(error) => return session_error_response(context, error),
     };
     let limits = limits_of(
         &request,
-        asked.version,
+        context.version,
         broker.node.config_number("fetch.max.bytes"),
     );
     let (node, replicas) = (&mut broker.node, &mut broker.replicas);
     let (results, bytes) =
-        read_fetch_partitions(node, replicas, asked.now, &partitions, limits, replica);
+        read_fetch_partitions(node, replicas, context.now, &partitions, limits, replica);
     let immediate = partitions.is_empty()
         || request.max_wait_ms <= 0
         || results
@@ -139,12 +132,12 @@ pub(super) fn handle(
         bytes_towards_min_bytes(node, replicas, &partitions, &results)
     };
     if immediate || counted >= limits.min_bytes {
-        return build_fetch_response(broker, asked, fetch_context, &partitions, results);
+        return build_fetch_response(broker, context, fetch_context, &partitions, results);
     }
-    let deadline = asked.now.plus_ms(i64::from(request.max_wait_ms));
-    let watched = watch_fetch_partitions(node, replicas, asked.connection, &partitions);
+    let deadline = context.now.plus_ms(i64::from(request.max_wait_ms));
+    let watched = watch_fetch_partitions(node, replicas, context.connection, &partitions);
     let wait = DelayedFetch {
-        context: asked.clone(),
+        context: context.clone(),
         fetch_context,
         partitions,
         limits,
@@ -155,8 +148,25 @@ pub(super) fn handle(
     let waiting = ParkedRequest::Fetch(Box::new(wait));
     broker
         .parked
-        .park(asked.connection, Some(deadline), waiting);
+        .park(context.connection, Some(deadline), waiting);
     Ok(Disposition::Parked)
+}
+
+fn session_request(
+    request: &FetchRequest,
+    version: i16,
+    by_id: bool,
+) -> fetch_sessions::FetchSessionRequest {
+    let has_sessions = version >= FIRST_VERSION_WITH_SESSIONS;
+    fetch_sessions::FetchSessionRequest {
+        session_id: request.session_id,
+        session_epoch: if has_sessions {
+            request.session_epoch
+        } else {
+            -1
+        },
+        by_id,
+    }
 }
 
 /// Returns the limits of a request, capped by the broker's own limit `max_bytes`.
@@ -349,13 +359,7 @@ fn read_fetch_partition(
     let checked = check_is_leader(partition)
         .and_then(|()| check_leader_epoch(partition, requested.leader_epoch));
     if let Err(error) = checked {
-        let known = node.image.topic(key.0);
-        let known = known.and_then(|topic| topic.partition(PartitionIndex(key.1)));
-        let known = known.filter(|_| error != ErrorCode::UnknownLeaderEpoch);
-        return PartitionFetchResult {
-            current_leader: known.and_then(|p| Some((p.leader?, p.leader_epoch))),
-            ..PartitionFetchResult::failed(error)
-        };
+        return failed_with_leader(node, key, error);
     }
     let (high_watermark, last_stable) = (partition.high_watermark, partition.last_stable());
     let is_follower = below.is_some();
@@ -416,9 +420,24 @@ fn read_fetch_partition(
     }
 }
 
+/// A failed result that names the current leader, so that the client can go there without a Metadata request (KIP-951).
+fn failed_with_leader(
+    node: &BrokerNode,
+    key: PartitionKey,
+    error: ErrorCode,
+) -> PartitionFetchResult {
+    let known = node.image.topic(key.0);
+    let known = known.and_then(|topic| topic.partition(PartitionIndex(key.1)));
+    let known = known.filter(|_| error != ErrorCode::UnknownLeaderEpoch);
+    PartitionFetchResult {
+        current_leader: known.and_then(|p| Some((p.leader?, p.leader_epoch))),
+        ..PartitionFetchResult::failed(error)
+    }
+}
+
 pub(super) fn build_fetch_response(
     broker: &mut Broker,
-    asked: &RequestContext,
+    context: &RequestContext,
     fetch_context: FetchContext,
     wanted: &[RequestedPartition],
     results: Vec<PartitionFetchResult>,
@@ -432,8 +451,8 @@ pub(super) fn build_fetch_response(
         .iter()
         .filter_map(|result| Some(result.current_leader?.0));
     let leaders: BTreeSet<BrokerId> = leaders.collect();
-    if !leaders.is_empty() && asked.version >= FIRST_VERSION_WITH_CURRENT_LEADER {
-        let brokers = advertised_endpoints(&broker.node, &broker.connections, asked).into_iter();
+    if !leaders.is_empty() && context.version >= FIRST_VERSION_WITH_CURRENT_LEADER {
+        let brokers = advertised_endpoints(&broker.node, &broker.connections, context).into_iter();
         let live = brokers.filter(|broker| !broker.fenced && leaders.contains(&broker.id));
         response.node_endpoints = live.map(node_endpoint).collect();
     }
@@ -460,10 +479,10 @@ pub(super) fn build_fetch_response(
             response.responses.push(topic_response(&requested.topic));
             response.responses.len() - 1
         });
-        let data = result.into_data(asked, requested.partition);
+        let data = result.into_data(context, requested.partition);
         response.responses[position].partitions.push(data);
     }
-    let results = asked.encode_response(|writer| response.encode(writer, asked.version))?;
+    let results = context.encode_response(|writer| response.encode(writer, context.version))?;
     Ok(Disposition::Reply(results))
 }
 

@@ -157,7 +157,7 @@ pub(super) const API_HANDLERS: &[ApiHandler] = &[
 ];
 
 /// Returns the table's row for this API key, if the broker handles that API.
-pub(super) fn row_of(key: i16) -> Option<&'static ApiHandler> {
+pub(super) fn handler_for(key: i16) -> Option<&'static ApiHandler> {
     API_HANDLERS
         .iter()
         .find(|handler| handler.api as i16 == key)

@@ -96,7 +96,8 @@ impl ControlPlane {
         header: &RequestHeader,
     ) -> bool {
         context.body.as_ref().is_some_and(|body| {
-            let envelope = envelope_of(header, body, &context.principal, context.client_address);
+            let envelope =
+                wrap_in_envelope(header, body, &context.principal, context.client_address);
             self.queue_forward(now, header, envelope, Some(Box::new(context.clone())))
         })
     }
@@ -135,7 +136,7 @@ impl ControlPlane {
             client_id: Some(format!("broker-{}", node.config.id)),
         };
         let address = node.config.inter_broker_listener().address.ip();
-        let envelope = envelope_of(
+        let envelope = wrap_in_envelope(
             &header,
             &writer.finish_value(),
             &KafkaPrincipal::Anonymous,
@@ -167,7 +168,7 @@ impl ControlPlane {
 }
 
 /// Wraps a request together with the principal and the address of its client.
-fn envelope_of(
+fn wrap_in_envelope(
     header: &RequestHeader,
     body: &Bytes,
     principal: &KafkaPrincipal,

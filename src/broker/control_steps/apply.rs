@@ -6,10 +6,10 @@
 use klar_base::ids::{Offset, Time};
 use klar_state::metadata::MetadataRecord;
 
+use super::metadata_events::report_metadata_record;
 use super::quorum_log::on_metadata_log_changed;
 use super::registration::on_registrations_changed;
 use super::snapshots::apply_pending_snapshot;
-use super::telling::report_metadata_record;
 use crate::control::metadata_delta::MetadataDelta;
 use crate::control::metadata_events::MetadataEvents;
 use crate::node::FATAL_STOP_PREFIX;
@@ -94,7 +94,7 @@ pub(crate) fn on_metadata_synced(broker: &mut Broker, now: Time, result: &Result
 }
 
 fn apply_metadata_records(broker: &mut Broker, now: Time, records: Vec<(Offset, MetadataRecord)>) {
-    let mut telling = MetadataEvents::default();
+    let mut metadata_events = MetadataEvents::default();
     let mut todo = MetadataDelta::default();
     let synced = broker.control.synced_metadata_end(&broker.node);
     for (offset, record) in records {
@@ -108,7 +108,14 @@ fn apply_metadata_records(broker: &mut Broker, now: Time, records: Vec<(Offset, 
         if let Some(cause) = &cause {
             broker.node.report_config_change(&record, cause);
         }
-        report_metadata_record(broker, now, offset, &record, cause.as_deref(), &mut telling);
+        report_metadata_record(
+            broker,
+            now,
+            offset,
+            &record,
+            cause.as_deref(),
+            &mut metadata_events,
+        );
         if let MetadataRecord::RemoveTopic { id } = &record
             && let Some(topic) = broker.node.image.topic(*id)
         {
@@ -119,7 +126,7 @@ fn apply_metadata_records(broker: &mut Broker, now: Time, records: Vec<(Offset, 
         todo.add_record(record, cause);
     }
     apply_metadata_delta(broker, now, todo);
-    broker.node.report_suppressed_events(telling);
+    broker.node.report_suppressed_events(metadata_events);
 }
 
 /// Updates this broker's topics, partitions and settings after metadata was applied to the image.

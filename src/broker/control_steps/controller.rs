@@ -249,9 +249,9 @@ fn write_background_change(
     if records.is_empty() {
         return true;
     }
-    let asked = broker.wrote_metadata;
+    let wrote_before = broker.wrote_metadata;
     let done = write_metadata_records(broker, now, records, cause);
-    broker.wrote_metadata = asked;
+    broker.wrote_metadata = wrote_before;
     let Err(not_done) = done else {
         return true;
     };

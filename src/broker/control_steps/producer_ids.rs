@@ -146,8 +146,8 @@ pub(super) fn request_producer_ids(broker: &mut Broker, now: Time, controller: B
 }
 
 /// Handles the controller's AllocateProducerIds response.
-pub(crate) fn on_producer_ids_response(broker: &mut Broker, now: Time, mut told: PeerResponse) {
-    let answer = AllocateProducerIdsResponse::decode(&mut told.body, told.version);
+pub(crate) fn on_producer_ids_response(broker: &mut Broker, now: Time, mut response: PeerResponse) {
+    let answer = AllocateProducerIdsResponse::decode(&mut response.body, response.version);
     match answer {
         Ok(answer) if answer.error_code == 0 && answer.producer_id_len > 0 => {
             let first = answer.producer_id_start;
@@ -169,8 +169,8 @@ fn respond_to_waiting_producers(broker: &mut Broker, now: Time) {
         if let Some(ParkedRequest::ProducerId(context)) = broker.parked.unpark(connection) {
             let mut context = *context;
             context.now = now;
-            let answered = respond_with_new_producer_id(broker, &context);
-            finish_request(broker, &context, answered);
+            let result = respond_with_new_producer_id(broker, &context);
+            finish_request(broker, &context, result);
         }
     }
 }

@@ -34,15 +34,15 @@ use crate::state::Broker;
 pub(crate) fn with_quorum<T>(
     broker: &mut Broker,
     now: Time,
-    verb: impl FnOnce(&mut QuorumNode, &dyn LogView) -> T,
+    update: impl FnOnce(&mut QuorumNode, &dyn LogView) -> T,
 ) -> T {
     let view = broker
         .control
         .metadata_log
         .view(broker.control.commits_without_sync(&broker.node));
-    let told = verb(&mut broker.control.quorum, &view);
+    let result = update(&mut broker.control.quorum, &view);
     execute_quorum_actions(broker, now);
-    told
+    result
 }
 
 fn execute_quorum_actions(broker: &mut Broker, now: Time) {
@@ -135,36 +135,36 @@ pub(crate) fn on_quorum_response(
     broker: &mut Broker,
     now: Time,
     from: BrokerId,
-    told: PeerResponse,
+    response: PeerResponse,
 ) {
     let PeerResponse {
         purpose,
         version,
         mut body,
-    } = told;
+    } = response;
     let read = match purpose {
-        PeerRequestPurpose::Vote => VoteResponse::decode(&mut body, version).map(|told| {
+        PeerRequestPurpose::Vote => VoteResponse::decode(&mut body, version).map(|decoded| {
             with_quorum(broker, now, |quorum, log| {
-                quorum.on_vote_response(now, log, from, &told);
+                quorum.on_vote_response(now, log, from, &decoded);
             });
         }),
         PeerRequestPurpose::BeginQuorumEpoch => {
-            BeginQuorumEpochResponse::decode(&mut body, version).map(|told| {
+            BeginQuorumEpochResponse::decode(&mut body, version).map(|decoded| {
                 with_quorum(broker, now, |quorum, log| {
-                    quorum.on_begin_response(now, log, from, &told);
+                    quorum.on_begin_response(now, log, from, &decoded);
                 });
             })
         }
         PeerRequestPurpose::EndQuorumEpoch => EndQuorumEpochResponse::decode(&mut body, version)
-            .map(|told| {
+            .map(|decoded| {
                 with_quorum(broker, now, |quorum, log| {
-                    quorum.on_end_response(now, log, from, &told);
+                    quorum.on_end_response(now, log, from, &decoded);
                 });
             }),
         PeerRequestPurpose::FetchSnapshot => FetchSnapshotResponse::decode(&mut body, version)
-            .map(|told| on_fetch_snapshot_response(broker, now, from, &told)),
+            .map(|decoded| on_fetch_snapshot_response(broker, now, from, &decoded)),
         _ => FetchResponse::decode(&mut body, version)
-            .map(|told| on_metadata_fetch_response(broker, now, from, &told)),
+            .map(|decoded| on_metadata_fetch_response(broker, now, from, &decoded)),
     };
     if read.is_err() {
         let lane = match purpose {
@@ -189,9 +189,9 @@ fn on_metadata_fetch_response(
     from: BrokerId,
     response: &FetchResponse,
 ) {
-    let told = QuorumFetchResponse::from_response(response);
+    let decoded = QuorumFetchResponse::from_response(response);
     let step = with_quorum(broker, now, |quorum, log| {
-        quorum.on_fetch_response(now, log, from, &told)
+        quorum.on_fetch_response(now, log, from, &decoded)
     });
     match step {
         FollowerStep::Nothing | FollowerStep::StoreSnapshotChunk { .. } => return,
@@ -326,11 +326,11 @@ pub(crate) fn complete_metadata_fetch(broker: &mut Broker, connection: Connectio
     let verdict = broker.control.read_quorum(&broker.node, |quorum, log| {
         quorum.evaluate_fetch(log, &wait.fetch)
     });
-    let answered =
+    let result =
         broker
             .control
             .build_metadata_fetch_response(&mut broker.node, &wait.context, &verdict);
-    finish_request(broker, &wait.context, answered);
+    finish_request(broker, &wait.context, result);
 }
 
 fn peer_channel(lane: QuorumChannel) -> PeerChannel {

@@ -98,7 +98,7 @@ pub(crate) fn take_control_loss(
 }
 
 fn send_local_heartbeat(broker: &mut Broker, now: Time) {
-    let told = match broker.control.own_heartbeat(&broker.node) {
+    let heartbeat_result = match broker.control.own_heartbeat(&broker.node) {
         Some(beat) => process_broker_heartbeat(broker, now, &beat).map(|decided| {
             broker
                 .control
@@ -111,7 +111,7 @@ fn send_local_heartbeat(broker: &mut Broker, now: Time) {
     };
     // No request waits for this commit.
     broker.wrote_metadata = false;
-    match told {
+    match heartbeat_result {
         Ok(epoch) => on_broker_epoch_assigned(broker, now, epoch),
         Err(not_done) => broker.control.on_broker_heartbeat_error(
             &mut broker.node,
@@ -248,8 +248,12 @@ pub(crate) fn resign_quorum_if_stopping(broker: &mut Broker, now: Time) {
     }
 }
 
-pub(crate) fn on_registration_response(broker: &mut Broker, now: Time, mut told: PeerResponse) {
-    match BrokerRegistrationResponse::decode(&mut told.body, told.version) {
+pub(crate) fn on_registration_response(
+    broker: &mut Broker,
+    now: Time,
+    mut peer_response: PeerResponse,
+) {
+    match BrokerRegistrationResponse::decode(&mut peer_response.body, peer_response.version) {
         Ok(answer) if answer.error_code == 0 => {
             on_broker_epoch_assigned(broker, now, BrokerEpoch(answer.broker_epoch));
         }

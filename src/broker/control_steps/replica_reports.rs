@@ -32,7 +32,7 @@ pub(super) fn send_isr_proposals(broker: &mut Broker, now: Time, controller: Bro
 
 fn propose_isr_locally(broker: &mut Broker, now: Time, key: PartitionKey, proposal: &IsrProposal) {
     let members = proposal.isr.iter();
-    let asked = ProposedIsr {
+    let proposed = ProposedIsr {
         topic: key.0,
         index: PartitionIndex(key.1),
         leader_epoch: proposal.leader_epoch,
@@ -44,7 +44,7 @@ fn propose_isr_locally(broker: &mut Broker, now: Time, key: PartitionKey, propos
     let decided = decide::alter_partition(
         broker.control.decision_inputs(&broker.node),
         broker.node.config.id,
-        &asked,
+        &proposed,
     );
     let outcome = match decided {
         Ok(altered) if altered.records.is_empty() => IsrProposalOutcome::Accepted {

@@ -125,9 +125,9 @@ pub(super) fn on_fetch_snapshot_response(
     from: BrokerId,
     response: &FetchSnapshotResponse,
 ) {
-    let told = SnapshotChunkResponse::from_response(response);
+    let decoded = SnapshotChunkResponse::from_response(response);
     let step = with_quorum(broker, now, |quorum, log| {
-        quorum.on_snapshot_response(now, log, from, &told)
+        quorum.on_snapshot_response(now, log, from, &decoded)
     });
     let FollowerStep::StoreSnapshotChunk {
         id,
@@ -144,7 +144,7 @@ pub(super) fn on_fetch_snapshot_response(
     let Some(pieces) = broker.control.snapshot_download.as_mut() else {
         return;
     };
-    for piece in told.bytes.pieces() {
+    for piece in decoded.bytes.pieces() {
         pieces.bytes.extend_from_slice(piece);
     }
     if complete {

@@ -48,7 +48,7 @@ pub(crate) fn update_group_shard(
     context: &RequestContext,
     index: i32,
     writes: bool,
-    verb: impl FnOnce(&mut GroupShard, &GroupCaller) -> GroupOutput,
+    update: impl FnOnce(&mut GroupShard, &GroupCaller) -> GroupOutput,
 ) -> Result<(Option<GroupReply>, CommitBarrier), GroupError> {
     use rand::Rng as _;
     if writes && !can_write_shard(&broker.replicas, &broker.groups.shards, index) {
@@ -68,15 +68,15 @@ pub(crate) fn update_group_shard(
     };
     let coordinator = broker.groups.shards.by_partition.get_mut(&index);
     let coordinator = coordinator.ok_or(GroupError::NotCoordinator)?;
-    let turn = verb(&mut coordinator.shard, &caller);
-    apply_group_output(broker, context.now, index, turn, Some(context.connection))
+    let output = update(&mut coordinator.shard, &caller);
+    apply_group_output(broker, context.now, index, output, Some(context.connection))
 }
 
 fn apply_group_output(
     broker: &mut Broker,
     now: Time,
     index: i32,
-    turn: GroupOutput,
+    output: GroupOutput,
     asks: Option<ConnectionId>,
 ) -> Result<(Option<GroupReply>, CommitBarrier), GroupError> {
     let written = broker.groups.write_group_records(
@@ -84,11 +84,11 @@ fn apply_group_output(
         &mut broker.replicas,
         now,
         index,
-        &turn,
+        &output,
     );
     let GroupOutput {
         replies, events, ..
-    } = turn;
+    } = output;
     if let Err(why) = &written {
         on_group_write_failed(broker, now, index, why);
     }
@@ -187,9 +187,9 @@ pub(crate) fn tick_groups(broker: &mut Broker, now: Time) {
             continue;
         }
         if let Some(coordinator) = broker.groups.shards.by_partition.get_mut(&index) {
-            let turn = coordinator.shard.on_tick(now, &broker.node.image);
+            let output = coordinator.shard.on_tick(now, &broker.node.image);
             // Waiting requests have already received the error.
-            let _told = apply_group_output(broker, now, index, turn, None);
+            let _told = apply_group_output(broker, now, index, output, None);
         }
     }
 }
@@ -205,8 +205,8 @@ fn remove_offsets_of_deleted_topics(broker: &mut Broker, now: Time) {
             continue;
         }
         if let Some(coordinator) = broker.groups.shards.by_partition.get_mut(&index) {
-            let turn = coordinator.shard.on_topics_deleted(&gone);
-            let _told = apply_group_output(broker, now, index, turn, None);
+            let output = coordinator.shard.on_topics_deleted(&gone);
+            let _told = apply_group_output(broker, now, index, output, None);
         }
     }
 }

@@ -21,7 +21,7 @@ pub(crate) fn update_txn_shard<T>(
     broker: &mut Broker,
     context: &RequestContext,
     id: &str,
-    verb: impl Fn(&mut TxnShard, &mut TxnOutput, &TxnCaller) -> Result<T, TxnError>,
+    update: impl Fn(&mut TxnShard, &mut TxnOutput, &TxnCaller) -> Result<T, TxnError>,
 ) -> Option<TxnOutcome<T>> {
     if id.is_empty() {
         return Some((Err(ErrorCode::InvalidRequest), vec![]));
@@ -42,10 +42,10 @@ pub(crate) fn update_txn_shard<T>(
     if !can_write_shard(&broker.replicas, &broker.transactions.shards, index) {
         return Some((Err(ErrorCode::CoordinatorNotAvailable), vec![]));
     }
-    let (mut result, mut gate) = try_update_txn_shard(broker, context, index, &verb);
+    let (mut result, mut gate) = try_update_txn_shard(broker, context, index, &update);
     if matches!(result, Err(TxnError::NeedsProducerId)) && refill_producer_ids(broker, context.now)
     {
-        (result, gate) = try_update_txn_shard(broker, context, index, &verb);
+        (result, gate) = try_update_txn_shard(broker, context, index, &update);
     }
     let waits = match &result {
         Err(TxnError::ConcurrentTransactions) => may_wait_for_txn_completion(context),
@@ -66,7 +66,7 @@ fn try_update_txn_shard<T>(
     broker: &mut Broker,
     context: &RequestContext,
     index: i32,
-    verb: impl Fn(&mut TxnShard, &mut TxnOutput, &TxnCaller) -> Result<T, TxnError>,
+    update: impl Fn(&mut TxnShard, &mut TxnOutput, &TxnCaller) -> Result<T, TxnError>,
 ) -> (Result<T, TxnError>, Option<CommitBarrier>) {
     let connection = broker.connections.get(context.connection);
     let client_id = connection.map(|c| c.client_id().to_owned());
@@ -77,9 +77,9 @@ fn try_update_txn_shard<T>(
     };
     let coordinator = broker.transactions.shards.by_partition.get_mut(&index);
     let coordinator = coordinator.expect("the caller has just looked up this shard");
-    let mut turn = TxnOutput::default();
-    let result = verb(&mut coordinator.shard, &mut turn, &caller);
-    if turn.took_spare {
+    let mut output = TxnOutput::default();
+    let result = update(&mut coordinator.shard, &mut output, &caller);
+    if output.took_spare {
         broker.control.producer_ids.next();
     }
     (
@@ -89,7 +89,7 @@ fn try_update_txn_shard<T>(
             &mut broker.replicas,
             context.now,
             index,
-            turn,
+            output,
         ),
     )
 }
@@ -106,13 +106,13 @@ pub(crate) fn tick_transactions(broker: &mut Broker, now: Time) {
             broker.transactions.shards.retry_later(now);
             continue;
         };
-        let mut turn = TxnOutput::default();
-        coordinator.shard.on_tick(&mut turn, now, spare);
-        if turn.needs_producer_id {
+        let mut output = TxnOutput::default();
+        coordinator.shard.on_tick(&mut output, now, spare);
+        if output.needs_producer_id {
             broker.transactions.shards.retry_later(now);
             refill_producer_ids(broker, now);
         }
-        if turn.took_spare {
+        if output.took_spare {
             broker.control.producer_ids.next();
         }
 
@@ -121,7 +121,7 @@ pub(crate) fn tick_transactions(broker: &mut Broker, now: Time) {
             &mut broker.replicas,
             now,
             index,
-            turn,
+            output,
         );
     }
 }

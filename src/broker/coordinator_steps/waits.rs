@@ -53,8 +53,8 @@ pub(super) fn fail_rebalance_waiter(broker: &mut Broker, to: ConnectionId, refus
     }
     if let Some(ParkedRequest::Coordinator(wait)) = broker.parked.unpark(to) {
         let answer = rebalance_response(&wait.context, answer);
-        let answered = answer.to_reply(&wait.context);
-        finish_request(broker, &wait.context, answered);
+        let result = answer.to_reply(&wait.context);
+        finish_request(broker, &wait.context, result);
     }
 }
 
@@ -99,8 +99,8 @@ fn send_or_delay_coordinator_response(broker: &mut Broker, mut wait: DelayedCoor
     let connection = wait.context.connection;
     if wait.barriers.is_empty() {
         if let Some(answer) = wait.response {
-            let answered = answer.to_reply(&wait.context);
-            finish_request(broker, &wait.context, answered);
+            let result = answer.to_reply(&wait.context);
+            finish_request(broker, &wait.context, result);
         }
         return;
     }
@@ -170,8 +170,8 @@ pub(crate) fn expire_coordinator_response(
             answer.fail(gate.position, GroupError::NotAvailable);
         }
         wait.context.now = now;
-        let answered = answer.to_reply(&wait.context);
-        finish_request(broker, &wait.context, answered);
+        let result = answer.to_reply(&wait.context);
+        finish_request(broker, &wait.context, result);
     }
 }
 

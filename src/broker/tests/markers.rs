@@ -170,8 +170,8 @@ fn a_fetch_that_waits_for_committed_records_is_woken_by_the_marker() {
         });
     };
     wait(&mut rig, waiting, 1);
-    let patient = rig.connect();
-    wait(&mut rig, patient, 1_000);
+    let may_wait = rig.connect();
+    wait(&mut rig, may_wait, 1_000);
     assert_eq!(rig.produce("t", 0, &["behind"]), (0, 1));
     assert!(rig.outcome(waiting).is_none());
     assert_eq!(mark(&mut rig, marker(7, 0, true)), 0);
@@ -180,9 +180,9 @@ fn a_fetch_that_waits_for_committed_records_is_woken_by_the_marker() {
     assert_eq!(woken.last_stable_offset, 3);
     assert_eq!(texts(&woken)[..2], ["a", "behind"]);
     // That was too little for the other one.
-    assert!(rig.outcome(patient).is_none());
+    assert!(rig.outcome(may_wait).is_none());
     assert_eq!(rig.produce("t", 0, &["x".repeat(1_000).as_str()]), (0, 3));
-    assert!(rig.outcome(patient).is_some());
+    assert!(rig.outcome(may_wait).is_some());
 }
 
 #[test]

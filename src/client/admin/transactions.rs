@@ -440,7 +440,7 @@ impl PooledClient for TransactionAdmin {
     fn on_response(&mut self, now: Time, answer: ClientResponse) {
         if self
             .in_flight
-            .take_if(|asked| *asked == answer.request_id)
+            .take_if(|pending| *pending == answer.request_id)
             .is_none()
         {
             return;
@@ -455,7 +455,11 @@ impl PooledClient for TransactionAdmin {
     }
 
     fn on_lost(&mut self, now: Time, ticket: ClientRequestId, why: &str) {
-        if self.in_flight.take_if(|asked| *asked == ticket).is_some() {
+        if self
+            .in_flight
+            .take_if(|pending| *pending == ticket)
+            .is_some()
+        {
             self.retry(now, why);
         }
     }

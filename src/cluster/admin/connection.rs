@@ -33,7 +33,7 @@ pub struct CallTimeout {
 impl AdminConnection {
     pub fn new(access: &ClusterAccess, client_id: &str, timeout: CallTimeout) -> AdminConnection {
         let [calls, changes] = [(); 2].map(|()| ClientDriver::for_access(access.clone()));
-        let links = calls.links_config(client_id);
+        let links = calls.client_config(client_id);
         AdminConnection {
             caller: (calls, RawClient::new(links.clone())),
             admin: (changes, AdminClient::new(links)),

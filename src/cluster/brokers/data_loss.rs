@@ -178,14 +178,14 @@ mod tests {
             LostRecords::between(partition, from, below, committed.map(Offset))
         };
         assert_eq!(lost(5, 5, Some(5)), None);
-        let told = |lost: Option<LostRecords>| lost.map(|lost| (lost.records(), lost.committed));
-        assert_eq!(told(lost(5, 9, Some(7))), Some((4, 2)));
-        assert_eq!(told(lost(5, 9, Some(3))), Some((4, 0)));
+        let counts = |lost: Option<LostRecords>| lost.map(|lost| (lost.records(), lost.committed));
+        assert_eq!(counts(lost(5, 9, Some(7))), Some((4, 2)));
+        assert_eq!(counts(lost(5, 9, Some(3))), Some((4, 0)));
         assert_eq!(
-            told(lost(5, 9, Some(90))),
+            counts(lost(5, 9, Some(90))),
             Some((4, 4)),
             "a picture of another log"
         );
-        assert_eq!(told(lost(5, 9, None)), Some((4, 0)));
+        assert_eq!(counts(lost(5, 9, None)), Some((4, 0)));
     }
 }

@@ -206,8 +206,8 @@ impl BrokerSupervisor {
         Ok(())
     }
 
-    pub fn on_report(&mut self, told: BrokerReport) -> BrokerUpdate {
-        let BrokerReport { broker, run, event } = told;
+    pub fn on_report(&mut self, report: BrokerReport) -> BrokerUpdate {
+        let BrokerReport { broker, run, event } = report;
         let Some(member) = self.members.get_mut(&broker).filter(|m| m.run == run) else {
             return BrokerUpdate::Stale;
         };

@@ -202,7 +202,7 @@ impl RecordBrowser {
                     return true;
                 }
                 RangeEvent::Chunk(deleted) => {
-                    if let Some(scan) = self.scans.get_mut(&deleted.place.1) {
+                    if let Some(scan) = self.scans.get_mut(&deleted.topic_partition.1) {
                         scan.advance(deleted.offsets.end);
                     }
                     self.on_progress(now);
@@ -239,8 +239,7 @@ impl RecordBrowser {
     fn assign(&mut self, now: Time) {
         for (partition, scan) in &self.scans {
             let place = (self.query.topic.clone(), *partition);
-            self.reader
-                .handle_response(now, place, scan.next..scan.until);
+            self.reader.read(now, place, scan.next..scan.until);
         }
     }
 

@@ -18,10 +18,10 @@ use worker::ConsumerWorker;
 
 use super::command_result::CommandResult;
 use super::connections::OwnClientId;
-use super::connections::links_config;
+use super::connections::client_config;
 
 /// All of klar's own consumers.
-pub struct ConsumerManager {
+pub struct RunningConsumers {
     bootstrap: Vec<BrokerAddress>,
     running: BTreeMap<u64, ConsumerWorker>,
     finished: VecDeque<ConsumerSnapshot>,
@@ -30,9 +30,9 @@ pub struct ConsumerManager {
     closed_clients: Vec<OwnClientId>,
 }
 
-impl ConsumerManager {
-    pub fn new(bootstrap: Vec<BrokerAddress>) -> ConsumerManager {
-        ConsumerManager {
+impl RunningConsumers {
+    pub fn new(bootstrap: Vec<BrokerAddress>) -> RunningConsumers {
+        RunningConsumers {
             bootstrap,
             running: BTreeMap::new(),
             finished: VecDeque::new(),
@@ -117,7 +117,7 @@ impl ConsumerManager {
                 _ => with_instance_suffix(plan, n),
             };
             let number = self.last_id + u64::from(n);
-            let links = links_config(&self.bootstrap, &format!("klar-consumer-{number}"));
+            let links = client_config(&self.bootstrap, &format!("klar-consumer-{number}"));
             let worker = ConsumerWorker::new(now, number, plan, *isolation, links)?;
             workers.insert(number, worker);
         }
@@ -307,9 +307,9 @@ mod tests {
 
     use super::*;
 
-    fn consuming() -> ConsumerManager {
+    fn consuming() -> RunningConsumers {
         let address: std::net::SocketAddr = "127.0.0.1:9092".parse().unwrap();
-        ConsumerManager::new(vec![address.into()])
+        RunningConsumers::new(vec![address.into()])
     }
 
     fn plan(instance: Option<&str>) -> ConsumerPlan {
@@ -330,7 +330,7 @@ mod tests {
         }
     }
 
-    fn last(consuming: &ConsumerManager) -> &Result<CommandSuccess, Failure> {
+    fn last(consuming: &RunningConsumers) -> &Result<CommandSuccess, Failure> {
         &consuming.results.last().unwrap().result
     }
 

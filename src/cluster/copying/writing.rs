@@ -55,7 +55,7 @@ pub async fn write_topic(
         idempotence: true,
         ..ProducerSettings::default()
     };
-    let config = ProducerConfig::new(driver.links_config(CLIENT_ID), &settings);
+    let config = ProducerConfig::new(driver.client_config(CLIENT_ID), &settings);
     let config = config.expect("acks=all allows idempotence");
     let mut writer = TopicCopyWriter {
         job,

@@ -106,11 +106,11 @@ const REFUSED: &[(&[(&str, &str)], &str)] = &[
         &[(LISTENERS, "PLAINTEXT:9092")],
         "listeners=PLAINTEXT:9092: PLAINTEXT:9092 is not a valid listener; write it as NAME://HOST:PORT",
     ),
-    (&[(LISTENERS, "PLAINTEXT://:99999")], "no port"),
-    (&[(LISTENERS, "PLAINTEXT://:-1")], "no port"),
-    (&[(LISTENERS, "PLAINTEXT://:+1")], "no port"),
+    (&[(LISTENERS, "PLAINTEXT://:99999")], "not a valid port"),
+    (&[(LISTENERS, "PLAINTEXT://:-1")], "not a valid port"),
+    (&[(LISTENERS, "PLAINTEXT://:+1")], "not a valid port"),
     (&[(LISTENERS, "://:1")], "is not a valid listener"),
-    (&[(LISTENERS, "PLAINTEXT://a b:1")], "no host name"),
+    (&[(LISTENERS, "PLAINTEXT://a b:1")], "not a valid host name"),
     (&[(LISTENERS, "")], "names no listener"),
     (&[(LISTENERS, "PLAINTEXT://:1,,")], "remove the comma"),
     (
@@ -176,7 +176,7 @@ const REFUSED: &[(&[(&str, &str)], &str)] = &[
             (INTER_BROKER_LISTENER, "PLAINTEXT"),
             (INTER_BROKER_PROTOCOL, "PLAINTEXT"),
         ],
-        "leave one of them out",
+        "remove one of them",
     ),
 ];
 

@@ -22,7 +22,7 @@ use worker::ProducerWorker;
 
 use super::command_result::CommandResult;
 use super::connections::OwnClientId;
-use super::connections::links_config;
+use super::connections::client_config;
 
 /// How far a plan may fall behind its rate and still catch up.
 pub const MAX_BACKLOG_MS: i64 = 500;
@@ -33,7 +33,7 @@ const MAX_RUNNING_PRODUCERS: usize = 32;
 const MAX_FINISHED_SHOWN: usize = 16;
 
 /// All of klar's own producers.
-pub struct ProducerManager {
+pub struct RunningProducers {
     bootstrap: Vec<BrokerAddress>,
     singles: VecDeque<SingleRecordProducer>,
     workers: BTreeMap<u64, ProducerWorker>,
@@ -51,9 +51,9 @@ struct SingleRecordProducer {
     waiting: BTreeMap<SendId, CommandId>,
 }
 
-impl ProducerManager {
-    pub fn new(bootstrap: Vec<BrokerAddress>) -> ProducerManager {
-        ProducerManager {
+impl RunningProducers {
+    pub fn new(bootstrap: Vec<BrokerAddress>) -> RunningProducers {
+        RunningProducers {
             bootstrap,
             singles: VecDeque::new(),
             workers: BTreeMap::new(),
@@ -153,7 +153,7 @@ impl ProducerManager {
             return None;
         }
         let number = self.next_id();
-        let links = links_config(&self.bootstrap, &producer_client_id(number));
+        let links = client_config(&self.bootstrap, &producer_client_id(number));
         match create(number, links) {
             Ok(plan) => {
                 self.workers.insert(number, plan);
@@ -318,7 +318,7 @@ impl ProducerManager {
         // Like Kafka's console producer, this auto-creates a missing topic.
         let links = ClientConfig {
             create_topics: true,
-            ..links_config(&self.bootstrap, "klar-produce")
+            ..client_config(&self.bootstrap, "klar-produce")
         };
         let config = ProducerConfig::new(links, &settings).map_err(|error| error.to_failure())?;
         self.singles.push_back(SingleRecordProducer {

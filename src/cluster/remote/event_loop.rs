@@ -23,7 +23,7 @@ use crate::link::{ClusterRequest, ConnectInfo, stopping_failure};
 use crate::routing::{RoutedCommand, route};
 use crate::snapshot::merge::EventLog;
 use crate::snapshot::publisher::SnapshotPublisher;
-use crate::transfers::TransferManager;
+use crate::transfers::RunningTransfers;
 use crate::waiters::CommandWaiters;
 
 /// The survey is suspended once a snapshot has been unread for this long.
@@ -41,7 +41,7 @@ pub struct RemoteLoop {
     /// The survey's connections.
     connections: ClientConnections,
     commands: CommandRunner,
-    transfers: TransferManager,
+    transfers: RunningTransfers,
     waiters: CommandWaiters,
     event_log: EventLog,
     publisher: SnapshotPublisher,
@@ -62,7 +62,7 @@ impl RemoteLoop {
         survey: Survey,
         mut publisher: SnapshotPublisher,
         waiters: CommandWaiters,
-        transfers: TransferManager,
+        transfers: RunningTransfers,
     ) -> (RemoteLoop, mpsc::Receiver<ConnectionEvent>) {
         let (events, incoming) = mpsc::channel(EVENT_QUEUE_CAPACITY);
         let connections = ClientConnections::new(events, Some(remote.access.clone()));

@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use self::event_loop::RemoteLoop;
 use super::link::{ClusterLink, REQUEST_QUEUE_CAPACITY};
 use super::snapshot::publisher::SnapshotPublisher;
-use super::transfers::TransferManager;
+use super::transfers::RunningTransfers;
 use super::waiters::CommandWaiters;
 
 /// An open remote cluster. Dropping it stops klar's clients there and closes all connections, without waiting for that.
@@ -47,7 +47,7 @@ impl RemoteCluster {
         let publisher =
             SnapshotPublisher::new(snapshot_sender.clone(), Arc::clone(&snapshot_requested));
         let waiters = CommandWaiters::new(Arc::clone(&next_command));
-        let transfers = TransferManager::new(requests.clone());
+        let transfers = RunningTransfers::new(requests.clone());
         let (open, closed) = oneshot::channel();
         let serve = move || -> io::Result<()> {
             let runtime = Builder::new_current_thread()

@@ -69,10 +69,10 @@ pub async fn read_spans(
     spans: Vec<(NamedPartition, OffsetSpan)>,
 ) -> Result<RecordsByPartition, Failure> {
     let mut reader = RangeReader::new(Consumer::new(ConsumerConfig::new(
-        driver.links_config(CLIENT_ID),
+        driver.client_config(CLIENT_ID),
     )));
     for (topic_partition, (start, end)) in spans {
-        reader.handle_response(driver.now(), topic_partition, start..end);
+        reader.read(driver.now(), topic_partition, start..end);
     }
     let read_all = async {
         let (mut records_by_partition, mut bytes_left) =
@@ -84,7 +84,9 @@ pub async fn read_spans(
                         collect_records(
                             &fetched,
                             &mut bytes_left,
-                            records_by_partition.entry(chunk.place).or_default(),
+                            records_by_partition
+                                .entry(chunk.topic_partition)
+                                .or_default(),
                         )?;
                     }
                 }

@@ -39,7 +39,7 @@ pub async fn produce_records(
         compression,
         ..ProducerSettings::default()
     };
-    let config = ProducerConfig::new(driver.links_config(CLIENT_ID), &settings);
+    let config = ProducerConfig::new(driver.client_config(CLIENT_ID), &settings);
     let config = config.map_err(|error| error.to_failure())?;
     let mut producer = Producer::new(ProducerConfig {
         batch_bytes: topics

@@ -196,7 +196,7 @@ impl RunningImport {
             idempotence: plan.settings.acks == Acks::All,
             ..plan.settings.clone()
         };
-        let mut links = driver.links_config("klar-import");
+        let mut links = driver.client_config("klar-import");
         // As with any producer, a missing topic is auto-created.
         links.create_topics = true;
         let config = ProducerConfig::new(links, &settings).map_err(|error| error.to_failure())?;

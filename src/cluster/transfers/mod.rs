@@ -45,7 +45,7 @@ pub enum TransferCommand {
     Cancel(u64),
 }
 
-pub struct TransferManager {
+pub struct RunningTransfers {
     requests: mpsc::Sender<ClusterRequest>,
     last_id: u64,
     running: BTreeMap<u64, RunningTransfer>,
@@ -93,9 +93,9 @@ impl TransferRequest {
     }
 }
 
-impl TransferManager {
-    pub fn new(requests: mpsc::Sender<ClusterRequest>) -> TransferManager {
-        TransferManager {
+impl RunningTransfers {
+    pub fn new(requests: mpsc::Sender<ClusterRequest>) -> RunningTransfers {
+        RunningTransfers {
             requests,
             last_id: 0,
             running: BTreeMap::new(),
@@ -103,7 +103,7 @@ impl TransferManager {
         }
     }
 
-    /// Runs a command. Returns its result if that is known immediately; otherwise [`TransferManager::on_update`]
+    /// Runs a command. Returns its result if that is known immediately; otherwise [`RunningTransfers::on_update`]
     /// returns it later.
     pub fn run(
         &mut self,
@@ -266,7 +266,7 @@ impl TransferManager {
     }
 }
 
-impl Drop for TransferManager {
+impl Drop for RunningTransfers {
     /// Waits until unfinished files are removed.
     fn drop(&mut self) {
         self.cancel_all();

@@ -90,7 +90,7 @@ impl TopicRangeReader {
         let share = share.clamp(CHUNK_BYTES.0, CHUNK_BYTES.1);
         let consumer = Consumer::new(ConsumerConfig {
             partition_max_bytes: i32::try_from(share).unwrap_or(i32::MAX),
-            ..ConsumerConfig::new(driver.links_config(client_id))
+            ..ConsumerConfig::new(driver.client_config(client_id))
         });
         let mut source = TopicRangeReader {
             reader: RangeReader::new(consumer.with_isolation(isolation)),
@@ -127,8 +127,7 @@ impl TopicRangeReader {
 
     fn start_partition(&mut self, partition: PartitionIndex, next: Offset, end: Offset) {
         let place = (self.topic.clone(), partition);
-        self.reader
-            .handle_response(self.driver.now(), place, next..end);
+        self.reader.read(self.driver.now(), place, next..end);
         self.merge.register(partition);
         self.total_offsets += span_length(next, end);
         self.spans.insert(partition, PartitionRead::default());
@@ -198,7 +197,7 @@ impl TopicRangeReader {
         if let Some(fetched) = &mut chunk.records {
             self.drop_other_producers(fetched);
         }
-        if let Some(span) = self.spans.get_mut(&chunk.place.1) {
+        if let Some(span) = self.spans.get_mut(&chunk.topic_partition.1) {
             span.backlog.push_back(chunk);
         }
         Ok(())
@@ -224,7 +223,7 @@ impl TopicRangeReader {
 
     /// Handles the first batches of a chunk. The rest goes back to the backlog.
     fn handle(&mut self, mut chunk: RangeChunk) -> Result<(), Failure> {
-        let (partition, Range { start, end }) = (chunk.place.1, chunk.offsets.clone());
+        let (partition, Range { start, end }) = (chunk.topic_partition.1, chunk.offsets.clone());
         let reached = match &mut chunk.records {
             Some(fetched) => self.decode_step(fetched)?,
             None => {
@@ -325,7 +324,7 @@ pub async fn find_spans(
     plan: &ExportPlan,
     isolation: Isolation,
 ) -> Result<PartitionSpans, Failure> {
-    let consumer = Consumer::new(ConsumerConfig::new(driver.links_config(client_id)));
+    let consumer = Consumer::new(ConsumerConfig::new(driver.client_config(client_id)));
     let mut reader = RangeReader::new(consumer.with_isolation(isolation));
     let position = |end: ExportEnd, log: OffsetSpec| match end {
         ExportEnd::TimeMs(ms) => OffsetSpec::TimeMs(ms),

@@ -349,18 +349,14 @@ impl ReplicationModel {
                 broker_epoch,
                 to,
                 position,
-            } => {
-                self.serve_fetch(from, incarnation, broker_epoch, to, position);
-            }
+            } => self.serve_fetch(from, incarnation, broker_epoch, to, position),
             ModelEvent::FetchResponse {
                 to,
                 incarnation,
                 position,
                 reply,
                 records,
-            } => {
-                self.on_fetch_response(to, incarnation, position, reply, records)?;
-            }
+            } => self.on_fetch_response(to, incarnation, position, reply, records)?,
             ModelEvent::AlterPartition {
                 from,
                 incarnation,

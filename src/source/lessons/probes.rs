@@ -58,9 +58,7 @@ impl<'a> SnapshotPair<'a> {
                 let names: Vec<String> = grown.map(|(index, _)| index.to_string()).collect();
                 (!names.is_empty()).then(|| LessonFact::Text(list(&names)))
             }
-            LessonMetric::Written => Some(LessonFact::Number(
-                self.grown(subject).map(|(_, records)| records).sum(),
-            )),
+            LessonMetric::Written => number(self.grown(subject).map(|(_, n)| n).sum::<i64>()),
             LessonMetric::Records => {
                 let held =
                     partitions(self.now, subject).map(|(_, p)| p.high_watermark - p.log_start);

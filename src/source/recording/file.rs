@@ -34,7 +34,7 @@ const WINDOW_LOG: u32 = 23;
 /// The longest line: enough for a topic with thousands of partitions, or a record of some MiB.
 const MAX_LINE_BYTES: u64 = 64 * 1024 * 1024;
 /// The most memory that a loaded recording may use. One that klar wrote needs half of it.
-const READ_BYTES: usize = 2 * KEPT_BYTES;
+const MAX_LOADED_BYTES: usize = 2 * KEPT_BYTES;
 /// The last moment a recording may show: the end of the year 9999.
 const MAX_TIME: Time = Time(253_402_300_799_999_999);
 /// The largest absolute value of an offset or a time, so that sums and differences of a few cannot overflow.
@@ -45,7 +45,7 @@ const MAX_GROUPS: usize = 100_000;
 /// The most lanes in one snapshot. A window has room for a few dozen.
 const MAX_LANES: usize = 4_096;
 /// The most characters reported of a parse error, which may quote the whole line.
-const WHY_CHARS: usize = 200;
+const MAX_ERROR_CHARS: usize = 200;
 
 /// Why a file cannot be shown.
 #[derive(Debug, thiserror::Error)]
@@ -70,7 +70,7 @@ pub enum RecordingError {
     },
     #[error(
         "after {pictures} snapshots it takes more than the {} MiB of memory that a recording may take",
-        READ_BYTES / 1024 / 1024
+        MAX_LOADED_BYTES / 1024 / 1024
     )]
     TooLarge { pictures: usize },
     #[error("it contains no snapshot")]
@@ -310,7 +310,7 @@ impl RecordingLoader {
             let damaged = |why: String| RecordingError::Damaged {
                 line,
                 pictures: snapshots,
-                why: one_line(&why).chars().take(WHY_CHARS).collect(),
+                why: one_line(&why).chars().take(MAX_ERROR_CHARS).collect(),
             };
             match read {
                 Ok(0) => break,
@@ -337,7 +337,7 @@ impl RecordingLoader {
             self.add_line(parsed).map_err(damaged)?;
             // A part that snapshots have only alternately is measured each time, which is slow, so this limit also
             // bounds the time.
-            if self.bytes.max(self.recording.bytes()) > READ_BYTES {
+            if self.bytes.max(self.recording.bytes()) > MAX_LOADED_BYTES {
                 return Err(RecordingError::TooLarge {
                     pictures: snapshots,
                 });

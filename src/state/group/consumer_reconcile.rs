@@ -186,13 +186,13 @@ mod tests {
             epoch: 5,
             partitions: &set(&[1, 7]),
         };
-        let asked = reconcile(&has, &target, |_, _| true, None);
+        let revoking = reconcile(&has, &target, |_, _| true, None);
         assert_eq!(
-            asked.assignment_epochs,
+            revoking.assignment_epochs,
             AssignmentEpochs::from([((T, 1), 2), ((T, 2), 3)])
         );
         let owned = set(&[1]);
-        let next = reconcile(&asked, &target, |_, _| true, Some(&owned));
+        let next = reconcile(&revoking, &target, |_, _| true, Some(&owned));
         assert_eq!(
             next.assignment_epochs,
             AssignmentEpochs::from([((T, 1), 2), ((T, 7), 5)])
@@ -201,32 +201,44 @@ mod tests {
 
     #[test]
     fn a_member_that_unsubscribes_while_it_revokes_gives_up_the_rest_too() {
-        let asked = gives_up(3, &[1], &[2]);
-        assert_eq!(revoke_unsubscribed(asked.clone(), |_| true), asked);
-        let next = revoke_unsubscribed(asked, |_| false);
+        let revoking = gives_up(3, &[1], &[2]);
+        assert_eq!(revoke_unsubscribed(revoking.clone(), |_| true), revoking);
+        let next = revoke_unsubscribed(revoking, |_| false);
         assert_eq!((next.assigned, next.revoking), (set(&[]), set(&[1, 2])));
     }
 
     #[test]
     fn a_member_stays_in_its_epoch_and_gets_nothing_until_it_says_that_it_gave_up_the_rest() {
         let (has, target): (&[i32], &[i32]) = (&[1, 2], &[1, 3]);
-        let asked = gives_up(3, &[1], &[2]);
+        let revoking = gives_up(3, &[1], &[2]);
         check(
             4,
             &[
-                (stable(3, has), target, &[3], None, asked.clone()),
-                (stable(3, has), target, &[3], Some(has), asked.clone()),
-                (asked.clone(), target, &[3], None, asked.clone()),
-                (asked.clone(), target, &[3], Some(&[2]), asked.clone()),
-                (asked.clone(), target, &[3], Some(&[1]), stable(4, &[1, 3])),
+                (stable(3, has), target, &[3], None, revoking.clone()),
+                (stable(3, has), target, &[3], Some(has), revoking.clone()),
+                (revoking.clone(), target, &[3], None, revoking.clone()),
+                (revoking.clone(), target, &[3], Some(&[2]), revoking.clone()),
+                (
+                    revoking.clone(),
+                    target,
+                    &[3],
+                    Some(&[1]),
+                    stable(4, &[1, 3]),
+                ),
             ],
         );
         // The target has moved on meanwhile: there is more to give up, or the partition comes back.
         check(
             5,
             &[
-                (asked.clone(), &[], &[], Some(&[1]), gives_up(3, &[], &[1])),
-                (asked.clone(), has, &[], Some(&[1]), stable(5, has)),
+                (
+                    revoking.clone(),
+                    &[],
+                    &[],
+                    Some(&[1]),
+                    gives_up(3, &[], &[1]),
+                ),
+                (revoking.clone(), has, &[], Some(&[1]), stable(5, has)),
                 (waits(4, &[1]), &[], &[], None, gives_up(4, &[], &[1])),
             ],
         );

@@ -127,7 +127,7 @@ impl QuorumFetchRequest {
     }
 
     /// Builds the request. The leader delays it for at most `max_wait_ms` while there is nothing new.
-    pub(super) fn to_request(&self, cluster_id: &str, max_wait_ms: i64) -> FetchRequest {
+    pub(super) fn to_request(self, cluster_id: &str, max_wait_ms: i64) -> FetchRequest {
         FetchRequest {
             cluster_id: Some(cluster_id.to_owned()),
             replica_state: ReplicaState {

@@ -134,17 +134,17 @@ fn is_metadata(topic: &str, partition: i32) -> bool {
     topic == METADATA_TOPIC && partition == 0
 }
 
-pub(super) fn vote_response(told: &ElectionResponse) -> VoteResponse {
+pub(super) fn vote_response(response: &ElectionResponse) -> VoteResponse {
     VoteResponse {
         error_code: 0,
         topics: vec![vote::TopicResult {
             topic_name: METADATA_TOPIC.to_owned(),
             partitions: vec![vote::PartitionResult {
                 partition_index: 0,
-                error_code: told.error.code(),
-                leader_id: broker_field(told.leader),
-                leader_epoch: told.epoch.0,
-                vote_granted: told.granted,
+                error_code: response.error.code(),
+                leader_id: broker_field(response.leader),
+                leader_epoch: response.epoch.0,
+                vote_granted: response.granted,
             }],
         }],
         node_endpoints: Vec::new(),
@@ -266,7 +266,7 @@ pub(super) fn parse_end_epoch_request(
 macro_rules! epoch_response {
     ($module:ident, $response:ident, $build:ident, $read:ident) => {
         /// Builds the response.
-        pub(super) fn $build(told: &ElectionResponse) -> messages::$module::$response {
+        pub(super) fn $build(response: &ElectionResponse) -> messages::$module::$response {
             use messages::$module::{PartitionResult, TopicResult, $response};
             $response {
                 error_code: 0,
@@ -274,9 +274,9 @@ macro_rules! epoch_response {
                     topic_name: METADATA_TOPIC.to_owned(),
                     partitions: vec![PartitionResult {
                         partition_index: 0,
-                        error_code: told.error.code(),
-                        leader_id: broker_field(told.leader),
-                        leader_epoch: told.epoch.0,
+                        error_code: response.error.code(),
+                        leader_id: broker_field(response.leader),
+                        leader_epoch: response.epoch.0,
                     }],
                 }],
                 node_endpoints: Vec::new(),

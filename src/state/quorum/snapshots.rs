@@ -118,7 +118,7 @@ impl SnapshotChunkRequest {
         })
     }
 
-    pub(super) fn to_request(&self, cluster_id: &str) -> FetchSnapshotRequest {
+    pub(super) fn to_request(self, cluster_id: &str) -> FetchSnapshotRequest {
         FetchSnapshotRequest {
             cluster_id: Some(cluster_id.to_owned()),
             replica_id: self.replica.0,

@@ -18,7 +18,7 @@ const MAX_PARTITIONS: usize = 10_000;
 /// Bytes a transactional id may have: its length is an int16.
 const MAX_ID_BYTES: usize = i16::MAX as usize;
 
-/// The settings a coordinator works by.
+/// The transaction coordinator's configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TransactionConfig {
     /// The longest timeout a producer may choose.
@@ -51,7 +51,7 @@ pub struct TxnEntry {
     pub client_id: String,
     /// A number that changes with every change of the entry.
     pub revision: u64,
-    /// Its transaction was aborted because another producer began, which was reported then.
+    /// A new producer fenced this transaction, and the event for that was already emitted.
     taken_over: bool,
 }
 

@@ -31,10 +31,10 @@ impl ScreenPointer {
 
 #[cfg(target_os = "macos")]
 #[derive(Default)]
-pub struct ScreenScreenPointer;
+pub struct ScreenPointer;
 
 #[cfg(target_os = "macos")]
-impl ScreenScreenPointer {
+impl ScreenPointer {
     /// The position is not queried on macOS.
     pub fn position(&mut self) -> Option<[i32; 2]> {
         None

@@ -75,9 +75,9 @@ pub fn verbatim_path(path: &Path) -> Cow<'_, Path> {
         _ => return Cow::Borrowed(path),
     }
     begin.push("\\");
-    let mut verbatim_path = PathBuf::from(begin);
-    verbatim_path.extend(path.components().skip(2));
-    Cow::Owned(verbatim_path)
+    let mut verbatim = PathBuf::from(begin);
+    verbatim.extend(path.components().skip(2));
+    Cow::Owned(verbatim)
 }
 
 /// Omits the prefix of [`verbatim_path`], which other programs do not understand.

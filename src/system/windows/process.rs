@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal as _};
 use std::os::windows::io::{AsRawHandle as _, AsRawSocket as _};
 use std::os::windows::process::CommandExt as _;
 use std::process::Command;
-use std::task::{ConsumerPoll, FetchContext};
+use std::task::{Context, Poll};
 
 use socket2::{SockAddr, Socket};
 use tokio::signal::windows::{ctrl_break, ctrl_c, ctrl_close, ctrl_shutdown};
@@ -23,7 +23,7 @@ use crate::PortReservation;
 pub const PORT_RESERVATION: PortReservation = PortReservation::WhileClosed;
 
 /// Polls for one kind of console event.
-type Heard = Box<dyn FnMut(&mut FetchContext<'_>) -> ConsumerPoll<Option<()>> + Send>;
+type ConsoleEventPoll = Box<dyn FnMut(&mut Context<'_>) -> Poll<Option<()>> + Send>;
 
 /// After a close or shutdown event, Windows ends the program within seconds.
 pub struct StopSignals(Vec<(ConsoleEventPoll, &'static str)>);
@@ -52,7 +52,7 @@ impl StopSignals {
                 .0
                 .iter_mut()
                 .find_map(|(heard, name)| heard(cx).is_ready().then_some(*name));
-            heard.map_or(ConsumerPoll::Pending, ConsumerPoll::Ready)
+            heard.map_or(Poll::Pending, Poll::Ready)
         })
         .await
     }

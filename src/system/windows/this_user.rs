@@ -53,7 +53,7 @@ impl OnlyThisUser {
     /// The attributes for a call that creates an object. They are valid as long as `self` lives.
     pub fn attributes(&self) -> SECURITY_ATTRIBUTES {
         SECURITY_ATTRIBUTES {
-            nLength: log_size::<SECURITY_ATTRIBUTES>() as u32,
+            nLength: size_of::<SECURITY_ATTRIBUTES>() as u32,
             lpSecurityDescriptor: self.descriptor,
             bInheritHandle: 0,
         }

@@ -124,6 +124,7 @@ impl<'a> RecordView<'a> {
     }
 
     #[inline(always)]
+    #[doc(hidden)]
     pub fn summary(&self) -> RecordSummary<'a> {
         RecordSummary {
             offset: self.offset,

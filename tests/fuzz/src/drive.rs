@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
-use klar_broker::effect::Effect;
-use klar_broker::{Broker, BrokerConfig, BrokerOpenError, ConnectionInfo, Listener};
+use klar_broker::effect::BrokerEffect;
+use klar_broker::{Broker, BrokerConfig, BrokerListener, BrokerOpenError, ConnectionInfo};
 use klar_inspect::Durability;
 use klar_storage::MemoryDisk;
 use klar_wire::fields::FrameDirection;
@@ -14,7 +14,7 @@ use klar_wire::messages::create_topics::{
 };
 use klar_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, Writer};
+use klar_wire::{ApiKey, WireWriter};
 
 /// When the broker starts.
 pub const START: Time = Time(1_770_000_000_000_000);
@@ -37,7 +37,7 @@ impl Drive {
             id: BrokerId(1),
             voters: vec![BrokerId(1)],
             cluster_id: "fuzz".to_owned(),
-            listeners: vec![Listener::plaintext(([127, 0, 0, 1], 9092).into())],
+            listeners: vec![BrokerListener::plaintext(([127, 0, 0, 1], 9092).into())],
             data_dir: PathBuf::from("/d"),
             durability: Durability::Os,
             settings: Vec::new(),
@@ -77,23 +77,25 @@ impl Drive {
             }
             for effect in effects {
                 match effect {
-                    Effect::Flush { token, .. } => self.broker.on_flushed(self.now, token, Ok(())),
-                    Effect::Close { to, .. } => {
+                    BrokerEffect::Flush { token, .. } => {
+                        self.broker.on_flushed(self.now, token, Ok(()))
+                    }
+                    BrokerEffect::Close { to, .. } => {
                         self.broker.on_disconnected(self.now, to);
                         if let Some(slot) = self.connections.iter().position(|id| *id == to) {
                             self.connect(slot);
                         }
                     }
-                    Effect::Clean { mut cleaning, .. } => {
+                    BrokerEffect::Clean { mut cleaning, .. } => {
                         cleaning.step(&mut self.disk, u64::MAX, || true);
                         self.broker.on_cleaned(self.now, cleaning);
                     }
                     // There is no other broker, so what is sent to one is lost.
-                    Effect::Send { .. } | Effect::Disconnect { .. } => {}
-                    Effect::Reply { .. }
-                    | Effect::NoReply { .. }
-                    | Effect::Compacted { .. }
-                    | Effect::Note(_) => {}
+                    BrokerEffect::Send { .. } | BrokerEffect::Disconnect { .. } => {}
+                    BrokerEffect::Reply { .. }
+                    | BrokerEffect::NoReply { .. }
+                    | BrokerEffect::Compacted { .. }
+                    | BrokerEffect::Event(_) => {}
                 }
             }
         }
@@ -139,7 +141,7 @@ impl Drive {
         slot: usize,
         api_key: ApiKey,
         api_version: i16,
-        body: impl FnOnce(&mut Writer),
+        body: impl FnOnce(&mut WireWriter),
     ) {
         let header = RequestHeader {
             api_key,
@@ -147,7 +149,7 @@ impl Drive {
             correlation_id: 1,
             client_id: Some("fuzz".to_owned()),
         };
-        let mut writer = Writer::new();
+        let mut writer = WireWriter::new();
         header.encode(&mut writer).expect("a short client id fits");
         body(&mut writer);
         let frame = Bytes::from(writer.finish_frame().concat()).slice(4..);
@@ -157,7 +159,7 @@ impl Drive {
     }
 
     /// Lets time pass.
-    pub fn backoff_ms(&mut self, ms: i64) {
+    pub fn wait_ms(&mut self, ms: i64) {
         self.now = self.now.plus_ms(ms);
         self.broker.on_tick(self.now);
         self.settle();

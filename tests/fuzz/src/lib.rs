@@ -11,7 +11,7 @@ use bytes::Bytes;
 use klar_wire::apis;
 use klar_wire::fields::FrameDirection;
 use klar_wire::records::BatchHeader;
-use klar_wire::{DecodeError, Reader, Writer};
+use klar_wire::{DecodeError, WireReader, WireWriter};
 
 /// What the harness itself may hold beyond the budget: the input's copy and its reference count.
 const SLACK_BYTES: usize = 512;
@@ -44,16 +44,16 @@ macro_rules! rows {
             key: $key,
             side: side!($side),
             decode: |bytes, version| {
-                klar_wire::messages::$module::$name::decode(&mut Reader::new(bytes), version)?;
+                klar_wire::messages::$module::$name::decode(&mut WireReader::new(bytes), version)?;
                 Ok(())
             },
             settle: |bytes, version| {
                 let again = |bytes| {
                     let read = klar_wire::messages::$module::$name::decode(
-                        &mut Reader::new(bytes),
+                        &mut WireReader::new(bytes),
                         version,
                     );
-                    let mut writer = Writer::new();
+                    let mut writer = WireWriter::new();
                     read.expect("what was decoded or written can be read")
                         .encode(&mut writer, version)
                         .expect("what was read can be written");
@@ -94,7 +94,8 @@ pub fn message(side: FrameDirection, input: &[u8]) {
 /// Runs a decoder over a frame of so many bytes and holds it to its budget.
 pub fn within_budget<T>(frame_bytes: usize, decode: impl FnOnce() -> T) -> T {
     let (result, peak) = heap::peak(decode);
-    let most = frame_bytes * Reader::BUDGET_PER_BYTE + Reader::BUDGET_BASE_BYTES + SLACK_BYTES;
+    let most =
+        frame_bytes * WireReader::BUDGET_PER_BYTE + WireReader::BUDGET_BASE_BYTES + SLACK_BYTES;
     assert!(peak <= most, "{peak} bytes for a frame of {frame_bytes}");
     result
 }

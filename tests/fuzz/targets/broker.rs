@@ -28,7 +28,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         match kind % 4 {
             0 | 1 => drive.request(usize::from(kind % 2), &[&[*api, *version], body].concat()),
             2 => drive.produce(body, i16::from(*version % 3) - 1),
-            _ => drive.backoff_ms(i64::from(*api) * 100),
+            _ => drive.wait_ms(i64::from(*api) * 100),
         }
     }
     drive.broker.check();

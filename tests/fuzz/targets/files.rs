@@ -30,7 +30,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let at = usize::from(u16::from_be_bytes([*at_high, *at_low]));
     damage(&mut disk, path, *how, at, bytes);
     if let Ok(mut drive) = Drive::open(disk, START.plus_ms(1000)) {
-        drive.backoff_ms(1000);
+        drive.wait_ms(1000);
         life(&mut drive);
         drive.broker.check();
         drive.broker.picture(drive.now, &Focus::default());
@@ -48,7 +48,7 @@ fn life(drive: &mut Drive) {
         let mut idempotent = BatchBuilder::new().producer(id, ProducerEpoch(0), step);
         idempotent.push(timestamp_ms, None, Some(b"v"), &[]);
         drive.produce(&idempotent.build().expect("a small batch"), 1);
-        drive.backoff_ms(2000);
+        drive.wait_ms(2000);
     }
 }
 

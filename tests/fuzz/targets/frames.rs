@@ -4,12 +4,12 @@
 use bytes::Bytes;
 use klar_fuzz::{EVERY, within_budget};
 use klar_wire::request::decode_header;
-use klar_wire::{ApiKey, Reader, apis, response};
+use klar_wire::{ApiKey, WireReader, apis, response};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let whole = Bytes::copy_from_slice(input);
     within_budget(input.len(), || {
-        let mut reader = Reader::new(whole.clone());
+        let mut reader = WireReader::new(whole.clone());
         let Ok(header) = decode_header(&mut reader) else {
             return;
         };
@@ -23,7 +23,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         let request = request.expect("every key has a request");
         let _ = (request.decode)(body, header.api_version);
         let _ = response::decode_header(
-            &mut Reader::new(whole.clone()),
+            &mut WireReader::new(whole.clone()),
             header.api_key,
             header.api_version,
         );

@@ -3,9 +3,11 @@
 //! Reading may fail, but it may not panic. The passwords are those of the seeds in `tests/access/keys`.
 #![no_main]
 
-use base64::ContainerEngine as _;
+use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use klar_access::parsers::{ClientIdentities, ParsedX509, Store, Unlock, common_name};
+use klar_access::parsers::{
+    ClientIdentities, KeyStoreContents, ParsedX509, StorePasswords, common_name,
+};
 
 const STORE_PASSWORD: Option<&str> = Some("store-secret");
 const KEY_PASSWORD: Option<&str> = Some("key-secret");
@@ -26,11 +28,11 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
 
 /// Reads a store, and then its certificates and keys as a TLS configuration does.
 fn read_store(bytes: &[u8], store_password: Option<&str>) {
-    let unlock = Unlock {
+    let unlock = StorePasswords {
         store: store_password,
         keys: KEY_PASSWORD,
     };
-    let Ok(store) = Store::read(bytes, unlock) else {
+    let Ok(store) = KeyStoreContents::read(bytes, unlock) else {
         return;
     };
     for der in &store.certificates {
@@ -40,5 +42,5 @@ fn read_store(bytes: &[u8], store_password: Option<&str>) {
             common_name(certificate.issuer);
         }
     }
-    let _ = ClientIdentities::of(&store);
+    let _ = ClientIdentities::from_store(&store);
 }

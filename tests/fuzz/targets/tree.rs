@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use klar_wire::ApiKey;
-use klar_wire::fields::{FrameDirection, MAX_NODES, Node, describe};
+use klar_wire::fields::{DecodedField, FrameDirection, MAX_NODES, describe};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     for side in [FrameDirection::Request, FrameDirection::Response] {
@@ -18,7 +18,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
 });
 
 /// How many nodes there are below and with this one; each lies inside the frame.
-fn count(node: &Node, frame_bytes: usize) -> usize {
+fn count(node: &DecodedField, frame_bytes: usize) -> usize {
     assert!(node.range.start <= node.range.end && node.range.end <= frame_bytes);
     1 + node
         .children

@@ -308,19 +308,7 @@ impl AssignmentMatrix<'_> {
             );
             WidgetInfo::selected(Role::ListBoxOption, true, selected, text)
         });
-        let stroke = match (member, selected || response.has_focus()) {
-            (_, true) => Stroke::new(size::LINE, theme.accent),
-            (None, _) => Stroke::new(size::LINE, theme.warning),
-            _ => theme.hairline(),
-        };
-        let fill = if response.hovered() {
-            theme.hover
-        } else {
-            theme.card
-        };
-        let corner = CornerRadius::same(radius::CONTROL);
-        let painter = ui.painter();
-        painter.rect(rect, corner, fill, stroke, StrokeKind::Inside);
+        paint_member_frame(ui, &response, member.is_some(), selected);
         let inner = rect.shrink2(vec2(space::M, 0.0));
         let color = match member {
             Some(_) => theme.text,
@@ -539,6 +527,23 @@ impl AssignmentMatrix<'_> {
             rate => format!("{name} {who}: {how_far}, {rate}"),
         }
     }
+}
+
+fn paint_member_frame(ui: &Ui, response: &egui::Response, is_member: bool, selected: bool) {
+    let theme = ColorTheme::of(ui);
+    let stroke = match (is_member, selected || response.has_focus()) {
+        (_, true) => Stroke::new(size::LINE, theme.accent),
+        (false, _) => Stroke::new(size::LINE, theme.warning),
+        _ => theme.hairline(),
+    };
+    let fill = if response.hovered() {
+        theme.hover
+    } else {
+        theme.card
+    };
+    let corner = CornerRadius::same(radius::CONTROL);
+    ui.painter()
+        .rect(response.rect, corner, fill, stroke, StrokeKind::Inside);
 }
 
 /// Lists the partitions of a row, only the first few if there are many, with their total lag.

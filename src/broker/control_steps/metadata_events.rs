@@ -22,7 +22,7 @@ pub(super) fn report_metadata_record(
     offset: Offset,
     record: &MetadataRecord,
     cause: Option<&str>,
-    telling: &mut MetadataEvents,
+    metadata_events: &mut MetadataEvents,
 ) {
     if let MetadataRecord::PartitionChange {
         topic,
@@ -37,7 +37,7 @@ pub(super) fn report_metadata_record(
             (*topic, index.0),
             change,
             cause,
-            telling,
+            metadata_events,
         );
     } else if let Some(cause) = cause {
         broker
@@ -53,7 +53,7 @@ fn report_partition_change(
     key: PartitionKey,
     change: &PartitionChange,
     cause: Option<&str>,
-    telling: &mut MetadataEvents,
+    metadata_events: &mut MetadataEvents,
 ) {
     let index = klar_base::ids::PartitionIndex(key.1);
     let Some(topic) = broker.node.image.topic(key.0) else {
@@ -66,7 +66,7 @@ fn report_partition_change(
     if let Some(cause) = cause {
         let place = (topic.name.clone(), index);
         for kind in partition_change_events(place, &before, &after, change, cause) {
-            if telling.admit(cause) {
+            if metadata_events.admit(cause) {
                 broker.node.emit_event(kind);
             }
         }
@@ -79,7 +79,7 @@ fn report_partition_change(
             key,
             &before,
             &after,
-            telling,
+            metadata_events,
         );
     }
 }
@@ -91,7 +91,7 @@ fn report_isr_change(
     key: PartitionKey,
     before: &PartitionImage,
     after: &PartitionImage,
-    telling: &mut MetadataEvents,
+    metadata_events: &mut MetadataEvents,
 ) {
     let was: BTreeSet<BrokerId> = before.isr.iter().copied().collect();
     let is: BTreeSet<BrokerId> = after.isr.iter().copied().collect();
@@ -112,7 +112,7 @@ fn report_isr_change(
     replicas.clear_removal_reasons(key);
     let topic = node.image.topic(key.0).map(|topic| topic.name.clone());
     if let Some(topic) = topic
-        && telling.admit(&cause)
+        && metadata_events.admit(&cause)
     {
         node.emit_event(EventKind::IsrChanged {
             topic,
@@ -166,10 +166,10 @@ fn partition_change_events(
     change: &PartitionChange,
     cause: &str,
 ) -> Vec<EventKind> {
-    let mut told = Vec::new();
+    let mut emitted = Vec::new();
     let unclean = change.recovery == Some(LeaderRecovery::Recovering);
     if after.leader != before.leader || unclean {
-        told.push(EventKind::LeaderElected {
+        emitted.push(EventKind::LeaderElected {
             topic: topic.clone(),
             partition,
             from: before.leader,
@@ -180,14 +180,14 @@ fn partition_change_events(
         });
     }
     match (before.is_reassigning(), after.is_reassigning()) {
-        (false, true) => told.push(EventKind::ReassignmentBegan {
+        (false, true) => emitted.push(EventKind::ReassignmentBegan {
             topic,
             partition,
             adding: after.adding.clone(),
             removing: after.removing.clone(),
             cause: cause.to_owned(),
         }),
-        (true, false) => told.push(EventKind::ReassignmentEnded {
+        (true, false) => emitted.push(EventKind::ReassignmentEnded {
             topic,
             partition,
             replicas: after.replicas.clone(),
@@ -195,5 +195,5 @@ fn partition_change_events(
         }),
         _ => {}
     }
-    told
+    emitted
 }
