@@ -9,6 +9,7 @@ mod fixture;
 use std::time::Duration;
 
 use klar_app::desktop::run::{WindowOpenError, WindowOptions, has_display, run};
+use klar_cluster::sources::REMOTE_BACKEND;
 
 /// How long the window stays open, milliseconds.
 const OPEN_MS: u64 = 6_000;
@@ -18,7 +19,7 @@ const CPU_LIMIT_S: f64 = 3.0;
 fn main() {
     let fixture = Box::new(fixture::Fixture::shop());
     if !has_display() {
-        let outcome = run(fixture, WindowOptions::default());
+        let outcome = run(fixture, REMOTE_BACKEND, WindowOptions::default());
         assert!(
             matches!(outcome, Err(WindowOpenError::NoDisplay)),
             "{outcome:?}"
@@ -32,7 +33,7 @@ fn main() {
         println!("the window was open for {OPEN_MS} ms and used {used:.2} s of CPU");
         std::process::exit(if used <= CPU_LIMIT_S { 0 } else { 1 });
     });
-    run(fixture, WindowOptions::default()).expect("the window opens");
+    run(fixture, REMOTE_BACKEND, WindowOptions::default()).expect("the window opens");
     panic!("the window closed by itself");
 }
 
