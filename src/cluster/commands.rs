@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 
 use klar_base::ids::Time;
-use klar_client::{AbortRequest, BrokerAddress, ClientMachine, LinkId};
+use klar_client::{AbortRequest, BrokerAddress, ClientMachine};
 use klar_inspect::{
     BrowseQuery, CommandId, ConsumerPlan, EndTransaction, Failure, IsolatedPlan, OneTransaction,
     ProduceOne, ProducerPlan, TransactionalPlan,
@@ -19,7 +19,7 @@ use super::admin::transactions::TransactionCommands;
 use super::browse::RecordBrowser;
 use super::command_result::CommandResult;
 use super::connections::{
-    ClientConnections, ConnectionEvent, LinkEvent, OwnClientId, client_config,
+    ClientConnections, ConnectionEvent, OwnClientId, client_config, deliver_event,
 };
 use super::consumers::RunningConsumers;
 use super::producers::RunningProducers;
@@ -464,14 +464,5 @@ impl CommandRunner {
     fn drop_browser(&mut self) {
         self.connections
             .close_client(OwnClientId::Browse(self.browse_id));
-    }
-}
-
-/// Delivers a connection event to a client's state machine.
-pub fn deliver_event(machine: &mut dyn ClientMachine, now: Time, link: LinkId, event: LinkEvent) {
-    match event {
-        LinkEvent::Connected => machine.on_connected(now, link),
-        LinkEvent::Frame(frame) => machine.on_frame(now, link, frame),
-        LinkEvent::Disconnected { reason, .. } => machine.on_disconnected(now, link, &reason),
     }
 }

@@ -10,7 +10,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use bytes::{Bytes, BytesMut};
 use klar_access::{ClusterAccess, DialError, dial_error};
-use klar_client::{BrokerAddress, ClientAction, ClientConfig, LinkId};
+use klar_base::ids::Time;
+use klar_client::{BrokerAddress, ClientAction, ClientConfig, ClientMachine, LinkId};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufWriter};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc;
@@ -278,6 +279,15 @@ pub fn client_config(bootstrap: &[BrokerAddress], client_id: &str) -> ClientConf
     ClientConfig {
         bootstrap: bootstrap.to_vec(),
         ..ClientConfig::new("", 0, client_id)
+    }
+}
+
+/// Delivers a connection event to a client's state machine.
+pub fn deliver_event(machine: &mut dyn ClientMachine, now: Time, link: LinkId, event: LinkEvent) {
+    match event {
+        LinkEvent::Connected => machine.on_connected(now, link),
+        LinkEvent::Frame(frame) => machine.on_frame(now, link, frame),
+        LinkEvent::Disconnected { reason, .. } => machine.on_disconnected(now, link, &reason),
     }
 }
 

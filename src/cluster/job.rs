@@ -16,9 +16,9 @@ use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use super::commands::deliver_event;
 use super::connections::{
     ClientConnections, ConnectionEvent, EVENT_QUEUE_CAPACITY, OwnClientId, client_config,
+    deliver_event,
 };
 use super::link::{ClusterRequest, ConnectInfo, stopping_failure};
 

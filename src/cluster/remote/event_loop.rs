@@ -15,9 +15,9 @@ use tokio::time::Instant;
 use super::RemoteClusterConfig;
 use super::lock::{CommandEffect, WriteLock, command_effect, local_only_failure};
 use crate::command_result::CommandResult;
-use crate::commands::{CommandRunner, deliver_event};
+use crate::commands::CommandRunner;
 use crate::connections::{
-    ClientConnections, ConnectionEvent, EVENT_QUEUE_CAPACITY, LinkEvent, OwnClientId,
+    ClientConnections, ConnectionEvent, EVENT_QUEUE_CAPACITY, LinkEvent, OwnClientId, deliver_event,
 };
 use crate::link::{ClusterRequest, ConnectInfo, stopping_failure};
 use crate::routing::{RoutedCommand, route};
