@@ -5,16 +5,17 @@
 //! because later responses may never come. This module knows nothing about producing or fetching: each request carries
 //! an id that comes back with its response, or in the list of lost requests.
 
+mod metadata_refresh;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, Time, TopicId};
 use klar_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use klar_wire::request::RequestHeader;
 use klar_wire::{ApiKey, EncodeError, ErrorCode, WireReader, WireWriter, apis, response};
 
-use super::{BrokerAddress, ClientConfig, ClusterView, TopicView};
+use super::{BrokerAddress, ClientConfig, ClusterView};
 
 /// Identifies one connection of one client. It is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,10 +38,6 @@ pub(super) const INITIAL_BACKOFF_MS: i64 = 50;
 const MAX_BACKOFF_MS: i64 = 1_000;
 /// The default age at which metadata is refreshed, in milliseconds.
 const METADATA_MAX_AGE_MS: i64 = 300_000;
-/// First version of Metadata in which topics can be asked for by their ids (KIP-516).
-const FIRST_METADATA_BY_ID: i16 = 12;
-/// The most topics that are requested by id at once.
-const MAX_WANTED_IDS: usize = 1_000;
 /// The most in-flight requests per link.
 const MAX_IN_FLIGHT: usize = 5;
 /// The version of the first ApiVersions request on a connection (KIP-511).
@@ -295,55 +292,6 @@ impl ConnectionPool {
         self.config.request_timeout_ms
     }
 
-    /// Keeps metadata of this topic fresh from now on.
-    pub fn want_topic(&mut self, now: Time, topic: &str) {
-        if !self.wanted.contains(topic) {
-            self.wanted.insert(topic.to_owned());
-            self.refresh.due = Some(now);
-            self.refresh.failures = 0;
-        }
-    }
-
-    /// Asks for the topic with this id until it is known; there is room for [`MAX_WANTED_IDS`].
-    pub fn want_topic_id(&mut self, now: Time, id: TopicId) {
-        if self.wanted_ids.len() < MAX_WANTED_IDS && self.wanted_ids.insert(id) {
-            self.refresh.due = Some(now);
-            self.refresh.failures = 0;
-        }
-    }
-
-    /// Stops asking for topics by id. One that was deleted would never become known.
-    pub fn forget_topic_ids(&mut self) {
-        self.wanted_ids.clear();
-    }
-
-    /// Asks for all topics from now on.
-    pub fn want_all_topics(&mut self) {
-        self.wants_all = true;
-    }
-
-    /// The number of Metadata responses received.
-    pub fn metadata_response_count(&self) -> u64 {
-        self.metadata_responses
-    }
-
-    /// Stops asking for this topic.
-    pub fn forget_topic(&mut self, topic: &str) {
-        self.wanted.remove(topic);
-        self.cluster.topics.remove(topic);
-    }
-
-    /// Sets the age at which metadata is refreshed.
-    pub fn refresh_every(&mut self, max_age_ms: i64) {
-        self.metadata_max_age_ms = max_age_ms.max(INITIAL_BACKOFF_MS);
-    }
-
-    /// Schedules a metadata refresh after a short backoff.
-    pub fn refresh_soon(&mut self, now: Time) {
-        let at = now.plus_ms(INITIAL_BACKOFF_MS);
-        self.refresh.due = Some(self.refresh.due.map_or(at, |due| due.min(at)));
-    }
-
     /// A link to this broker that takes a request now; opens one if there is none.
     pub fn link_to(&mut self, now: Time, broker: BrokerId) -> Option<LinkId> {
         let Some(address) = self.cluster.brokers.get(&broker).cloned() else {
@@ -546,84 +494,6 @@ impl ConnectionPool {
         };
         link.versions = decoded.api_keys.iter().map(range).collect();
         self.backoffs.remove(&link.to);
-    }
-
-    fn request_metadata(&mut self, now: Time) {
-        let Some(id) = self.bootstrap_link(now) else {
-            return;
-        };
-        let Some(version) = self.version(id, ApiKey::Metadata, i16::MAX) else {
-            self.close(now, id, "the broker does not answer Metadata");
-            return;
-        };
-        let topic = |name: &String| MetadataRequestTopic {
-            name: Some(name.clone()),
-            ..MetadataRequestTopic::default()
-        };
-        let by_id = |id: &TopicId| MetadataRequestTopic {
-            topic_id: *id,
-            name: None,
-        };
-        // Brokers ignore the names in a request that has ids, so the two take turns.
-        let has_ids = !self.wanted_ids.is_empty() && !self.wants_all;
-        self.refresh.by_id = has_ids && version >= FIRST_METADATA_BY_ID && !self.refresh.by_id;
-        let topics = if self.refresh.by_id {
-            self.wanted_ids.iter().map(by_id).collect()
-        } else {
-            self.wanted.iter().map(topic).collect()
-        };
-        let request = MetadataRequest {
-            topics: Some(topics).filter(|_| !self.wants_all),
-            allow_auto_topic_creation: self.config.create_topics,
-            ..MetadataRequest::default()
-        };
-        let write = |writer: &mut WireWriter, version| request.encode(writer, version);
-        let purpose = Some(RequestPurpose::Metadata);
-        match self.transmit(now, id, ApiKey::Metadata, version, purpose, write) {
-            Ok(()) => self.refresh.in_flight = true,
-            Err(_) => self.refresh_failed(now),
-        }
-    }
-
-    fn on_metadata(&mut self, now: Time, id: LinkId, mut reader: WireReader, version: i16) {
-        let Ok(decoded) = MetadataResponse::decode(&mut reader, version) else {
-            self.refresh_failed(now);
-            self.close(now, id, "an unreadable Metadata answer");
-            return;
-        };
-        self.cluster.apply(&decoded, self.wants_all);
-        let known: BTreeSet<TopicId> = self.cluster.topics.values().map(|t| t.id).collect();
-        self.wanted_ids.retain(|id| !known.contains(id));
-        self.refresh.in_flight = false;
-        if self.refresh.by_id {
-            self.refresh.due = Some(now);
-            return;
-        }
-        self.metadata_responses += 1;
-        if self.is_complete() {
-            self.refresh.failures = 0;
-            self.refresh.due = Some(now.plus_ms(self.metadata_max_age_ms));
-        } else {
-            self.refresh_failed(now);
-        }
-    }
-
-    /// Whether every wanted topic is known with all its leaders.
-    fn is_complete(&self) -> bool {
-        let topics = &self.cluster.topics;
-        let led = |topic: &TopicView| topic.partitions.iter().all(|p| p.leader.is_some());
-        // If all topics were requested, a missing one does not exist.
-        let known = |name: &String| match topics.get(name) {
-            Some(topic) => topic.error == 0 && led(topic),
-            None => self.wants_all,
-        };
-        self.wanted_ids.is_empty() && self.wanted.iter().all(known)
-    }
-
-    fn refresh_failed(&mut self, now: Time) {
-        self.refresh.in_flight = false;
-        self.refresh.due = Some(now.plus_ms(backoff_ms(self.refresh.failures)));
-        self.refresh.failures = self.refresh.failures.saturating_add(1);
     }
 }
 

@@ -5,12 +5,15 @@
 //! others are scanned. `scan` has the rules for truncation and damage. Files that klar did not write are left alone; a
 //! file of a newer version is rejected before anything is changed.
 
+mod segment_loader;
+
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 
 use klar_base::ids::{LeaderEpoch, Offset, Time};
 
+use self::segment_loader::{SegmentLoader, known_segment};
 use super::aux_files::read_file;
 use super::cleaner::{CleanerState, recover_merges};
 use super::config::LogConfig;
@@ -22,21 +25,16 @@ use super::log::{
     EPOCHS_FILE, LOG_START_FILE, Log, LogNotice, LogOpenMode, LogState, RecoveryReport,
     SNAPSHOT_EXT,
 };
-use super::offset_index::SegmentSummary;
 use super::producers::ProducerStateTable;
 use super::retention::{is_temp_file, offset_from_file_name, remove_segment};
 use super::scan::{DamagedRange, FileWindow, ScanRules, scan};
 use super::segment::{
-    self, LOG_EXT, OFFSET_INDEX_EXT, SEGMENT_EXTS, Segment, TIME_INDEX_EXT, TXN_INDEX_EXT,
+    LOG_EXT, OFFSET_INDEX_EXT, SEGMENT_EXTS, Segment, TIME_INDEX_EXT, TXN_INDEX_EXT,
     ignore_if_damaged, segment_path,
 };
 use super::segment_list::SegmentList;
 use super::sync::SyncState;
 use super::tail::TailCache;
-
-/// How many bytes recovery decompresses per segment to verify timestamps. Headers written by this version are correct;
-/// those of an older one may not be.
-const RECOVERY_DECOMPRESSION_BYTES: usize = 16 * 1024 * 1024;
 
 impl Log {
     /// Opens the log in `dir`, or creates it. `mode` says how the last run left it.
@@ -348,155 +346,6 @@ impl LogState {
             && on_disk.filter(not_empty).eq(known.filter(not_empty))
             && !entries.iter().any(|entry| is_temp_file(&entry.name))
     }
-}
-
-/// Opens the segments of a log that was not closed cleanly, oldest first.
-struct SegmentLoader<'a> {
-    log: &'a mut Log,
-    entries: &'a [DirEntryInfo],
-    epochs: Option<&'a LeaderEpochCache>,
-    recovery_point: Offset,
-    report: &'a mut RecoveryReport,
-}
-
-impl SegmentLoader<'_> {
-    fn open_segments(
-        &mut self,
-        disk: &mut dyn Disk,
-        files: &[(Offset, u64)],
-    ) -> Result<(), StorageError> {
-        let Some((first, _)) = files.first() else {
-            self.log.segments = SegmentList::starting_at(self.log.log_start);
-            return Ok(());
-        };
-        self.log.segments.clear();
-        let mut end = *first;
-        for (n, (base, len)) in files.iter().enumerate() {
-            if *base != end && !self.record_gap(end, *base) {
-                return self.drop_rest(disk, &files[n..]);
-            }
-            let next = files.get(n + 1).map(|(base, _)| *base);
-            let segment = match self.trusted_summary(disk, *base, *len, next)? {
-                Some(summary) => known_segment(summary, self.entries),
-                None => self.recover_segment(disk, *base, *len, next)?,
-            };
-            end = segment.summary.end;
-            self.log.segments.push(segment);
-        }
-        Ok(())
-    }
-
-    /// Records missing segments before `base` as damage, if they are below the recovery point. Returns whether they
-    /// are.
-    fn record_gap(&mut self, end: Offset, base: Offset) -> bool {
-        if end >= self.recovery_point || base < end || base > self.recovery_point {
-            return false;
-        }
-        self.log.gaps.push(DamagedRange {
-            from: end,
-            below: base,
-            position: 0,
-            end_position: 0,
-            cause: "the file is missing".to_owned(),
-        });
-        true
-    }
-
-    /// Deletes segments above the recovery point that do not continue the log.
-    fn drop_rest(
-        &mut self,
-        disk: &mut dyn Disk,
-        files: &[(Offset, u64)],
-    ) -> Result<(), StorageError> {
-        for (base, len) in files {
-            self.report.truncated_bytes += len;
-            if self.report.truncation_cause.is_empty() {
-                self.report.truncation_cause =
-                    format!("a segment at offset {base} does not continue the log");
-            }
-            remove_segment(disk, &self.log.dir, *base)?;
-        }
-        Ok(())
-    }
-
-    /// The summary of a segment that needs no scan, because it is synced, complete and has a valid index.
-    fn trusted_summary(
-        &mut self,
-        disk: &mut dyn Disk,
-        base: Offset,
-        len: u64,
-        next: Option<Offset>,
-    ) -> Result<Option<SegmentSummary>, StorageError> {
-        if self.epochs.is_none() {
-            return Ok(None);
-        }
-        let Some((summary, _)) = segment::read_summary(disk, &self.log.dir, base)? else {
-            return Ok(None);
-        };
-        let complete = summary.base == base
-            && summary.bytes == len
-            && summary.end <= self.recovery_point
-            && next.map_or(summary.end == self.recovery_point, |next| {
-                summary.end == next
-            });
-        Ok(complete.then_some(summary))
-    }
-
-    fn recover_segment(
-        &mut self,
-        disk: &mut dyn Disk,
-        base: Offset,
-        len: u64,
-        next: Option<Offset>,
-    ) -> Result<Segment, StorageError> {
-        let path = segment_path(&self.log.dir, base, LOG_EXT);
-        let starts = &self.log.epochs;
-        let epoch_before = match self.epochs {
-            Some(known) => known.at(base + -1).max(starts.latest()),
-            None => starts.latest(),
-        };
-        let rules = ScanRules {
-            base,
-            recovery_point: self.recovery_point,
-            next_base: next,
-            epochs: self.epochs,
-            epoch_before,
-            decompression_budget: RECOVERY_DECOMPRESSION_BYTES,
-        };
-        let index_interval = self.log.config.index_interval_bytes;
-        let (mut segment, found) = Segment::from_scan(disk, &path, len, &rules, index_interval)?;
-        self.report.checked_bytes += len;
-        for (epoch, offset) in &found.epoch_starts {
-            self.log.epochs.assign(*epoch, *offset);
-        }
-        if let Some(fault) = found.torn_tail {
-            self.report.truncated_bytes += len - found.bytes;
-            self.report.truncation_cause = format!("at offset {}: {fault}", found.end);
-            disk.truncate(&path, found.bytes)
-                .map_err(StorageError::io("shorten", &path))?;
-            // Truncated batches must not reappear after new ones following a power loss.
-            disk.sync(&path).map_err(StorageError::io("sync", &path))?;
-        }
-        if next.is_some() {
-            // On a full disk they stay in memory until there is room.
-            let written = segment.write_indexes(disk, &self.log.dir, true);
-            self.log.record_write_result(&written);
-            self.report.rebuilt += 1;
-        }
-        if segment.summary.end > self.recovery_point {
-            self.log.sync.note_written(&self.log.dir, path);
-        }
-        Ok(segment)
-    }
-}
-
-fn known_segment(summary: SegmentSummary, entries: &[DirEntryInfo]) -> Segment {
-    Segment::from_summary(summary, |extension| {
-        let name = format!("{:020}.{extension}", summary.base.0);
-        // The directory was listed in order.
-        let place = entries.binary_search_by(|entry| entry.name.cmp(&name));
-        place.map_or(0, |n| entries[n].len)
-    })
 }
 
 /// Refuses a directory in which any file of a segment is of a version this program does not know.

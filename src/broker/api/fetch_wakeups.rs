@@ -10,8 +10,9 @@ use std::collections::BTreeSet;
 
 use klar_base::ids::{ConnectionId, Time};
 
-use super::fetch::{PartitionFetchResult, build_fetch_response, read_fetch_partitions};
+use super::fetch::{PartitionFetchResult, read_fetch_partitions};
 use super::fetch_bytes::bytes_towards_min_bytes;
+use super::fetch_response::build_fetch_response;
 use crate::parked::fetch::FetchingFollower;
 use crate::parked::{ParkedRequest, ParkedRequests};
 use crate::partition_key::PartitionKey;

@@ -33,6 +33,7 @@ mod envelope;
 mod fetch;
 mod fetch_bytes;
 mod fetch_log;
+mod fetch_response;
 pub(crate) mod fetch_wakeups;
 mod find_coordinator;
 mod heartbeat;

@@ -5,9 +5,9 @@
 //! explains how to continue. In a transaction, either the whole file is committed or nothing.
 
 mod check;
+mod failures;
 mod transactional;
 
-use std::io;
 use std::time::{Duration, Instant};
 
 use klar_base::ids::{PartitionIndex, Time};
@@ -19,10 +19,14 @@ use klar_wire::ErrorCode;
 use tokio::sync::mpsc;
 
 pub use self::check::{FileCheck, skipped_note};
+use self::failures::{
+    check_failure, invalid_record_failure, no_partition_failure, not_sent_failure,
+    reader_stopped_failure, unreadable_failure,
+};
 pub use self::transactional::ImportTransactionConfig;
 use self::transactional::ImportTransactionEnd;
 use super::chunks::{ReadEnd, RecordChunk, SampledFile};
-use super::limits::{MAX_RECORD_BYTES, RejectedRecord, TopicLimits};
+use super::limits::{MAX_RECORD_BYTES, TopicLimits};
 use super::tally::{DeliveryTally, RejectedBatch};
 use super::{CancelSignal, ProgressReporter, cancelled_failure, display_name};
 use crate::job::{ClientDriver, JobContext};
@@ -499,78 +503,4 @@ async fn retention_note(context: &JobContext, topic: &str, oldest_ms: i64) -> Op
         let keep = "To keep them, set retention.ms of the topic to -1.";
         format!("Retention will delete records with timestamps this old within minutes. {keep}")
     })
-}
-
-fn unreadable_failure(plan: &ImportPlan, error: &io::Error) -> Failure {
-    Failure {
-        name: "NOT_IMPORTED".into(),
-        what: format!("{}: {error}", plan.file.display()),
-        what_to_do: "Check the file's name and whether it may be read".into(),
-    }
-}
-
-fn reader_stopped_failure(plan: &ImportPlan) -> Failure {
-    unreadable_failure(plan, &io::Error::other("the thread that reads it is gone"))
-}
-
-fn invalid_record_failure(plan: &ImportPlan, refusal: &RejectedRecord) -> Failure {
-    let wrong = &refusal.error;
-    let about = RecordFormatError {
-        remedy: String::new(),
-        ..wrong.clone()
-    };
-    Failure {
-        name: refusal.name.to_string(),
-        what: format!("{}, {about}", display_name(&plan.file)),
-        what_to_do: capitalized(&wrong.remedy),
-    }
-}
-
-/// The failure for a file that was rejected before any of it was written.
-fn check_failure(plan: &ImportPlan, refusal: &RejectedRecord) -> Failure {
-    let failure = invalid_record_failure(plan, refusal);
-    let skip = "import without what is wrong (--skip-wrong)";
-    let what_to_do = match (refusal.error.line, failure.what_to_do.as_str()) {
-        (line, _) if line == 0 || plan.skip_wrong => failure.what_to_do,
-        (_, "") => capitalized(skip),
-        (_, remedy) => format!("{remedy}, or {skip}"),
-    };
-    Failure {
-        what: format!(
-            "{}. Nothing was written",
-            failure.what.trim_end_matches('.')
-        ),
-        what_to_do,
-        ..failure
-    }
-}
-
-fn no_partition_failure(
-    plan: &ImportPlan,
-    line: u64,
-    missing: PartitionIndex,
-    partitions: Option<i32>,
-) -> Failure {
-    let (topic, count) = (&plan.topic, partitions.unwrap_or(0));
-    let why = format!("{topic} has no partition {missing}, only {count}");
-    Failure {
-        what_to_do: "Add partitions to the topic, or do not take them from the file".into(),
-        ..not_sent_failure(plan, line, &why)
-    }
-}
-
-fn not_sent_failure(plan: &ImportPlan, line: u64, why: &str) -> Failure {
-    Failure {
-        name: "NOT_SENT".into(),
-        what: format!("{}, line {line}: {why}", display_name(&plan.file)),
-        what_to_do: String::new(),
-    }
-}
-
-fn capitalized(text: &str) -> String {
-    let mut characters = text.chars();
-    match characters.next() {
-        Some(first) => first.to_uppercase().chain(characters).collect(),
-        None => String::new(),
-    }
 }

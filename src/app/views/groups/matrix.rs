@@ -6,11 +6,12 @@
 use std::ops::Range;
 
 use egui::{
-    Align2, Color32, CornerRadius, Rect, Role, ScrollArea, Sense, Stroke, StrokeKind, Ui, Vec2,
+    Align2, Color32, CornerRadius, Rect, Role, ScrollArea, Sense, Stroke, StrokeKind, Ui,
     WidgetInfo, pos2, vec2,
 };
 use klar_inspect::{GroupLag, GroupMember, GroupSnapshot};
 
+use super::matrix_layout::MatrixLayout;
 use crate::format;
 use crate::history::LagTrend;
 use crate::query::groups::member_subtitle;
@@ -22,99 +23,6 @@ use crate::widgets::{elided, focus_ring};
 
 /// The label of the row for partitions without an owner.
 const UNASSIGNED_LABEL: &str = "nobody";
-
-/// The matrix's geometry, measured from the top left of the scrolled content.
-#[derive(Debug, Clone, Copy, PartialEq)]
-struct MatrixLayout {
-    uses_bars: bool,
-    member_width: f32,
-    column_width: f32,
-    column_gap: f32,
-    row_height: f32,
-    row_gap: f32,
-    header_height: f32,
-    columns: usize,
-    rows: usize,
-}
-
-impl MatrixLayout {
-    fn new(width: f32, columns: usize, rows: usize) -> MatrixLayout {
-        let column_gap = measure::GAP;
-        let count = columns.max(1) as f32;
-        let rest = |member_width: f32| (width - member_width) / count - column_gap;
-        let uses_bars = columns > measure::MAX_CELL_COLUMNS;
-        let member_width = if !uses_bars && rest(measure::MEMBER) >= measure::CELL_MIN {
-            measure::MEMBER
-        } else {
-            measure::MEMBER_MIN
-        };
-        if uses_bars {
-            MatrixLayout {
-                uses_bars,
-                member_width,
-                column_width: ((width - member_width - column_gap) / count - 1.0)
-                    .floor()
-                    .clamp(measure::BAR_MIN, measure::BAR_MAX),
-                column_gap: 1.0,
-                row_height: measure::BAR_HEIGHT,
-                row_gap: space::XS,
-                header_height: measure::BAR_HEAD,
-                columns,
-                rows,
-            }
-        } else {
-            MatrixLayout {
-                uses_bars,
-                member_width,
-                column_width: rest(member_width).clamp(measure::CELL_MIN, measure::CELL),
-                column_gap,
-                row_height: measure::CELL_HEIGHT,
-                row_gap: column_gap,
-                header_height: measure::HEAD,
-                columns,
-                rows,
-            }
-        }
-    }
-
-    /// The x offset of the first column.
-    fn left(&self) -> f32 {
-        self.member_width + measure::GAP
-    }
-
-    fn size(&self) -> Vec2 {
-        let columns = self.columns as f32 * (self.column_width + self.column_gap);
-        let rows = self.rows as f32 * (self.row_height + self.row_gap);
-        vec2(self.left() + columns, self.header_height + rows)
-    }
-
-    fn cell(&self, row: usize, column: usize) -> Rect {
-        let x = self.left() + column as f32 * (self.column_width + self.column_gap);
-        let y = self.header_height + row as f32 * (self.row_height + self.row_gap);
-        Rect::from_min_size(pos2(x, y), vec2(self.column_width, self.row_height))
-    }
-
-    /// The ranges of visible columns and rows.
-    fn visible(&self, viewport: Rect) -> (Range<usize>, Range<usize>) {
-        let range = |from: f32, to: f32, pitch: f32, count: usize| {
-            let first = (from / pitch).floor().max(0.0) as usize;
-            let end = (to / pitch).ceil().max(0.0) as usize;
-            first.min(count)..end.min(count)
-        };
-        let (x, y) = (viewport.left(), viewport.top());
-        let wide = viewport.width() - self.left();
-        let high = viewport.height() - self.header_height;
-        (
-            range(
-                x,
-                x + wide,
-                self.column_width + self.column_gap,
-                self.columns,
-            ),
-            range(y, y + high, self.row_height + self.row_gap, self.rows),
-        )
-    }
-}
 
 /// What a matrix is drawn from.
 struct AssignmentMatrix<'a> {
@@ -564,33 +472,5 @@ fn describe_assignment(owned: &[&GroupLag<'_>]) -> String {
             many - MAX_NAMED,
             format::signed(total)
         ),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn few_partitions_fit_more_scroll_many_are_bars() {
-        let few = MatrixLayout::new(900.0, 3, 3);
-        assert!(!few.uses_bars && few.size().x <= 900.0);
-        let more = MatrixLayout::new(900.0, 12, 3);
-        assert!(!more.uses_bars && more.size().x > 900.0 && more.column_width == measure::CELL_MIN);
-        let many = MatrixLayout::new(900.0, 100, 3);
-        assert!(many.uses_bars && many.size().x <= 900.0);
-        assert!(MatrixLayout::new(900.0, 1_000, 3).size().x > 900.0);
-    }
-
-    #[test]
-    fn only_visible_cells_are_drawn() {
-        let layout = MatrixLayout::new(900.0, 1_000, 100);
-        let viewport = Rect::from_min_size(pos2(600.0, 300.0), vec2(900.0, 200.0));
-        let (columns, rows) = layout.visible(viewport);
-        assert_eq!(columns.start, 100);
-        assert!(
-            columns.len() < 140 && rows.len() < 10,
-            "{columns:?} {rows:?}"
-        );
     }
 }

@@ -16,6 +16,7 @@ mod assignment;
 mod lag_chart;
 mod list;
 mod matrix;
+mod matrix_layout;
 mod offsets;
 mod ownership_bands;
 mod page;

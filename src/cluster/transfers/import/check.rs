@@ -8,7 +8,7 @@ use klar_system::open_regular;
 
 use super::super::chunks::{ChunkReader, ReadEnd, RecordChunk, RecordSelection};
 use super::super::limits::TopicLimits;
-use super::{check_failure, unreadable_failure};
+use super::failures::{check_failure, unreadable_failure};
 
 /// Statistics about the part of a file that has been checked.
 #[derive(Debug, Default)]

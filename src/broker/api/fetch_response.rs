@@ -1,0 +1,133 @@
+//! Builds a Fetch response from the results of its partitions, and leaves out those that its session need not repeat.
+//!
+//! Differs from Apache Kafka: nothing known.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::ids::{BrokerId, TopicId};
+use klar_wire::ErrorCode;
+use klar_wire::messages::fetch::{
+    AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
+    NodeEndpoint, PartitionData,
+};
+
+use super::fetch::PartitionFetchResult;
+use super::metadata::{AdvertisedEndpoint, advertised_endpoints};
+use crate::fetch_sessions::{
+    FetchContext, FetchTopicRef, PartitionResultSummary, RequestedPartition,
+};
+use crate::request::{Disposition, HandlerResult, RequestContext};
+use crate::state::Broker;
+
+/// First version whose clients understand epochs as the reason for a truncation.
+const FIRST_VERSION_WITH_DIVERGING_EPOCH: i16 = 12;
+/// The first version whose errors include the current leader and its address (KIP-951).
+const FIRST_VERSION_WITH_CURRENT_LEADER: i16 = 16;
+
+pub(super) fn build_fetch_response(
+    broker: &mut Broker,
+    context: &RequestContext,
+    fetch_context: FetchContext,
+    wanted: &[RequestedPartition],
+    results: Vec<PartitionFetchResult>,
+) -> HandlerResult {
+    let mut response = FetchResponse {
+        session_id: fetch_context.session_id,
+        ..FetchResponse::default()
+    };
+    let mut positions: BTreeMap<FetchTopicRef, usize> = BTreeMap::new();
+    let leaders = results
+        .iter()
+        .filter_map(|result| Some(result.current_leader?.0));
+    let leaders: BTreeSet<BrokerId> = leaders.collect();
+    if !leaders.is_empty() && context.version >= FIRST_VERSION_WITH_CURRENT_LEADER {
+        let brokers = advertised_endpoints(&broker.node, &broker.connections, context).into_iter();
+        let live = brokers.filter(|broker| !broker.fenced && leaders.contains(&broker.id));
+        response.node_endpoints = live.map(node_endpoint).collect();
+    }
+    for (requested, result) in wanted.iter().zip(results) {
+        let sent = PartitionResultSummary {
+            high_watermark: result.high_watermark,
+            log_start: result.log_start,
+            has_records: !result.records.is_empty(),
+            must_include: result.needs_immediate_response(),
+        };
+        if !broker
+            .sessions
+            .update_and_should_include(fetch_context, requested, sent)
+        {
+            continue;
+        }
+        // Only followers send their log start offset; their fetches do not count as consumed.
+        if requested.log_start < 0 {
+            broker.totals.bytes_out += result.records.len() as u64;
+            broker.totals.records_out += result.record_count;
+        }
+        // Sessions reorder partitions, so a topic may come up again.
+        let position = *positions.entry(requested.topic.clone()).or_insert_with(|| {
+            response.responses.push(topic_response(&requested.topic));
+            response.responses.len() - 1
+        });
+        let data = result.into_data(context, requested.partition);
+        response.responses[position].partitions.push(data);
+    }
+    let results = context.encode_response(|writer| response.encode(writer, context.version))?;
+    Ok(Disposition::Reply(results))
+}
+
+impl PartitionFetchResult {
+    fn into_data(self, context: &RequestContext, partition_index: i32) -> PartitionData {
+        let aborted = self.aborted.iter().map(|requested| AbortedTransaction {
+            producer_id: requested.producer.0,
+            first_offset: requested.first_offset.0,
+        });
+        let mut data = PartitionData {
+            partition_index,
+            error_code: context.error_code(self.error.unwrap_or(ErrorCode::None)),
+            high_watermark: self.high_watermark,
+            last_stable_offset: self.last_stable,
+            log_start_offset: self.log_start,
+            aborted_transactions: self.has_aborted_list.then_some(aborted.collect()),
+            records: Some(self.records),
+            ..PartitionData::default()
+        };
+        if let Some((leader, epoch)) = self.current_leader
+            && context.version >= FIRST_VERSION_WITH_CURRENT_LEADER
+        {
+            data.current_leader = LeaderIdAndEpoch {
+                leader_id: leader.0,
+                leader_epoch: epoch.0,
+            };
+        }
+        if let Some((epoch, end)) = self.diverging
+            && context.version >= FIRST_VERSION_WITH_DIVERGING_EPOCH
+        {
+            data.diverging_epoch = EpochEndOffset {
+                epoch: epoch.0,
+                end_offset: end.0,
+            };
+        }
+        data
+    }
+}
+
+fn node_endpoint(broker: AdvertisedEndpoint) -> NodeEndpoint {
+    NodeEndpoint {
+        node_id: broker.id.0,
+        host: broker.host,
+        port: broker.port,
+        rack: broker.rack,
+    }
+}
+
+fn topic_response(topic: &FetchTopicRef) -> FetchableTopicResponse {
+    let (topic, topic_id) = match topic {
+        FetchTopicRef::Name(name) => (name.to_string(), TopicId::ZERO),
+        FetchTopicRef::Id(id) => (String::new(), *id),
+    };
+    FetchableTopicResponse {
+        topic,
+        topic_id,
+        partitions: Vec::new(),
+    }
+}
