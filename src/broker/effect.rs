@@ -50,7 +50,7 @@ pub enum BrokerEffect {
     Disconnect { to: BrokerId, channel: PeerChannel },
     /// Sync these files, then call `on_flushed` with the token.
     Flush { token: u64, files: Vec<PathBuf> },
-    /// Call `step` of this cleaning on a thread that may block, then pass it to `apply_cleaning_step`. Only one
+    /// Call `step` of this cleaning on a thread that may block, then pass it to `on_cleaning_step`. Only one
     /// cleaning runs at a time in the whole program, and it reads and writes at most `bytes_per_s`.
     Clean {
         cleaning: Box<CleanerRun>,

@@ -79,18 +79,18 @@ impl Broker {
     }
 
     /// Handles a peer's response on a channel: a frame without its length prefix.
-    pub fn on_peer_frame(&mut self, now: Time, from: BrokerId, lane: PeerChannel, frame: Bytes) {
-        receive_peer_frame(self, now, from, lane, frame);
+    pub fn on_peer_frame(&mut self, now: Time, from: BrokerId, channel: PeerChannel, frame: Bytes) {
+        receive_peer_frame(self, now, from, channel, frame);
         after_input(self, now);
     }
 
     /// Handles a connection to a peer that could not be made or was lost, together with its request in flight.
-    pub fn on_peer_lost(&mut self, now: Time, peer: BrokerId, lane: PeerChannel, _why: &str) {
-        let lost = self.node.peers.cancel_peer_request(peer, lane);
+    pub fn on_peer_lost(&mut self, now: Time, peer: BrokerId, channel: PeerChannel, _why: &str) {
+        let lost = self.node.peers.cancel_peer_request(peer, channel);
         if let Some(controller) = self.control.controller_mut() {
             controller.sessions.on_broker_unreachable(now, peer);
         }
-        match (lane, lost) {
+        match (channel, lost) {
             // The quorum also needs to know when an idle connection is lost.
             (PeerChannel::Quorum, _) => {
                 on_quorum_request_failed(self, now, peer, QuorumChannel::Election)
@@ -119,7 +119,7 @@ impl Broker {
     }
 
     /// Handles a run that has finished a step or is over. Call it once per [`BrokerEffect::Clean`].
-    pub fn apply_cleaning_step(&mut self, now: Time, cleaning: Box<CleanerRun>) {
+    pub fn on_cleaning_step(&mut self, now: Time, cleaning: Box<CleanerRun>) {
         self.replicas.on_cleaned(&mut self.node, now, cleaning);
         self.change_count += 1;
         after_input(self, now);

@@ -20,10 +20,10 @@ pub(crate) fn receive_peer_frame(
     broker: &mut Broker,
     now: Time,
     from: BrokerId,
-    lane: PeerChannel,
+    channel: PeerChannel,
     frame: Bytes,
 ) {
-    if let Some(response) = broker.node.peers.match_response(from, lane, &frame) {
+    if let Some(response) = broker.node.peers.match_response(from, channel, &frame) {
         route_peer_response(broker, now, from, response);
         broker.change_count += 1;
     }
@@ -45,8 +45,8 @@ pub(crate) fn expire_peer_requests(broker: &mut Broker, now: Time) {
 }
 
 /// Notifies the sender of a channel's request that no response will come.
-fn fail_peer_channel(broker: &mut Broker, now: Time, peer: BrokerId, lane: PeerChannel) {
-    if let Some(purpose) = broker.node.peers.cancel_peer_request(peer, lane) {
+fn fail_peer_channel(broker: &mut Broker, now: Time, peer: BrokerId, channel: PeerChannel) {
+    if let Some(purpose) = broker.node.peers.cancel_peer_request(peer, channel) {
         route_peer_failure(broker, now, peer, purpose);
     }
 }
@@ -149,15 +149,15 @@ pub(crate) fn route_peer_failure(
 pub(crate) fn process_loopback(broker: &mut Broker, now: Time) -> bool {
     let requests = std::mem::take(&mut broker.node.loopback.requests);
     let mut heard = !requests.is_empty();
-    for (lane, frame) in requests {
-        dispatch_request(broker, now, loopback_connection(lane), frame);
+    for (channel, frame) in requests {
+        dispatch_request(broker, now, loopback_connection(channel), frame);
     }
     let me = broker.node.config.id;
-    for (lane, answer) in std::mem::take(&mut broker.node.loopback.responses) {
+    for (channel, answer) in std::mem::take(&mut broker.node.loopback.responses) {
         heard = true;
         match answer {
-            Some(frame) => receive_peer_frame(broker, now, me, lane, frame),
-            None => fail_peer_channel(broker, now, me, lane),
+            Some(frame) => receive_peer_frame(broker, now, me, channel, frame),
+            None => fail_peer_channel(broker, now, me, channel),
         }
     }
     if heard {
@@ -167,7 +167,7 @@ pub(crate) fn process_loopback(broker: &mut Broker, now: Time) -> bool {
 }
 
 /// Cancels a loopback request that timed out.
-fn cancel_loopback_request(broker: &mut Broker, now: Time, lane: PeerChannel) {
-    broker.node.loopback.forget(lane);
-    remove_connection(broker, now, loopback_connection(lane), "");
+fn cancel_loopback_request(broker: &mut Broker, now: Time, channel: PeerChannel) {
+    broker.node.loopback.forget(channel);
+    remove_connection(broker, now, loopback_connection(channel), "");
 }

@@ -153,7 +153,7 @@ async fn run_to_end(
             };
         }
         let moved = cleaning.take_io_bytes();
-        let delivered = driver.drive(|broker, now| broker.apply_cleaning_step(now, cleaning));
+        let delivered = driver.drive(|broker, now| broker.on_cleaning_step(now, cleaning));
         if delivered == Err(BrokerDown) {
             return None;
         }

@@ -241,7 +241,7 @@ impl SimWorld {
             .event(self.now, &[16, id.0 as u64, progress], None, || {
                 format!("broker {id} compacts: {cleaning:?}")
             });
-        self.drive(id, |broker, now| broker.apply_cleaning_step(now, cleaning));
+        self.drive(id, |broker, now| broker.on_cleaning_step(now, cleaning));
     }
 }
 

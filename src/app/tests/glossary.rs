@@ -170,7 +170,9 @@ fn every_label_is_explained_or_an_everyday_word() {
     let root = root.map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from);
     let mut sources = Vec::new();
     files(&root, &mut sources);
-    sources.retain(|path| !path.starts_with(root.join("tests")));
+    sources.retain(|path| {
+        !path.starts_with(root.join("tests")) && !path.starts_with(root.join("assets"))
+    });
     let label = Regex::new(
         r#"(?:facts\s*\.\s*(?:mono|text|coloured|one_line|path|custom)|Column::\w+|\b(?:labeled_)?row)\(\s*(?:ui,\s*)?"([^"]+)""#,
     );

@@ -345,7 +345,7 @@ impl TestCluster {
             }
             ScheduledEvent::Cleaned(at, seed, cleaning) => {
                 if self.nodes[&at].seed == seed {
-                    self.with(at, |b, now| b.apply_cleaning_step(now, cleaning));
+                    self.with(at, |b, now| b.on_cleaning_step(now, cleaning));
                 }
             }
         }

@@ -185,8 +185,7 @@ impl TestBroker {
     pub fn clean(&mut self) {
         for mut cleaning in std::mem::take(&mut self.cleanings) {
             cleaning.step(&mut self.disk, 1_000, || true);
-            self.broker
-                .apply_cleaning_step(self.now, Box::new(cleaning));
+            self.broker.on_cleaning_step(self.now, Box::new(cleaning));
         }
     }
 

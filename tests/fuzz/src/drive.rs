@@ -71,7 +71,7 @@ impl Drive {
     /// Executes effects until there are none, reopening any closed connection.
     pub fn settle(&mut self) {
         loop {
-            let effects = self.broker.effects();
+            let effects = self.broker.take_effects();
             if effects.is_empty() {
                 return;
             }
@@ -88,7 +88,7 @@ impl Drive {
                     }
                     BrokerEffect::Clean { mut cleaning, .. } => {
                         cleaning.step(&mut self.disk, u64::MAX, || true);
-                        self.broker.on_cleaned(self.now, cleaning);
+                        self.broker.on_cleaning_step(self.now, cleaning);
                     }
                     // There is no other broker, so what is sent to one is lost.
                     BrokerEffect::Send { .. } | BrokerEffect::Disconnect { .. } => {}
@@ -108,7 +108,7 @@ impl Drive {
         };
         let key = ApiKey::from_code(message.key).expect("a key of the table");
         let body = Bytes::copy_from_slice(body);
-        self.send(slot, key, version, |writer| writer.piece(&body));
+        self.send(slot, key, version, |writer| writer.raw_bytes(&body));
     }
 
     /// Produces a batch after fixing its length, format version and checksum.

@@ -31,10 +31,10 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
             _ => drive.wait_ms(i64::from(*api) * 100),
         }
     }
-    drive.broker.check();
-    drive.broker.picture(drive.now, &Focus::default());
+    drive.broker.check_invariants();
+    drive.broker.snapshot(drive.now, &Focus::default());
     let now = drive.now;
     drop(drive);
     let again = Drive::open(disk, now).expect("a broker opens its own disk");
-    again.broker.check();
+    again.broker.check_invariants();
 });

@@ -32,8 +32,8 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     if let Ok(mut drive) = Drive::open(disk, START.plus_ms(1000)) {
         drive.wait_ms(1000);
         life(&mut drive);
-        drive.broker.check();
-        drive.broker.picture(drive.now, &Focus::default());
+        drive.broker.check_invariants();
+        drive.broker.snapshot(drive.now, &Focus::default());
     }
 });
 
