@@ -32,18 +32,34 @@ pub fn spans(topic: &TopicSnapshot, limit: u64) -> Vec<(NamedPartition, OffsetSp
     let length = |p: &klar_inspect::PartitionSnapshot| {
         u64::try_from(p.high_watermark - p.log_start).unwrap_or(0)
     };
-    let all: u64 = topic.partitions.iter().map(length).sum();
-    let span = |p: &klar_inspect::PartitionSnapshot| {
-        let share = if all > limit {
-            u128::from(length(p)) * u128::from(limit) / u128::from(all)
-        } else {
-            u128::from(length(p))
-        };
+    let lengths: Vec<u64> = topic.partitions.iter().map(length).collect();
+    let span = |(p, share): (&klar_inspect::PartitionSnapshot, u64)| {
         let end = p.high_watermark;
         let start = Offset(end.0 - i64::try_from(share).unwrap_or(i64::MAX));
         ((topic.name.clone(), p.index), (start.max(p.log_start), end))
     };
-    topic.partitions.iter().map(span).collect()
+    topic
+        .partitions
+        .iter()
+        .zip(shares(&lengths, limit))
+        .map(span)
+        .collect()
+}
+
+/// Divides `limit` in proportion to `lengths`. Rounding the running total instead of each share loses no record.
+fn shares(lengths: &[u64], limit: u64) -> Vec<u64> {
+    let total: u128 = lengths.iter().copied().map(u128::from).sum();
+    if total <= u128::from(limit) {
+        return lengths.to_vec();
+    }
+    let (mut seen, mut given) = (0, 0);
+    let share = |length: &u64| {
+        seen += u128::from(*length);
+        let share = seen * u128::from(limit) / total - given;
+        given += share;
+        u64::try_from(share).unwrap_or(limit)
+    };
+    lengths.iter().map(share).collect()
 }
 
 /// Reads everything in a topic that consumers can read now.
@@ -139,4 +155,17 @@ fn collect_records(
     };
     *bytes_left = left;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shares_add_up_to_the_limit() {
+        assert_eq!(shares(&[10, 10, 10], 5), [1, 2, 2]);
+        assert_eq!(shares(&[1, 1, 0, 1, 1], 2), [0, 1, 0, 0, 1]);
+        assert_eq!(shares(&[90, 10], 10), [9, 1]);
+        assert_eq!(shares(&[3, 0, 1], 5), [3, 0, 1]);
+    }
 }
