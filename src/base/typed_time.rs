@@ -12,7 +12,7 @@ use crate::ids::Time;
 
 /// The error message for text that is not a time.
 pub const INVALID_TIME: &str =
-    "A time is 14:05, 2026-11-22 14:05, 2026-11-22T14:05:30Z or milliseconds since 1970.";
+    "Not a valid time. Use 14:05, 2026-11-22 14:05, 2026-11-22T14:05Z or ms since 1970.";
 
 /// The years of a date that is not in ISO 8601 form. The limit keeps `26-11-22` from being read as a date in the first
 /// century.

@@ -6,7 +6,8 @@
 //!
 //! The modules form layers, and none imports from a layer with a higher number:
 //!
-//! 1. Shared types: `config`, `effect`, `request` (the request context and its routing), `principal`, `partition_key`.
+//! 1. Shared types: `config`, `effect`, `request` (the request context and its routing), `principal`, `partition_key`,
+//!    `event_rate`.
 //! 2. What every part may use: `node` (settings, the applied metadata, the disk) with `peers` and `loopback`.
 //! 3. The parts, which own their state and their methods: `control/` (quorum and controller), `replicas/` (partitions and their
 //!    logs), `coordinators/` (groups and transactions), `txn_verification`, `connections`, `fetch_sessions`, `timers`, `parked/`

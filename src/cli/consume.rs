@@ -23,6 +23,7 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 #[command(group(ArgGroup::new("from").args(["from_offset", "from_time"])))]
 #[command(group(ArgGroup::new("until").args(["until_offset", "until_time"])))]
 pub struct ConsumeArguments {
+    /// The topic to read
     topic: String,
     /// Only this partition
     #[arg(long, value_name = "P", value_parser = parse_partition_index)]
@@ -30,7 +31,7 @@ pub struct ConsumeArguments {
     /// Begin at this offset [default: the log start]
     #[arg(long, value_name = "OFFSET")]
     from_offset: Option<i64>,
-    /// Begin with the first record of this time or later, such as 2026-01-31T12:00:00Z, "2026-01-31 12:00" or milliseconds since the Unix epoch
+    /// Begin with the first record of this time or later, such as 14:05, "2026-01-31 12:00" (both local), 2026-01-31T12:00:00Z or milliseconds since the Unix epoch
     #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     from_time: Option<i64>,
     /// End before this offset [default: the high watermark]

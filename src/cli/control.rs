@@ -38,7 +38,7 @@ pub enum CtlCommand {
     },
     /// List the files of a broker that is not running: path, kind, offsets, bytes
     Files(FilesArguments),
-    /// Create, change and delete topics
+    /// List, create, change and delete topics
     #[command(subcommand)]
     Topics(TopicsCommand),
     /// List, describe and delete consumer groups, and reset their offsets
@@ -95,7 +95,7 @@ pub enum CtlCommand {
         b: BrokerId,
         delay_ms: u32,
     },
-    /// Slow time down for the brokers and klar's own clients: `speed 1/100`, `speed 1` is real time
+    /// Slow time down for the brokers and klar's own clients: `speed 1/100` is a hundred times slower, `speed 1` is real time
     Speed {
         #[arg(value_parser = parse_speed)]
         speed: SlowdownFactor,

@@ -23,6 +23,7 @@ pub enum GroupsCommand {
     Reset(ResetOffsetsArguments),
     /// Delete a group with its offsets; refused while it has members
     Delete {
+        /// The group's id
         group: String,
         /// Confirm that its committed offsets are deleted
         #[arg(long)]
@@ -30,6 +31,7 @@ pub enum GroupsCommand {
     },
     /// Delete a group's committed offsets of some partitions, such as `delete-offsets billing orders-0`
     DeleteOffsets {
+        /// The group's id
         group: String,
         #[arg(value_name = "TOPIC-P", required = true, value_parser = parse_topic_partition)]
         partitions: Vec<(String, PartitionIndex)>,
@@ -41,6 +43,7 @@ pub enum GroupsCommand {
 
 #[derive(Debug, Args)]
 pub struct ResetOffsetsArguments {
+    /// The group's id
     group: String,
     #[command(flatten)]
     to: ResetTargetArguments,

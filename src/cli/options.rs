@@ -26,7 +26,7 @@ pub struct GlobalOptions {
     /// Number of brokers, up to 10 [default: as stored in the data directory, or 3]
     #[arg(long, value_name = "N", global = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_BROKERS)))]
     pub brokers: Option<u32>,
-    /// First broker's port, or the next free one; 0 takes any free port. The other brokers take the ports after it
+    /// First broker's port, or the next free one if it is taken; 0 takes any free port. The other brokers take the ports after it
     /// [default: as stored in the data directory, or 9092]
     #[arg(long, value_name = "P", global = true)]
     pub port: Option<u16>,

@@ -32,7 +32,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         }
     }
     drive.broker.check_invariants();
-    drive.broker.snapshot(drive.now, &Focus::default());
+    drive.broker.build_snapshot(drive.now, &Focus::default());
     let now = drive.now;
     drop(drive);
     let again = Drive::open(disk, now).expect("a broker opens its own disk");

@@ -33,7 +33,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         drive.wait_ms(1000);
         life(&mut drive);
         drive.broker.check_invariants();
-        drive.broker.snapshot(drive.now, &Focus::default());
+        drive.broker.build_snapshot(drive.now, &Focus::default());
     }
 });
 
