@@ -63,6 +63,44 @@ mod names {
     }
 }
 
+/// Methods that have other names today.
+#[allow(dead_code)]
+fn renamed_methods() {
+    let _ = klar::client::Consumer::ask_offset;
+    let _ = klar::client::Producer::coordinator_trouble;
+    let _ = klar::client::Producer::look_again;
+    let _ = klar::inspect::ClientPlace::words;
+    let _ = klar::inspect::ClusterSnapshot::checkups;
+    let _ = klar::inspect::ConnectionSnapshot::is_nameless_neighbour;
+    let _ = klar::inspect::EventFilter::takes;
+    let _ = klar::inspect::EventFilter::takes_but_for_group;
+    let _ = klar::inspect::EventFilter::takes_group;
+    let _ = klar::inspect::EventFilter::turn;
+    let _ = klar::inspect::EventGroup::word;
+    let _ = klar::inspect::EventKind::moves;
+    let _ = klar::inspect::EventKind::of_group;
+    let _ = klar::inspect::EventKind::of_transaction;
+    let _ = klar::inspect::EventSubject::is_of;
+    let _ = klar::inspect::FileKind::of;
+    let _ = klar::inspect::FileKind::word;
+    let _ = klar::inspect::Finding::words;
+    let _ = klar::inspect::HeldMessage::words;
+    let _ = |file: klar::inspect::LeftFile| file.offsets_words(|offset| offset.to_string());
+    let _ = klar::inspect::ListenerSnapshot::port_words;
+    let _ = klar::inspect::ListenerSnapshot::way_from;
+    let _ = klar::inspect::PartitionSnapshot::is_led;
+    let _ = klar::inspect::Totals::of_clients;
+    let _ = klar::inspect::failover::Cause::word;
+    let _ = klar::inspect::failover::Failover::of;
+    let _ = klar::inspect::failover::Governs::words;
+    let _ = klar::inspect::failover::Stage::word;
+    let _ = klar::inspect::faults::Fault::act;
+    let _ = klar::inspect::faults::Fault::story;
+    let _ = klar::inspect::faults::Faults::see;
+    let _ = klar::inspect::faults::Faults::told;
+    let _ = klar::inspect::faults::Lost::words;
+}
+
 /// An exhaustive match, which a new variant would break.
 #[allow(dead_code)]
 fn is_classic(kind: GroupType) -> bool {
