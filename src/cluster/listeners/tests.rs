@@ -140,11 +140,11 @@ const REFUSED: &[(&[(&str, &str)], &str)] = &[
     ),
     (
         &[(LISTENERS, "A://:1,B://:2"), MAP],
-        "there is no PLAINTEXT; set it to one of A, B",
+        "PLAINTEXT does not exist; set it to one of A, B",
     ),
     (
         &[(LISTENERS, "A://:1"), MAP, (INTER_BROKER_LISTENER, "B")],
-        "inter.broker.listener.name=B: brokers need",
+        "inter.broker.listener.name=B: the inter-broker listener B does not exist",
     ),
     (
         &[(LISTENERS, "C://:1"), (CONTROLLER_LISTENERS, "C")],
