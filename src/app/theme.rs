@@ -260,6 +260,19 @@ pub mod lane {
     pub const DIMMED_HEIGHT_FRACTION: f32 = 0.4;
 }
 
+/// Measures of a record that is drawn large enough for a label, in points.
+pub mod record {
+    /// The smallest card that shows its key.
+    pub const KEY_MIN: [f32; 2] = [26.0, 15.0];
+    /// The smallest card that shows its value, too.
+    pub const VALUE_MIN: [f32; 2] = [52.0, 38.0];
+    /// The size of a card that has all the space it can use.
+    pub const FULL: [f32; 2] = [92.0, 68.0];
+    pub const PADDING: f32 = 2.0;
+    /// Font sizes for the key, largest first, each with the least height of its line.
+    pub const KEY_FONTS: [(f32, f32); 4] = [(15.0, 28.0), (13.0, 22.0), (11.5, 17.0), (10.0, 0.0)];
+}
+
 /// Measures of the cluster diagram, in points.
 pub mod cluster {
     /// Between two brokers' cards.
@@ -438,6 +451,18 @@ impl ColorTheme {
     /// `color` as used for what is not committed yet.
     pub fn not_committed(&self, color: Color32) -> Color32 {
         color.gamma_multiply(if self.dark { 0.38 } else { 0.42 })
+    }
+
+    /// The colour of text on a record of this colour.
+    pub fn on_record(&self, fill: Color32) -> Color32 {
+        let luminance = egui::Rgba::from(fill);
+        let luminance = 0.2126 * luminance.r() + 0.7152 * luminance.g() + 0.0722 * luminance.b();
+        // At this luminance, black and white have the same contrast.
+        if luminance > 0.179 {
+            Color32::BLACK
+        } else {
+            Color32::WHITE
+        }
     }
 
     /// The heat colour for a fraction from 0 to 1.
@@ -662,6 +687,13 @@ mod tests {
                 }
             }
             assert!(contrast(theme.on_primary, theme.primary) >= 4.5);
+            for fill in theme
+                .keys
+                .into_iter()
+                .chain([theme.key_other, theme.key_null])
+            {
+                assert!(contrast(theme.on_record(fill), fill) >= 4.5, "{fill:?}");
+            }
             assert!(contrast(theme.on_leader, theme.leader) >= 4.5);
             for health in [theme.ok, theme.warning, theme.bad] {
                 let ratio = contrast(theme.text, theme.span_background(health));

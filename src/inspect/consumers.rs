@@ -156,7 +156,7 @@ pub const MAX_ENDED_CONSUMERS: usize = 16;
 pub const MAX_CONSUMED_PARTITIONS: usize = 200;
 
 /// How many of a consumer's most recently processed records a snapshot holds.
-pub const RECORDS_SHOWN: usize = 8;
+pub const RECORDS_SHOWN: usize = 24;
 
 /// How many bytes of each key and value a [`ConsumedRecord`] holds.
 pub const CONSUMED_BYTES: usize = 96;

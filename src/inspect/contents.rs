@@ -94,6 +94,52 @@ pub struct RecordLane {
     /// Sorted by first offset.
     #[serde(default)]
     pub transactions: Vec<super::TransactionSpan>,
+    /// One for each cell, in the same order, if the lane has at most [`PREVIEWED_CELLS`]; otherwise empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub previews: Vec<RecordPreview>,
+}
+
+impl RecordLane {
+    /// The preview of the record at an offset.
+    pub fn preview(&self, offset: Offset) -> Option<&RecordPreview> {
+        let index = self.cells.binary_search_by_key(&offset, |cell| cell.offset);
+        self.previews.get(index.ok()?)
+    }
+}
+
+/// The most cells that a lane may have for its records to come with previews.
+pub const PREVIEWED_CELLS: u32 = 64;
+
+/// The length of a previewed value in bytes.
+pub const PREVIEW_VALUE_BYTES: usize = 32;
+
+/// The beginning of a record's key and value, for labelling it. Its cell says whether either is null.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RecordPreview {
+    /// Milliseconds since the Unix epoch.
+    pub timestamp_ms: i64,
+    /// At most [`KEY_BYTES`]; `key_len` is the whole length.
+    pub key: Vec<u8>,
+    pub key_len: u32,
+    /// At most [`PREVIEW_VALUE_BYTES`], and nothing of a very large record; `value_len` is the whole length.
+    pub value: Vec<u8>,
+    pub value_len: u32,
+}
+
+impl RecordPreview {
+    /// Takes the key and the value each as its first bytes and its whole length.
+    #[doc(hidden)]
+    pub fn new(timestamp_ms: i64, key: (&[u8], u32), value: (&[u8], u32)) -> RecordPreview {
+        let start = |bytes: &[u8], limit: usize| bytes[..bytes.len().min(limit)].to_vec();
+        RecordPreview {
+            timestamp_ms,
+            key: start(key.0, KEY_BYTES),
+            key_len: key.1,
+            value: start(value.0, PREVIEW_VALUE_BYTES),
+            value_len: value.1,
+        }
+    }
 }
 
 /// How many keys a lane holds a prefix for. Cells hold only key hashes.

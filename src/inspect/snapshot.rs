@@ -483,6 +483,9 @@ pub struct ReplicaSnapshot {
     pub caught_up_ms: Option<u64>,
     /// Milliseconds until a lagging follower leaves the ISR. Refreshed like `caught_up_ms`.
     pub leaves_isr_ms: Option<u64>,
+    /// The records below this offset are synced to its disk; `None` while its broker has not reported that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub synced: Option<Offset>,
     pub state: ReplicaState,
 }
 
@@ -536,6 +539,7 @@ impl ReplicaSnapshot {
             in_maximal_isr: false,
             caught_up_ms: None,
             leaves_isr_ms: None,
+            synced: None,
             state: ReplicaState::Unknown,
         }
     }

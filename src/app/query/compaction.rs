@@ -186,6 +186,7 @@ mod tests {
             kind,
         };
         let lane = RecordLane {
+            previews: Vec::new(),
             topic: "cars".into(),
             partition: klar_base::ids::PartitionIndex(0),
             from: Offset(0),

@@ -215,6 +215,7 @@ mod tests {
             },
         };
         RecordLane {
+            previews: Vec::new(),
             topic: "payments".into(),
             partition: PartitionIndex(0),
             from: Offset(0),

@@ -644,7 +644,17 @@ fn lane(
             batches.push(batch_at(cell.offset));
         }
     }
+    let preview = |cell: &RecordCell| {
+        let key = key_at(index, cell.offset, topic.partitions.len() as i32);
+        let value = (cell.kind == CellKind::Record).then(|| value_at(cell.offset, key));
+        let (key, value) = (key.unwrap_or("").as_bytes(), value.unwrap_or_default());
+        let timestamp_ms = partition.max_timestamp_ms - (partition.log_end - cell.offset) * 20;
+        let (key_len, value_len) = (key.len() as u32, value.len() as u32);
+        klar_inspect::RecordPreview::new(timestamp_ms, (key, key_len), (&value, value_len))
+    };
+    let is_previewed = cells.len() <= klar_inspect::PREVIEWED_CELLS as usize;
     Some(Arc::new(RecordLane {
+        previews: cells.iter().filter(|_| is_previewed).map(preview).collect(),
         transactions: Vec::new(),
         topic: topic.name.clone(),
         partition: index,

@@ -34,6 +34,7 @@ mod tests {
             kind: CellKind::Record,
         };
         let lane = |offsets: &[i64]| RecordLane {
+            previews: Vec::new(),
             transactions: Vec::new(),
             topic: "cars".into(),
             partition: PartitionIndex(0),

@@ -86,6 +86,7 @@ fn lane(index: i32, from: i64, to: i64) -> RecordLane {
         },
     };
     RecordLane {
+        previews: Vec::new(),
         transactions: Vec::new(),
         topic: "orders".into(),
         partition: PartitionIndex(index),

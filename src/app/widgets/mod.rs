@@ -21,6 +21,7 @@ pub mod lane_transactions;
 pub mod lane_viewport;
 mod list;
 mod properties;
+pub mod record_card;
 mod table;
 mod text;
 

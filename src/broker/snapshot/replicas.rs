@@ -128,6 +128,7 @@ fn snapshot_own_replica(
         log_end: log.log_end(),
         high_watermark: partition.high_watermark,
         epochs: newest_epochs(log),
+        synced: Some(log.recovery_point()),
         state: if leads {
             ReplicaState::Leader
         } else {

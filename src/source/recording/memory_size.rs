@@ -350,6 +350,7 @@ mod tests {
     fn records_take_about_what_they_take_in_memory() {
         let cells = 1_000;
         let lane = RecordLane {
+            previews: Vec::new(),
             transactions: Vec::new(),
             topic: "orders".into(),
             partition: PartitionIndex(0),

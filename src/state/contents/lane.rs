@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_inspect::{
-    CellKind, KEY_BYTES, KeyPrefix, LANE_KEYS, RecordCell, RecordLane, TransactionOutcome,
-    TransactionSpan, count_keys,
+    CellKind, KEY_BYTES, KeyPrefix, LANE_KEYS, PREVIEW_VALUE_BYTES, PREVIEWED_CELLS, RecordCell,
+    RecordLane, RecordPreview, TransactionOutcome, TransactionSpan, count_keys,
 };
 use klar_wire::records::{BatchView, CompressionCodec, ControlType, RecordSummary, murmur2};
 
@@ -32,12 +32,25 @@ pub struct LaneContents {
     built: Option<Arc<RecordLane>>,
 }
 
-/// A cell with the start of its record's key, so that naming keys needs no second read.
+/// A cell with the start of its record's key and value, so that labelling it needs no second read.
 #[derive(Debug, Clone, Copy)]
 struct CachedCell {
     cell: RecordCell,
     key_start: [u8; KEY_BYTES],
     key_len: u32,
+    value_start: [u8; PREVIEW_VALUE_BYTES],
+    /// How much of `value_start` is filled.
+    value_kept: usize,
+    timestamp_ms: i64,
+}
+
+impl CachedCell {
+    fn preview(&self) -> RecordPreview {
+        let key = &self.key_start[..KEY_BYTES.min(self.key_len as usize)];
+        let value = &self.value_start[..self.value_kept];
+        let value_len = self.cell.bytes.saturating_sub(self.key_len);
+        RecordPreview::new(self.timestamp_ms, (key, self.key_len), (value, value_len))
+    }
 }
 
 impl LaneContents {
@@ -183,10 +196,19 @@ impl LaneContents {
                     .map(|one| (one.first, one.end))
                     .collect(),
                 keys: top_keys(&self.cells),
+                previews: previews(&self.cells),
             })
         };
         Arc::clone(self.built.get_or_insert_with(build))
     }
+}
+
+/// The previews of a lane with so few records that they can be drawn large.
+fn previews(cells: &VecDeque<CachedCell>) -> Vec<RecordPreview> {
+    if cells.len() > PREVIEWED_CELLS as usize {
+        return Vec::new();
+    }
+    cells.iter().map(CachedCell::preview).collect()
 }
 
 /// The most frequent keys; ties are ordered by hash.
@@ -214,8 +236,14 @@ fn cached_cell(record: &RecordSummary<'_>, control: bool) -> CachedCell {
     let mut key_start = [0; KEY_BYTES];
     let shown = key.len().min(KEY_BYTES);
     key_start[..shown].copy_from_slice(&key[..shown]);
+    let mut value_start = [0; PREVIEW_VALUE_BYTES];
+    let value_kept = record.short_value.len().min(PREVIEW_VALUE_BYTES);
+    value_start[..value_kept].copy_from_slice(&record.short_value[..value_kept]);
     CachedCell {
         cell: cell(record, control),
+        value_start,
+        value_kept,
+        timestamp_ms: record.timestamp_ms,
         key_start,
         key_len: u32::try_from(key.len()).unwrap_or(u32::MAX),
     }

@@ -13,7 +13,7 @@ use super::{BatchError, BatchHeader, CompressionCodec, RecordSummary, RecordView
 const CHUNK_BYTES: usize = 16 * 1024;
 
 /// The summary of a record of more than this many bytes is read without holding the record.
-const STREAMED_RECORD_BYTES: usize = 64 * 1024;
+pub(super) const STREAMED_RECORD_BYTES: usize = 64 * 1024;
 
 /// The buffer of a large record grows by this factor as its bytes arrive, never from the declared length alone.
 const BUFFER_GROWTH: usize = 4;
@@ -92,6 +92,7 @@ impl<'a> RecordDecompressor<'a> {
             timestamp_ms: batch.timestamp_at(timestamp_delta),
             key: key_bytes.map(|_| &self.key[..]),
             value_bytes,
+            short_value: &[],
         })
     }
 

@@ -31,7 +31,7 @@ pub struct RecordView<'a> {
     headers: &'a [u8],
 }
 
-/// A record without its value and headers, which are not held in memory to read this.
+/// A record without its headers, and without its value if that is too large to hold in memory just to read this.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecordSummary<'a> {
     pub offset: Offset,
@@ -39,6 +39,8 @@ pub struct RecordSummary<'a> {
     pub key: Option<&'a [u8]>,
     /// The length of the value; `None` is a tombstone.
     pub value_bytes: Option<usize>,
+    /// The value, unless the record is so large that a decompressor would stream it; then this is empty.
+    pub short_value: &'a [u8],
 }
 
 impl RecordSummary<'_> {
@@ -131,6 +133,10 @@ impl<'a> RecordView<'a> {
             timestamp_ms: self.timestamp_ms,
             key: self.key,
             value_bytes: self.value.map(<[u8]>::len),
+            short_value: match self.value {
+                Some(value) if self.bytes <= super::decompressor::STREAMED_RECORD_BYTES => value,
+                _ => &[],
+            },
         }
     }
 

@@ -21,6 +21,7 @@ fn snapshot(keys: &[(&str, usize)]) -> ClusterSnapshot {
         len: key.len() as u32,
     });
     let lane = RecordLane {
+        previews: Vec::new(),
         transactions: Vec::new(),
         topic: "cars".into(),
         partition: PartitionIndex(0),

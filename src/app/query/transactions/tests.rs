@@ -287,6 +287,7 @@ fn lane(index: i32, spans: &[(i16, i64, i64)]) -> Arc<RecordLane> {
         marker: Some(Offset(*marker)),
     };
     Arc::new(RecordLane {
+        previews: Vec::new(),
         topic: "payments".into(),
         partition: PartitionIndex(index),
         from: Offset(1_100),

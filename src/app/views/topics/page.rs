@@ -330,6 +330,7 @@ mod tests {
             ..TopicSnapshot::default()
         };
         let lane = |partition| RecordLane {
+            previews: Vec::new(),
             transactions: Vec::new(),
             topic: "orders".into(),
             partition: PartitionIndex(partition),
