@@ -46,29 +46,10 @@ pub fn without_options(text: &str) -> String {
     first.chain(rest).collect()
 }
 
-/// Shortens a bootstrap string by omitting repeated hosts: `127.0.0.1:9092,9093`.
-pub fn bootstrap(addresses: &str) -> String {
-    let mut shown = String::new();
-    let mut before = "";
-    for address in addresses.split(',') {
-        let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
-        if !shown.is_empty() {
-            shown.push(',');
-        }
-        shown.push_str(if host == before && !port.is_empty() {
-            port
-        } else {
-            address
-        });
-        before = host;
-    }
-    shown
-}
-
-/// Events per second: `0`, `0.4/s`, `812/s`, `12,400/s`.
+/// Events per second: `0/s`, `0.4/s`, `812/s`, `12,400/s`.
 pub fn rate(per_second: f64) -> String {
     if per_second <= 0.0 || !per_second.is_finite() {
-        "0".to_owned()
+        "0/s".to_owned()
     } else if per_second < 9.95 {
         format!("{per_second:.1}/s")
     } else {
@@ -76,10 +57,10 @@ pub fn rate(per_second: f64) -> String {
     }
 }
 
-/// Bytes per second: `0`, `9.4 MiB/s`.
+/// Bytes per second: `0 B/s`, `9.4 MiB/s`.
 pub fn byte_rate(per_second: f64) -> String {
     if per_second < 0.5 || !per_second.is_finite() {
-        "0".to_owned()
+        "0 B/s".to_owned()
     } else {
         format!("{}/s", bytes(per_second.round() as u64))
     }
@@ -325,18 +306,6 @@ mod tests {
             (3, "…/broker-2"),
         ] {
             assert_eq!(path_end(path, chars), expected);
-        }
-    }
-
-    #[test]
-    fn bootstrap_string_omits_repeated_hosts() {
-        for (whole, short) in [
-            ("127.0.0.1:9092", "127.0.0.1:9092"),
-            ("127.0.0.1:9092,127.0.0.1:9093", "127.0.0.1:9092,9093"),
-            ("a:1,b:1,b:2", "a:1,b:1,2"),
-            ("[::1]:9092,[::1]:9093", "[::1]:9092,9093"),
-        ] {
-            assert_eq!(bootstrap(whole), short);
         }
     }
 

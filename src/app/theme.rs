@@ -170,6 +170,8 @@ pub mod size {
     pub const NAV_TOPIC_ROW: f32 = 27.0;
     pub const INSPECTOR: f32 = 296.0;
     pub const INSPECTOR_RANGE: std::ops::RangeInclusive<f32> = 240.0..=560.0;
+    /// The height of the collapsed timeline; `TIMELINE` is that of the expanded one.
+    pub const TIMELINE_LINE: f32 = 30.0;
     pub const TIMELINE: f32 = 132.0;
     pub const TIMELINE_RANGE: std::ops::RangeInclusive<f32> = 96.0..=280.0;
     /// Height of a button, a text field, a chip.

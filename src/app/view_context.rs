@@ -93,6 +93,16 @@ impl ViewContext<'_> {
             | Command::ExportRecords(_)
             | Command::ExportIsolated { .. }
             | Command::CancelTransfer { .. } => NoticePolicy::FailuresOnly,
+            // The broker's card and the fault's card show the result.
+            Command::KillBroker { .. }
+            | Command::StopBroker { .. }
+            | Command::RestartBroker { .. }
+            | Command::PauseBroker { .. }
+            | Command::ResumeBroker { .. }
+            | Command::CutLink { .. }
+            | Command::SlowLink { .. }
+            | Command::HealLink { .. }
+            | Command::HealLinks => NoticePolicy::FailuresOnly,
             // The time banner shows the result, and the timeline shows which messages were released.
             Command::SlowTime { .. }
             | Command::PauseTime

@@ -54,9 +54,16 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| view.state.preferences.inspector_open ^= true,
     },
     UiAction {
-        name: "Show or hide the timeline",
+        name: "Expand or collapse the timeline",
         group: "Window",
         shortcut: Some(KeyShortcut::shift(Key::T)),
+        is_enabled: always,
+        run: |view| view.state.preferences.toggle_timeline(),
+    },
+    UiAction {
+        name: "Show or hide the timeline",
+        group: "Window",
+        shortcut: None,
         is_enabled: always,
         run: |view| view.state.preferences.timeline_open ^= true,
     },

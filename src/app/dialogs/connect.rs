@@ -6,7 +6,6 @@ use std::sync::Arc;
 use egui::{CornerRadius, Frame, Label, Margin, RichText, Role, ScrollArea, Ui, WidgetInfo};
 use klar_inspect::{ClientLocation, Route, open_to_others};
 
-use crate::format;
 use crate::theme::{self, ColorTheme, radius, space};
 use crate::view_context::ViewContext;
 use crate::widgets;
@@ -131,9 +130,9 @@ fn draw_route(ui: &mut Ui, view: &mut ViewContext<'_>, route: Route, place: Clie
     ui.spacing_mut().button_padding.y = 0.0;
     match route {
         Route::Bootstrap(string) => {
-            ui.horizontal(|ui| {
-                let shown = RichText::new(format::bootstrap(&string)).font(theme::mono());
-                ui.add(Label::new(shown).selectable(true));
+            ui.horizontal_wrapped(|ui| {
+                let shown = RichText::new(&string).font(theme::mono());
+                ui.add(Label::new(shown).wrap().selectable(true));
                 let copy = widgets::link(ui, "copy");
                 copy.widget_info(|| {
                     let from = place.label().to_lowercase();

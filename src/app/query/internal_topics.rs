@@ -50,10 +50,6 @@ impl ProblemsByTopicKind {
     pub fn is_severe(&self) -> bool {
         self.users.is_severe() || self.internal.is_severe()
     }
-
-    pub fn is_under_replicated(&self) -> bool {
-        self.users.under_replicated + self.internal.under_replicated > 0
-    }
 }
 
 #[cfg(test)]
@@ -74,6 +70,6 @@ mod tests {
         };
         let words = ["2 under-replicated", "50 under-replicated (internal)"];
         assert_eq!(ailing.labels(), words);
-        assert!(ailing.is_under_replicated() && !ailing.is_severe());
+        assert!(!ailing.is_severe());
     }
 }

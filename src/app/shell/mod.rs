@@ -2,6 +2,7 @@
 
 mod banner;
 mod copies;
+mod event_labels;
 mod file_drop;
 mod followed_key;
 mod glossary_popup;
@@ -52,13 +53,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
             replay_bar::draw_below(ui, view, size::TOP_BAR, topbar::draw)
         });
     if view.state.preferences.timeline_open {
-        let drawn = Panel::bottom("timeline")
-            .resizable(true)
-            .default_size(view.state.preferences.timeline_height)
-            .size_range(size::TIMELINE_RANGE)
-            .frame(panel(space::M, space::S))
-            .show(ui, |ui| timeline::draw(ui, view));
-        view.state.preferences.timeline_height = drawn.response.rect.height().round();
+        timeline::draw_panel(ui, view);
     }
     let drawn = Panel::left("nav")
         .default_size(view.state.preferences.nav_width)

@@ -1,7 +1,6 @@
-//! The left navigation: the views with their counts, and below them the brokers and the topics.
+//! The left navigation: the views with their counts, and below them the topics with their write rates.
 
 use egui::{RichText, ScrollArea, Ui};
-use klar_inspect::BrokerState;
 
 use super::followed_key;
 use crate::input::file_drop::register_drop_target;
@@ -11,9 +10,6 @@ use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
 use crate::views::MainView;
 use crate::widgets;
-
-/// The largest share of the height below the views that the broker list takes.
-const MAX_BROKERS_SHARE: f32 = 0.6;
 
 /// Draws the navigation, and returns the names of the visible topics.
 pub fn draw<'a>(
@@ -44,17 +40,6 @@ pub fn draw<'a>(
     if context.state.clusters.len() == 1 {
         open_cluster_link(ui, context);
     }
-    if context.snapshot.brokers.len() > 1 {
-        section_heading(ui, "BROKERS");
-        // Limit the broker list, so that there is space left for the topics.
-        let most = ui.available_height() * MAX_BROKERS_SHARE;
-        ScrollArea::vertical()
-            .id_salt("brokers")
-            .auto_shrink([false, true])
-            .max_height(most)
-            .min_scrolled_height(0.0)
-            .show(ui, |ui| draw_brokers(ui, context));
-    }
     let mut in_view = Vec::new();
     if !reported::has_never_connected(context.snapshot) {
         section_heading(ui, "TOPICS");
@@ -83,41 +68,6 @@ fn section_heading(ui: &mut Ui, name: &str) {
         ));
     });
     ui.add_space(space::XS);
-}
-
-/// Draws every broker with its state if it is down, and otherwise with its role or port.
-fn draw_brokers(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let snapshot = view.snapshot.clone();
-    for broker in &snapshot.brokers {
-        let is_running = broker.state == BrokerState::Running;
-        let fenced = broker.registration.is_some_and(|one| one.fenced);
-        let word = match is_running {
-            false => reported::broker_status_label(&snapshot, broker).to_owned(),
-            true if reported::is_unreachable(&snapshot, broker) => "unreachable".to_owned(),
-            true if snapshot.controller == Some(broker.id) => "controller".to_owned(),
-            true if fenced => "fenced".to_owned(),
-            // Remote brokers usually share one port.
-            true if view.is_remote() => String::new(),
-            true => format!(":{}", broker.port),
-        };
-        let name = format!("Broker {}", broker.id);
-        let row = widgets::ListRow {
-            name: &name,
-            number: &word,
-            selected: view.state.selection == SelectedItem::Broker(broker.id),
-            height: size::NAV_TOPIC_ROW,
-            dimmed: !is_running,
-        };
-        let response = widgets::row(ui, &row);
-        if response.clicked() {
-            view.state.select(SelectedItem::Broker(broker.id));
-        }
-        // While a broker's page is open, a single click opens another broker's page.
-        let is_page = view.state.view == ViewKey::Cluster && view.state.open_broker.is_some();
-        if response.double_clicked() || (response.clicked() && is_page) {
-            view.state.open_broker(broker.id);
-        }
-    }
 }
 
 /// Switches to a view. A click on the current view's name closes its open page.
@@ -162,7 +112,10 @@ fn draw_topics<'a>(ui: &mut Ui, view: &mut ViewContext<'a>, in_view: &mut Vec<&'
         .show_rows(ui, size::NAV_TOPIC_ROW, shown.len(), |ui, rows| {
             for topic in &shown[rows] {
                 in_view.push(&topic.name);
-                let number = view.write_rate_text(topic).unwrap_or_default();
+                // Beside a topic's name, a rate of zero would be misread as "empty".
+                let is_written = view.topic_rate(topic).0 > 0.0;
+                let rate = view.write_rate_text(topic).filter(|_| is_written);
+                let number = rate.unwrap_or_default();
                 let row = widgets::ListRow {
                     name: &topic.name,
                     number: &number,

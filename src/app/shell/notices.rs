@@ -32,10 +32,8 @@ pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
     let remembered = &view.state.preferences;
     let below = if is_presenting {
         TIMELINE_HEIGHT
-    } else if remembered.timeline_open {
-        remembered.timeline_height
     } else {
-        0.0
+        remembered.shown_timeline_height()
     };
     let right = match remembered.inspector_open {
         true if is_presenting && view.state.shows_lesson() => size::INSPECTOR,
@@ -69,7 +67,7 @@ fn undo_chips(ui: &mut Ui, view: &mut ViewContext<'_>, width: f32) {
     let snapshot = view.snapshot.clone();
     for (topic, deadline) in &snapshot.deleting {
         let left = deadline.since_us(view.now) / 1_000;
-        let text = format!("Topic {topic} goes in {}", format::duration_ms(left));
+        let text = format!("Deleting {topic} in {}", format::duration_ms(left));
         let name = format!("Undo the deletion of {topic}");
         if undo_chip(ui, &text, &name, width) {
             let name = topic.clone();

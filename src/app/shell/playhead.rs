@@ -53,6 +53,9 @@ pub fn draw(
     let x = axis.x(looking.at).max(axis.rect.left()).round();
     let line = Stroke::new(size::LINE_STRONG, theme.past);
     painter.vline(x, axis.rect.top()..=axis.baseline, line);
+    if !axis.has_labels {
+        return;
+    }
     let text = format::time_of_day(looking.at.as_ms());
     let text = painter.layout_no_wrap(text, theme::mono_small(), theme.on_past);
     let room = text.size() + vec2(2.0 * space::XS, 2.0);
@@ -81,6 +84,6 @@ pub fn show_hover_hint(view: &ViewContext<'_>, axis: &TimelineAxis, response: Re
         .on_hover_cursor(CursorIcon::ResizeHorizontal)
         .on_hover_ui_at_pointer(|ui| {
             widgets::small(ui, &format::date_time(time.as_ms()));
-            ui.label("Drag to look at this moment again.");
+            ui.label("Drag to replay this moment.");
         });
 }

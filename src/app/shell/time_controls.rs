@@ -51,7 +51,7 @@ fn draw_controls(ui: &mut Ui, view: &mut ViewContext<'_>, room: f32) {
     let pace = view.snapshot.pace.clone();
     ui.spacing_mut().item_spacing.x = space::XS;
     let (icon, name) = if pace.paused {
-        (PlaybackIcon::Play, "Let time go on")
+        (PlaybackIcon::Play, "Resume time")
     } else {
         (PlaybackIcon::Pause, "Pause time")
     };
@@ -85,11 +85,11 @@ fn draw_controls(ui: &mut Ui, view: &mut ViewContext<'_>, room: f32) {
 }
 
 fn speed_tooltip(behind_ms: u64) -> String {
-    let keys = "Speed of the brokers' time and that of klar's own clients: [ slower, ] faster.";
+    let keys = "Speed of the brokers and of klar's own clients. [ is slower, ] is faster.";
     match behind_ms {
         0 => keys.to_owned(),
         _ => format!(
-            "{keys} The cluster's clock is {:.1} s behind this machine's because of it.",
+            "{keys} The cluster's clock is now {:.1} s behind this machine's.",
             behind_ms as f64 / 1_000.0
         ),
     }

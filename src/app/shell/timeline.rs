@@ -1,4 +1,5 @@
-//! The timeline at the bottom of the window: one tick per event, with the throughput curve behind it.
+//! The timeline at the bottom of the window: one tick per event, with the throughput curve behind it. It is a
+//! single line until the user expands it; only then does it have labels, times and rates.
 //!
 //! Hovering names an event, a click selects what it concerns, and dragging shows the past; there, a click on an event
 //! also jumps to its time. The timeline always extends to the present, whatever moment the views show. The curve comes
@@ -7,17 +8,17 @@
 use std::sync::Arc;
 
 use egui::{
-    Align, Align2, Color32, Layout, Painter, Pos2, Rect, RichText, Role, Sense, Shape, Stroke, Ui,
-    WidgetInfo, pos2,
+    Align, Align2, Color32, Frame, Layout, Margin, Painter, Panel, Pos2, Rect, RichText, Role,
+    Sense, Shape, Stroke, Ui, WidgetInfo, pos2,
 };
-use klar_base::ids::{BrokerId, Time};
+use klar_base::ids::Time;
 use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind};
 
+use super::event_labels::short_label;
 use super::playhead;
 use crate::actions::replay::seek_to_event;
 use crate::history::{MetricsHistory, ThroughputPoint};
 use crate::query::internal_topics;
-use crate::query::replicas::brokers_text;
 use crate::query::reported;
 use crate::state::SelectedItem;
 use crate::theme::{self, ColorTheme, size, space};
@@ -38,13 +39,55 @@ const HIT_RADIUS: f32 = 6.0;
 /// The height below the baseline, for a row of labels and a row of times.
 const LABEL_AREA_HEIGHT: f32 = 36.0;
 const MAX_LABELS: usize = 8;
+/// A partition that loses its leader this soon after that broker registered loses it because of the registration.
+const REGISTRATION_US: u64 = 100_000;
 
-pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    draw_header(ui, view);
-    draw_strip(ui, view);
+/// An event and its x coordinate.
+type EventTick = (f32, Arc<ClusterEvent>);
+
+/// Draws the timeline along the bottom of the window, collapsed or expanded.
+pub fn draw_panel(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let frame = Frame::new().fill(ColorTheme::of(ui).panel);
+    if !view.state.preferences.timeline_expanded {
+        Panel::bottom("timeline line")
+            .exact_size(size::TIMELINE_LINE)
+            .resizable(false)
+            .frame(frame.inner_margin(Margin::symmetric(space::M as i8, 0)))
+            .show(ui, |ui| {
+                ui.horizontal_centered(|ui| {
+                    draw_toggle(ui, view);
+                    draw_strip(ui, view);
+                })
+            });
+        return;
+    }
+    let drawn = Panel::bottom("timeline")
+        .resizable(true)
+        .default_size(view.state.preferences.timeline_height)
+        .size_range(size::TIMELINE_RANGE)
+        .frame(frame.inner_margin(Margin::symmetric(space::M as i8, space::S as i8)))
+        .show(ui, |ui| {
+            draw_header(ui, view);
+            draw_strip(ui, view);
+        });
+    view.state.preferences.timeline_height = drawn.response.rect.height().round();
 }
 
-/// Draws the ticks and the curve, without the header.
+/// Draws the timeline's name as the button that expands and collapses it.
+fn draw_toggle(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let (text, name) = if view.state.preferences.timeline_expanded {
+        ("Timeline ↓", "Collapse the timeline")
+    } else {
+        ("Timeline ↑", "Expand the timeline")
+    };
+    let button = widgets::link(ui, text);
+    button.widget_info(|| WidgetInfo::labeled(Role::Button, true, name));
+    if button.on_hover_text(format!("{name} (Shift T)")).clicked() {
+        view.state.preferences.toggle_timeline();
+    }
+}
+
+/// Draws the ticks and the curve into the remaining space, with labels if it is high enough.
 pub fn draw_strip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let sense = Sense::click_and_drag();
     let (rect, response) = ui.allocate_exact_size(ui.available_size(), sense);
@@ -56,7 +99,10 @@ pub fn draw_strip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     draw_throughput(&painter, theme, &axis, newest.history);
     let internal = view.state.preferences.internal_topics;
     let ticks = visible_ticks(&axis, newest.snapshot, internal);
-    draw_ticks(ui, &painter, theme, &axis, &ticks);
+    draw_ticks(&painter, theme, &axis, &ticks);
+    if axis.has_labels {
+        draw_tick_labels(ui, &painter, &axis, &ticks);
+    }
     playhead::draw(&painter, theme, view, &axis, response.contains_pointer());
     let events = newest.snapshot.events.len();
     let per_s = format::rate(view.rates().records_in);
@@ -108,7 +154,7 @@ pub fn draw_strip(ui: &mut Ui, view: &mut ViewContext<'_>) {
 
 fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>) {
     ui.horizontal(|ui| {
-        widgets::heading(ui, "Timeline");
+        draw_toggle(ui, view);
         ui.add_space(space::S);
         for (seconds, name) in SPANS {
             let chosen = view.state.preferences.timeline_span_s == seconds;
@@ -142,12 +188,12 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 ))
             };
             number(format!("requests {}", format::rate(rates.requests)))
-                .on_hover_text("Those of clients: brokers ask each other all the time");
+                .on_hover_text("Client requests only, not those between brokers");
             number(format!("consumed {}", format::rate(rates.records_out))).on_hover_text(
-                "By clients, and by this window's own search through records; not by followers",
+                "Records fetched by consumers and by searches in this window, not by followers",
             );
             number(format!("produced {}", format::rate(rates.records_in)))
-                .on_hover_text("By clients; what groups commit is not counted");
+                .on_hover_text("Records written by producers, without offset commits");
         });
     });
 }
@@ -160,16 +206,25 @@ pub(super) struct TimelineAxis {
     now_x: f32,
     /// The y coordinate of the line that carries the events.
     pub baseline: f32,
+    /// Whether there is space for labels and times below the baseline.
+    pub has_labels: bool,
 }
 
 impl TimelineAxis {
     fn new(rect: Rect, now: Time, span_s: u32) -> TimelineAxis {
+        let has_labels = rect.height() > LABEL_AREA_HEIGHT;
+        let below = if has_labels {
+            LABEL_AREA_HEIGHT
+        } else {
+            space::S
+        };
         TimelineAxis {
             rect,
+            has_labels,
             now,
             span_us: i64::from(span_s.max(1)) * 1_000_000,
             now_x: (rect.left() + rect.width() * NOW_POSITION).round(),
-            baseline: (rect.bottom() - LABEL_AREA_HEIGHT).round(),
+            baseline: (rect.bottom() - below).round(),
         }
     }
 
@@ -192,7 +247,7 @@ impl TimelineAxis {
         painter.hline(self.rect.x_range(), self.baseline, theme.hairline());
         let step = (self.span_us / 5).max(1);
         let mut mark = self.now.0 - self.now.0.rem_euclid(step);
-        while mark > self.earliest().0 {
+        while self.has_labels && mark > self.earliest().0 {
             let x = self.x(Time(mark)).round();
             if self.now_x - x > 70.0 && x - self.rect.left() > 30.0 {
                 painter.vline(
@@ -216,13 +271,15 @@ impl TimelineAxis {
             self.rect.y_range(),
             Stroke::new(size::LINE_STRONG, theme.watermark),
         );
-        painter.text(
-            pos2(self.now_x + space::S, self.rect.top()),
-            Align2::LEFT_TOP,
-            format!("{last}, {}", format::zone_name(self.now.as_ms())),
-            theme::small(),
-            theme.text,
-        );
+        let x = self.now_x + space::S;
+        if self.has_labels {
+            let text = format!("{last}, {}", format::zone_name(self.now.as_ms()));
+            let at = pos2(x, self.rect.top());
+            painter.text(at, Align2::LEFT_TOP, text, theme::small(), theme.text);
+        } else {
+            let at = pos2(x, self.rect.center().y);
+            painter.text(at, Align2::LEFT_CENTER, last, theme::small(), theme.muted);
+        }
     }
 }
 
@@ -268,52 +325,81 @@ fn draw_throughput(
     }
 }
 
-/// The visible events with their x positions. Of the events that share a position, only the most severe is kept.
+/// The visible events, newest first. Of those within one point's worth of time, only the most severe is kept. These
+/// slots are fixed in time, so that the same events stay together while the timeline scrolls.
 fn visible_ticks(
     axis: &TimelineAxis,
     snapshot: &ClusterSnapshot,
     internal: bool,
-) -> Vec<(f32, Arc<ClusterEvent>)> {
+) -> Vec<EventTick> {
     let earliest = axis.earliest();
-    let mut ticks: Vec<(f32, Arc<ClusterEvent>)> = Vec::new();
-    for event in snapshot.events.iter().rev() {
-        if event.time < earliest {
-            break;
+    let slot_us = (axis.span_us / (axis.rect.width() as i64).max(1)).max(1);
+    let slot = |event: &ClusterEvent| event.time.0.div_euclid(slot_us);
+    let first = snapshot
+        .events
+        .iter()
+        .rposition(|event| event.time < earliest);
+    let mut shown: Vec<&Arc<ClusterEvent>> = Vec::new();
+    let mut last_registration = None;
+    for event in &snapshot.events[first.map_or(0, |before| before + 1)..] {
+        match event.kind {
+            EventKind::BrokerRegistered { subject, .. } => {
+                last_registration = Some((subject, event.time));
+            }
+            // A broker that starts gives up its partitions until it has caught up. That is part of every start.
+            EventKind::LeaderElected {
+                from: Some(from),
+                to: None,
+                ..
+            } if last_registration.is_some_and(|(id, at)| {
+                id == from && event.time.since_us(at) < REGISTRATION_US
+            }) =>
+            {
+                continue;
+            }
+            _ => {}
         }
         if !internal && internal_topics::is_internal_event(snapshot, event) {
             continue;
         }
-        let x = axis.x(event.time).round();
-        match ticks.last_mut() {
-            Some((last, shown)) if *last == x => {
-                if event.kind.severity() as u8 > shown.kind.severity() as u8 {
-                    *shown = event.clone();
+        match shown.last_mut() {
+            Some(last) if slot(last) == slot(event) => {
+                if severity_rank(event) >= severity_rank(last) {
+                    *last = event;
                 }
             }
-            _ => ticks.push((x, event.clone())),
+            _ => shown.push(event),
         }
     }
-    ticks
+    let tick = |event: &Arc<ClusterEvent>| (axis.x(event.time), Arc::clone(event));
+    shown.into_iter().rev().map(tick).collect()
 }
 
-fn draw_ticks(
-    ui: &Ui,
-    painter: &Painter,
-    theme: &ColorTheme,
-    axis: &TimelineAxis,
-    ticks: &[(f32, Arc<ClusterEvent>)],
-) {
+fn severity_rank(event: &ClusterEvent) -> u8 {
+    event.kind.severity() as u8
+}
+
+/// Draws a dot for each event. Where dots overlap, the more severe one is on top.
+fn draw_ticks(painter: &Painter, theme: &ColorTheme, axis: &TimelineAxis, ticks: &[EventTick]) {
+    let mut ticks: Vec<&EventTick> = ticks.iter().collect();
+    ticks.sort_by_key(|(_, event)| severity_rank(event));
     for (x, event) in ticks {
         let color = theme.severity(event.kind.severity());
-        dotted_vline(
-            painter,
-            *x,
-            axis.rect.top() + space::S,
-            axis.baseline,
-            color,
-        );
+        if axis.has_labels {
+            dotted_vline(
+                painter,
+                *x,
+                axis.rect.top() + space::S,
+                axis.baseline,
+                color,
+            );
+        }
         painter.circle_filled(pos2(*x, axis.baseline), size::DOT, color);
     }
+}
+
+fn draw_tick_labels(ui: &Ui, painter: &Painter, axis: &TimelineAxis, ticks: &[EventTick]) {
+    let theme = ColorTheme::of(ui);
     // Newest first: where labels collide, the newer one is the one worth reading.
     let mut free_until = axis.now_x;
     for (nth, (x, event)) in ticks.iter().take(MAX_LABELS).enumerate() {
@@ -346,137 +432,7 @@ fn dotted_vline(painter: &Painter, x: f32, top: f32, bottom: f32, color: Color32
     ));
 }
 
-/// An event in a few words.
-#[expect(clippy::too_many_lines, reason = "a table: one arm per kind of event")]
-fn short_label(event: &ClusterEvent) -> String {
-    use EventKind::*;
-    let place = match event.kind.topic() {
-        Some((topic, Some(partition))) => format!("{topic}-{partition}"),
-        Some((topic, None)) => topic.to_owned(),
-        None => String::new(),
-    };
-    let who = event.reporter();
-    let link = |to: &BrokerId, what: &str| match event.broker {
-        Some(from) => format!("link {from}→{to} {what}"),
-        None => format!("links to {to} {what}"),
-    };
-    match &event.kind {
-        BrokerStarted { .. } => format!("{who} started"),
-        BrokerStopped { .. } => format!("{who} stopped"),
-        BrokerCrashed { .. } => format!("{who} crashed"),
-        BrokerKilled { .. } => format!("{who} killed"),
-        PlugPulled { .. } => "the plug was pulled".to_owned(),
-        RecordsLost { .. } => format!("{place} lost records"),
-        BrokerPaused { .. } => format!("{who} paused"),
-        BrokerResumed { .. } => format!("{who} goes on"),
-        BrokerAdded { .. } => format!("{who} added"),
-        PortsTaken { .. } => "ports were taken".to_owned(),
-        LinkCut { to, .. } => link(to, "cut"),
-        LinkSlowed { to, .. } => link(to, "slowed"),
-        LinkHealed { to, .. } => link(to, "healed"),
-        TimeSlowed { times: 1, .. } => "time at full speed".to_owned(),
-        TimeSlowed { times, .. } => format!("time at 1/{times}"),
-        MachineOverloaded { .. } => "machine overloaded".to_owned(),
-        TimePaused { .. } => "time stands still".to_owned(),
-        TimeResumed { .. } => "time goes on".to_owned(),
-        MessageStepped { to, api, .. } => match event.broker {
-            Some(from) => format!("step {from}→{to} {api}"),
-            None => format!("step to {to} {api}"),
-        },
-        ReplicationFrozen { .. } => "replication frozen".to_owned(),
-        ReplicationThawed { .. } => "replication goes on".to_owned(),
-        BrokerRegistered { subject, .. } => format!("broker {subject} registered"),
-        BrokerUnregistered { subject, .. } => format!("broker {subject} removed"),
-        BrokerUnheard { subject, .. } => format!("broker {subject} given up"),
-        BrokerFenced { subject, .. } => format!("broker {subject} fenced"),
-        BrokerUnfenced { subject, .. } => format!("broker {subject} unfenced"),
-        ShutdownBegan { subject, .. } => format!("broker {subject} stops"),
-        ControllerChanged { from, epoch, .. } => {
-            format!(
-                "controller {} · epoch {epoch}",
-                format_broker_change(*from, event.broker)
-            )
-        }
-        LeaderElected {
-            from, to, epoch, ..
-        } => format!(
-            "{place} leader {} · epoch {epoch}",
-            format_broker_change(*from, *to)
-        ),
-        FirstProduceAcked { epoch, .. } => format!("{place} written · epoch {epoch}"),
-        IsrChanged { from, to, .. } => format!("{place} ISR {}", format_isr_change(from, to)),
-        ReassignmentBegan { .. } => format!("{place} moves"),
-        ReassignmentEnded { .. } => format!("{place} has moved"),
-        MorePartitionsChanged { count, .. } => format!("{count} more partitions changed"),
-        LogTruncated { to, .. } => format!("{place} cut to {to}"),
-        TopicCreated { .. } => format!("topic {place} created"),
-        TopicDeleted { .. } => format!("topic {place} deleted"),
-        PartitionsAdded { to, .. } => format!("{place} has {to} partitions"),
-        ConfigChanged { key, .. } => format!("{place} {key}"),
-        SegmentRolled { .. } => format!("{place} new segment"),
-        SegmentsDeleted { cause, .. } if cause.starts_with("DeleteRecords") => {
-            format!("{place} emptied")
-        }
-        SegmentsDeleted { .. } => format!("{place} retention"),
-        LogCompacted { .. } => format!("{place} compacted"),
-        LogRecovered { .. } => format!("{place} recovered"),
-        LogDamaged { .. } => format!("{place} damaged"),
-        GroupChanged {
-            group,
-            to,
-            generation: ..0,
-            ..
-        } => format!("group {group} {to}"),
-        GroupChanged {
-            group,
-            to,
-            generation,
-            ..
-        } => format!("group {group} {to} · gen {generation}"),
-        ProducerFenced {
-            transactional_id, ..
-        } => format!("{transactional_id} fenced"),
-        TransactionAborted {
-            transactional_id, ..
-        } => format!("{transactional_id} aborted"),
-        HangingAborted { .. } => format!("{place} hanging transaction aborted"),
-        ReplicaRenewed { .. } => format!("{place} fetched again"),
-        SnapshotWritten { .. } => format!("{who} wrote a snapshot"),
-        SnapshotFetched { .. } => format!("{who} fetched a snapshot"),
-        SnapshotDamaged { .. } => format!("{who} snapshot damaged"),
-        StorageFailed { .. } => "writing failed".to_owned(),
-        StorageHealed { .. } => "writing works again".to_owned(),
-        ConnectionRefused { peer, .. } => format!("refused {peer}"),
-        LimitReached { .. } => "limit reached".to_owned(),
-    }
-}
-
-/// Formats an ISR change as `3→2`, or names which broker replaced which if the size is unchanged.
-fn format_isr_change(from: &[BrokerId], to: &[BrokerId]) -> String {
-    if from.len() != to.len() {
-        return format!("{}→{}", from.len(), to.len());
-    }
-    let without = |all: &[BrokerId], others: &[BrokerId]| {
-        let rest = all.iter().filter(|id| !others.contains(id));
-        brokers_text(&rest.copied().collect::<Vec<_>>())
-    };
-    format!("has {} for {}", without(to, from), without(from, to))
-}
-
-/// Formats a change from one broker to another: `2→3`.
-fn format_broker_change(from: Option<BrokerId>, to: Option<BrokerId>) -> String {
-    let name = |id: Option<BrokerId>| id.map_or_else(|| "none".to_owned(), |id| id.to_string());
-    if from == to || from.is_none() {
-        name(to)
-    } else {
-        format!("{}→{}", name(from), name(to))
-    }
-}
-
-fn nearest_tick(
-    ticks: &[(f32, Arc<ClusterEvent>)],
-    pointer: Pos2,
-) -> Option<(f32, Arc<ClusterEvent>)> {
+fn nearest_tick(ticks: &[EventTick], pointer: Pos2) -> Option<EventTick> {
     ticks
         .iter()
         .filter(|(x, _)| (x - pointer.x).abs() <= HIT_RADIUS)

@@ -18,8 +18,12 @@ use crate::{format, widgets};
 /// The width of the buttons at the right, in points.
 const BUTTONS_WIDTH: f32 = 330.0;
 const HEALTH_MIN_WIDTH: f32 = 90.0;
-/// In a bar narrower than this, in points, the label "Bootstrap" is dropped to make space for the speed slider.
-const BOOTSTRAP_LABEL_MIN_WIDTH: f32 = 1_000.0;
+/// The width that the bootstrap chip leaves for the health chip, in points.
+const HEALTH_WIDTH: f32 = 150.0;
+/// The width of the bootstrap chip without its addresses, in points.
+const BOOTSTRAP_CHROME_WIDTH: f32 = 132.0;
+/// The most damaged partitions that the health tooltip names.
+const MAX_NAMED_PARTITIONS: usize = 10;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
@@ -47,7 +51,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
             remote::draw_lock(ui, view);
             if view.has_snippets()
                 && widgets::button(ui, "Connect")
-                    .on_hover_text("Bootstrap string and snippets for client languages")
+                    .on_hover_text("Bootstrap addresses and sample code for clients")
                     .clicked()
             {
                 view.state.dialog = Some(DialogKind::Connect);
@@ -79,22 +83,21 @@ fn text_button(ui: &mut Ui, text: &str) -> egui::Response {
         .on_hover_cursor(egui::CursorIcon::PointingHand)
 }
 
+/// Shows the whole bootstrap string if it fits, and otherwise its first address, which is a valid one by itself.
 fn bootstrap_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let is_named =
-        ui.available_width() >= BOOTSTRAP_LABEL_MIN_WIDTH || view.snapshot.brokers.len() == 1;
+    let whole = view.snapshot.bootstrap.as_str();
+    let others = BUTTONS_WIDTH + time_controls::FULL_WIDTH + HEALTH_WIDTH + BOOTSTRAP_CHROME_WIDTH;
+    let width = whole.chars().count() as f32 * theme::font::MONO * theme::font::MONO_ADVANCE;
+    let fits = width + others <= ui.available_width() && !view.snapshot.listens_beyond_loopback;
+    let shown = match whole.split_once(',') {
+        Some((first, _)) if !fits => first,
+        _ => whole,
+    };
+    let shown = RichText::new(shown).font(theme::mono());
     chip(ui, |ui| {
-        if is_named {
-            widgets::muted_term(ui, "Bootstrap", theme::body());
-        }
-        ui.add(
-            egui::Label::new(
-                RichText::new(format::bootstrap(&view.snapshot.bootstrap))
-                    .font(theme::mono())
-                    .color(ColorTheme::of(ui).text),
-            )
-            .selectable(true),
-        )
-        .on_hover_text(&view.snapshot.bootstrap);
+        widgets::muted_term(ui, "Bootstrap", theme::body());
+        ui.add(egui::Label::new(shown.color(ColorTheme::of(ui).text)).selectable(true))
+            .on_hover_text(&view.snapshot.bootstrap);
         let copy = text_button(ui, "copy").on_hover_text("Copy the bootstrap string (B)");
         copy.widget_info(|| WidgetInfo::labeled(Role::Button, true, "Copy the bootstrap string"));
         if copy.clicked() {
@@ -105,6 +108,9 @@ fn bootstrap_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
 }
 
 /// The cluster's health: its colour, a short summary for the bar, and a text with the reasons.
+///
+/// While a broker is down, the summary is only the count, because the Cluster view explains the consequences. Internal
+/// partitions appear only among the reasons.
 pub fn health(view: &ViewContext<'_>, theme: &ColorTheme) -> (Color32, String, String) {
     if let Some(message) = view
         .remote()
@@ -123,7 +129,7 @@ pub fn health(view: &ViewContext<'_>, theme: &ColorTheme) -> (Color32, String, S
     let all = snapshot.brokers.len();
     let states = || snapshot.brokers.iter().map(|broker| &broker.state);
     let up = states().filter(|state| is_up(state)).count();
-    let problems = view.partition_stats().problems;
+    let problems = view.partition_stats().problems.users;
     let mut summary = vec![match snapshot.brokers.first() {
         Some(broker) if all == 1 => match &broker.state {
             BrokerState::Running => "1 broker up".to_owned(),
@@ -132,19 +138,18 @@ pub fn health(view: &ViewContext<'_>, theme: &ColorTheme) -> (Color32, String, S
         },
         _ => format!("{up} of {all} brokers"),
     }];
-    if all > 1 && (snapshot.controller.is_some() || lacks_controller) {
-        summary.push(match snapshot.controller {
-            Some(id) => format!("controller {id}"),
-            None => "no controller".to_owned(),
-        });
+    if up == all {
+        if all > 1 && lacks_controller {
+            summary.push("no controller".to_owned());
+        }
+        summary.extend(problems.labels());
     }
-    summary.extend(problems.labels());
     let starting = states().any(|state| *state == BrokerState::Starting);
     let color = if up == 0 && starting {
         theme.warning
     } else if up == 0 || problems.is_severe() {
         theme.bad
-    } else if up < all || problems.is_under_replicated() || lacks_controller || is_partial {
+    } else if up < all || problems.under_replicated > 0 || lacks_controller || is_partial {
         theme.warning
     } else {
         theme.ok
@@ -154,7 +159,11 @@ pub fn health(view: &ViewContext<'_>, theme: &ColorTheme) -> (Color32, String, S
 
 fn health_reasons(view: &ViewContext<'_>) -> String {
     let snapshot = view.snapshot;
+    let problems = view.partition_stats().problems.labels();
     let mut lines = Vec::new();
+    if !problems.is_empty() {
+        lines.push(format!("Partitions: {}.", problems.join(", ")));
+    }
     for broker in &snapshot.brokers {
         let state = match &broker.state {
             BrokerState::Running
@@ -184,7 +193,7 @@ fn health_reasons(view: &ViewContext<'_>) -> String {
             Some(format!("{}-{}: {trouble}", topic.name, partition.index))
         })
     });
-    lines.extend(troubles.take(10));
+    lines.extend(troubles.take(MAX_NAMED_PARTITIONS));
     lines.join("\n")
 }
 
@@ -233,17 +242,11 @@ fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     }
 }
 
-/// The health summary, followed by versions with fewer phrases. The controller's id is dropped first, because it is not
-/// a problem.
+/// The health summary, followed by versions with fewer phrases.
 fn health_text_variants(summary: &str) -> Vec<String> {
-    let phrases = summary.split(" · ");
-    let essential: Vec<&str> = phrases
-        .filter(|one| !one.starts_with("controller"))
-        .collect();
-    let fewer = (1..=essential.len())
-        .rev()
-        .map(|kept| essential[..kept].join(" · "));
-    std::iter::once(summary.to_owned()).chain(fewer).collect()
+    let phrases: Vec<&str> = summary.split(" · ").collect();
+    let counts = (1..=phrases.len()).rev();
+    counts.map(|kept| phrases[..kept].join(" · ")).collect()
 }
 
 /// Warns, in red and always visibly, that klar is reachable from the network without authentication.
@@ -259,13 +262,13 @@ fn exposure_warning_chip(ui: &mut Ui, view: &ViewContext<'_>) {
         ui.painter().layout_no_wrap(text, font, color).size().x + 2.0 * space::S <= room
     };
     let message = whole.filter(fits).unwrap_or_else(|| short.to_owned());
-    let open = open.unwrap_or_else(|| "klar listens beyond this machine".to_owned());
+    let open = open.unwrap_or_else(|| "Other machines can connect to klar".to_owned());
     chip(ui, |ui| {
         ui.label(RichText::new(message).color(color));
     })
     .response
     .on_hover_text(format!(
-        "{open}. klar asks nobody for a password: whoever reaches the port can read, write and delete."
+        "{open}. There is no authentication: anyone who can reach the port can read, write and delete."
     ));
 }
 

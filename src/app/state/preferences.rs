@@ -38,8 +38,12 @@ pub struct UiPreferences {
     pub nav_width: f32,
     pub inspector_width: f32,
     pub inspector_open: bool,
+    /// The height of the expanded timeline, in points.
     pub timeline_height: f32,
+    /// Whether the timeline is shown at all.
     pub timeline_open: bool,
+    /// Whether the timeline has its labels and controls, or is a single line.
+    pub timeline_expanded: bool,
     /// Seconds the timeline shows.
     pub timeline_span_s: u32,
     /// A connection's line lights up instead of animating its requests.
@@ -69,6 +73,7 @@ impl Default for UiPreferences {
             inspector_open: true,
             timeline_height: size::TIMELINE,
             timeline_open: true,
+            timeline_expanded: false,
             timeline_span_s: 300,
             reduce_motion: false,
             snippet: String::new(),
@@ -81,6 +86,21 @@ impl Default for UiPreferences {
 }
 
 impl UiPreferences {
+    /// The height that the timeline takes at the bottom of the window, in points.
+    pub fn shown_timeline_height(&self) -> f32 {
+        match (self.timeline_open, self.timeline_expanded) {
+            (false, _) => 0.0,
+            (true, false) => size::TIMELINE_LINE,
+            (true, true) => self.timeline_height,
+        }
+    }
+
+    /// Expands a timeline that is collapsed or hidden, and collapses an expanded one.
+    pub fn toggle_timeline(&mut self) {
+        self.timeline_expanded = !(self.timeline_open && self.timeline_expanded);
+        self.timeline_open = true;
+    }
+
     /// Whether lessons left something in this cluster.
     pub fn has_leftovers(&self, cluster_id: &str) -> bool {
         let mut all = self.traces.iter();

@@ -30,6 +30,13 @@ pub fn is_fully_visible(window: &Window, text: &str) -> bool {
     lines.iter().any(|line| line.text == text && whole(line))
 }
 
+/// The visible lines of text within a part of the window.
+pub fn texts_within(window: &Window, part: Rect) -> Vec<String> {
+    let lines = lines(window.output()).into_iter();
+    let lines = lines.filter(|line| line.is_visible() && part.contains_rect(line.visible));
+    lines.map(|line| line.text).collect()
+}
+
 /// Describes everything that is illegible in the newest frame.
 pub fn problems(window: &Window) -> Vec<String> {
     let mut faults = problems_within(window, Rect::EVERYTHING);

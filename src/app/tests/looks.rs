@@ -48,7 +48,8 @@ fn three_brokers_look_as_they_did() {
 #[test]
 fn the_timeline_looks_as_it_did() {
     let mut window = small(true);
-    window.state_mut().state_mut().preferences.timeline_span_s = 60;
+    let preferences = &mut window.state_mut().state_mut().preferences;
+    (preferences.timeline_span_s, preferences.timeline_expanded) = (60, true);
     a_few_frames(&mut window);
     let timeline = window.get_by_label_contains("Timeline: ").rect();
     let from = pos2(timeline.right() - 420.0, timeline.top());

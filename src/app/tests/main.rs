@@ -36,6 +36,7 @@ mod numbers;
 mod open_forms;
 mod panels;
 mod presenter;
+mod quiet_shell;
 mod raster;
 mod reassignments;
 mod records;

@@ -31,3 +31,10 @@ fn a_cluster_that_732e46f_saved_is_found() {
     assert_eq!(staging.profile.connect, "127.0.0.1:19092");
     assert!(staging.marked);
 }
+
+#[test]
+fn settings_of_732e46f_get_the_collapsed_timeline() {
+    let preferences = SettingsFile::open(Some(settings_of_732e46f())).remembered();
+    let collapsed = klar_app::theme::size::TIMELINE_LINE;
+    assert_eq!(preferences.shown_timeline_height(), collapsed);
+}

@@ -116,7 +116,7 @@ fn timeline_position(window: &Window, before_ms: i64) -> Pos2 {
     let timeline = window.get_by_label_contains("Timeline: ").rect();
     let now_x = (timeline.left() + timeline.width() * 0.93).round();
     let back = before_ms as f32 / 60_000.0 * (now_x - timeline.left());
-    pos2(now_x - back, timeline.top() + 30.0)
+    pos2(now_x - back, timeline.top() + 8.0)
 }
 
 #[test]
@@ -347,7 +347,9 @@ fn rates_are_those_of_that_time() {
         let more = snapshot.time.as_ms() - KILLED_MS;
         snapshot.totals.records_in += u64::try_from(more).unwrap_or(0);
     });
-    let mut window = open(&fixture, SIZES[0], true, |_| {});
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.preferences.toggle_timeline()
+    });
     run_for(&mut window, &fixture, 5_000);
     let then = rate(&window, "produced ");
     let moment = fixture.latest().time.as_ms();

@@ -180,7 +180,7 @@ fn keys_switch_views_theme_and_panels() {
     assert_eq!(window.state_mut().state_mut().view, ViewKey::Storage);
     press(&mut window, Modifiers::SHIFT, Key::T);
     let remembered = window.state_mut().state_mut().preferences.clone();
-    assert!(!remembered.timeline_open);
+    assert!(remembered.timeline_expanded);
     assert_eq!(remembered.theme, ThemeChoice::Dark);
     press(&mut window, Modifiers::NONE, Key::T);
     let remembered = window.state_mut().state_mut().preferences.clone();

@@ -246,8 +246,8 @@ fn draw_no_clients(ui: &mut Ui, view: &mut ViewContext<'_>) {
         return;
     }
     let sentence = format!(
-        "Nobody is connected: clients reach this cluster at {}.",
-        format::bootstrap(&snapshot.bootstrap)
+        "No clients are connected. They can reach this cluster at {}",
+        snapshot.bootstrap
     );
     if widgets::placeholder(ui, &sentence, Some("Connect a client")) {
         view.state.dialog = Some(DialogKind::Connect);

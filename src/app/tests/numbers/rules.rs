@@ -213,18 +213,6 @@ fn everywhere(report: &mut ComparisonReport, frame: &FrameContent, printed: &Pri
     for (what, name, number) in numbers {
         report.expect_drawn(what, after(frame, name).map(str::to_owned), number);
     }
-    for broker in printed.list("brokers") {
-        let id = int(&broker["id"]);
-        let word = match printed.state(id).as_str() {
-            "running" if printed.is_controller(id) => "controller".to_owned(),
-            "running" if printed.is_fenced(id) => "fenced".to_owned(),
-            "running" => format!(":{}", broker["port"]),
-            state => state.to_owned(),
-        };
-        let name = format!("Broker {id}, {word}");
-        let said = frame.names.iter().any(|said| said.text == name);
-        report.expect_eq("broker state", said.then_some(name.clone()), Some(name));
-    }
     let events = format!("{} events", printed.list("events").len());
     let said = after(frame, "Timeline: ").and_then(|rest| rest.split(", ").next());
     report.expect_drawn("events", said.map(str::to_owned), events);
@@ -237,17 +225,15 @@ fn expected_health(printed: &PrintedSnapshot) -> String {
         .filter(|b| printed.is_up(int(&b["id"])))
         .count();
     let mut words = vec![format!("{up} of {} brokers", brokers.len())];
-    words.push(match printed.0["controller"].as_i64() {
-        Some(id) => format!("controller {id}"),
-        None => "no controller".to_owned(),
-    });
-    for (internal, sign) in [(false, ""), (true, " (internal)")] {
-        let all = printed.partitions(true).into_iter();
-        let all = all.filter(|(topic, _)| topic["internal"] == internal);
+    if up == brokers.len() {
+        if printed.0["controller"].is_null() {
+            words.push("no controller".to_owned());
+        }
+        let all = printed.partitions(false).into_iter();
         let ills = printed.problem_counts(all.map(|(_, p)| p));
         let names = ["without leader", "under-replicated", "in trouble"];
         let ills = ills.into_iter().zip(names).filter(|(n, _)| *n > 0);
-        words.extend(ills.map(|(number, name)| format!("{number} {name}{sign}")));
+        words.extend(ills.map(|(number, name)| format!("{number} {name}")));
     }
     words.join(" · ")
 }

@@ -1,0 +1,127 @@
+//! The labels of events on the expanded timeline. An event's full sentence comes from `klar-inspect`.
+
+use klar_base::ids::BrokerId;
+use klar_inspect::{ClusterEvent, EventKind};
+
+/// An event in a few words.
+#[expect(clippy::too_many_lines, reason = "a table: one arm per kind of event")]
+pub fn short_label(event: &ClusterEvent) -> String {
+    use EventKind::*;
+    let place = match event.kind.topic() {
+        Some((topic, Some(partition))) => format!("{topic}-{partition}"),
+        Some((topic, None)) => topic.to_owned(),
+        None => String::new(),
+    };
+    let who = event.reporter();
+    let link = |to: &BrokerId, what: &str| match event.broker {
+        Some(from) => format!("link {from}→{to} {what}"),
+        None => format!("links to {to} {what}"),
+    };
+    match &event.kind {
+        BrokerStarted { .. } => format!("{who} started"),
+        BrokerStopped { .. } => format!("{who} stopped"),
+        BrokerCrashed { .. } => format!("{who} crashed"),
+        BrokerKilled { .. } => format!("{who} killed"),
+        PlugPulled { .. } => "power cut".to_owned(),
+        RecordsLost { .. } => format!("{place} lost records"),
+        BrokerPaused { .. } => format!("{who} paused"),
+        BrokerResumed { .. } => format!("{who} resumed"),
+        BrokerAdded { .. } => format!("{who} added"),
+        PortsTaken { .. } => "ports in use".to_owned(),
+        LinkCut { to, .. } => link(to, "cut"),
+        LinkSlowed { to, .. } => link(to, "slowed"),
+        LinkHealed { to, .. } => link(to, "healed"),
+        TimeSlowed { times: 1, .. } => "full speed".to_owned(),
+        TimeSlowed { times, .. } => format!("speed 1/{times}"),
+        MachineOverloaded { .. } => "machine overloaded".to_owned(),
+        TimePaused { .. } => "time paused".to_owned(),
+        TimeResumed { .. } => "time resumed".to_owned(),
+        MessageStepped { to, api, .. } => match event.broker {
+            Some(from) => format!("step {from}→{to} {api}"),
+            None => format!("step to {to} {api}"),
+        },
+        ReplicationFrozen { .. } => "replication frozen".to_owned(),
+        ReplicationThawed { .. } => "replication resumed".to_owned(),
+        BrokerRegistered { subject, .. } => format!("broker {subject} registered"),
+        BrokerUnregistered { subject, .. } => format!("broker {subject} removed"),
+        BrokerUnheard { subject, .. } => format!("broker {subject} declared dead"),
+        BrokerFenced { subject, .. } => format!("broker {subject} fenced"),
+        BrokerUnfenced { subject, .. } => format!("broker {subject} unfenced"),
+        ShutdownBegan { subject, .. } => format!("broker {subject} stopping"),
+        ControllerChanged { from, epoch, .. } => {
+            format!(
+                "controller {} · epoch {epoch}",
+                format_broker_change(*from, event.broker)
+            )
+        }
+        LeaderElected {
+            from, to, epoch, ..
+        } => format!(
+            "{place} leader {} · epoch {epoch}",
+            format_broker_change(*from, *to)
+        ),
+        FirstProduceAcked { epoch, .. } => format!("{place} writes resume · epoch {epoch}"),
+        IsrChanged { from, to, .. } => {
+            format!("{place} ISR {} → {}", format_isr(from), format_isr(to))
+        }
+        ReassignmentBegan { .. } => format!("{place} reassigning"),
+        ReassignmentEnded { .. } => format!("{place} reassigned"),
+        MorePartitionsChanged { count, .. } => format!("{count} more partitions changed"),
+        LogTruncated { to, .. } => format!("{place} truncated to {to}"),
+        TopicCreated { .. } => format!("topic {place} created"),
+        TopicDeleted { .. } => format!("topic {place} deleted"),
+        PartitionsAdded { to, .. } => format!("{place} has {to} partitions"),
+        ConfigChanged { key, .. } => format!("{place} {key}"),
+        SegmentRolled { .. } => format!("{place} new segment"),
+        SegmentsDeleted { cause, .. } if cause.starts_with("DeleteRecords") => {
+            format!("{place} emptied")
+        }
+        SegmentsDeleted { .. } => format!("{place} retention"),
+        LogCompacted { .. } => format!("{place} compacted"),
+        LogRecovered { .. } => format!("{place} recovered"),
+        LogDamaged { .. } => format!("{place} damaged"),
+        GroupChanged {
+            group,
+            to,
+            generation: ..0,
+            ..
+        } => format!("group {group} {to}"),
+        GroupChanged {
+            group,
+            to,
+            generation,
+            ..
+        } => format!("group {group} {to} · gen {generation}"),
+        ProducerFenced {
+            transactional_id, ..
+        } => format!("{transactional_id} fenced"),
+        TransactionAborted {
+            transactional_id, ..
+        } => format!("{transactional_id} aborted"),
+        HangingAborted { .. } => format!("{place} hanging transaction aborted"),
+        ReplicaRenewed { .. } => format!("{place} replica rebuilt"),
+        SnapshotWritten { .. } => format!("{who} wrote a snapshot"),
+        SnapshotFetched { .. } => format!("{who} fetched a snapshot"),
+        SnapshotDamaged { .. } => format!("{who} snapshot damaged"),
+        StorageFailed { .. } => "disk write failed".to_owned(),
+        StorageHealed { .. } => "disk writable again".to_owned(),
+        ConnectionRefused { peer, .. } => format!("refused {peer}"),
+        LimitReached { .. } => "limit reached".to_owned(),
+    }
+}
+
+/// Formats an ISR as `[2, 3, 1]`.
+fn format_isr(isr: &[BrokerId]) -> String {
+    let ids: Vec<String> = isr.iter().map(BrokerId::to_string).collect();
+    format!("[{}]", ids.join(", "))
+}
+
+/// Formats a change from one broker to another: `2→3`.
+fn format_broker_change(from: Option<BrokerId>, to: Option<BrokerId>) -> String {
+    let name = |id: Option<BrokerId>| id.map_or_else(|| "none".to_owned(), |id| id.to_string());
+    if from == to || from.is_none() {
+        name(to)
+    } else {
+        format!("{}→{}", name(from), name(to))
+    }
+}

@@ -1,0 +1,173 @@
+//! The frame around the views says little: a one-line timeline, a short health count, and no number without its unit.
+
+use std::sync::Arc;
+
+use egui::{Color32, Key, Modifiers, Rect, Shape, pos2};
+use egui_kittest::kittest::Queryable;
+use klar_app::state::{SelectedItem, ViewKey};
+use klar_app::theme::{DARK, size};
+use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, Time};
+use klar_inspect::{ClusterEvent, Command, CommandId, CommandOutcome, CommandSuccess, EventKind};
+use klar_source::SnapshotSource as _;
+
+use crate::fixture::{Fixture, NOW_MS};
+use crate::harness::{
+    SIZES, Window, a_second_later, check_every_theme_and_size, open, press_on_view,
+};
+use crate::legibility::texts_within;
+use crate::three_brokers;
+
+fn timeline_rect(window: &Window) -> Rect {
+    window.get_by_label_contains("Timeline: ").rect()
+}
+
+#[test]
+fn the_timeline_is_one_line_until_it_is_expanded() {
+    let mut window = open(&Fixture::shop(), SIZES[1], true, |_| {});
+    let line = timeline_rect(&window);
+    assert!(line.top() >= SIZES[1].y - size::TIMELINE_LINE);
+    assert_eq!(texts_within(&window, line), ["now"]);
+    window.get_by_label("Expand the timeline").click();
+    window.run();
+    let labels = texts_within(&window, timeline_rect(&window));
+    assert!(
+        labels.contains(&"topic orders created".to_owned()),
+        "{labels:?}"
+    );
+    a_second_later(&mut window);
+    window.get_by_label("Collapse the timeline").click();
+    window.run();
+    assert_eq!(timeline_rect(&window), line);
+}
+
+#[test]
+fn the_expanded_timeline_in_every_theme_and_size() {
+    check_every_theme_and_size("timeline-expanded", &three_brokers::shop(), |window| {
+        window.state_mut().state_mut().preferences.toggle_timeline();
+    });
+}
+
+/// The colour of the dot that is painted last on the timeline.
+fn top_dot_colour(window: &Window) -> Option<Color32> {
+    let timeline = timeline_rect(window);
+    let mut shapes = window.output().shapes.iter().rev();
+    shapes.find_map(|clipped| match &clipped.shape {
+        Shape::Circle(dot) if timeline.contains(dot.center) => Some(dot.fill),
+        _ => None,
+    })
+}
+
+/// Checks the colour of the dot for events that happened at about the same time, given with their delays.
+fn assert_steady_dot(events: Vec<(i64, EventKind)>, expected: Color32) {
+    let event = |((after_ms, kind), number)| {
+        Arc::new(ClusterEvent {
+            number,
+            time: Time::from_ms(NOW_MS - 9_000 + after_ms),
+            broker: Some(BrokerId(1)),
+            kind,
+        })
+    };
+    let events: Vec<_> = events.into_iter().zip(1..).map(event).collect();
+    let fixture = Fixture::shop();
+    fixture.edit(move |snapshot| snapshot.events.clone_from(&events));
+    let mut window = open(&fixture, SIZES[1], true, |_| {});
+    for step in 0..12 {
+        fixture.set_now_ms(NOW_MS + 50 * step);
+        window.step();
+        assert_eq!(top_dot_colour(&window), Some(expected), "step {step}");
+    }
+}
+
+#[test]
+fn a_dot_keeps_its_colour_and_a_restart_is_green() {
+    let started = EventKind::BrokerStarted {
+        port: 9092,
+        clean: true,
+        logs: 3,
+        recovered_bytes: 0,
+    };
+    let registered = EventKind::BrokerRegistered {
+        subject: BrokerId(1),
+        epoch: BrokerEpoch(11),
+        cause: String::new(),
+    };
+    let leaderless = EventKind::LeaderElected {
+        topic: "orders".into(),
+        partition: PartitionIndex(0),
+        from: Some(BrokerId(1)),
+        to: None,
+        epoch: LeaderEpoch(1),
+        unclean: false,
+        cause: String::new(),
+    };
+    assert_steady_dot(
+        vec![(0, started.clone()), (120, leaderless.clone())],
+        DARK.bad,
+    );
+    assert_steady_dot(
+        vec![(0, started), (120, registered), (120, leaderless)],
+        DARK.ok,
+    );
+}
+
+#[test]
+fn the_frame_does_not_repeat_a_kill() {
+    let fixture = three_brokers::shop();
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.go_to(ViewKey::Cluster);
+        state.select(SelectedItem::Broker(BrokerId(3)));
+    });
+    press_on_view(&mut window, Modifiers::NONE, Key::K);
+    assert!(matches!(
+        fixture.commands()[..],
+        [Command::KillBroker { .. }]
+    ));
+    let mut done = (*fixture.latest()).clone();
+    done.outcomes = vec![CommandOutcome {
+        id: CommandId(1),
+        result: Ok(CommandSuccess::default()),
+    }];
+    fixture.edit(move |snapshot| snapshot.clone_from(&done));
+    window.run();
+    assert_eq!(window.state_mut().notices_mut().shown(), []);
+    let parts = [
+        Rect::everything_above(size::TOP_BAR),
+        Rect::everything_left_of(size::NAV),
+        timeline_rect(&window),
+    ];
+    let texts = parts.map(|part| texts_within(&window, part)).concat();
+    assert!(texts.contains(&"2 of 3 brokers".to_owned()), "{texts:?}");
+    for word in ["killed", "under-replicated", "leader", "internal"] {
+        assert!(!texts.iter().any(|text| text.contains(word)), "{texts:?}");
+    }
+}
+
+#[test]
+fn internal_partitions_stay_out_of_the_top_bar() {
+    let fixture = Fixture::shop();
+    fixture.edit(|snapshot| {
+        for topic in snapshot.topics.iter_mut().filter(|topic| topic.internal) {
+            Arc::make_mut(topic).partitions[0].leader = None;
+        }
+    });
+    open(&fixture, SIZES[0], true, |_| {}).get_by_label("Health: 1 broker up");
+}
+
+#[test]
+fn the_bootstrap_string_is_valid_as_it_is_shown() {
+    let all = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094";
+    for (size, expected) in [(SIZES[0], all), (SIZES[2], "127.0.0.1:9092")] {
+        let window = open(&three_brokers::shop(), size, true, |_| {});
+        let bar = Rect::from_min_max(pos2(0.0, 0.0), pos2(size.x, size::TOP_BAR));
+        let mut shown = texts_within(&window, bar);
+        shown.retain(|text| text.contains("909"));
+        assert_eq!(shown, [expected]);
+    }
+}
+
+#[test]
+fn an_idle_topic_has_no_number_in_the_sidebar_and_a_unit_in_the_list() {
+    let window = open(&Fixture::shop(), SIZES[0], true, |_| {});
+    window.get_by_role_and_label(egui::Role::ListBoxOption, "clicks");
+    window.get_by_label_contains(", 0/s, 0 B/s, ");
+}
