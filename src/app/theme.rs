@@ -191,16 +191,15 @@ pub mod size {
     pub const GLOSSARY_CARD: f32 = 320.0;
     /// Height a list inside a dialog may take.
     pub const DIALOG_LIST: f32 = 440.0;
-    /// Widths of a config's name and of the button that resets it to the broker's value.
+    /// Width of a config's name.
     pub const CONFIG_NAME: f32 = 260.0;
-    pub const CONFIG_RESET: f32 = 104.0;
     /// Height of a table's header.
     pub const HEADER: f32 = 26.0;
     pub const COLUMN_MIN: f32 = 96.0;
     /// Side of the mark in a record's key colour.
     pub const KEY_MARK: f32 = 9.0;
     /// Width of all of a topic's buttons beside its name.
-    pub const TOPIC_ACTIONS: f32 = 420.0;
+    pub const TOPIC_ACTIONS: f32 = 620.0;
     /// Width of a filter field.
     pub const FILTER: f32 = 280.0;
     pub const FIELD_NUMBER: f32 = 120.0;

@@ -81,7 +81,7 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| view.state.fault_cards.is_expanded ^= true,
     },
     tab!("Replicas tab", BrokerTab::Replicas),
-    tab!("Settings tab", BrokerTab::Settings),
+    tab!("Config tab", BrokerTab::Config),
     tab!("Connections tab", BrokerTab::Connections),
     tab!("Files tab", BrokerTab::Files),
     UiAction {
@@ -118,6 +118,6 @@ fn arrows_select_brokers(view: &ViewContext<'_>) -> bool {
 }
 
 fn has_tab(view: &ViewContext<'_>, tab: BrokerTab) -> bool {
-    let is_there = !view.is_remote() || matches!(tab, BrokerTab::Replicas | BrokerTab::Settings);
+    let is_there = !view.is_remote() || matches!(tab, BrokerTab::Replicas | BrokerTab::Config);
     view.state.open_broker.is_some() && is_there
 }

@@ -138,11 +138,15 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| view.state.dialog = Some(DialogKind::CreateTopic),
     },
     UiAction {
-        name: "Change this topic's settings",
+        name: "Edit this topic's config",
         group: "Topics",
         shortcut: Some(KeyShortcut::plain(Key::S)),
         is_enabled: has_topic,
-        run: |view| open_topic_dialog(view, DialogKind::TopicSettings),
+        run: |view| {
+            if let Some(topic) = changeable_topic(view) {
+                view.state.open_tab(&topic, TopicTab::Config);
+            }
+        },
     },
     UiAction {
         name: "Add partitions to this topic",

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use egui::{Key, Response, Ui};
+use egui::{Response, Ui};
 use klar_access::{ConnectionProfile, MECHANISMS, PROTOCOLS, PasswordKind, Passwords, TOKEN_URL};
 
 use crate::dialogs::file_field::{FileField, FilePurpose};
@@ -176,9 +176,8 @@ impl ConnectionFields {
         }
     }
 
-    /// Draws the fields. Returns true if Enter was pressed in one.
-    pub fn draw(&mut self, facts: &mut PropertyList) -> bool {
-        let mut enter = false;
+    /// Draws the fields.
+    pub fn draw(&mut self, facts: &mut PropertyList) {
         facts.field("Address", |ui| {
             let hint = if self.uses_file {
                 "the file's bootstrap.servers"
@@ -186,7 +185,7 @@ impl ConnectionFields {
                 "host:9092"
             };
             let field = widgets::hinted_field(ui, &mut self.connect, "Broker address", hint);
-            enter |= self.handle_focus(ui, &field, ConnectionFieldFocus::Address);
+            self.handle_focus(ui, &field, ConnectionFieldFocus::Address);
         });
         facts.field("Settings", |ui| {
             let sources = [(false, "Enter them here"), (true, "Read a file")];
@@ -196,26 +195,31 @@ impl ConnectionFields {
         });
         if self.uses_file {
             let note = "The client.properties of Java clients and Kafka's tools, or kcat's file.";
-            enter |= file_row(facts, &mut self.file, "File", "Configuration file", note);
-            enter |= self.password_row(facts, PasswordKind::Sasl);
+            file_row(facts, &mut self.file, "File", "Configuration file", note);
+            self.password_row(facts, PasswordKind::Sasl);
         } else {
             facts.field("Security", |ui| {
                 widgets::choices(ui, &mut self.protocol, &PROTOCOLS.map(|one| (one, one)));
             });
         }
-        enter |= self.has_sasl() && self.draw_login(facts);
-        enter |= self.has_tls() && self.draw_tls(facts);
+        if self.has_sasl() {
+            self.draw_login(facts);
+        }
+        if self.has_tls() {
+            self.draw_tls(facts);
+        }
         for which in [
             PasswordKind::Truststore,
             PasswordKind::Keystore,
             PasswordKind::Key,
         ] {
-            enter |= self.needs_password(which) && self.password_row(facts, which);
+            if self.needs_password(which) {
+                self.password_row(facts, which);
+            }
         }
-        enter
     }
 
-    fn draw_login(&mut self, facts: &mut PropertyList) -> bool {
+    fn draw_login(&mut self, facts: &mut PropertyList) {
         facts.field("Mechanism", |ui| {
             widgets::choices(ui, &mut self.mechanism, &MECHANISMS.map(|one| (one, one)));
             if !self.has_tls() && !self.mechanism.starts_with("SCRAM") {
@@ -229,32 +233,28 @@ impl ConnectionFields {
             let note = "klar reads it for each connection, so another program can renew it.";
             return file_row(facts, &mut self.token, "Token", "Token file", note);
         }
-        let mut enter = false;
         facts.field("User", |ui| {
-            let field = widgets::hinted_field(ui, &mut self.user, "User name", "");
-            enter = enter_pressed(ui, &field);
+            widgets::hinted_field(ui, &mut self.user, "User name", "");
         });
         self.passwords.entry(PasswordKind::Sasl).or_default();
-        enter | self.password_row(facts, PasswordKind::Sasl)
+        self.password_row(facts, PasswordKind::Sasl);
     }
 
-    fn draw_tls(&mut self, facts: &mut PropertyList) -> bool {
+    fn draw_tls(&mut self, facts: &mut PropertyList) {
         let note = "PEM, PKCS12 or JKS. Leave it empty to trust this system's authorities.";
-        let mut enter = file_row(facts, &mut self.ca, "CA certificate", "CA file", note);
+        file_row(facts, &mut self.ca, "CA certificate", "CA file", note);
         facts.field("Mutual TLS", |ui| {
             ui.checkbox(&mut self.has_certificate, "Present a client certificate");
         });
         if self.has_certificate {
             let name = "Certificate or keystore file";
-            enter |= file_row(facts, &mut self.certificate, "Certificate", name, "");
+            file_row(facts, &mut self.certificate, "Certificate", name, "");
             let note = "Leave it empty if the file above is a keystore that has the key.";
-            enter |= file_row(facts, &mut self.key, "Private key", "Key file", note);
+            file_row(facts, &mut self.key, "Private key", "Key file", note);
         }
-        enter
     }
 
-    fn password_row(&mut self, facts: &mut PropertyList, which: PasswordKind) -> bool {
-        let mut enter = false;
+    fn password_row(&mut self, facts: &mut PropertyList, which: PasswordKind) {
         if self.passwords.contains_key(&which) {
             let (label, hint) = match which {
                 PasswordKind::Sasl if self.has_unread_passwords => ("Password", "in the keyring"),
@@ -266,24 +266,18 @@ impl ConnectionFields {
             facts.field(label, |ui| {
                 let text = self.passwords.entry(which).or_default().expose_mut();
                 let field = widgets::password_field(ui, text, which.label(), hint);
-                enter = self.handle_focus(ui, &field, ConnectionFieldFocus::Password(which));
+                self.handle_focus(ui, &field, ConnectionFieldFocus::Password(which));
             });
         }
-        enter
     }
 
-    /// Gives the field keyboard focus if that was requested. Returns true if Enter was pressed in it.
-    fn handle_focus(&mut self, ui: &Ui, field: &Response, target: ConnectionFieldFocus) -> bool {
+    /// Gives the field keyboard focus if that was requested.
+    fn handle_focus(&mut self, ui: &Ui, field: &Response, target: ConnectionFieldFocus) {
         if ui.is_enabled() && self.focus.take_if(|focus| *focus == target).is_some() {
             field.request_focus();
             field.scroll_to_me(None);
         }
-        enter_pressed(ui, field)
     }
-}
-
-pub fn enter_pressed(ui: &Ui, field: &Response) -> bool {
-    field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter))
 }
 
 fn file_row(
@@ -292,15 +286,13 @@ fn file_row(
     label: &str,
     name: &'static str,
     note: &str,
-) -> bool {
-    let mut enter = false;
+) {
     field.poll();
     facts.field(label, |ui| {
-        enter = field.draw(ui, name, FilePurpose::Read(name)).enter_pressed;
+        field.draw(ui, name, FilePurpose::Read(name));
         field.draw_hint(ui);
         if !note.is_empty() {
             widgets::small_wrapped(ui, note);
         }
     });
-    enter
 }

@@ -6,7 +6,7 @@ use klar_inspect::{Failure, one_line};
 use klar_system::DesktopKeyring;
 
 use super::attempt::{ConnectAttempt, ConnectAttemptResult, open_failure};
-use super::fields::{ConnectionFieldFocus, ConnectionFields, enter_pressed};
+use super::fields::{ConnectionFieldFocus, ConnectionFields};
 use super::saved::ClusterConnectionConfig;
 use crate::desktop::background_task::BackgroundTask;
 use crate::dialogs::show_failure;
@@ -188,30 +188,27 @@ impl ConnectionForm {
         ui.add_space(space::XS);
         let below = BUTTONS_HEIGHT + self.failure.as_ref().map_or(0.0, |_| FAILURE_HEIGHT);
         let room = ui.ctx().content_rect().bottom() - ui.cursor().top() - below;
-        let mut enter = false;
         let area = ScrollArea::vertical().max_height(room);
         area.min_scrolled_height(room).show(ui, |ui| {
             if self.is_attempting() {
                 ui.disable();
             }
-            widgets::property_list(ui, |facts| enter = self.fields.draw(facts));
+            widgets::property_list(ui, |facts| self.fields.draw(facts));
             self.forget_foreign_passwords();
             widgets::divider(ui);
-            widgets::property_list(ui, |facts| enter |= self.draw_name_and_options(facts));
+            widgets::property_list(ui, |facts| self.draw_name_and_options(facts));
         });
         ui.add_space(space::S);
-        let outcome = ui.horizontal(|ui| self.draw_buttons(ui, enter)).inner;
+        let outcome = ui.horizontal(|ui| self.draw_buttons(ui)).inner;
         if let Some(failure) = &self.failure {
             show_failure(ui, failure);
         }
         outcome
     }
 
-    fn draw_name_and_options(&mut self, facts: &mut PropertyList) -> bool {
-        let mut enter = false;
+    fn draw_name_and_options(&mut self, facts: &mut PropertyList) {
         facts.field("Name", |ui| {
-            let field = widgets::hinted_field(ui, &mut self.name, "Cluster name", "its address");
-            enter = enter_pressed(ui, &field);
+            widgets::hinted_field(ui, &mut self.name, "Cluster name", "its address");
             ui.checkbox(&mut self.is_production, "Production: mark the window red");
             ui.horizontal(|ui| {
                 // A saved cluster is removed in the list dialog, which asks first.
@@ -226,15 +223,14 @@ impl ConnectionForm {
                 }
             });
         });
-        enter
     }
 
-    fn draw_buttons(&mut self, ui: &mut Ui, enter: bool) -> Option<ConnectionFormOutcome> {
+    fn draw_buttons(&mut self, ui: &mut Ui) -> Option<ConnectionFormOutcome> {
         let blocker = self.blocking_reason();
         let can = blocker.is_none() && !self.is_attempting();
         let is_open = self.status.open_with.is_some();
         let text = if is_open { "Reconnect" } else { "Open" };
-        if widgets::primary_button_if(ui, can, text).clicked() || can && enter {
+        if widgets::primary_button_if(ui, can, text).clicked() {
             self.begin_attempt(ui.ctx());
         }
         let mut outcome = None;

@@ -4,6 +4,7 @@ use egui::{Align, Layout, ScrollArea, Ui};
 use klar_inspect::{Failure, one_line};
 
 use crate::dialogs::show_failure;
+use crate::input::enter_key;
 use crate::state::ClusterListRequest;
 use crate::theme::{self, ColorTheme, size, space};
 use crate::widgets;
@@ -126,7 +127,8 @@ pub fn confirm(ui: &mut Ui, verb: &str, name: &str, consequence: &str) -> Option
     widgets::paragraph(ui, consequence);
     ui.add_space(space::S);
     let answer = ui.horizontal(|ui| {
-        let yes = widgets::danger_button(ui, &format!("{verb} it")).clicked();
+        let yes =
+            enter_key::focus_on_enter(widgets::danger_button(ui, &format!("{verb} it"))).clicked();
         let no = widgets::button(ui, "Cancel").clicked();
         (yes || no).then_some(yes)
     });

@@ -1,10 +1,11 @@
 //! The confirmation of a destructive command on a remote cluster. It shows the state before and after, and asks the
 //! user to type the name.
 
-use egui::{Key, Label, RichText, ScrollArea, Ui};
+use egui::{Label, RichText, ScrollArea, Ui};
 use klar_inspect::{Command, one_line};
 
 use super::{draw_command_failure, is_command_pending, unlock};
+use crate::input::enter_key;
 use crate::query::destructive::{ConfirmedResourceKind, DestructivePreview};
 use crate::state::DialogKind;
 use crate::theme::{self, ColorTheme, size, space};
@@ -69,7 +70,7 @@ impl ConfirmDestructiveDialog {
         widgets::paragraph(ui, loss.warning);
         draw_changes(ui, &loss);
         widgets::divider(ui);
-        let entered = self.draw_name_field(ui, &loss);
+        self.draw_name_field(ui, &loss);
         let why_not = view
             .read_only_reason()
             .or(is_command_pending(view).then_some("Waiting for the cluster."))
@@ -79,7 +80,8 @@ impl ConfirmDestructiveDialog {
         ui.horizontal(|ui| {
             let button =
                 widgets::button_unless(ui, why_not, widgets::danger_button, loss.action_label);
-            if why_not.is_none() && (button.clicked() || entered) {
+            // Typing the name is the confirmation, so one press of Enter is enough.
+            if enter_key::press_on_enter(button).clicked() {
                 view.confirm_and_send(&self.typed_name);
             }
             // A command that was sent cannot be cancelled.
@@ -102,8 +104,8 @@ impl ConfirmDestructiveDialog {
         draw_command_failure(ui, view);
     }
 
-    /// Draws the name and the field to type it into. Returns true if Enter was pressed there.
-    fn draw_name_field(&mut self, ui: &mut Ui, loss: &DestructivePreview) -> bool {
+    /// Draws the name and the field to type it into.
+    fn draw_name_field(&mut self, ui: &mut Ui, loss: &DestructivePreview) {
         let what = match loss.resource_kind {
             ConfirmedResourceKind::Topic => "topic's name",
             ConfirmedResourceKind::Group => "group's name",
@@ -125,7 +127,6 @@ impl ConfirmDestructiveDialog {
         if !self.was_focused {
             field.request_focus();
         }
-        field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter))
     }
 }
 

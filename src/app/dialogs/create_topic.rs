@@ -41,7 +41,6 @@ impl CreateTopicDialog {
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         widgets::title(ui, "Create a topic");
         ui.add_space(space::XS);
-        let mut enter = false;
         widgets::property_list(ui, |facts| {
             facts.field("Name", |ui| {
                 let width = ui.available_width();
@@ -49,7 +48,6 @@ impl CreateTopicDialog {
                 if std::mem::take(&mut self.focus) {
                     field.request_focus();
                 }
-                enter = field.lost_focus() && ui.input(|input| input.key_pressed(egui::Key::Enter));
             });
             facts.field("Partitions", |ui| {
                 ui.add(DragValue::new(&mut self.form.partitions).range(1..=MAX_PARTITIONS))
@@ -84,8 +82,7 @@ impl CreateTopicDialog {
         ui.add_space(space::S);
         ui.horizontal(|ui| {
             let can = error.is_none() && !is_command_pending(view);
-            let create = widgets::primary_button_if(ui, can, "Create topic").clicked();
-            if can && (create || enter) {
+            if widgets::primary_button_if(ui, can, "Create topic").clicked() {
                 let command = self.form.command(view.snapshot);
                 view.send_from_dialog(command);
             }

@@ -46,18 +46,16 @@ impl ExportEventsDialog {
         widgets::title(ui, "Export events");
         widgets::paragraph(ui, &describe_selection(view, events.len()));
         ui.add_space(space::XS);
-        let mut enter = false;
         widgets::property_list(ui, |facts| {
             facts.field("As", |ui| self.draw_format_choice(ui));
-            facts.field("To", |ui| enter = self.draw_path_field(ui));
+            facts.field("To", |ui| self.draw_path_field(ui));
         });
         self.file.draw_hint(ui);
         self.write.draw_failure(ui);
         ui.add_space(space::S);
         ui.horizontal(|ui| {
             let can = !self.write.is_in_progress() && !events.is_empty() && !self.file.is_empty();
-            let clicked = widgets::primary_button_if(ui, can, "Export").clicked();
-            if can && (clicked || enter) {
+            if widgets::primary_button_if(ui, can, "Export").clicked() {
                 self.export(view, events);
             }
             if widgets::button(ui, "Cancel").clicked() {
@@ -85,14 +83,11 @@ impl ExportEventsDialog {
         }
     }
 
-    /// Draws the path field. Returns true if Enter was pressed in it.
-    fn draw_path_field(&mut self, ui: &mut Ui) -> bool {
+    fn draw_path_field(&mut self, ui: &mut Ui) {
         let purpose = FilePurpose::Write("Export events");
-        let typed = self.file.draw(ui, "File to write", purpose);
-        if typed.changed {
+        if self.file.draw(ui, "File to write", purpose) {
             self.write.clear_failure();
         }
-        typed.enter_pressed
     }
 
     fn export(&mut self, view: &ViewContext<'_>, events: Vec<Arc<ClusterEvent>>) {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::task::Poll;
 
-use egui::{Key, Ui};
+use egui::Ui;
 use klar_base::ids::Time;
 use klar_inspect::file_name_part;
 
@@ -28,13 +28,6 @@ pub struct FileField {
 pub enum FilePurpose {
     Read(&'static str),
     Write(&'static str),
-}
-
-/// What was done to the field in this frame.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct FileFieldResponse {
-    pub changed: bool,
-    pub enter_pressed: bool,
 }
 
 impl FileField {
@@ -89,15 +82,13 @@ impl FileField {
         std::path::absolute(&file).unwrap_or(file)
     }
 
-    /// Draws the path and the button that opens the native dialog.
-    pub fn draw(&mut self, ui: &mut Ui, name: &str, purpose: FilePurpose) -> FileFieldResponse {
-        let mut typed = FileFieldResponse::default();
+    /// Draws the path and the button that opens the native dialog. Returns true if the path was edited.
+    pub fn draw(&mut self, ui: &mut Ui, name: &str, purpose: FilePurpose) -> bool {
+        let mut is_changed = false;
         ui.horizontal(|ui| {
             let room = ui.available_width() - CHOOSE_BUTTON_WIDTH;
             let field = widgets::text_field(ui, &mut self.path, name, room);
-            typed.changed = field.changed();
-            typed.enter_pressed =
-                field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
+            is_changed = field.changed();
             let can = self.picker.is_none();
             if widgets::button_if(ui, can, "Choose…", "It is open already").clicked() {
                 let proposal = self.file();
@@ -113,7 +104,7 @@ impl FileField {
                 ui.ctx().request_repaint();
             }
         });
-        typed
+        is_changed
     }
 
     /// Points out that the path can be typed, if nothing was chosen or no dialog opened.

@@ -26,6 +26,7 @@ use egui::{Align2, Context, CornerRadius, Frame, Id, Label, Margin, Modal, RichT
 use klar_inspect::Failure;
 
 use super::forms::sent_command::SentCommand;
+use super::input::enter_key;
 use super::state::DialogKind;
 use super::state::notices::NoticePolicy;
 use super::theme::{self, ColorTheme, radius, size, space};
@@ -74,9 +75,7 @@ impl DialogHost {
         };
         let width = match dialog {
             DialogKind::Clusters => return,
-            DialogKind::Shortcuts | DialogKind::Connect | DialogKind::TopicSettings(_) => {
-                size::DIALOG_WIDE
-            }
+            DialogKind::Shortcuts | DialogKind::Connect => size::DIALOG_WIDE,
             DialogKind::ImportRecords(..) => size::DIALOG_TABLE,
             DialogKind::ConfirmDestructive(_) | DialogKind::Copy(_) => size::DIALOG_WIDE,
             DialogKind::Glossary(_) => size::GLOSSARY_CARD,
@@ -117,7 +116,6 @@ impl DialogHost {
             DialogKind::EmptyTopic(name) => topic::draw_empty_topic(ui, view, name),
             DialogKind::ApplyRetention(name) => topic::draw_apply_retention(ui, view, name),
             DialogKind::CompactNow(name) => topic::draw_compact_now(ui, view, name),
-            DialogKind::TopicSettings(name) => self.topic.draw_settings(ui, view, name),
             DialogKind::Reassign(name, index, then) => {
                 self.moves.draw_reassign(ui, view, (name, *index), then);
             }
@@ -207,7 +205,6 @@ impl DialogHost {
         match dialog {
             DialogKind::ConfirmDestructive(_) | DialogKind::Copy(_) => true,
             DialogKind::CreateTopic => self.create.has_unsaved_input(),
-            DialogKind::TopicSettings(_) => self.topic.has_unsaved_input(),
             DialogKind::Reassign(..) => self.moves.has_unsaved_input(),
             DialogKind::ImportRecords(..) => self.import_records.has_unsaved_input(),
             _ => false,
@@ -253,7 +250,7 @@ fn draw_confirm_buttons(
     ui.horizontal(|ui| {
         let can = !is_command_pending(view);
         let clicked = if is_destructive {
-            widgets::danger_button(ui, text).clicked()
+            enter_key::focus_on_enter(widgets::danger_button(ui, text)).clicked()
         } else {
             widgets::primary_button_if(ui, can, text).clicked()
         };
@@ -323,7 +320,7 @@ pub(super) fn show_modal(
         .frame(frame)
         .show(ctx, |ui| {
             ui.set_width(width);
-            content(ui);
+            enter_key::with_dialog(ctx, id, || content(ui));
         });
     if anchor.frames < SIZING_FRAMES {
         anchor.y = shown.response.rect.top();

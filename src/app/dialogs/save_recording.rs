@@ -45,8 +45,7 @@ impl SaveRecordingDialog {
         );
         ui.add_space(space::XS);
         let purpose = FilePurpose::Write("Save the last minutes");
-        let typed = self.file.draw(ui, "File to write", purpose);
-        if typed.changed {
+        if self.file.draw(ui, "File to write", purpose) {
             self.write.clear_failure();
         }
         self.file.draw_hint(ui);
@@ -56,8 +55,7 @@ impl SaveRecordingDialog {
         ui.horizontal(|ui| {
             let idle = !self.write.is_in_progress();
             let can = idle && !view.recording.is_empty() && !self.file.is_empty();
-            let clicked = widgets::primary_button_if(ui, can, "Save").clicked();
-            if can && (clicked || typed.enter_pressed) {
+            if widgets::primary_button_if(ui, can, "Save").clicked() {
                 self.save(view);
             }
             if widgets::button(ui, "Cancel").clicked() {

@@ -55,9 +55,9 @@ impl StartFileDialogs {
         );
         ui.add_space(space::XS);
         let purpose = FilePurpose::Read("Open a start file");
-        let typed = self.file.draw(ui, "Start file to open", purpose);
+        self.file.draw(ui, "Start file to open", purpose);
         self.file.draw_hint(ui);
-        if self.draw_buttons(ui, view, "Open", typed.enter_pressed) {
+        if self.draw_buttons(ui, view, "Open") {
             let from = StartFrom::File(self.file.absolute());
             view.send_from_dialog(Command::ApplyStart { from });
         }
@@ -72,12 +72,10 @@ impl StartFileDialogs {
              Applied to an empty cluster, the file gives the same one.",
         );
         ui.add_space(space::XS);
-        let mut enter = false;
         widgets::property_list(ui, |facts| {
             facts.field("To", |ui| {
                 let purpose = FilePurpose::Write("Save as start file");
-                let typed = self.file.draw(ui, "Start file to write", purpose);
-                enter = typed.enter_pressed;
+                self.file.draw(ui, "Start file to write", purpose);
             });
             facts.field("Records", |ui| {
                 widgets::choices(ui, &mut self.records, &RECORD_COUNT_CHOICES);
@@ -85,7 +83,7 @@ impl StartFileDialogs {
         });
         self.file.draw_hint(ui);
         ui.checkbox(&mut self.replace, "Replace files that are there");
-        if self.draw_buttons(ui, view, "Save", enter) {
+        if self.draw_buttons(ui, view, "Save") {
             view.send_from_dialog(Command::ExportStart {
                 file: Some(self.file.absolute()),
                 records: self.records,
@@ -96,13 +94,7 @@ impl StartFileDialogs {
     }
 
     /// Draws the confirm and cancel buttons. Returns true if the user confirmed.
-    fn draw_buttons(
-        &self,
-        ui: &mut Ui,
-        view: &mut ViewContext<'_>,
-        text: &str,
-        enter: bool,
-    ) -> bool {
+    fn draw_buttons(&self, ui: &mut Ui, view: &mut ViewContext<'_>, text: &str) -> bool {
         ui.add_space(space::S);
         let buttons = ui.horizontal(|ui| {
             let can = !self.file.is_empty() && !is_command_pending(view);
@@ -110,7 +102,7 @@ impl StartFileDialogs {
             if widgets::button(ui, "Cancel").clicked() {
                 view.state.dialog = None;
             }
-            can && (clicked || enter)
+            clicked
         });
         buttons.inner
     }

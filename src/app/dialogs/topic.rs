@@ -1,13 +1,11 @@
-//! The dialogs that change a topic: its settings, more partitions, and emptying it.
+//! The dialogs that change a topic: more partitions, emptying it, retention and compaction.
 
-use egui::{DragValue, Label, RichText, ScrollArea, Ui};
-use klar_inspect::{Command, ConfigValue, FactKind, TopicSnapshot};
+use egui::{DragValue, Label, RichText, Ui};
+use klar_inspect::{Command, TopicSnapshot};
 
-use super::{MAX_PARTITIONS, draw_command_failure, draw_confirm_buttons, is_command_pending};
-use crate::forms::topic_settings::TopicSettingsForm;
+use super::{MAX_PARTITIONS, draw_confirm_buttons};
 use crate::query::compaction::{min_dirty_ratio, percent};
-use crate::query::reported;
-use crate::theme::{self, ColorTheme, size, space};
+use crate::theme::ColorTheme;
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
@@ -16,16 +14,9 @@ use crate::{format, widgets};
 pub struct TopicDialogs {
     /// The new total number of partitions; `None` until the dialog opens.
     new_partition_count: Option<i32>,
-    settings: TopicSettingsForm,
-    filter: String,
 }
 
 impl TopicDialogs {
-    /// Whether a setting was changed.
-    pub fn has_unsaved_input(&self) -> bool {
-        self.settings.has_input()
-    }
-
     pub fn draw_add_partitions(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
         let Some(topic) = topic_or_notice(ui, view, name) else {
             return;
@@ -54,76 +45,6 @@ impl TopicDialogs {
                 name: name.to_owned(),
                 total,
             });
-        });
-    }
-
-    pub fn draw_settings(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
-        let Some(topic) = topic_or_notice(ui, view, name) else {
-            return;
-        };
-        widgets::title(ui, &format!("Settings of {name}"));
-        if view.is_remote() && topic.configs.is_empty() {
-            widgets::paragraph(
-                ui,
-                &reported::missing_reason(view.snapshot, FactKind::TopicSettings),
-            );
-        }
-        let width = ui.available_width();
-        widgets::search_field(ui, &mut self.filter, "Filter settings", width);
-        // The height is fixed however few settings match. If the dialog shrank, a click could land outside it.
-        ScrollArea::vertical()
-            .max_height(size::DIALOG_LIST)
-            .auto_shrink([false, false])
-            .show(ui, |ui| {
-                let filter = self.filter.to_lowercase();
-                for config in topic.configs.iter() {
-                    if filter.is_empty() || config.name.contains(&filter) {
-                        self.draw_setting(ui, config);
-                    }
-                }
-            });
-        let changed = self.settings.changes(&topic);
-        let text = match changed.len() {
-            0 => "Nothing changed".to_owned(),
-            count => format!("Apply {}", format::pluralize(count as u64, "change")),
-        };
-        ui.add_space(space::S);
-        ui.horizontal(|ui| {
-            let can = !changed.is_empty() && !is_command_pending(view);
-            if widgets::primary_button_if(ui, can, &text).clicked() {
-                view.send_from_dialog(Command::AlterTopic {
-                    name: name.to_owned(),
-                    configs: changed,
-                });
-            }
-            if widgets::button(ui, "Cancel").clicked() {
-                view.state.dialog = None;
-            }
-        });
-        draw_command_failure(ui, view);
-    }
-
-    fn draw_setting(&mut self, ui: &mut Ui, config: &ConfigValue) {
-        let theme = ColorTheme::of(ui);
-        ui.horizontal(|ui| {
-            let (mut value, set) = self.settings.displayed_value(config);
-            let ink = if set { theme.text } else { theme.muted };
-            let cell = egui::vec2(size::CONFIG_NAME, size::CONTROL);
-            widgets::name_cell(ui, config.name, theme::mono(), ink, cell).on_hover_text(config.doc);
-            let width = ui.available_width() - size::CONFIG_RESET;
-            if widgets::text_field(ui, &mut value, config.name, width).changed() {
-                self.settings.set(config.name, Some(value));
-            }
-            if set {
-                let reset = widgets::link(ui, "Broker's value");
-                let text = format!("Use the broker's value of {}", config.name);
-                reset.widget_info(|| egui::WidgetInfo::labeled(egui::Role::Button, true, &text));
-                if reset.clicked() {
-                    self.settings.set(config.name, None);
-                }
-            } else {
-                widgets::small(ui, "broker's value");
-            }
         });
     }
 }

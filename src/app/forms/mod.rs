@@ -13,5 +13,4 @@ pub mod records;
 pub mod reset;
 pub mod sent_command;
 pub mod templates;
-pub mod topic_settings;
 pub mod transactions;

@@ -244,7 +244,12 @@ impl TimelineAxis {
 
     /// `last` is the label of the line at the right end.
     fn draw_grid(&self, painter: &Painter, theme: &ColorTheme, last: &str) {
-        painter.hline(self.rect.x_range(), self.baseline, theme.hairline());
+        let right = if self.has_labels {
+            self.rect.right()
+        } else {
+            self.now_x
+        };
+        painter.hline(self.rect.left()..=right, self.baseline, theme.hairline());
         let step = (self.span_us / 5).max(1);
         let mut mark = self.now.0 - self.now.0.rem_euclid(step);
         while self.has_labels && mark > self.earliest().0 {

@@ -213,7 +213,7 @@ fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
             ui.allocate_exact_size(vec2(2.0 * size::DOT, size::CONTROL - 2.0), Sense::hover());
         ui.painter().circle_filled(rect.center(), size::DOT, color);
         let text = ColorTheme::of(ui).text;
-        let variants = health_text_variants(&summary);
+        let variants = widgets::fewer_phrases(&summary);
         let line = widgets::first_that_fits(
             ui,
             &variants,
@@ -240,13 +240,6 @@ fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
         view.state
             .select(crate::state::SelectedItem::Broker(broker.id));
     }
-}
-
-/// The health summary, followed by versions with fewer phrases.
-fn health_text_variants(summary: &str) -> Vec<String> {
-    let phrases: Vec<&str> = summary.split(" · ").collect();
-    let counts = (1..=phrases.len()).rev();
-    counts.map(|kept| phrases[..kept].join(" · ")).collect()
 }
 
 /// Warns, in red and always visibly, that klar is reachable from the network without authentication.

@@ -67,7 +67,6 @@ pub enum DialogKind {
     /// Confirms compacting this topic now.
     CompactNow(String),
     /// This topic's configuration.
-    TopicSettings(String),
     /// Chooses this partition's replicas, starting from these brokers.
     Reassign(String, PartitionIndex, Vec<BrokerId>),
     /// Chooses this partition's leader.
@@ -130,7 +129,7 @@ pub enum LaneMove {
 pub enum BrokerTab {
     #[default]
     Replicas,
-    Settings,
+    Config,
     Connections,
     Files,
 }

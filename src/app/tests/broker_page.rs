@@ -46,7 +46,7 @@ fn settings_in_every_theme_and_size() {
     check_every_theme_and_size("broker-page-settings", &healthy(orders(), 3, 3), |window| {
         let state = window.state_mut().state_mut();
         state.open_broker(BrokerId(2));
-        state.broker_tab = BrokerTab::Settings;
+        state.broker_tab = BrokerTab::Config;
     });
 }
 
@@ -128,7 +128,7 @@ fn a_dead_brokers_replicas_are_read_from_its_files() {
     let replica = p.replicas.iter().find(|r| r.broker == DEAD).unwrap();
     let said = format!("orders-1 on broker 2: offline, log end {}", replica.log_end);
     window.get_by_label_contains(&said);
-    window.get_by_label_contains("its logs are read from its files, the rest");
+    window.get_by_label_contains("Its logs are read from disk; everything else");
     window.get_by_label("/home/ada/.local/share/klar/broker-2");
     assert!(window.query_all_by_label("Restart broker 2").count() > 0);
 }
@@ -153,12 +153,12 @@ fn other_brokers_and_the_links_to_them_are_a_click_away() {
 #[test]
 fn settings_are_found_by_name_and_say_whether_they_were_set() {
     let mut window = page(&healthy(orders(), 3, 3), BrokerId(1));
-    window.get_by_label("Settings 9").click();
+    window.get_by_label("Config").click();
     window.run();
     window.get_by_label("num.partitions: 3, set");
     window.key_press(Key::Slash);
     window.run();
-    window.get_by_label("Filter settings").type_text("lag");
+    window.get_by_label("Filter configs").type_text("lag");
     window.run();
     window.get_by_label("replica.lag.time.max.ms: 10000, default");
     assert!(window.query_by_label("num.partitions: 3, set").is_none());

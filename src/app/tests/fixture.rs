@@ -434,7 +434,7 @@ fn topic(spec: &FakeTopic, now_ms: i64) -> TopicSnapshot {
                 "cleanup.policy",
                 "delete",
                 false,
-                "What happens to old segments: delete, compact or both.",
+                "What happens to old segments: `delete`, `compact` or both.",
             ),
             config(
                 "retention.ms",

@@ -170,6 +170,9 @@ pub fn save_screenshot(window: &mut Window, view: &str, dark: bool, size: Vec2) 
     for fault in legibility::problems(window) {
         eprintln!("{}: {fault}", file.display());
     }
+    for text in legibility::elided_within(window, egui::Rect::EVERYTHING) {
+        eprintln!("{}: {text:?} is shortened", file.display());
+    }
     if file.to_string_lossy().contains(&wanted) {
         window.render().unwrap().save(file).unwrap();
     }

@@ -14,6 +14,8 @@ struct PaintedLine {
     bounds: Rect,
     /// The part of the line that is not clipped.
     visible: Rect,
+    /// Whether the text was shortened with an ellipsis.
+    is_elided: bool,
 }
 
 impl PaintedLine {
@@ -37,6 +39,16 @@ pub fn texts_within(window: &Window, part: Rect) -> Vec<String> {
     lines.map(|line| line.text).collect()
 }
 
+/// The texts within a part of the window that are shortened with an ellipsis.
+pub fn elided_within(window: &Window, part: Rect) -> Vec<String> {
+    let lines = lines(window.output()).into_iter();
+    let lines = lines.filter(|line| line.is_visible() && part.contains_rect(line.visible));
+    lines
+        .filter(|line| line.is_elided)
+        .map(|line| line.text)
+        .collect()
+}
+
 /// Describes everything that is illegible in the newest frame.
 pub fn problems(window: &Window) -> Vec<String> {
     let mut faults = problems_within(window, Rect::EVERYTHING);
@@ -56,10 +68,14 @@ pub fn problems_within(window: &Window, part: Rect) -> Vec<String> {
             text,
             bounds,
             visible,
+            ..
         } = line;
         // A scrolling list clips its content at the top and bottom, which is not a problem.
         if bounds.left() < visible.left() - SLACK || bounds.right() > visible.right() + SLACK {
             faults.push(format!("{text:?} is cut off at {visible:?}"));
+        }
+        if text.matches('`').count() >= 2 {
+            faults.push(format!("{text:?} has raw backticks"));
         }
         for other in &lines[nth + 1..] {
             let both = visible.intersect(other.visible);
@@ -103,6 +119,7 @@ fn rows(text: &TextShape, clip: Rect) -> impl Iterator<Item = PaintedLine> {
                 text: row.text(),
                 bounds,
                 visible: bounds.intersect(clip),
+                is_elided: text.galley.elided,
             }
         })
 }

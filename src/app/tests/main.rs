@@ -17,6 +17,7 @@ mod copying;
 mod cost;
 mod doctor;
 mod empty_states;
+mod enter_key;
 mod exactly_once;
 mod failover_story;
 mod fault_cards;

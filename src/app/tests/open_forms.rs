@@ -32,7 +32,7 @@ fn dialogs() -> impl IntoIterator<Item = DialogKind> {
     let orders = || "orders".to_owned();
     every_variant!(DialogKind:
         Palette, Shortcuts, Connect, Clusters, Glossary("ISR"), CreateTopic, AddPartitions(orders()), EmptyTopic(orders()),
-        ApplyRetention(orders()), CompactNow(orders()), TopicSettings(orders()),
+        ApplyRetention(orders()), CompactNow(orders()),
         Reassign(orders(), FIRST, vec![BrokerId(1)]), MoveLeader(orders(), FIRST), ImportRecords(None, None),
         ExportRecords(orders(), None), Copy(CopyDialogMode::Move(None)), ExportEvents, SaveRecording, OpenStartFile,
         SaveStartFile, PowerLoss, RemoveBroker(BrokerId(3)), DeleteGroup("billing".into()), ConfirmDestructive(String::new()), Unlock,

@@ -66,13 +66,6 @@ fn create_topic_in_every_theme_and_size() {
 }
 
 #[test]
-fn topic_settings_in_every_theme_and_size() {
-    check_every_theme_and_size("topic-settings", &Fixture::shop(), |window| {
-        window.state_mut().state_mut().dialog = Some(DialogKind::TopicSettings("orders".into()));
-    });
-}
-
-#[test]
 fn power_loss_dialog_in_every_theme_and_size() {
     check_every_theme_and_size("pull-the-plug", &Fixture::shop(), |window| {
         window.state_mut().state_mut().dialog = Some(DialogKind::PowerLoss);
@@ -175,32 +168,6 @@ fn the_create_dialog_gets_focus_every_time() {
         window.run();
         assert_eq!(window.state_mut().state_mut().dialog, None);
     }
-}
-
-#[test]
-fn a_click_beside_the_settings_keeps_what_was_changed() {
-    let fixture = Fixture::shop();
-    let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.dialog = Some(DialogKind::TopicSettings("orders".into()));
-    });
-    let type_into = |window: &Window| {
-        let field = window.get_by_role_and_label(Role::TextInput, "segment.bytes");
-        field.focus();
-        field.type_text("1");
-    };
-    type_into(&window);
-    window.run();
-    window.run();
-    click_at(&mut window, egui::pos2(20.0, 500.0));
-    window.get_by_label("Apply 1 change").click();
-    window.run();
-    assert!(matches!(
-        &fixture.commands()[..],
-        [Command::AlterTopic { .. }]
-    ));
-    fixture.edit(|snapshot| snapshot.outcomes = vec![outcome(1, Err(refused()))]);
-    window.run();
-    window.get_by_label("Apply 1 change");
 }
 
 #[test]

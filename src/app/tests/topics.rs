@@ -6,7 +6,9 @@ use klar_app::state::{
     BrowseStart, SelectedItem, TopicTab, TopicViewOptions, UiState, ValueFormat,
 };
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{BrowseFrom, BrowseState, Command};
+use klar_inspect::{
+    BrowseFrom, BrowseState, Command, CommandId, CommandOutcome, CommandSuccess, Failure,
+};
 
 use crate::fixture::{Fixture, fake_topic};
 use crate::harness::{SIZES, Window, open, save_and_check};
@@ -334,4 +336,53 @@ fn a_search_ends_when_another_view_is_shown() {
     window.key_press(Key::Num4);
     settle(&mut window);
     assert_eq!(fixture.commands().last(), Some(&Command::StopBrowse));
+}
+
+#[test]
+fn s_opens_the_config_and_a_refused_value_stays_in_its_field() {
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[0], true, at("orders", TopicTab::Log));
+    window.key_press(Key::S);
+    settle(&mut window);
+    window.get_by_label("Change segment.bytes").click();
+    settle(&mut window);
+    let mut result = Err(Failure {
+        name: "INVALID_CONFIG (40)".into(),
+        what: "segment.bytes must be at least 1048576.".into(),
+        what_to_do: String::new(),
+    });
+    for id in [1, 2] {
+        window.get_by_label("Save").click();
+        settle(&mut window);
+        let outcome = CommandOutcome {
+            id: CommandId(id),
+            result: std::mem::replace(&mut result, Ok(CommandSuccess::default())),
+        };
+        fixture.edit(move |snapshot| snapshot.outcomes = vec![outcome.clone()]);
+        settle(&mut window);
+        assert_eq!(window.query_by_label("Save").is_some(), id == 1);
+    }
+}
+
+#[test]
+fn the_tabs_never_move() {
+    for size in SIZES {
+        // This fixture's keys are not where Java would put them, which only the loaded lanes reveal.
+        let fixture = Fixture::shop();
+        let mut window = open(&fixture, size, true, at("orders", TopicTab::Config));
+        let log_tab = |window: &Window| window.get_by_role_and_label(egui::Role::Tab, "Log").rect();
+        let before = log_tab(&window);
+        window
+            .state_mut()
+            .state_mut()
+            .open_tab("orders", TopicTab::Log);
+        settle(&mut window);
+        assert_eq!(log_tab(&window), before);
+        fixture.edit(|snapshot| {
+            snapshot.deleting = vec![("orders".into(), snapshot.time.plus_ms(9_000))]
+        });
+        settle(&mut window);
+        window.get_by_label("being deleted");
+        assert_eq!(log_tab(&window), before);
+    }
 }

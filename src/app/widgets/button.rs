@@ -6,6 +6,7 @@ use egui::{
     TextEdit, Ui, WidgetInfo, vec2,
 };
 
+use crate::input::enter_key;
 use crate::query::empty_state::EmptyState;
 use crate::theme::{self, ColorTheme, radius, size, space};
 
@@ -23,7 +24,7 @@ pub fn button_if(ui: &mut Ui, enabled: bool, text: &str, why_not: &str) -> Respo
     .on_disabled_hover_text(why_not)
 }
 
-/// The main button of a panel or dialog.
+/// The main button of a panel or dialog. In a dialog, `Enter` presses it.
 pub fn primary_button(ui: &mut Ui, text: &str) -> Response {
     filled_button(ui, text, true)
 }
@@ -35,13 +36,11 @@ pub fn primary_button_if(ui: &mut Ui, enabled: bool, text: &str) -> Response {
 
 fn filled_button(ui: &mut Ui, text: &str, enabled: bool) -> Response {
     let theme = ColorTheme::of(ui);
-    ui.add_enabled(
-        enabled,
-        Button::new(RichText::new(text).color(theme.on_primary))
-            .fill(theme.primary)
-            .stroke(Stroke::NONE)
-            .min_size(vec2(0.0, size::CONTROL)),
-    )
+    let button = Button::new(RichText::new(text).color(theme.on_primary))
+        .fill(theme.primary)
+        .stroke(Stroke::NONE)
+        .min_size(vec2(0.0, size::CONTROL));
+    enter_key::press_on_enter(ui.add_enabled(enabled, button))
 }
 
 /// A button for a destructive action.

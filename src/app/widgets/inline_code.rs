@@ -11,9 +11,16 @@ use crate::theme::{self, ColorTheme};
 /// Builds the layout job for text with backticks.
 pub fn inline_code_job(text: &str, font: &FontId, color: Color32) -> LayoutJob {
     let mut job = LayoutJob::default();
-    for (nth, part) in text.split('`').enumerate() {
+    // An odd number of backticks is data, such as a client's name, and is shown as it is.
+    let is_markup = text.matches('`').count().is_multiple_of(2);
+    let code_font = if font.size < theme::font::BODY {
+        theme::mono_small()
+    } else {
+        theme::mono()
+    };
+    for (nth, part) in text.split(|c| is_markup && c == '`').enumerate() {
         let is_name = nth % 2 == 1;
-        let font = if is_name { theme::mono() } else { font.clone() };
+        let font = if is_name { &code_font } else { font }.clone();
         job.append(part, 0.0, TextFormat::simple(font, color));
     }
     job
@@ -28,7 +35,7 @@ pub fn inline_code_paragraph(ui: &mut Ui, text: &str, font: &FontId, color: Colo
     for section in &mut job.sections {
         let range = &section.byte_range;
         let part = &job.text[range.start.0..range.end.0];
-        let is_name = section.format.font_id == theme::mono();
+        let is_name = section.format.font_id.family == egui::FontFamily::Monospace;
         let word = glossary_entry(part).filter(|_| is_name);
         if word.is_some() {
             section.format.color = ColorTheme::of(ui).accent;
@@ -69,6 +76,12 @@ mod tests {
         let fonts = job.sections.iter().map(|part| part.format.font_id.clone());
         let expected = [theme::body(), theme::mono(), theme::body()];
         assert_eq!(fonts.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn a_single_backtick_is_kept() {
+        let job = inline_code_job("Group a`b is empty.", &theme::body(), theme::DARK.text);
+        assert_eq!(job.text, "Group a`b is empty.");
     }
 
     #[test]

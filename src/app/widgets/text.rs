@@ -6,6 +6,7 @@ use egui::text::{LayoutJob, TextWrapping};
 use egui::{Align, Color32, FontId, Galley, Label, Layout, Response, RichText, Ui};
 use klar_inspect::one_line;
 
+use super::inline_code_job;
 use crate::theme::{self, ColorTheme, space};
 
 /// A page title.
@@ -40,10 +41,10 @@ pub fn small(ui: &mut Ui, text: &str) -> Response {
     ))
 }
 
-/// Small muted text that wraps.
+/// Small muted text that wraps. Names in backticks get the fixed-width font.
 pub fn small_wrapped(ui: &mut Ui, text: &str) -> Response {
     let color = ColorTheme::of(ui).muted;
-    ui.add(Label::new(RichText::new(text).font(theme::small()).color(color)).wrap())
+    ui.add(Label::new(inline_code_job(text, &theme::small(), color)).wrap())
 }
 
 /// A number, offset, id or bytes.
@@ -54,11 +55,11 @@ pub fn mono(ui: &mut Ui, text: &str) -> Response {
     ))
 }
 
-/// A paragraph of plain sentences, wrapped and selectable.
+/// A paragraph of plain sentences, wrapped and selectable. Names in backticks get the fixed-width font.
 pub fn paragraph(ui: &mut Ui, text: &str) -> Response {
     let color = ColorTheme::of(ui).muted;
     ui.add(
-        Label::new(RichText::new(text).font(theme::body()).color(color))
+        Label::new(inline_code_job(text, &theme::body(), color))
             .wrap()
             .selectable(true),
     )
@@ -129,6 +130,13 @@ pub fn first_that_fits(
     let mut galleys = candidates.iter().map(cut);
     let whole = galleys.find(|galley| !galley.elided);
     whole.unwrap_or_else(|| cut(candidates.last().unwrap_or(&String::new())))
+}
+
+/// A text of phrases that ` · ` separates, followed by versions with fewer of them, for [`first_that_fits`].
+pub fn fewer_phrases(text: &str) -> Vec<String> {
+    let phrases: Vec<&str> = text.split(" · ").collect();
+    let counts = (1..=phrases.len()).rev();
+    counts.map(|kept| phrases[..kept].join(" · ")).collect()
 }
 
 /// A side panel's header: the item's name on the left, its kind on the right.

@@ -32,7 +32,7 @@ pub const PAGES: [(&str, Show); 23] = [
     ("quorum", |state| cluster(state, ClusterTab::Quorum)),
     ("moves", |state| cluster(state, ClusterTab::Moves)),
     ("broker", |state| broker(state, BrokerTab::Replicas)),
-    ("settings", |state| broker(state, BrokerTab::Settings)),
+    ("settings", |state| broker(state, BrokerTab::Config)),
     ("directories", |state| broker(state, BrokerTab::Files)),
     ("topics", |state| {
         state.go_to(ViewKey::Topics);

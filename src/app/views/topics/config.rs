@@ -4,15 +4,16 @@ use std::sync::Arc;
 
 use egui::text::CCursorRange;
 use egui::{Key, ScrollArea, TextEdit, Ui, vec2};
-use klar_inspect::{Command, ConfigValue, FactKind, TopicSnapshot};
+use klar_inspect::{Command, CommandId, ConfigValue, FactKind, TopicSnapshot};
 
 use crate::format;
+use crate::forms::sent_command::SentCommand;
 use crate::query::reported;
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
 use crate::widgets::{
-    button, button_unless, divider, link, mono, name_cell, placeholder, primary_button,
-    search_field, small, text_field,
+    button, button_unless, divider, link, mono, name_cell, placeholder, primary_button_if,
+    search_field, small, small_wrapped, text_field,
 };
 
 /// The Config tab's state: the filter and the setting being edited.
@@ -23,6 +24,8 @@ pub struct ConfigTab {
     edited: Option<(&'static str, String)>,
     /// Whether the setting's field gets keyboard focus when it is next drawn.
     focus_edited: bool,
+    /// The change that was sent for the edited setting. The field stays open until it has succeeded.
+    sent: Option<SentCommand>,
 }
 
 /// The settings whose name or documentation contains `filter`, the topic's overrides first.
@@ -46,6 +49,7 @@ fn matching_configs<'a>(
 impl ConfigTab {
     /// Draws the tab into the rest of the space.
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
+        self.observe_result(view);
         if view.is_remote() && topic.configs.is_empty() {
             placeholder(
                 ui,
@@ -55,23 +59,23 @@ impl ConfigTab {
             return;
         }
         ui.horizontal(|ui| {
-            let field = search_field(ui, &mut self.filter, "Filter settings", size::FILTER);
+            let field = search_field(ui, &mut self.filter, "Filter configs", size::FILTER);
             if std::mem::take(&mut view.state.focus_filter) {
                 field.request_focus();
             }
-            ui.checkbox(&mut self.only_overridden, "only those set here");
+            ui.checkbox(&mut self.only_overridden, "Overrides only");
         });
         ui.add_space(space::XS);
         let listed = matching_configs(&topic.configs, &self.filter, self.only_overridden);
         if listed.is_empty() {
             let (sentence, action) = if self.filter.is_empty() {
                 (
-                    "This topic sets nothing: the broker's values are in effect.",
+                    "This topic overrides nothing, so the broker's defaults apply.",
                     "Show all",
                 )
             } else {
                 (
-                    "No setting's name or meaning contains this.",
+                    "No config has this in its name or description.",
                     "Clear the filter",
                 )
             };
@@ -90,6 +94,17 @@ impl ConfigTab {
                     divider(ui);
                 }
             });
+    }
+
+    /// Closes the field once the broker has accepted its value.
+    fn observe_result(&mut self, view: &ViewContext<'_>) {
+        let Some(sent) = &mut self.sent else {
+            return;
+        };
+        sent.observe(view.snapshot);
+        if matches!(sent.result, Some(Ok(_))) || sent.is_missed(view.snapshot) {
+            (self.edited, self.sent) = (None, None);
+        }
     }
 
     fn draw_row(
@@ -117,7 +132,7 @@ impl ConfigTab {
             }
         });
         if !config.doc.is_empty() {
-            small(ui, config.doc);
+            small_wrapped(ui, config.doc);
         }
     }
 
@@ -139,27 +154,22 @@ impl ConfigTab {
         if let Some(readable) = format::humanized_config_value(config.name, &config.value) {
             small(ui, &readable);
         }
-        small(
-            ui,
-            if config.set {
-                "set here"
-            } else {
-                "broker's value"
-            },
-        );
+        if config.set {
+            small(ui, "override");
+        }
         if !view.shows_write_controls() {
             return;
         }
-        let change =
-            button_unless(ui, view.read_only_reason(), link, "Change").on_hover_text(config.name);
+        let change = button_unless(ui, view.read_only_reason(), link, "Change");
         change.widget_info(|| button_info(change.enabled(), &format!("Change {}", config.name)));
         if change.clicked() {
             self.edited = Some((config.name, config.value.clone()));
             self.focus_edited = true;
+            self.sent = None;
         }
         if config.set {
             let reset = button_unless(ui, view.read_only_reason(), link, "Reset")
-                .on_hover_text("Back to the broker's value");
+                .on_hover_text("Use the broker's default");
             reset.widget_info(|| button_info(reset.enabled(), &format!("Reset {}", config.name)));
             if reset.clicked() {
                 send_alter_config(view, topic, config.name, None);
@@ -189,11 +199,16 @@ impl ConfigTab {
         view.state.has_inline_form = true;
         let enter = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
         let escape = ui.input(|input| input.key_pressed(Key::Escape));
-        if primary_button(ui, "Save").clicked() || enter {
-            send_alter_config(view, topic, config.name, Some(value.trim().to_owned()));
-            self.edited = None;
+        let can_save = !self.sent.as_ref().is_some_and(SentCommand::is_pending);
+        if primary_button_if(ui, can_save, "Save").clicked() || enter && can_save {
+            let id = send_alter_config(view, topic, config.name, Some(value.trim().to_owned()));
+            self.sent = id.map(SentCommand::new);
+            // On a remote cluster, a confirmation dialog may have taken over.
+            if self.sent.is_none() {
+                self.edited = None;
+            }
         } else if button(ui, "Cancel").clicked() || escape {
-            self.edited = None;
+            (self.edited, self.sent) = (None, None);
         }
     }
 }
@@ -207,11 +222,11 @@ fn send_alter_config(
     topic: &TopicSnapshot,
     name: &str,
     value: Option<String>,
-) {
+) -> Option<CommandId> {
     view.send(Command::AlterTopic {
         name: topic.name.clone(),
         configs: vec![(name.to_owned(), value)],
-    });
+    })
 }
 
 #[cfg(test)]

@@ -11,7 +11,6 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_inspect::{FactKind, TopicSnapshot};
 
 use super::{log_legend, log_tooltip, log_transactions};
-use crate::format;
 use crate::query::reported;
 use crate::query::transactions::has_transactions;
 use crate::state::{LaneMove, SelectedItem};
@@ -32,8 +31,6 @@ const PAN_PER_KEY_PRESS: f32 = 0.25;
 pub struct LogTab {
     viewport: Option<LaneViewport>,
     scroll_y: f32,
-    /// The range of offsets that was visible in the last frame.
-    visible_offsets: Option<(i64, i64)>,
     /// The selected record that has already been scrolled into view.
     revealed: Option<(PartitionIndex, Offset)>,
     /// Each partition's count of incoming records at the last measurement, for the heatmap.
@@ -50,7 +47,6 @@ impl Default for LogTab {
         LogTab {
             viewport: None,
             scroll_y: 0.0,
-            visible_offsets: None,
             revealed: None,
             previous_records_in: BTreeMap::new(),
             heat: BTreeMap::new(),
@@ -61,32 +57,15 @@ impl Default for LogTab {
 }
 
 impl LogTab {
-    /// The hint beside the tabs (the visible offset range and how to navigate) in three wordings, the longest first.
-    pub fn hint(&self, topic: &TopicSnapshot) -> [String; 3] {
-        let detail = lane::detail(topic.partitions.len());
-        if detail == LaneDetail::Heatmap {
-            let squares = "one square a partition".to_owned();
-            let brighter = format!("{squares}, brighter where more comes in");
-            return [brighter, squares, String::new()];
-        }
-        let known = || topic.partitions.iter().filter(|p| reported::has_offsets(p));
-        let first = known().map(|p| p.log_start.0).min();
-        let end = known().map(|p| p.log_end.0).max();
-        let moves = "drag to pan, scroll to zoom, F follow end";
-        match (self.visible_offsets, first, end, self.viewport) {
-            (Some((from, to)), Some(first), Some(end), Some(viewport))
-                if viewport.align == LaneAlignment::Offsets =>
-            {
-                let shown = format!(
-                    "offset {} – {} of {} – {}",
-                    format::signed(from.max(0)),
-                    format::signed(to),
-                    format::signed(first),
-                    format::signed(end),
-                );
-                [format!("{shown} · {moves}"), shown, String::new()]
-            }
-            _ => [moves.to_owned(), "F follow end".to_owned(), String::new()],
+    /// The hint beside the tabs in three wordings, the longest first.
+    pub fn hints(topic: &TopicSnapshot) -> [&'static str; 3] {
+        match lane::detail(topic.partitions.len()) {
+            LaneDetail::Heatmap => [
+                "One square per partition; brighter means more writes",
+                "One square per partition",
+                "",
+            ],
+            _ => ["Drag to pan, scroll to zoom", "Scroll to zoom", ""],
         }
     }
 
@@ -124,10 +103,6 @@ impl LogTab {
         self.scroll_to_selection(context, topic, &mut viewport, bounds);
         self.handle_pointer(ui, &response, &mut viewport, bounds, &metrics);
         viewport.constrain(bounds);
-        self.visible_offsets = Some({
-            let (from, to) = viewport.visible(bounds.width);
-            (from, to.min(bounds.end.max(from)))
-        });
         let wanted = lane::records_to_request(
             &topic.name,
             topic.partitions.iter(),

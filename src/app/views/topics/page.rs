@@ -21,8 +21,8 @@ use crate::theme::{self, ColorTheme, space};
 use crate::view_context::ViewContext;
 use crate::views::partitions::{self, PartitionTableKind};
 use crate::widgets::{
-    button, button_unless, danger_button, elided, first_that_fits, key_legend, muted,
-    primary_button, small_wrapped, tabs,
+    button, button_unless, danger_button, elided, fewer_phrases, first_that_fits, key_legend,
+    primary_button, tabs,
 };
 
 /// The share of the line beside the tabs that the key legend may take.
@@ -67,20 +67,8 @@ impl TopicPage {
                     view.state.set_topic_options(&topic.name, choices.clone());
                 }
                 if choices.tab == TopicTab::Log {
-                    let hint = self.log.hint(topic);
                     ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
-                        if self.log.has_transactions() {
-                            isolation_selector::draw(ui, view, &topic.name);
-                        }
-                        let has_room = ui.available_width() >= theme::lane::KEY_LEGEND_MIN;
-                        if !view.snapshot.lanes.is_empty() && has_room {
-                            let room = ui.available_width() * LEGEND_SHARE;
-                            key_legend(ui, &mut view.state.key_palette, room);
-                        }
-                        let color = ColorTheme::of(ui).muted;
-                        let room = ui.available_width() - space::S;
-                        let galley = first_that_fits(ui, &hint, theme::small(), color, room);
-                        ui.add(egui::Label::new(galley));
+                        draw_log_controls(ui, view, topic, &self.log);
                     });
                 }
             })
@@ -138,7 +126,7 @@ pub fn step_index(selected: Option<usize>, step: i32, count: usize) -> usize {
 fn summary_text(topic: &TopicSnapshot, open: u64) -> String {
     let config = |name: &str| topic.config(name).map(|config| config.value.as_str());
     let mut facts = Vec::new();
-    // This comes first, because a narrow window truncates the end of the line.
+    // This comes first, because a narrow window drops the end of the line.
     if open > 0 {
         facts.push(format!("{} open", format::pluralize(open, "transaction")));
     }
@@ -158,11 +146,11 @@ fn summary_text(topic: &TopicSnapshot, open: u64) -> String {
             "retention {}",
             format::duration_ms(ms.unsigned_abs())
         )),
-        Some(_) => facts.push("kept for ever".to_owned()),
+        Some(_) => facts.push("unlimited retention".to_owned()),
         None => {}
     }
     if let Some(policy) = config("cleanup.policy") {
-        facts.push(policy.to_owned());
+        facts.push(format!("cleanup {policy}"));
     }
     if let Some(share) = max_dirty_ratio(topic) {
         facts.push(format!("{} dirty", percent(share)));
@@ -170,6 +158,7 @@ fn summary_text(topic: &TopicSnapshot, open: u64) -> String {
     facts.join(" · ")
 }
 
+/// Draws the name, the facts and the buttons. This is always one line, so that the tabs below never move.
 fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
     ui.horizontal(|ui| {
         let color = ColorTheme::of(ui).text;
@@ -185,29 +174,50 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
             draw_actions(ui, view, topic);
             ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
                 let open = count_notable_in(view.snapshot, topic, view.now);
-                let text = summary_text(topic, open);
-                let muted_color = ColorTheme::of(ui).muted;
-                let galley = elided(ui, &text, theme::body(), muted_color, ui.available_width());
+                let text = if view.is_deleting(&topic.name) {
+                    "being deleted".to_owned()
+                } else {
+                    summary_text(topic, open)
+                };
+                let (color, room) = (ColorTheme::of(ui).muted, ui.available_width());
+                let galley = first_that_fits(ui, &fewer_phrases(&text), theme::body(), color, room);
                 ui.add(egui::Label::new(galley));
             });
         });
     });
-    if has_keys_from_other_partitioner(view.snapshot, topic) {
-        small_wrapped(ui, OTHER_PARTITIONER_NOTE);
+}
+
+/// Draws what stands beside the tabs while the log is shown, from right to left.
+fn draw_log_controls(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot, log: &LogTab) {
+    if log.has_transactions() {
+        isolation_selector::draw(ui, view, &topic.name);
     }
-    if view.is_deleting(&topic.name) {
-        ui.horizontal(|ui| {
-            muted(ui, "This topic is being deleted.");
-            if view.abilities.undo_delete && button(ui, "Undo").clicked() {
-                let name = topic.name.clone();
-                view.send(Command::UndoDelete { name });
-            }
-        });
+    let has_room = ui.available_width() >= theme::lane::KEY_LEGEND_MIN;
+    if !view.snapshot.lanes.is_empty() && has_room {
+        let room = ui.available_width() * LEGEND_SHARE;
+        key_legend(ui, &mut view.state.key_palette, room);
+    }
+    let is_other_partitioner = has_keys_from_other_partitioner(view.snapshot, topic);
+    let hints = if is_other_partitioner {
+        OTHER_PARTITIONER_HINTS
+    } else {
+        LogTab::hints(topic)
+    };
+    let (color, room) = (ColorTheme::of(ui).muted, ui.available_width() - space::S);
+    let galley = first_that_fits(ui, &hints.map(str::to_owned), theme::small(), color, room);
+    let hint = ui.add(egui::Label::new(galley));
+    if is_other_partitioner {
+        hint.on_hover_text(OTHER_PARTITIONER_NOTE);
     }
 }
 
-const OTHER_PARTITIONER_NOTE: &str = "Some keys lie where Java's partitioner (murmur2) would not put them: clients built on librdkafka \
-choose by CRC-32 unless partitioner=murmur2_random is set. Partitions added later do the same.";
+const OTHER_PARTITIONER_HINTS: [&str; 3] = [
+    "Some keys are in other partitions than Java would choose.",
+    "Not Java's partitioner",
+    "",
+];
+const OTHER_PARTITIONER_NOTE: &str = "The Java client picks a key's partition with murmur2. Clients based on librdkafka use CRC-32, \
+unless partitioner=murmur2_random is set. Adding partitions also moves keys.";
 
 /// Whether any visible record has a key that the Java client would have sent to another partition.
 fn has_keys_from_other_partitioner(snapshot: &ClusterSnapshot, topic: &TopicSnapshot) -> bool {
@@ -223,17 +233,13 @@ fn has_keys_from_other_partitioner(snapshot: &ClusterSnapshot, topic: &TopicSnap
     })
 }
 
-/// Draws the buttons that change the topic. Returns true if one was clicked.
-fn draw_change_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) -> bool {
-    let partitions = button_unless(ui, view.read_only_reason(), button, "Add partitions").clicked();
-    if partitions {
+/// Draws the *Add partitions* button. Returns true if it was clicked.
+fn draw_add_partitions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) -> bool {
+    let clicked = button_unless(ui, view.read_only_reason(), button, "Add partitions").clicked();
+    if clicked {
         view.state.dialog = Some(DialogKind::AddPartitions(topic.name.clone()));
     }
-    let settings = button_unless(ui, view.read_only_reason(), button, "Settings").clicked();
-    if settings {
-        view.state.dialog = Some(DialogKind::TopicSettings(topic.name.clone()));
-    }
-    partitions || settings
+    clicked
 }
 
 /// The menu's entries that copy the topic.
@@ -269,10 +275,10 @@ fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) 
         return;
     }
     if has_room {
-        draw_change_buttons(ui, view, topic);
+        draw_add_partitions(ui, view, topic);
     }
     ui.menu_button("More", |ui| {
-        if !has_room && draw_change_buttons(ui, view, topic) {
+        if !has_room && draw_add_partitions(ui, view, topic) {
             ui.close();
         }
         if can_copy(view) && !topic.internal {

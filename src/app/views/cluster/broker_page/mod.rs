@@ -1,4 +1,4 @@
-//! A broker's page: its facts, and tabs for its replicas, settings and connections. For a broker that is not running,
+//! A broker's page: its facts, and tabs for its replicas, config and connections. For a broker that is not running,
 //! it lists the files left on disk.
 
 use egui::{Align, Layout as Place, Ui};
@@ -15,11 +15,11 @@ use crate::view_context::ViewContext;
 use crate::views::clients;
 use crate::{format, widgets};
 
+mod config;
 mod facts;
 mod files;
 mod remote;
 mod replicas;
-mod settings;
 
 /// What a broker's page keeps from frame to frame.
 #[derive(Default)]
@@ -38,16 +38,16 @@ impl BrokerPage {
             view.focus.files = Some(broker.id);
         }
         draw_page_header(ui, view, broker);
-        draw_offline_notice(ui, view, broker);
         ui.add_space(space::S);
         facts::draw(ui, view, broker);
         ui.add_space(space::S);
         self.draw_tabs(ui, view, broker);
+        draw_offline_notice(ui, view, broker);
         ui.add_space(space::XS);
         let wanted = self.filter.trim().to_lowercase();
         let clear = match view.state.broker_tab {
             BrokerTab::Replicas => replicas::draw(ui, view, broker, &wanted),
-            BrokerTab::Settings => settings::draw(ui, broker, &wanted),
+            BrokerTab::Config => config::draw(ui, broker, &wanted),
             BrokerTab::Connections => draw_connections(ui, view, broker, &wanted),
             BrokerTab::Files => files::draw(ui, view, broker, &wanted),
         };
@@ -64,7 +64,7 @@ impl BrokerPage {
         let connections = connections.filter(|c| c.broker == broker.id).count();
         let all = [
             (BrokerTab::Replicas, name("Replicas", holds)),
-            (BrokerTab::Settings, name("Settings", broker.settings.len())),
+            (BrokerTab::Config, "Config".to_owned()),
             (BrokerTab::Connections, name("Connections", connections)),
             (BrokerTab::Files, files_tab_label(view, broker)),
         ];
@@ -83,7 +83,7 @@ impl BrokerPage {
             }
             let hint = match view.state.broker_tab {
                 BrokerTab::Replicas => "Filter by topic",
-                BrokerTab::Settings => "Filter settings",
+                BrokerTab::Config => "Filter configs",
                 BrokerTab::Connections => "Filter by client",
                 BrokerTab::Files if view.is_remote() => "Filter by path",
                 BrokerTab::Files => "Filter files",
@@ -144,7 +144,7 @@ fn draw_offline_notice(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnaps
         ui.add_space(space::XS);
         widgets::card(ui, |ui| {
             ui.set_width(ui.available_width());
-            widgets::small(ui, "Its last message");
+            widgets::small(ui, "Crash message");
             let text = egui::RichText::new(klar_inspect::one_line(message));
             let text = text.font(crate::theme::mono()).color(theme.bad);
             ui.add(egui::Label::new(text).wrap().selectable(true));
@@ -157,9 +157,9 @@ fn draw_offline_notice(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnaps
     let mut held = partitions.flat_map(|partition| &partition.replicas);
     let read = held.any(|replica| replica.broker == broker.id && replica.from_files);
     let notice = if read {
-        "It does not run: its logs are read from its files, the rest is its last report."
+        "This broker is down. Its logs are read from disk; everything else is its last report."
     } else {
-        "It does not run: this page shows its last report."
+        "This broker is down. This page shows its last report."
     };
     widgets::small(ui, notice);
 }
@@ -184,7 +184,7 @@ fn draw_connections(
             return widgets::empty_state(ui, &reason, true);
         }
         true => {
-            let sentence = "Nobody is connected to this broker.";
+            let sentence = "No clients are connected to this broker.";
             let helps = (!view.is_recording()).then_some("Connect a client");
             if widgets::placeholder(ui, sentence, helps) {
                 view.state.dialog = Some(DialogKind::Connect);

@@ -1,10 +1,10 @@
-//! The page of a remote broker: its replicas, settings and log directories.
+//! The page of a remote broker: its replicas, config and log directories.
 
 use egui::Ui;
 use klar_base::ids::BrokerId;
 use klar_inspect::{BrokerSnapshot, FactKind, one_line};
 
-use super::{BrokerPage, draw_page_header, settings};
+use super::{BrokerPage, config, draw_page_header};
 use crate::format;
 use crate::inspector::remote::draw_broker_problem;
 use crate::query::empty_state::no_filter_match;
@@ -42,17 +42,17 @@ impl BrokerPage {
         let held = format::signed(view.partition_stats().replicas_on(broker.id).replicas);
         let all = [
             (BrokerTab::Replicas, format!("Replicas {held}")),
-            (BrokerTab::Settings, "Settings".to_owned()),
+            (BrokerTab::Config, "Config".to_owned()),
             (BrokerTab::Files, "Log directories".to_owned()),
         ];
         self.draw_tab_bar(ui, view, &all);
         let wanted = self.filter.trim().to_lowercase();
-        view.visible_rows.settings |= view.state.broker_tab == BrokerTab::Settings;
+        view.visible_rows.settings |= view.state.broker_tab == BrokerTab::Config;
         let clear = match view.state.broker_tab {
-            BrokerTab::Settings if broker.settings.is_empty() => {
+            BrokerTab::Config if broker.settings.is_empty() => {
                 draw_missing_fact(ui, view, broker, FactKind::BrokerSettings)
             }
-            BrokerTab::Settings => settings::draw(ui, broker, &wanted),
+            BrokerTab::Config => config::draw(ui, broker, &wanted),
             BrokerTab::Files => draw_log_dirs(ui, view, broker, &wanted),
             _ => self.replica_index.draw(ui, view, broker.id, &wanted),
         };

@@ -1,4 +1,4 @@
-//! A broker's settings by Kafka's names: the effective value, and whether it was set explicitly.
+//! A broker's Config tab: the effective value, and whether it was set explicitly.
 
 use egui::Ui;
 use klar_inspect::BrokerSnapshot;
@@ -8,9 +8,9 @@ use crate::theme::{ColorTheme, size};
 use crate::widgets::{self, DataTable, TableCell, TableColumn};
 
 const COLUMNS: &[TableColumn] = &[
-    TableColumn::text("setting"),
+    TableColumn::text("config"),
     TableColumn::text("value"),
-    TableColumn::fixed("from", 64.0),
+    TableColumn::fixed("source", 64.0),
 ];
 
 pub fn draw(ui: &mut Ui, broker: &BrokerSnapshot, wanted: &str) -> bool {
@@ -21,10 +21,10 @@ pub fn draw(ui: &mut Ui, broker: &BrokerSnapshot, wanted: &str) -> bool {
         .collect();
     if shown.is_empty() {
         if !broker.settings.is_empty() {
-            let reason = no_filter_match("setting", wanted, "its name or value");
+            let reason = no_filter_match("config", wanted, "its name or value");
             return widgets::empty_state(ui, &reason, true);
         }
-        widgets::placeholder(ui, "This broker has not reported its settings yet.", None);
+        widgets::placeholder(ui, "This broker has not reported its config yet.", None);
         return false;
     }
     DataTable::plain(COLUMNS).header(ui);
