@@ -267,7 +267,6 @@ fn an_answer_names_what_happened_and_marks_it() {
     answer(&scripted, &mut window);
     assert_eq!(state(&mut window).view, ViewKey::Cluster);
     window.get_by_label("All ten are in cars-2.");
-    window.get_by_label("10 records in cars-2");
     let course = state(&mut window).lessons.active().unwrap();
     let is_last = course.is_last_step();
     let seen = &state(&mut window).preferences.lessons_seen;
@@ -520,7 +519,6 @@ fn lessons_are_taken_with_clicks_alone() {
         user.word_count()
     );
     save_screenshot(&mut stage.window, "lesson-live", true, SIZES[0]);
-    stage.wait_for_text("leads cars-1 now");
     let notices = stage.window.state_mut().notices_mut().shown().to_vec();
     assert_eq!(notices, []);
     assert_eq!(state(&mut stage.window).undo, None);

@@ -36,7 +36,6 @@ pub mod heatmap;
 pub mod lanes;
 mod layout;
 mod legend;
-mod lesson_highlights;
 pub mod link_lines;
 mod lost_records;
 mod metrics;
@@ -162,7 +161,6 @@ impl ClusterOverview {
             };
             card.draw(ui, view);
         }
-        lesson_highlights::draw(ui, view, rows, &layout);
         drag::draw(ui, view, &layout);
         request_visible_data(view, rows, &layout);
         if rows.is_empty() {
