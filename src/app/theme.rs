@@ -315,8 +315,6 @@ pub mod cluster {
     pub const MIN_WIDTH_FOR_NOTES: f32 = 440.0;
     /// Cards at least this wide have port and role in their head.
     pub const MIN_WIDTH_FOR_HEAD_DETAILS: f32 = 240.0;
-    /// A lower diagram omits metrics that have nothing to report.
-    pub const MIN_HEIGHT_FOR_METRICS: f32 = 560.0;
     /// A client's card left of the brokers, and the gutter in which its connection lines run.
     pub const CLIENT: [f32; 2] = [124.0, 52.0];
     pub const CLIENT_GUTTER: f32 = 52.0;

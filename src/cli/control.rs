@@ -7,7 +7,10 @@ use std::process::ExitCode;
 use clap::{Subcommand, ValueEnum};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_cluster::control::{ControlRequest, ReceivedControlResponse, socket_path};
-use klar_inspect::{ClusterSnapshot, Command, CommandSuccess, Failure, MAX_SLOWDOWN, one_line};
+use klar_inspect::{
+    ClusterSnapshot, Command, CommandSuccess, Failure, MAX_SLOWDOWN, ReplicaSpreadPlan, amounts,
+    one_line,
+};
 use klar_system::{LocalClient, connect};
 
 use super::consume::{self, ConsumeArguments};
@@ -23,6 +26,7 @@ use super::transactions::{self, TransactionsCommand};
 
 /// What every snapshot line begins with; the rest of the line is the snapshot and one brace.
 const SNAPSHOT_PREFIX: &str = "{\"snapshot\":";
+const POWER_LOSS_WARNING: &str = "everything that is not synced to disk would be lost";
 
 #[derive(Debug, Subcommand)]
 pub enum CtlCommand {
@@ -117,6 +121,16 @@ pub enum CtlCommand {
         #[arg(value_parser = parse_broker_id)]
         b: Option<BrokerId>,
     },
+    /// Cut all links between a broker and the other brokers; clients can still reach it
+    Isolate {
+        #[arg(value_parser = parse_broker_id)]
+        broker: BrokerId,
+    },
+    /// Undo every cut and delay between a broker and the other brokers
+    Reconnect {
+        #[arg(value_parser = parse_broker_id)]
+        broker: BrokerId,
+    },
     /// Start one more broker
     AddBroker,
     /// Remove a broker that is stopped, holds no replicas and is not a voter; its directory is set aside
@@ -143,6 +157,14 @@ pub enum CtlCommand {
         partition: (String, PartitionIndex),
         #[arg(value_name = "BROKERS", value_delimiter = ',', required = true, value_parser = parse_broker_id)]
         to: Vec<BrokerId>,
+    },
+    /// Give every partition back to its preferred leader, if that broker is in sync
+    RebalanceLeaders,
+    /// Spread the replicas of all but internal topics evenly over the running brokers, with as few moves as possible
+    SpreadReplicas {
+        /// Print the moves without starting them
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Cancel a reassignment that is in progress
     CancelMove {
@@ -269,6 +291,7 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
         CtlCommand::Reset(arguments) => start_files::reset(dir, &arguments),
         CtlCommand::Produce(arguments) => produce::run(dir, *arguments),
         CtlCommand::Consume(arguments) => consume::run(dir, arguments),
+        CtlCommand::SpreadReplicas { dry_run } => spread_replicas(dir, dry_run),
         CtlCommand::Stop { broker: None } => stop(dir),
         other => execute_and_print(dir, to_command(other)?),
     }
@@ -288,6 +311,7 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
         | CtlCommand::Reset(_)
         | CtlCommand::Produce(_)
         | CtlCommand::Consume(_)
+        | CtlCommand::SpreadReplicas { .. }
         | CtlCommand::Stop { broker: None } => unreachable!("handled before a command is built"),
         CtlCommand::Topics(topics) => topics_command(topics),
         CtlCommand::Run { json } => serde_json::from_str(&json)
@@ -308,16 +332,14 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
             None => Command::HealLinks,
         },
         CtlCommand::PullPlug { yes: true } => Command::PullPlug,
-        CtlCommand::PullPlug { yes: false } => {
-            return Err(needs_confirmation(
-                "everything that is not synced to disk would be lost",
-            ));
-        }
+        CtlCommand::PullPlug { yes: false } => return Err(needs_confirmation(POWER_LOSS_WARNING)),
+        CtlCommand::Isolate { broker } => Command::IsolateBroker { broker },
+        CtlCommand::Reconnect { broker } => Command::ReconnectBroker { broker },
+        CtlCommand::RebalanceLeaders => Command::RebalanceLeaders,
         CtlCommand::AddBroker => Command::AddBroker,
         CtlCommand::RemoveBroker { yes: false, broker } => {
-            return Err(needs_confirmation(&format!(
-                "broker {broker} would be removed permanently"
-            )));
+            let warning = format!("broker {broker} would be removed permanently");
+            return Err(needs_confirmation(&warning));
         }
         CtlCommand::RemoveBroker { broker, .. } => Command::RemoveBroker { broker },
         CtlCommand::Elect {
@@ -448,6 +470,24 @@ fn list_topics(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
         print_line(&line)?;
     }
     Ok(())
+}
+
+fn spread_replicas(dir: &Path, dry_run: bool) -> Result<(), CtlError> {
+    let plan = ReplicaSpreadPlan::new(&fetch_snapshot(dir)?);
+    if plan.moves.is_empty() {
+        return print_line("No replica needs to move.");
+    }
+    for one in &plan.moves {
+        let (topic, index, size) = (&one.topic, one.partition, amounts::bytes(one.bytes));
+        print_line(&format!(
+            "{topic}-{index}\tbroker {} → {}\t{size}",
+            one.from, one.to
+        ))?;
+    }
+    if dry_run {
+        return Ok(());
+    }
+    execute_and_print(dir, plan.command())
 }
 
 fn list_files(dir: &Path, arguments: &FilesArguments) -> Result<(), CtlError> {

@@ -70,6 +70,8 @@ pub fn route(command: Command) -> RoutedCommand {
 
         C::ElectLeader { topic, partition, broker, unclean } => placement(PlacementStep::elect(topic, partition, broker, unclean)),
         C::MoveReplicas { topic, partition, brokers } => placement(PlacementStep::reassign(topic, partition, brokers)),
+        C::RebalanceLeaders => placement(PlacementStep::FindImbalancedLeaders),
+        C::ReassignPartitions { assignments } => topics(TopicCommand::ReassignAll(assignments)),
         C::CancelMove { topic, partition } => placement(PlacementStep::cancel(topic, partition)),
         C::ListMoves => placement(PlacementStep::ListReassignments),
 
@@ -116,6 +118,8 @@ pub fn route(command: Command) -> RoutedCommand {
         C::SlowLink { a, b, delay_ms } => brokers(BrokerCommand::Slow { a, b, delay_ms }),
         C::HealLink { a, b } => brokers(BrokerCommand::HealOne { a, b }),
         C::HealLinks => brokers(BrokerCommand::HealAll),
+        C::IsolateBroker { broker } => brokers(BrokerCommand::Isolate(broker)),
+        C::ReconnectBroker { broker } => brokers(BrokerCommand::Reconnect(broker)),
         C::PullPlug => brokers(BrokerCommand::PowerLoss),
         C::AddBroker => brokers(BrokerCommand::Add),
         C::RemoveBroker { broker } => Local(LocalCommand::RemoveBroker(broker)),

@@ -131,6 +131,14 @@ pub enum Command {
     },
     /// Removes all cuts and delays between brokers.
     HealLinks,
+    /// Cuts all links between a broker and the other brokers, in both directions. Clients can still reach it.
+    IsolateBroker {
+        broker: BrokerId,
+    },
+    /// Removes all cuts and delays between a broker and the other brokers.
+    ReconnectBroker {
+        broker: BrokerId,
+    },
     /// Slows the cluster's clock by a factor of 1 to [`MAX_SLOWDOWN`]. This affects the timers of brokers and of klar's
     /// own clients, and messages in flight between brokers. External clients keep real time.
     SlowTime {
@@ -165,6 +173,12 @@ pub enum Command {
         topic: String,
         partition: PartitionIndex,
         brokers: Vec<BrokerId>,
+    },
+    /// Runs a preferred leader election for all partitions. Those whose preferred leader is not in sync are skipped.
+    RebalanceLeaders,
+    /// Like [`Command::MoveReplicas`] for each of these partitions, in order. It stops at the first that is rejected.
+    ReassignPartitions {
+        assignments: Vec<(String, PartitionIndex, Vec<BrokerId>)>,
     },
     /// Cancels a reassignment in progress.
     CancelMove {

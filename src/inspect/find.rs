@@ -22,6 +22,14 @@ impl ClusterSnapshot {
         self.links.iter().find(is_match)
     }
 
+    /// Whether every link between this broker and the others is cut in both directions.
+    #[doc(hidden)]
+    pub fn is_isolated(&self, id: BrokerId) -> bool {
+        let is_cut = |from, to| self.link(from, to).is_some_and(|link| link.cut);
+        let mut others = self.brokers.iter().filter(|other| other.id != id);
+        self.brokers.len() > 1 && others.all(|other| is_cut(id, other.id) && is_cut(other.id, id))
+    }
+
     /// The topic with this name.
     pub fn topic(&self, name: &str) -> Option<&Arc<TopicSnapshot>> {
         let by_name = |topic: &Arc<TopicSnapshot>| topic.name.as_str().cmp(name);
@@ -105,6 +113,13 @@ impl TopicSnapshot {
     /// One of its effective settings.
     pub fn config(&self, name: &str) -> Option<&ConfigValue> {
         self.configs.iter().find(|config| config.name == name)
+    }
+
+    /// The topic's `min.insync.replicas`, or 1 if it is not reported.
+    #[doc(hidden)]
+    pub fn min_insync_replicas(&self) -> usize {
+        let config = self.config("min.insync.replicas");
+        config.and_then(|one| one.value.parse().ok()).unwrap_or(1)
     }
 }
 

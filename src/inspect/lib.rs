@@ -13,6 +13,7 @@
 mod aliases;
 #[doc(hidden)]
 pub mod amounts;
+mod availability;
 mod command;
 mod consumers;
 mod contents;
@@ -30,6 +31,7 @@ mod find;
 mod groups;
 mod listeners;
 mod remote;
+mod replica_spread;
 mod reset;
 mod second_dial;
 mod snapshot;
@@ -40,6 +42,8 @@ mod transfers;
 
 #[doc(hidden)]
 pub use aliases::*;
+#[doc(hidden)]
+pub use availability::{AvailabilityCheck, PartitionAvailability};
 pub use command::*;
 pub use consumers::*;
 pub use contents::*;
@@ -55,6 +59,8 @@ pub use files::*;
 pub use groups::*;
 pub use listeners::*;
 pub use remote::*;
+#[doc(hidden)]
+pub use replica_spread::{MAX_SPREAD_MOVES, ReplicaMove, ReplicaSpreadPlan};
 pub use reset::*;
 pub use snapshot::*;
 pub use start_files::*;

@@ -536,3 +536,126 @@ fn a_restarted_cluster_has_its_preferred_leaders() {
     let klar = start_three_brokers(&dir);
     eventually("preferred leaders after a crash", || are_back(&klar));
 }
+
+/// The leader, the replicas and the size of the ISR of each partition of the only topic.
+fn partitions(klar: &Klar) -> Vec<(i64, Vec<i64>, usize)> {
+    let snapshot = klar.snapshot();
+    let all = snapshot["topics"][0]["partitions"].as_array().unwrap();
+    let describe = |partition: &serde_json::Value| {
+        let replicas = partition["replicas"].as_array().unwrap().iter();
+        let replicas = replicas.map(|replica| replica["broker"].as_i64().unwrap());
+        let leader = partition["leader"].as_i64().unwrap_or(-1);
+        let in_sync = partition["isr"].as_array().unwrap().len();
+        (leader, replicas.collect(), in_sync)
+    };
+    all.iter().map(describe).collect()
+}
+
+fn wait_for_partitions(klar: &Klar, what: &str, test: impl Fn(i64, &[i64], usize) -> bool) {
+    eventually(what, || {
+        let all = partitions(klar);
+        let mut all = all.iter();
+        all.all(|(leader, replicas, in_sync)| test(*leader, replicas, *in_sync))
+            .then_some(())
+    });
+}
+
+#[test]
+fn an_isolated_broker_loses_its_leaders_and_gets_them_back_by_rebalancing() {
+    let dir = fresh_dir();
+    let klar = start_three_brokers(&dir);
+    let create = ["topics", "create", "t", "--partitions", "6"];
+    klar.ctl_ok(&[&create[..], &["--replication-factor", "3"]].concat());
+    assert_eq!(failure_name(&klar, &["isolate", "9"]), "NO_SUCH_BROKER");
+
+    klar.ctl_ok(&["isolate", "2"]);
+    let links = klar.snapshot()["links"].as_array().unwrap().clone();
+    assert_eq!(links.len(), 4);
+    let is_cut = |link: &serde_json::Value| link["cut"] == true;
+    assert!(
+        links
+            .iter()
+            .all(|link| is_cut(link) && (link["from"] == 2 || link["to"] == 2))
+    );
+    wait_for_partitions(&klar, "the others take over", |leader, _, in_sync| {
+        [1, 3].contains(&leader) && in_sync == 2
+    });
+
+    klar.ctl_ok(&["reconnect", "2"]);
+    assert_eq!(klar.snapshot()["links"], serde_json::json!([]));
+    wait_for_partitions(&klar, "it catches up", |_, _, in_sync| in_sync == 3);
+    let output = klar.ctl_ok(&["rebalance-leaders"]);
+    assert!(
+        output.starts_with("Elected the preferred leader of "),
+        "{output}"
+    );
+    wait_for_partitions(
+        &klar,
+        "the preferred leaders lead",
+        |leader, replicas, _| leader == replicas[0],
+    );
+
+    klar.ctl_ok(&["stop", "2"]);
+    eventually("the stopped broker's partitions are skipped", || {
+        let skipped = "Skipped 2 partitions whose preferred leader is down or out of sync.";
+        (klar.ctl_ok(&["rebalance-leaders"]).trim() == skipped).then_some(())
+    });
+}
+
+#[test]
+fn the_only_broker_cannot_be_isolated_and_has_nothing_to_balance() {
+    let dir = fresh_dir();
+    let klar = Klar::on(dir.path());
+    klar.ctl_ok(&["topics", "create", "t"]);
+    assert_eq!(failure_name(&klar, &["isolate", "1"]), "NO_SUCH_LINK");
+    assert_eq!(
+        klar.ctl_ok(&["rebalance-leaders"]).trim(),
+        "Every partition already has its preferred leader."
+    );
+    assert_eq!(
+        klar.ctl_ok(&["spread-replicas"]).trim(),
+        "No replica needs to move."
+    );
+    let to_nowhere = r#"{"command":"reassign_partitions","assignments":[["t",0,[7]]]}"#;
+    let error = String::from_utf8(klar.ctl(&["run", to_nowhere]).stderr).unwrap();
+    assert!(
+        error.contains("stopped at t-0, after 0 partitions"),
+        "{error}"
+    );
+}
+
+#[test]
+fn replicas_are_spread_to_an_added_broker_with_their_records() {
+    let dir = fresh_dir();
+    let klar = start_three_brokers(&dir);
+    let create = ["topics", "create", "t", "--partitions", "6"];
+    klar.ctl_ok(&[&create[..], &["--replication-factor", "2"]].concat());
+    for key in ["a", "b", "c", "d", "e", "f"] {
+        klar.ctl_ok(&["produce", "t", "--key", key, "--value", "v"]);
+    }
+    klar.ctl_ok(&["add-broker"]);
+    let before = partitions(&klar);
+    let plan = eventually("the new broker is unfenced", || {
+        let plan = klar.ctl_ok(&["spread-replicas", "--dry-run"]);
+        plan.contains("→ 4").then_some(plan)
+    });
+    assert_eq!(plan.lines().count(), 3, "{plan}");
+    assert_eq!(partitions(&klar), before);
+
+    let output = klar.ctl_ok(&["spread-replicas"]);
+    assert!(
+        output.trim().ends_with("Started reassigning 3 partitions."),
+        "{output}"
+    );
+    eventually("every broker has three replicas", || {
+        let all = partitions(&klar);
+        let count = |id| all.iter().filter(|(_, on, _)| on.contains(&id)).count();
+        (1..=4).all(|id| count(id) == 3).then_some(())
+    });
+    assert!(partitions(&klar).iter().any(|(leader, ..)| *leader == 4));
+    assert_eq!(
+        klar.ctl_ok(&["spread-replicas"]).trim(),
+        "No replica needs to move."
+    );
+    assert!(klar.ctl_ok(&["topics", "list"]).contains("≈6 records"));
+}

@@ -53,28 +53,28 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| view.state.row_step = -1,
     },
     UiAction {
-        name: "Copy what the fault did",
+        name: "Copy the fault report",
         group: "Cluster",
         shortcut: Some(KeyShortcut::shift(Key::J)),
         is_enabled: shows_fault,
         run: copy_fault,
     },
     UiAction {
-        name: "Dismiss the fault's card",
+        name: "Dismiss the fault report",
         group: "Cluster",
         shortcut: Some(KeyShortcut::plain(Key::D)),
         is_enabled: shows_fault,
         run: |view| view.state.fault_cards.dismiss(),
     },
     UiAction {
-        name: "Next fault's card",
+        name: "Show the next fault report",
         group: "Cluster",
         shortcut: Some(KeyShortcut::plain(Key::J)),
         is_enabled: |view| shows_fault(view) && view.state.fault_cards.count() > 1,
         run: |view| view.state.fault_cards.show_next(),
     },
     UiAction {
-        name: "More or less of the fault's card",
+        name: "Expand or collapse the fault report",
         group: "Cluster",
         shortcut: None,
         is_enabled: shows_fault,
@@ -101,7 +101,7 @@ fn shows_fault(view: &ViewContext<'_>) -> bool {
 /// Copies the text of the visible fault card.
 pub fn copy_fault(view: &mut ViewContext<'_>) {
     if let Some(text) = view.state.fault_cards.fault().map(fault_text::text) {
-        view.copy(text, "What the fault did is copied");
+        view.copy(text, "Copied the fault report");
     }
 }
 

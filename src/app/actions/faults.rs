@@ -116,6 +116,16 @@ pub const ACTIONS: &[UiAction] = &[
         OperationKind::Resume
     ),
     on_selected!(
+        "Isolate this broker",
+        KeyShortcut::shift(Key::I).destructive(),
+        OperationKind::Isolate
+    ),
+    on_selected!(
+        "Reconnect this broker",
+        KeyShortcut::shift(Key::I).destructive(),
+        OperationKind::Reconnect
+    ),
+    on_selected!(
         "Cut this link",
         KeyShortcut::plain(Key::X).destructive(),
         OperationKind::Cut
@@ -126,12 +136,12 @@ pub const ACTIONS: &[UiAction] = &[
         OperationKind::CutOneWay
     ),
     on_selected!(
-        "Slow this link down",
+        "Slow down this link",
         KeyShortcut::plain(Key::L).destructive(),
         OperationKind::Slow
     ),
     on_selected!(
-        "Take this link's delay away",
+        "Remove this link's delay",
         KeyShortcut::shift(Key::L).destructive(),
         OperationKind::RemoveDelay
     ),

@@ -1,4 +1,4 @@
-//! Actions that reassign the replicas or move the leader of the selected partition.
+//! Actions that reassign the replicas or move the leader of the selected partition, or of all partitions.
 
 use egui::Key;
 use klar_base::ids::BrokerId;
@@ -51,8 +51,34 @@ pub fn open_move_leader(view: &mut ViewContext<'_>) {
     view.state.dialog = dialog.or(view.state.dialog.take());
 }
 
-/// Shortcuts for the selected partition.
+/// Whether replicas and leaders of klar's own cluster can be balanced.
+pub fn can_balance(view: &ViewContext<'_>) -> bool {
+    view.abilities.break_things && view.snapshot.brokers.len() > 1
+}
+
+pub fn rebalance_leaders(view: &mut ViewContext<'_>) {
+    view.send(Command::RebalanceLeaders);
+}
+
+pub fn open_spread_replicas(view: &mut ViewContext<'_>) {
+    view.state.dialog = Some(DialogKind::SpreadReplicas);
+}
+
 pub const ACTIONS: &[UiAction] = &[
+    UiAction {
+        name: "Rebalance leaders",
+        group: "Replicas",
+        shortcut: None,
+        is_enabled: can_balance,
+        run: rebalance_leaders,
+    },
+    UiAction {
+        name: "Spread replicas",
+        group: "Replicas",
+        shortcut: None,
+        is_enabled: can_balance,
+        run: open_spread_replicas,
+    },
     UiAction {
         name: "Reassign this partition's replicas",
         group: "Replicas",

@@ -17,6 +17,7 @@ mod power_loss;
 mod remove_broker;
 mod save_recording;
 mod shortcuts;
+mod spread_replicas;
 mod start_file;
 mod topic;
 mod transaction;
@@ -48,6 +49,7 @@ pub struct DialogHost {
     topic: topic::TopicDialogs,
     confirm_destructive: confirm_destructive::ConfirmDestructiveDialog,
     moves: moves::ReassignDialogs,
+    spread: spread_replicas::SpreadReplicasDialog,
     import_records: import_records::ImportRecordsDialog,
     export_records: export_records::ExportRecordsDialog,
     copying: copying::CopyDialogs,
@@ -120,6 +122,7 @@ impl DialogHost {
                 self.moves.draw_reassign(ui, view, (name, *index), then);
             }
             DialogKind::MoveLeader(name, index) => moves::draw_move_leader(ui, view, name, *index),
+            DialogKind::SpreadReplicas => self.spread.draw(ui, view),
             DialogKind::ImportRecords(..) => self.import_records.draw(ui, view),
             DialogKind::ExportRecords(..) => self.export_records.draw(ui, view),
             DialogKind::Copy(start) => self.copying.draw(ui, view, start),
@@ -180,6 +183,7 @@ impl DialogHost {
         self.confirm_destructive = confirm_destructive::ConfirmDestructiveDialog::default();
         self.topic = topic::TopicDialogs::default();
         self.moves = moves::ReassignDialogs::default();
+        self.spread = spread_replicas::SpreadReplicasDialog::default();
         self.create.request_focus();
         self.start_file.on_open();
         self.copying.on_close();

@@ -48,7 +48,8 @@ impl ReassignDialogs {
         widgets::title(ui, &format!("Move the replicas of {name}-{index}"));
         if reassignment::is_reassigning(partition) {
             let ongoing = reassignment::description(partition);
-            let text = format!("A move is under way, {ongoing}. This one would replace it.");
+            let text =
+                format!("A reassignment is in progress: {ongoing}. This one would replace it.");
             widgets::paragraph(ui, &text);
         }
         let mut target = self
@@ -135,7 +136,7 @@ fn draw_broker_row(
                     widgets::small(ui, "preferred leader");
                 }
                 Some(place) => {
-                    let prefer = widgets::link(ui, "prefer");
+                    let prefer = widgets::link(ui, "make preferred");
                     let name = format!("Make broker {id} the preferred leader");
                     prefer.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
                     if prefer.clicked() {
@@ -199,8 +200,8 @@ pub fn draw_move_leader(
              the preferred leader. Nothing is copied, and nothing acknowledged with acks=all is lost.",
             partition.leader_epoch
         ),
-        None => "Nobody leads it. A replica that is not in sync can, uncleanly: records that only others \
-                 have are lost for good."
+        None => "The partition has no leader. An unclean election makes an out-of-sync replica the leader; the \
+                 records that it lacks are lost for good."
             .to_owned(),
     };
     widgets::paragraph(ui, &text);

@@ -1,4 +1,4 @@
-//! Metrics derived from past snapshots: rates, the throughput curve and the cluster's health.
+//! Metrics derived from past snapshots: rates and the throughput curve.
 //!
 //! Snapshots carry monotonic counters, and a rate is the difference between two of them. Only the counters of the last
 //! seconds are kept, not the snapshots, because dropping a snapshot with thousands of topics would delay a frame. This
@@ -18,7 +18,6 @@ use crate::query::partition_stats::PartitionStats;
 use crate::query::reported;
 
 mod groups;
-pub mod metrics;
 pub mod request_animations;
 mod write_rates;
 
@@ -41,35 +40,6 @@ pub struct ThroughputPoint {
     pub time: Time,
     pub records_in_per_s: f64,
     pub records_out_per_s: f64,
-}
-
-/// The cluster's health indicators.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct HealthCounts {
-    /// Under-replicated partitions of non-internal topics.
-    pub under_replicated: u64,
-    /// Partitions of non-internal topics without a leader.
-    pub offline: u64,
-    /// Fenced brokers.
-    pub fenced: u64,
-    /// Per-partition errors in produce responses since the program started.
-    pub failed_produces: u64,
-}
-
-impl HealthCounts {
-    pub fn from_snapshot(snapshot: &ClusterSnapshot, stats: &PartitionStats) -> HealthCounts {
-        let unhealthy = stats.problems.users;
-        let brokers = snapshot
-            .brokers
-            .iter()
-            .filter_map(|broker| broker.registration);
-        HealthCounts {
-            under_replicated: unhealthy.under_replicated as u64,
-            offline: unhealthy.leaderless as u64,
-            fenced: brokers.filter(|one| one.fenced).count() as u64,
-            failed_produces: snapshot.totals.failed_produces,
-        }
-    }
 }
 
 /// Cluster-wide rates, per second.
@@ -120,8 +90,6 @@ pub struct MetricsHistory {
     samples: VecDeque<CounterSample>,
     points: VecDeque<ThroughputPoint>,
     last_point: Option<CurveBaseline>,
-    /// Each change of health, with the time of the snapshot that showed it.
-    health: VecDeque<(Time, HealthCounts)>,
     groups: GroupLagHistory,
     partition_stats: PartitionStats,
     remote_write_rates: write_rates::RemoteWriteRates,
@@ -174,12 +142,6 @@ impl MetricsHistory {
         }
         self.groups.observe(now, snapshot);
         let is_new = self.partition_stats.observe(snapshot);
-        if is_new {
-            self.record_health(
-                snapshot.time,
-                HealthCounts::from_snapshot(snapshot, &self.partition_stats),
-            );
-        }
         if snapshot.remote.is_some() && (is_new || due) {
             let is_polled = |topic: &&Arc<TopicSnapshot>| {
                 reported::is_current(snapshot)
@@ -215,10 +177,8 @@ impl MetricsHistory {
     /// The history as it was at `time`, when the newest event had the number `event`. Rates start afresh.
     pub fn as_of(&self, time: Time, event: u64) -> MetricsHistory {
         let points = self.points.iter().filter(|point| point.time <= time);
-        let health = self.health.iter().filter(|(since, _)| *since <= time);
         MetricsHistory {
             points: points.copied().collect(),
-            health: health.copied().collect(),
             groups: self.groups.as_of(time, event),
             ..MetricsHistory::default()
         }
@@ -227,23 +187,6 @@ impl MetricsHistory {
     /// The history of consumer groups.
     pub fn groups(&self) -> &GroupLagHistory {
         &self.groups
-    }
-
-    fn record_health(&mut self, time: Time, health: HealthCounts) {
-        if self.health.back().is_some_and(|(_, last)| *last == health) {
-            return;
-        }
-        self.health.push_back((time, health));
-        if self.health.len() > MAX_POINTS {
-            self.health.pop_front();
-        }
-    }
-
-    /// The cluster's health at `time`; `None` before the first snapshot.
-    pub fn health_at(&self, time: Time) -> Option<HealthCounts> {
-        let mut earlier = self.health.iter().rev();
-        let last = earlier.find(|(since, _)| *since <= time);
-        last.map(|(_, health)| *health)
     }
 
     fn extend_curve(&mut self, now: Time, wall: Time, totals: ClusterTotals) {

@@ -20,6 +20,8 @@ pub enum OperationKind {
     Restart,
     Pause,
     Resume,
+    Isolate,
+    Reconnect,
     Cut,
     CutOneWay,
     Slow,
@@ -59,8 +61,8 @@ impl ClusterOperation {
 
     /// It makes something stop working.
     pub fn is_destructive(&self) -> bool {
-        use OperationKind::{Cut, CutOneWay, ElectUnclean, Kill};
-        matches!(self.kind, Kill | Cut | CutOneWay | ElectUnclean)
+        use OperationKind::{Cut, CutOneWay, ElectUnclean, Isolate, Kill};
+        matches!(self.kind, Kill | Isolate | Cut | CutOneWay | ElectUnclean)
     }
 }
 
@@ -70,34 +72,32 @@ pub fn on_broker(snapshot: &ClusterSnapshot, broker: BrokerId) -> Vec<ClusterOpe
         return Vec::new();
     };
     let subject = format!("broker {broker}");
-    let kill = ClusterOperation::new(
-        OperationKind::Kill,
-        "Kill",
-        &subject,
-        Command::KillBroker { broker },
-    );
-    let stop = ClusterOperation::new(
-        OperationKind::Stop,
-        "Stop",
-        &subject,
-        Command::StopBroker { broker },
-    );
+    let offer = |kind, label, command| ClusterOperation::new(kind, label, &subject, command);
+    let kill = offer(OperationKind::Kill, "Kill", Command::KillBroker { broker });
+    let stop = offer(OperationKind::Stop, "Stop", Command::StopBroker { broker });
     let restart = Command::RestartBroker { broker };
-    let restart = ClusterOperation::new(OperationKind::Restart, "Restart", &subject, restart);
-    let pause = ClusterOperation::new(
-        OperationKind::Pause,
-        "Pause",
-        &subject,
-        Command::PauseBroker { broker },
-    );
+    let restart = offer(OperationKind::Restart, "Restart", restart);
+    let pause = Command::PauseBroker { broker };
+    let pause = offer(OperationKind::Pause, "Pause", pause);
     let resume = Command::ResumeBroker { broker };
-    let resume = ClusterOperation::new(OperationKind::Resume, "Resume", &subject, resume);
+    let resume = offer(OperationKind::Resume, "Resume", resume);
     let mut offers = match found.state {
         BrokerState::Running => vec![kill, pause, stop, restart],
         BrokerState::Starting | BrokerState::Stopping => vec![kill],
         BrokerState::Paused => vec![resume, kill],
         BrokerState::Stopped | BrokerState::Killed | BrokerState::Crashed { .. } => vec![restart],
     };
+    if snapshot.is_isolated(broker) {
+        let command = Command::ReconnectBroker { broker };
+        let kind = OperationKind::Reconnect;
+        // A broker that is down needs its restart first.
+        let position = usize::from(found.state != BrokerState::Running);
+        let reconnect = ClusterOperation::new(kind, "Reconnect", &subject, command);
+        offers.insert(position, reconnect);
+    } else if snapshot.brokers.len() > 1 && found.state == BrokerState::Running {
+        let (kind, command) = (OperationKind::Isolate, Command::IsolateBroker { broker });
+        offers.push(ClusterOperation::new(kind, "Isolate", &subject, command));
+    }
     if snapshot.brokers.len() > 1 {
         let remove = Command::RemoveBroker { broker };
         offers.push(ClusterOperation::new(
@@ -153,12 +153,10 @@ pub fn on_link(snapshot: &ClusterSnapshot, a: BrokerId, b: BrokerId) -> Vec<Clus
         }
     }
     if delay(a, b) + delay(b, a) > 0 {
-        offers.push(ClusterOperation::new(
-            OperationKind::RemoveDelay,
-            "No delay on",
-            &subject,
-            slow(0),
-        ));
+        let kind = OperationKind::RemoveDelay;
+        let mut offer = ClusterOperation::new(kind, "Remove delay from", &subject, slow(0));
+        "Remove delay".clone_into(&mut offer.short_label);
+        offers.push(offer);
     }
     offers.extend(heal_all_links(snapshot));
     offers
@@ -249,14 +247,14 @@ pub fn check_election(
 ) -> Result<bool, String> {
     reassignment::check_can_host(snapshot, id)?;
     if partition.leader == Some(id) {
-        return Err(format!("broker {id} leads already"));
+        return Err(format!("broker {id} is already the leader"));
     }
     if reassignment::is_reassigning(partition) {
-        return Err("its replicas are on their way: wait, or cancel the move".to_owned());
+        return Err("a reassignment is in progress: wait for it, or cancel it".to_owned());
     }
     let mut replicas = partition.replicas.iter();
     let Some(replica) = replicas.find(|replica| replica.broker == id) else {
-        return Err(format!("broker {id} holds no replica"));
+        return Err(format!("broker {id} has no replica"));
     };
     match ReplicaDisplayRole::of(partition, replica) {
         ReplicaDisplayRole::InSync => Ok(false),

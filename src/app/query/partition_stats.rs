@@ -7,10 +7,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{ClusterSnapshot, TopicSnapshot};
+use klar_inspect::{AvailabilityCheck, ClusterSnapshot, TopicSnapshot};
 
 use super::internal_topics::ProblemsByTopicKind;
-use super::reassignment::is_reassigning;
+use super::reassignment::{can_elect_preferred, is_reassigning};
 use super::replicas::{PartitionProblems, has_isr_countdown};
 use super::reported::has_offsets;
 
@@ -22,7 +22,10 @@ pub struct PartitionStats {
     topic_stats: Vec<TopicStats>,
     /// Only filled for a remote cluster.
     replicas_by_broker: BTreeMap<BrokerId, BrokerReplicaCounts>,
+    pub availability: AvailabilityCheck,
     pub problems: ProblemsByTopicKind,
+    /// The partitions of user topics whose preferred leader is in sync but does not lead.
+    pub imbalanced: usize,
     /// The number of topics, without internal ones.
     pub topics: usize,
     pub partitions: usize,
@@ -37,6 +40,7 @@ pub struct TopicStats {
     pub problems: PartitionProblems,
     /// Partitions that are being reassigned.
     pub moving: usize,
+    imbalanced: usize,
     pub has_transactions: bool,
     pub has_countdown: bool,
     pub has_offsets: bool,
@@ -62,11 +66,14 @@ impl PartitionStats {
             return false;
         }
         let is_remote = snapshot.remote.is_some();
-        if is_remote != self.snapshot.remote.is_some() {
+        let availability = AvailabilityCheck::new(snapshot);
+        // A fault changes the availability of topics that are otherwise unchanged.
+        if is_remote != self.snapshot.remote.is_some() || availability != self.availability {
             *self = PartitionStats::default();
         }
         let before = std::mem::take(self);
         self.snapshot = Arc::clone(snapshot);
+        self.availability = availability;
         self.replicas_by_broker = before.replicas_by_broker;
         self.topic_stats.reserve(snapshot.topics.len());
         let mut old = before
@@ -85,7 +92,7 @@ impl PartitionStats {
                 Some((_, stats)) => self.add(stats),
                 None => {
                     self.count_replicas(topic, 1);
-                    self.add(TopicStats::from_topic(topic, is_remote));
+                    self.add(TopicStats::from_topic(topic, &self.availability, is_remote));
                 }
             }
         }
@@ -122,9 +129,11 @@ impl PartitionStats {
         } else {
             self.topics += 1;
             self.partitions += stats.partitions;
+            self.imbalanced += stats.imbalanced;
             &mut self.problems.users
         };
-        problems.leaderless += stats.problems.leaderless;
+        problems.offline += stats.problems.offline;
+        problems.write_blocked += stats.problems.write_blocked;
         problems.under_replicated += stats.problems.under_replicated;
         problems.damaged += stats.problems.damaged;
         self.moving += stats.moving;
@@ -149,10 +158,11 @@ impl PartitionStats {
 }
 
 impl TopicStats {
-    fn from_topic(topic: &TopicSnapshot, is_remote: bool) -> TopicStats {
+    fn from_topic(topic: &TopicSnapshot, check: &AvailabilityCheck, is_remote: bool) -> TopicStats {
         let partitions = || topic.partitions.iter();
         let mut stats = TopicStats {
-            problems: PartitionProblems::count(partitions()),
+            problems: PartitionProblems::count(topic, check),
+            imbalanced: partitions().filter(|p| can_elect_preferred(p)).count(),
             moving: partitions().filter(|p| is_reassigning(p)).count(),
             has_transactions: partitions().any(|p| !p.open_transactions.is_empty()),
             has_countdown: partitions().any(has_isr_countdown),

@@ -11,8 +11,8 @@ use klar_inspect::{
 
 use super::faults::{self, ClusterOperation, OperationKind};
 use super::replicas::{brokers_text, min_isr};
-use super::reported;
 use super::undo::{MOVE_MS, UndoOffer};
+use super::{internal_topics, reported};
 use crate::format;
 
 /// The maximum number of tracked reassignments; beyond it the oldest is forgotten.
@@ -47,10 +47,10 @@ pub fn drop_effect(
                 topic, index, to, unclean,
             )))
         }
-        true => Err(format!("broker {to} holds a replica of {name} already")),
-        false if partition.removing.contains(&from) => {
-            Err(format!("the replica on broker {from} goes already"))
-        }
+        true => Err(format!("broker {to} already has a replica of {name}")),
+        false if partition.removing.contains(&from) => Err(format!(
+            "the replica on broker {from} is already being removed"
+        )),
         false => {
             let there = |id: BrokerId| if id == from { to } else { id };
             Ok(ReplicaDropEffect::Reassign(
@@ -63,7 +63,7 @@ pub fn drop_effect(
 /// Whether a broker could take a replica; if not, why.
 pub fn check_can_host(snapshot: &ClusterSnapshot, id: BrokerId) -> Result<(), String> {
     let Some(broker) = snapshot.broker(id) else {
-        return Err(format!("broker {id} is no part of the cluster"));
+        return Err(format!("broker {id} is not part of the cluster"));
     };
     match (&broker.state, broker.registration) {
         (BrokerState::Running, Some(one)) if one.fenced => Err(format!("broker {id} is fenced")),
@@ -94,6 +94,24 @@ fn replicas_without(partition: &PartitionSnapshot, left_out: &[BrokerId]) -> Vec
 /// Whether the partition is being reassigned.
 pub fn is_reassigning(partition: &PartitionSnapshot) -> bool {
     !partition.adding.is_empty() || !partition.removing.is_empty()
+}
+
+/// Whether a preferred leader election would change the partition's leader.
+pub fn can_elect_preferred(partition: &PartitionSnapshot) -> bool {
+    let preferred = partition.replicas.first();
+    let preferred = preferred.filter(|one| partition.isr.contains(&one.broker));
+    preferred.is_some_and(|one| partition.leader != Some(one.broker)) && !is_reassigning(partition)
+}
+
+/// Whether this broker is in use but holds no replica of a user topic, while another has one to spare.
+pub fn is_waiting_for_replicas(snapshot: &ClusterSnapshot, id: BrokerId) -> bool {
+    let holds = |id, at_least: usize| {
+        let partitions = internal_topics::partitions(snapshot, false);
+        let mut held = partitions.filter(|partition| partition.replica(id).is_some());
+        held.nth(at_least - 1).is_some()
+    };
+    let in_use = || snapshot.brokers.iter().filter(|broker| broker.is_in_use());
+    in_use().any(|one| one.id == id) && !holds(id, 1) && in_use().any(|one| holds(one.id, 2))
 }
 
 /// What a reassignment would do, shown before it is started.
@@ -168,7 +186,7 @@ impl ReassignmentPreview {
             return Some("Choose at least one broker.".to_owned());
         }
         if self.target == target_replicas(partition) {
-            return Some("Nothing is different yet.".to_owned());
+            return Some("Nothing has changed yet.".to_owned());
         }
         if let Some(why) = self
             .adding
@@ -178,7 +196,7 @@ impl ReassignmentPreview {
             return Some(format!("Nothing can be copied: {why}."));
         }
         let copies = !self.adding.is_empty() && self.leader.is_none();
-        copies.then(|| "Nothing can be copied: nobody leads it.".to_owned())
+        copies.then(|| "Nothing can be copied: the partition has no leader.".to_owned())
     }
 
     /// Why acks=all would be refused during or after the reassignment, if so.
@@ -188,13 +206,13 @@ impl ReassignmentPreview {
         } = self;
         if in_sync < min_isr {
             return Some(format!(
-                "min.insync.replicas {min_isr} does not hold: {in_sync} in sync now, so acks=all is refused"
+                "rejected now: {in_sync} in sync, but min.insync.replicas is {min_isr}"
             ));
         }
         let too_few = self.in_sync_after < *min_isr;
         too_few.then(|| {
             format!(
-                "min.insync.replicas {min_isr} will not hold with {} in sync at the end: acks=all will be refused",
+                "rejected afterwards: {} in sync, but min.insync.replicas is {min_isr}",
                 self.in_sync_after
             )
         })
@@ -209,12 +227,12 @@ impl ReassignmentPreview {
         };
         let mut lines = vec![
             line("Replicas now", list(&self.current)),
-            line("Then", list(&self.target)),
+            line("Afterwards", list(&self.target)),
             line("Copied", self.copy_text()),
         ];
         if !self.removing.is_empty() {
             let when = if self.adding.is_empty() {
-                "at once".to_owned()
+                "immediately".to_owned()
             } else {
                 format!("once {} in sync", is_or_are(&self.adding))
             };
@@ -231,8 +249,8 @@ impl ReassignmentPreview {
                     return "min.insync.replicas is not reported".to_owned();
                 }
                 format!(
-                    "min.insync.replicas {} holds all the way: {} in sync now, {} at the end",
-                    self.min_isr, self.in_sync, self.in_sync_after
+                    "keeps working: {} in sync now, {} afterwards, min.insync.replicas is {}",
+                    self.in_sync, self.in_sync_after, self.min_isr
                 )
             }),
         });
@@ -269,10 +287,10 @@ impl ReassignmentPreview {
         match (self.leader, self.leader_after) {
             (Some(now), Some(then)) if now == then => format!("broker {now}, as now"),
             (Some(now), Some(then)) => {
-                format!("broker {now} until then, broker {then} in a new leader epoch")
+                format!("broker {now}, then broker {then} in a new leader epoch")
             }
-            (None, Some(then)) => format!("nobody now, broker {then} then"),
-            (_, None) => "nobody".to_owned(),
+            (None, Some(then)) => format!("none now, then broker {then}"),
+            (_, None) => "none".to_owned(),
         }
     }
 }
@@ -445,7 +463,7 @@ impl TrackedReassignment {
     fn undo(&self, now: Time) -> UndoOffer {
         UndoOffer {
             description: format!(
-                "{}-{} is on {} now",
+                "Moved {}-{} to {}",
                 self.topic,
                 self.partition,
                 brokers_text(&self.target)

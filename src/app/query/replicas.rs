@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Offset, Time};
 use klar_inspect::{
-    BrokerSnapshot, BrokerState, ClusterEvent, ClusterSnapshot, ConnectionSnapshot, EventKind,
-    PartitionSnapshot, ReplicaSnapshot, ReplicaState, TopicSnapshot,
+    AvailabilityCheck, BrokerSnapshot, BrokerState, ClusterEvent, ClusterSnapshot,
+    ConnectionSnapshot, EventKind, PartitionAvailability, PartitionSnapshot, ReplicaSnapshot,
+    ReplicaState, TopicSnapshot,
 };
 
 /// A replica's role in its partition.
@@ -67,20 +68,23 @@ impl ReplicaDisplayRole {
 /// Counts of partitions with problems.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct PartitionProblems {
-    /// Partitions without a leader, which can be neither written nor read.
-    pub leaderless: usize,
+    /// Partitions without a working leader, which can be neither written nor read.
+    pub offline: usize,
+    /// Partitions that can be read, but where writes with acks=all wait or are rejected.
+    pub write_blocked: usize,
     pub under_replicated: usize,
     /// Partitions whose log is damaged or whose disk refuses writes.
     pub damaged: usize,
 }
 
 impl PartitionProblems {
-    pub fn count<'a>(partitions: impl Iterator<Item = &'a PartitionSnapshot>) -> PartitionProblems {
+    pub fn count(topic: &TopicSnapshot, check: &AvailabilityCheck) -> PartitionProblems {
         let mut problems = PartitionProblems::default();
-        for p in partitions {
-            problems.leaderless += usize::from(p.leader.is_none());
-            problems.under_replicated += usize::from(is_under_replicated(p));
-            problems.damaged += usize::from(p.trouble.is_some());
+        for (partition, availability) in check.partitions(topic) {
+            problems.offline += usize::from(availability == PartitionAvailability::Offline);
+            problems.write_blocked += usize::from(availability.blocks_writes());
+            problems.under_replicated += usize::from(is_under_replicated(partition));
+            problems.damaged += usize::from(partition.trouble.is_some());
         }
         problems
     }
@@ -88,9 +92,9 @@ impl PartitionProblems {
     /// Each problem with its count; empty if there are none.
     pub fn labels(&self) -> Vec<String> {
         let problems = [
-            (self.leaderless, "without leader"),
+            (self.offline, "offline"),
             (self.under_replicated, "under-replicated"),
-            (self.damaged, "in trouble"),
+            (self.damaged, "damaged"),
         ];
         let problems = problems.iter().filter(|(number, _)| *number > 0);
         problems
@@ -100,17 +104,13 @@ impl PartitionProblems {
 
     /// Whether some partition is offline or damaged.
     pub fn is_severe(&self) -> bool {
-        self.leaderless > 0 || self.damaged > 0
+        self.offline > 0 || self.damaged > 0
     }
 }
 
 /// The topic's `min.insync.replicas`.
 pub fn min_isr(topic: &TopicSnapshot) -> usize {
-    let mut configs = topic.configs.iter();
-    let found = configs.find(|config| config.name == "min.insync.replicas");
-    found
-        .and_then(|config| config.value.parse().ok())
-        .unwrap_or(1)
+    topic.min_insync_replicas()
 }
 
 /// Why a produce with acks=all to this partition is refused, and what to do about it; `None` if it is accepted.
@@ -157,8 +157,8 @@ pub fn replication_factor(partition: &PartitionSnapshot) -> usize {
 }
 
 /// A topic's worst problem and, if it has one, whether it is severe.
-pub fn health_summary(topic: &TopicSnapshot) -> (String, Option<bool>) {
-    let problems = PartitionProblems::count(topic.partitions.iter());
+pub fn health_summary(topic: &TopicSnapshot, check: &AvailabilityCheck) -> (String, Option<bool>) {
+    let problems = PartitionProblems::count(topic, check);
     match problems.labels().first() {
         Some(worst) => (worst.clone(), Some(problems.is_severe())),
         None if topic.replication_factor > 1 => ("all in sync".to_owned(), None),
@@ -327,14 +327,12 @@ mod tests {
     #[test]
     fn the_worst_problem_is_listed_first() {
         let problems = PartitionProblems {
-            leaderless: 1,
+            offline: 1,
+            write_blocked: 0,
             under_replicated: 4,
             damaged: 0,
         };
-        assert_eq!(
-            problems.labels(),
-            ["1 without leader", "4 under-replicated"]
-        );
+        assert_eq!(problems.labels(), ["1 offline", "4 under-replicated"]);
         assert!(problems.is_severe());
         assert!(PartitionProblems::default().labels().is_empty());
     }

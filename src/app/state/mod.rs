@@ -71,6 +71,8 @@ pub enum DialogKind {
     Reassign(String, PartitionIndex, Vec<BrokerId>),
     /// Chooses this partition's leader.
     MoveLeader(String, PartitionIndex),
+    /// Previews the moves that spread the replicas evenly.
+    SpreadReplicas,
     /// Imports a file into a topic; both can also be chosen in the dialog.
     ImportRecords(Option<PathBuf>, Option<String>),
     /// Exports this topic's records, or the matches of this search.

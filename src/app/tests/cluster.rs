@@ -584,28 +584,6 @@ fn a_failover_is_timed_in_the_inspector() {
 }
 
 #[test]
-fn metrics_show_their_values_from_before_the_last_fault() {
-    let mut window = open(&three_brokers::shop(), SIZES[0], true, |_| {});
-    show(&mut window);
-    for said in [
-        "Under-replicated 0 → 6",
-        "Offline 0 → 4",
-        "Fenced 0 → 1",
-        "ISR shrinks 0 → 1",
-        "ISR expands 0",
-        "Elections 0 → 1 · 3,010 ms",
-        "Failed produces 0",
-    ] {
-        window.get_by_label(said);
-    }
-    // If space is short, metrics that are zero are left out.
-    let mut window = open(&three_brokers::shop(), SIZES[1], true, |_| {});
-    show(&mut window);
-    window.get_by_label("Offline 0 → 4");
-    assert!(window.query_by_label("ISR expands 0").is_none());
-}
-
-#[test]
 fn a_partitions_recent_events_begin_with_its_broker() {
     let mut window = open(&three_brokers::shop(), SIZES[0], true, |_| {});
     show(&mut window);

@@ -275,7 +275,7 @@ fn killing_brokers_shows_failover_refused_writes_and_recovery() {
     stage.wait_for_text(&format!(
         "Broker {first} was killed. Broker {second} took over after "
     ));
-    stage.wait_for_text("Nothing acknowledged was lost.");
+    stage.wait_for_text("No acknowledged records were lost.");
     stage.wait_for_text("first produce acked +");
     let acked = stage.source.latest().producers[0].acked;
     stage.wait_until("writes to the new leader", |p| {

@@ -17,7 +17,7 @@ use crate::legibility::problems_within;
 use crate::three_brokers::{log_of, shop_with};
 
 const HEADLINE: &str =
-    "Broker 2 was killed. Broker 3 took over after 3.0 s. Nothing acknowledged was lost.";
+    "Broker 2 was killed. Broker 3 took over after 3.0 s. No acknowledged records were lost.";
 
 /// One topic on three brokers, of which the second was killed.
 fn killed() -> Fixture {
@@ -114,11 +114,7 @@ fn check_readable(name: &str, began: &str, fixture: &Fixture) {
 #[test]
 fn a_fault_card_in_every_theme_and_size() {
     check_readable("fault-card", "Broker 2 was killed.", &killed());
-    check_readable(
-        "fault-card-lost",
-        "The plug was pulled on",
-        &after_power_loss(),
-    );
+    check_readable("fault-card-lost", "lost power", &after_power_loss());
 }
 
 #[test]
@@ -169,14 +165,14 @@ fn a_fault_card_is_copied_and_dismissed_by_key_button_and_palette() {
     window.key_press_modifiers(egui::Modifiers::SHIFT, egui::Key::J);
     window.run();
     let notices = window.state_mut().notices_mut().shown();
-    assert_eq!(notices[0].title, "What the fault did is copied");
+    assert_eq!(notices[0].title, "Copied the fault report");
     let copied = window.state_mut().state_mut().fault_cards.fault().map(text);
     let copied = copied.unwrap();
     for said in [
         HEADLINE,
-        "orders-1 had no leader for 3.0 s; the first write to it was acknowledged after 3.1 s.",
+        "orders-1 had no leader for 3.0 s; writes resumed after 3.1 s.",
         "2026-11-21 22:16:58.213  killed",
-        "+3.1 s  first write acknowledged",
+        "+3.1 s  writes resume",
     ] {
         assert!(copied.contains(said), "{said:?} in {copied}");
     }
@@ -198,10 +194,7 @@ fn dismissals(window: &Window) -> Vec<Rect> {
 fn a_double_click_dismisses_one_card_and_moves_no_button() {
     let mut window = open(&after_power_loss(), SIZES[0], true, |_| {});
     show(&mut window);
-    assert!(shows_text(
-        &window,
-        "The plug was pulled on brokers 1, 2 and 3."
-    ));
+    assert!(shows_text(&window, "Brokers 1, 2 and 3 lost power."));
     let kill = |window: &Window| window.get_by_label("Kill broker 1").rect();
     let (before, dismiss) = (kill(&window), dismissals(&window)[0]);
     double_click(&mut window, dismiss.center());

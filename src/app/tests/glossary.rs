@@ -73,6 +73,7 @@ const EVERYDAY: &[&str] = &[
     "State",
     "Stop after",
     "Then",
+    "Afterwards",
     "Throttled",
     "To",
     "Told by",

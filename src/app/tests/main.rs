@@ -35,6 +35,7 @@ mod lessons;
 mod looks;
 mod numbers;
 mod open_forms;
+mod operations;
 mod panels;
 mod presenter;
 mod quiet_shell;

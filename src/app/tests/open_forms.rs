@@ -33,7 +33,7 @@ fn dialogs() -> impl IntoIterator<Item = DialogKind> {
     every_variant!(DialogKind:
         Palette, Shortcuts, Connect, Clusters, Glossary("ISR"), CreateTopic, AddPartitions(orders()), EmptyTopic(orders()),
         ApplyRetention(orders()), CompactNow(orders()),
-        Reassign(orders(), FIRST, vec![BrokerId(1)]), MoveLeader(orders(), FIRST), ImportRecords(None, None),
+        Reassign(orders(), FIRST, vec![BrokerId(1)]), MoveLeader(orders(), FIRST), SpreadReplicas, ImportRecords(None, None),
         ExportRecords(orders(), None), Copy(CopyDialogMode::Move(None)), ExportEvents, SaveRecording, OpenStartFile,
         SaveStartFile, PowerLoss, RemoveBroker(BrokerId(3)), DeleteGroup("billing".into()), ConfirmDestructive(String::new()), Unlock,
         DeleteOffset("billing".into(), orders(), FIRST), AbortTransaction("shop".into()), AbortHanging(ProducerId(1)),

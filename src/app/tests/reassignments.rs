@@ -113,8 +113,8 @@ fn a_replica_dropped_on_another_broker_is_moved_once_its_preview_is_confirmed() 
         format!("{end} records, "),
         "from broker 1, the leader, to broker 4".into(),
         "the copy on broker 1, once broker 4 is in sync".into(),
-        "broker 1 until then, broker 4 in a new leader epoch".into(),
-        "holds all the way: 3 in sync now, 3 at the end".into(),
+        "broker 1, then broker 4 in a new leader epoch".into(),
+        "keeps working: 3 in sync now, 3 afterwards".into(),
     ] {
         window.get_by_label_contains(&said);
     }
@@ -161,7 +161,7 @@ fn what_cannot_be_dropped_says_why() {
         "orders-0 on broker 2",
         "Broker 3 in the cluster",
     );
-    window.get_by_label_contains("broker 3 holds a replica of orders-0 already");
+    window.get_by_label_contains("broker 3 already has a replica of orders-0");
     assert!(fixture.commands().is_empty());
     drag(
         &mut window,
@@ -271,7 +271,7 @@ fn a_finished_move_can_be_undone() {
         window.step();
     }
     window
-        .get_by_label("Undo: orders-0 is on brokers 4, 2 and 3 now")
+        .get_by_label("Undo: Moved orders-0 to brokers 4, 2 and 3")
         .click();
     window.run();
     assert_eq!(
@@ -314,7 +314,7 @@ fn a_real_replica_moves_and_comes_back() {
     let acked = stage.source.latest().producers[0].acked;
     stage.wait_until("writes to the new leader", |p| p.producers[0].acked > acked);
     let now = klar_app::query::replicas::brokers_text(&after);
-    stage.click(&format!("Undo: orders-0 is on {now} now"));
+    stage.click(&format!("Undo: Moved orders-0 to {now}"));
     stage.wait_until("the way back", |p| held(p) == before && in_sync(p) == 3);
     assert_eq!(stage.source.latest().producers[0].failed, 0);
     stage.close();

@@ -10,6 +10,8 @@ use klar_client::{AdminRequest, AdminResponse, ClientError, PartitionPlacement, 
 use klar_inspect::Failure;
 use klar_wire::ErrorCode;
 
+use super::batches::{BatchProgress, PartitionBatch};
+
 /// How many partitions an error message lists by name; the rest are counted.
 const MAX_LISTED_PARTITIONS: usize = 3;
 
@@ -42,6 +44,9 @@ pub enum PlacementStep {
     Reassign(PlacementTarget, Vec<BrokerId>),
     CancelReassignment(PlacementTarget),
     ListReassignments,
+    /// Fetches all partitions, to find those that their preferred replica does not lead.
+    FindImbalancedLeaders,
+    Batch(Box<PartitionBatch>),
     /// Checks whether a broker that is to be removed still hosts replicas.
     CheckHostedReplicas(BrokerId),
     Unregister(BrokerId),
@@ -53,6 +58,16 @@ pub enum PlacementProgress {
     Continue(PlacementStep),
     Done(String),
     Failed(Failure),
+}
+
+impl From<BatchProgress> for PlacementProgress {
+    fn from(progress: BatchProgress) -> PlacementProgress {
+        match progress {
+            BatchProgress::Continue(batch) => Self::Continue(PlacementStep::Batch(Box::new(batch))),
+            BatchProgress::Done(message) => Self::Done(message),
+            BatchProgress::Failed(failure) => Self::Failed(failure),
+        }
+    }
 }
 
 impl std::fmt::Display for PlacementTarget {
@@ -113,7 +128,10 @@ impl PlacementStep {
             },
             PlacementStep::Reassign(of, to) => reassign(of, Some(to.clone())),
             PlacementStep::CancelReassignment(of) => reassign(of, None),
-            PlacementStep::CheckHostedReplicas(_) => PlacementRequest::Describe { topic: None },
+            PlacementStep::Batch(batch) => batch.request(),
+            PlacementStep::CheckHostedReplicas(_) | PlacementStep::FindImbalancedLeaders => {
+                PlacementRequest::Describe { topic: None }
+            }
             PlacementStep::Unregister(broker) => PlacementRequest::Unregister { broker: *broker },
         })
     }
@@ -143,6 +161,8 @@ impl PlacementStep {
             PlacementStep::ListReassignments => {
                 PlacementProgress::Done(format_reassignments(&placed))
             }
+            PlacementStep::FindImbalancedLeaders => PartitionBatch::elect_preferred(placed).into(),
+            PlacementStep::Batch(batch) => batch.on_response(None).into(),
             PlacementStep::CheckHostedReplicas(broker) => check_hosted_replicas(broker, &placed),
             PlacementStep::Unregister(broker) => {
                 PlacementProgress::Done(unregistered_message(broker))
@@ -156,6 +176,7 @@ impl PlacementStep {
             _ => None,
         };
         match (self, code) {
+            (PlacementStep::Batch(batch), _) => batch.on_response(Some(error)).into(),
             (PlacementStep::Elect(election), Some(ErrorCode::ElectionNotNeeded)) => {
                 PlacementProgress::Done(election.success_message())
             }

@@ -6,10 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use klar_base::ids::Time;
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_client::{AdminClient, AdminRequest, AdminResponse, ClientConfig, OperationId};
 use klar_inspect::{CommandId, Failure, UNDO_DELETE_MS};
 
+use super::batches::PartitionBatch;
 use super::placement::{PlacementProgress, PlacementStep};
 use crate::command_result::CommandResult;
 
@@ -19,6 +20,7 @@ pub enum TopicCommand {
     Request(AdminRequest),
     /// The first step of a command that takes several requests.
     Place(PlacementStep),
+    ReassignAll(Vec<(String, PartitionIndex, Vec<BrokerId>)>),
     ScheduleDelete(String),
     UndoDelete(String),
 }
@@ -62,6 +64,9 @@ impl TopicCommands {
             TopicCommand::ScheduleDelete(name) => return Some(self.schedule_delete(now, id, name)),
             TopicCommand::UndoDelete(name) => return Some(self.undo_delete(id, &name)),
             TopicCommand::Place(placement) => self.submit_placement(now, id, placement),
+            TopicCommand::ReassignAll(assignments) => {
+                return self.advance(now, id, PartitionBatch::reassign(assignments).into());
+            }
             TopicCommand::Request(request) => {
                 if let AdminRequest::DeleteTopic { name } = &request {
                     self.scheduled_deletions.remove(name);
@@ -121,18 +126,10 @@ impl TopicCommands {
                 continue;
             };
             if let Some(placement) = pending.placement {
-                match placement.on_response(response) {
-                    PlacementProgress::Continue(next) => {
-                        self.submit_placement(now, pending.id, next)
-                    }
-                    PlacementProgress::Done(message) => {
-                        return Some(CommandResult::done(pending.id, message));
-                    }
-                    PlacementProgress::Failed(failure) => {
-                        return Some(CommandResult::failed(pending.id, failure));
-                    }
+                match self.advance(now, pending.id, placement.on_response(response)) {
+                    None => continue,
+                    result => return result,
                 }
-                continue;
             }
             match response {
                 Ok(
@@ -166,6 +163,23 @@ impl TopicCommands {
             placement: None,
         };
         self.pending.insert(operation, pending);
+    }
+
+    /// Submits the next step of a placement command, or returns its result.
+    fn advance(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        progress: PlacementProgress,
+    ) -> Option<CommandResult> {
+        match progress {
+            PlacementProgress::Continue(next) => {
+                self.submit_placement(now, id, next);
+                None
+            }
+            PlacementProgress::Done(message) => Some(CommandResult::done(id, message)),
+            PlacementProgress::Failed(failure) => Some(CommandResult::failed(id, failure)),
+        }
     }
 
     fn submit_placement(&mut self, now: Time, id: CommandId, placement: PlacementStep) {

@@ -67,6 +67,8 @@ pub enum BrokerCommand {
         b: BrokerId,
     },
     HealAll,
+    Isolate(BrokerId),
+    Reconnect(BrokerId),
     Add,
     PowerLoss,
 }
@@ -93,6 +95,8 @@ impl BrokerSupervisor {
             BrokerCommand::Slow { a, b, delay_ms } => self.slow(a, b, delay_ms),
             BrokerCommand::HealOne { a, b } => self.heal_one(a, b),
             BrokerCommand::HealAll => Ok(self.heal_all()),
+            BrokerCommand::Isolate(broker) => self.isolate(broker),
+            BrokerCommand::Reconnect(broker) => self.reconnect(broker),
             BrokerCommand::Add => self.add_one(),
         };
         match step {
@@ -272,6 +276,39 @@ impl BrokerSupervisor {
         self.links.heal();
         self.publish_peers();
         GroupAdminState::Done("All links between brokers are as good as new.".to_owned())
+    }
+
+    fn isolate(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
+        for other in self.peers_of(id)? {
+            self.cut(id, other, true)?;
+        }
+        Ok(GroupAdminState::Done(format!(
+            "Broker {id} is cut off from the other brokers. Clients can still reach it."
+        )))
+    }
+
+    fn reconnect(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
+        for other in self.peers_of(id)? {
+            self.heal_one(id, other)?;
+        }
+        Ok(GroupAdminState::Done(format!(
+            "Broker {id} is connected to the other brokers."
+        )))
+    }
+
+    /// The other brokers, of which there must be at least one.
+    fn peers_of(&mut self, id: BrokerId) -> Result<Vec<BrokerId>, Failure> {
+        self.member(id)?;
+        let all = self.members.keys().copied();
+        let peers: Vec<BrokerId> = all.filter(|other| *other != id).collect();
+        if peers.is_empty() {
+            return Err(Failure {
+                name: "NO_SUCH_LINK".into(),
+                what: format!("broker {id} is the only broker, so it has no links"),
+                what_to_do: "Add one first: `klar ctl add-broker`.".into(),
+            });
+        }
+        Ok(peers)
     }
 
     fn change_link(

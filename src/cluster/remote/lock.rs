@@ -66,6 +66,7 @@ pub fn local_only_failure() -> Failure {
 }
 
 /// Classifies a command. The match has no wildcard, so that every new command must be classified.
+#[expect(clippy::too_many_lines, reason = "a table: one row per command")]
 pub fn command_effect(command: &Command) -> CommandEffect {
     use Command::*;
     match command {
@@ -119,6 +120,11 @@ pub fn command_effect(command: &Command) -> CommandEffect {
         | SlowLink { .. }
         | HealLink { .. }
         | HealLinks
+        | IsolateBroker { .. }
+        | ReconnectBroker { .. }
+        // These two know neither racks nor throttles, which a production cluster needs.
+        | RebalanceLeaders
+        | ReassignPartitions { .. }
         | SlowTime { .. }
         | PauseTime
         | ResumeTime

@@ -13,6 +13,9 @@ use crate::{ClusterSnapshot, ConsumerSnapshot, NamedPartition};
 pub(super) struct ClientImpact {
     producers: Vec<ProducerImpact>,
     groups: Vec<GroupImpact>,
+    /// The cluster's count of rejected produce attempts before the fault.
+    rejected_before: Option<u64>,
+    rejected: u64,
     /// Set when later changes in the counters can no longer be attributed to the fault.
     over: bool,
 }
@@ -22,7 +25,8 @@ struct ProducerImpact {
     id: u64,
     name: String,
     failed: u64,
-    refused: u64,
+    /// The records that it has given up on since the fault.
+    dropped: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +55,7 @@ impl ClientImpact {
             id: one.id,
             name: one.plan.name.clone(),
             failed: one.failed,
-            refused: 0,
+            dropped: 0,
         });
         let mut names: Vec<&str> = snapshot
             .consumers
@@ -67,6 +71,8 @@ impl ClientImpact {
                 .into_iter()
                 .filter_map(|name| GroupImpact::before(snapshot, name))
                 .collect(),
+            rejected_before: Some(snapshot.totals.failed_produces),
+            rejected: 0,
             over: false,
         }
     }
@@ -80,9 +86,11 @@ impl ClientImpact {
     }
 
     pub fn update(&mut self, snapshot: &ClusterSnapshot) {
+        let rejected = snapshot.totals.failed_produces;
+        self.rejected = rejected.saturating_sub(self.rejected_before.unwrap_or(rejected));
         for producer in &mut self.producers {
             if let Some(now) = snapshot.producer(producer.id) {
-                producer.refused = now.failed.saturating_sub(producer.failed);
+                producer.dropped = now.failed.saturating_sub(producer.failed);
             }
         }
         for group in &mut self.groups {
@@ -91,18 +99,7 @@ impl ClientImpact {
     }
 
     pub fn sentences(&self) -> Vec<String> {
-        let mut sentences = Vec::new();
-        let (refused, unaffected): (Vec<&ProducerImpact>, Vec<&ProducerImpact>) =
-            self.producers.iter().partition(|one| one.refused > 0);
-        for one in &refused {
-            let records = pluralize(one.refused, "record");
-            let were = if one.refused == 1 { "was" } else { "were" };
-            sentences.push(format!("{records} of {} {were} refused.", one.name));
-        }
-        if !unaffected.is_empty() {
-            let names: Vec<&str> = unaffected.iter().map(|one| one.name.as_str()).collect();
-            sentences.push(format!("No record of {} was refused.", list(&names)));
-        }
+        let mut sentences = self.producer_sentences();
         let once = self
             .groups
             .iter()
@@ -112,15 +109,42 @@ impl ClientImpact {
         if !once.is_empty() {
             let names = list(&once);
             sentences.push(format!(
-                "{noun} {names} read on, with no record skipped or read twice."
+                "{noun} {names} kept consuming, with no gaps or duplicates."
             ));
         }
         for group in &self.groups {
             if let Some(GroupReadOutcome::Again(records)) = group.read {
                 let records = pluralize(records, "record");
-                sentences.push(format!("Group {} read {records} again.", group.name));
+                sentences.push(format!("Group {} consumed {records} twice.", group.name));
             }
         }
+        sentences
+    }
+
+    /// A rejected attempt is not a dropped record, because producers retry. The sentences keep the two apart.
+    fn producer_sentences(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        if self.rejected > 0 {
+            let attempts = pluralize(self.rejected, "produce attempt");
+            sentences.push(format!("The brokers rejected {attempts}."));
+        }
+        let (failed, others): (Vec<&ProducerImpact>, Vec<&ProducerImpact>) =
+            self.producers.iter().partition(|one| one.dropped > 0);
+        for one in &failed {
+            let records = pluralize(one.dropped, "record");
+            sentences.push(format!("Producer {} gave up on {records}.", one.name));
+        }
+        let names: Vec<&str> = others.iter().map(|one| one.name.as_str()).collect();
+        let (noun, retry, have) = match names.len() {
+            0 => return sentences,
+            1 => ("Producer", "retries", "has"),
+            _ => ("Producers", "retry", "have"),
+        };
+        let names = list(&names);
+        sentences.push(match self.rejected {
+            0 => format!("{noun} {names} {have} dropped no records."),
+            _ => format!("{noun} {names} {retry} after errors and {have} dropped no records."),
+        });
         sentences
     }
 }

@@ -9,7 +9,9 @@ use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex,
 use super::clients::ClientImpact;
 use super::losses::{DivergentTail, LostRange, ProducerAcks};
 use super::queries::{is_external_producer, is_internal, led_by, min_insync_replicas};
-use crate::{ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPartition};
+use crate::{
+    ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPartition, PartitionAvailability,
+};
 
 /// The most partitions that a fault tracks individually. The rest are only counted.
 const MAX_TRACKED_PARTITIONS: usize = 512;
@@ -65,6 +67,10 @@ pub struct TrackedFault {
     /// Partitions whose changes were only counted, not reported one by one.
     pub(super) untracked_partitions: u64,
     pub(super) under_min_isr: BTreeMap<NamedPartition, UnderMinIsr>,
+    /// The user partitions on the affected brokers that do not serve clients now. Empty once the fault is over.
+    pub(super) unavailable: BTreeMap<NamedPartition, PartitionAvailability>,
+    /// Whether all links of the affected broker were cut.
+    pub(super) is_isolation: bool,
     /// The number of user partitions before the fault.
     pub(super) partitions: usize,
     /// Whether the cluster has only one broker.
@@ -165,6 +171,8 @@ impl TrackedFault {
             outages: BTreeMap::new(),
             untracked_partitions: 0,
             under_min_isr: BTreeMap::new(),
+            unavailable: BTreeMap::new(),
+            is_isolation: false,
             partitions: users.map(|topic| topic.partitions.len()).sum(),
             single_broker: snapshot.brokers.len() == 1,
             votes: None,
@@ -211,9 +219,14 @@ impl TrackedFault {
         self.fenced.is_none() && self.ended.is_none() && self.outages.is_empty()
     }
 
-    /// A broker that fell silent by itself is reported only if its partitions lost their leader.
+    /// A broker that fell silent by itself is reported only if its partitions lost their leader, and a cut link only
+    /// once it got a broker fenced.
     pub(super) fn is_reportable(&self) -> bool {
-        self.kind != FaultKind::Silent || !self.outages.is_empty()
+        match self.kind {
+            FaultKind::Silent => !self.outages.is_empty(),
+            FaultKind::Cut { .. } => !self.is_undetected(),
+            _ => true,
+        }
     }
 
     /// Notes that a new fault begins. If it hits the same broker, it supersedes this one.

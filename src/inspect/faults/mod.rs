@@ -43,6 +43,8 @@ pub struct FaultTracker {
     faults: VecDeque<TrackedFault>,
     /// Cut link directions. A cut becomes a fault only once it gets a broker fenced.
     cuts: Vec<DirectedCut>,
+    /// The newest change of controller: when it was, the old controller and the new one.
+    controller_change: Option<(Time, BrokerId, BrokerId)>,
     last_snapshot: Option<Arc<ClusterSnapshot>>,
     /// The number of the newest event that was processed.
     last_event: u64,
@@ -113,6 +115,7 @@ impl FaultTracker {
         snapshot: &ClusterSnapshot,
     ) {
         self.track_cuts(event);
+        self.track_controller(event);
         if let Some((kind, broker, began)) = self.detect_fault(event, (before, snapshot)) {
             self.supersede(broker);
             if self.faults.len() == FAULTS_KEPT {
@@ -120,6 +123,13 @@ impl FaultTracker {
             }
             let mut fault = TrackedFault::new(event.number, began, kind, (before, snapshot));
             fault.add_broker(broker, before.unwrap_or(snapshot));
+            if let FaultKind::Cut { .. } = fault.kind {
+                fault.is_isolation = snapshot.brokers.len() > 2 && snapshot.is_isolated(broker);
+                // A controller that is cut off is replaced before its successor fences it.
+                let change = self.controller_change;
+                let change = change.filter(|(time, old, _)| *old == broker && *time >= began);
+                fault.controller = change.map(|(time, _, new)| (time, new));
+            }
             self.faults.push_back(fault);
         }
         for fault in self.faults.iter_mut().rev() {
@@ -141,6 +151,20 @@ impl FaultTracker {
         if let EventKind::LinkCut { .. } = event.kind {
             let time = event.time;
             self.cuts.push(DirectedCut { time, from, to });
+        }
+    }
+
+    /// A controller that is cut off declares all other brokers dead, but cannot commit that. Its successor voids it.
+    fn track_controller(&mut self, event: &ClusterEvent) {
+        if let EventKind::ControllerChanged {
+            from: Some(old), ..
+        } = event.kind
+        {
+            self.controller_change = event.broker.map(|new| (event.time, old, new));
+            self.faults.retain(|fault| {
+                let is_suspicion = matches!(fault.kind, FaultKind::Cut { .. } | FaultKind::Silent);
+                !(is_suspicion && fault.is_undetected())
+            });
         }
     }
 

@@ -23,11 +23,8 @@ pub fn is_internal(snapshot: &ClusterSnapshot, topic: &str) -> bool {
 
 /// min.insync.replicas of a topic.
 pub fn min_insync_replicas(snapshot: &ClusterSnapshot, topic: &str) -> usize {
-    let config = snapshot.topic(topic);
-    let config = config.and_then(|topic| topic.config("min.insync.replicas"));
-    config
-        .and_then(|config| config.value.parse().ok())
-        .unwrap_or(1)
+    let topic = snapshot.topic(topic);
+    topic.map_or(1, |topic| topic.min_insync_replicas())
 }
 
 fn is_running(snapshot: &ClusterSnapshot, id: BrokerId) -> bool {

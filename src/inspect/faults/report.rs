@@ -1,6 +1,6 @@
 //! Describes a fault in plain sentences.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use klar_base::ids::{BrokerId, Time};
@@ -10,7 +10,7 @@ use super::losses::{LostRange, ProducerAcks};
 use super::phrases::{brokers, brokers_capitalized, format_elapsed, list};
 use super::timeline::{AvailabilityPeriod, FaultStep};
 use crate::amounts::pluralize;
-use crate::{Durability, NamedPartition, one_line};
+use crate::{Durability, NamedPartition, PartitionAvailability, one_line};
 
 const SESSION_TIMEOUT_KEY: &str = "broker.session.timeout.ms";
 const UNCLEAN_ELECTION_KEY: &str = "unclean.leader.election.enable";
@@ -84,11 +84,9 @@ impl TrackedFault {
             FaultKind::Crashed { .. } => format!("{first} crashed."),
             FaultKind::Stopped => format!("{first} was stopped cleanly."),
             FaultKind::Paused => format!("{first} was paused."),
-            FaultKind::Silent => format!(
-                "The controller heard nothing more from {}.",
-                brokers(&self.brokers)
-            ),
-            FaultKind::Plug { .. } => format!("The plug was pulled on {}.", brokers(&self.brokers)),
+            FaultKind::Silent => format!("{first} stopped sending heartbeats."),
+            FaultKind::Plug { .. } => format!("{first} lost power."),
+            FaultKind::Cut { .. } if self.is_isolation => format!("{first} was isolated."),
             FaultKind::Cut { from } => {
                 let mut ends = self.brokers.clone();
                 ends.push(*from);
@@ -194,12 +192,15 @@ impl TrackedFault {
             let are = if left == 1 { "is" } else { "are" };
             let needed = all / 2 + 1;
             return format!(
-                "{left} of {all} controllers {are} left and {needed} must agree, so nobody can take over."
+                "Only {left} of {all} controllers {are} up and a majority needs {needed}, so no leader can be elected."
             );
         }
         let leaderless = self.leaderless();
         if !leaderless.is_empty() {
-            return format!("Nobody can lead {}.", self.partition_names(&leaderless));
+            return format!(
+                "No replica is eligible to lead {}.",
+                self.partition_names(&leaderless)
+            );
         }
         match self.last_election_time(self.user_outages()) {
             Some(time) => self.takeover(&self.elapsed_text(time)),
@@ -212,11 +213,19 @@ impl TrackedFault {
             let places: Vec<&NamedPartition> =
                 self.user_outages().map(|(place, _)| place).collect();
             let places = self.partition_names(&places);
-            return format!("{places} had no leader until it was back, {after} later.");
+            return format!("{places} had no leader until the broker came back after {after}.");
         }
         let leaders = self.user_outages().filter_map(|(_, outage)| outage.leader);
         let leaders: Vec<BrokerId> = leaders.collect::<BTreeSet<_>>().into_iter().collect();
         let first = brokers_capitalized(&leaders);
+        let stalled = self.stalled_outages();
+        if !stalled.is_empty() {
+            let names = self.partition_names(&stalled);
+            let were = if leaders.len() == 1 { "was" } else { "were" };
+            return format!(
+                "{first} {were} elected after {after}, but writes to {names} have not resumed."
+            );
+        }
         match self.kind {
             FaultKind::Stopped => format!(
                 "It handed its partitions over to {} in {after}.",
@@ -230,39 +239,55 @@ impl TrackedFault {
         }
     }
 
+    /// The partitions that have a new leader but take no writes.
+    fn stalled_outages(&self) -> Vec<&NamedPartition> {
+        let stalled = self.user_outages().filter(|(partition, outage)| {
+            self.unavailable.contains_key(*partition)
+                || self.keeps_its_clients() && outage.acked.is_none()
+        });
+        stalled.map(|(partition, _)| partition).collect()
+    }
+
+    /// Whether clients are still connected to the affected broker, so that nothing makes them look for a new leader.
+    fn keeps_its_clients(&self) -> bool {
+        self.is_open() && matches!(self.kind, FaultKind::Paused | FaultKind::Cut { .. })
+    }
+
     fn no_takeover(&self) -> String {
         let it = self.pronoun();
         if let Some(back) = self.back.filter(|_| self.returned_undetected()) {
             let after = self.elapsed_text(back);
-            return format!("{it} was back after {after}, before the controller missed it.");
+            return format!("{it} was back after {after}, before the controller noticed.");
         }
         if self.is_undetected() {
             return match self.kind {
                 FaultKind::Stopped => String::new(),
-                _ => "The controller has not missed it yet.".to_owned(),
+                _ => "The controller is still waiting for its heartbeat.".to_owned(),
             };
         }
         if !self.is_taken_over() {
-            return "Its partitions wait for another leader.".to_owned();
+            return "Its partitions are waiting for a new leader.".to_owned();
         }
         if self.outages.is_empty() {
-            format!("{it} led no partition, so nobody had to take over.")
+            format!("{it} led no partitions, so no election was needed.")
         } else {
-            format!("{it} led internal partitions only.")
+            format!("{it} led only internal partitions.")
         }
     }
 
     /// What was lost, or that nothing was where that is known.
     fn loss_summary(&self) -> String {
         let records: u64 = self.lost.iter().map(LostRange::records).sum();
-        let are = if records == 1 { "is" } else { "are" };
+        let were = if records == 1 { "was" } else { "were" };
         let of = match self.lost.as_slice() {
-            [] if self.is_known_lossless() => return "Nothing acknowledged was lost.".to_owned(),
+            [] if self.is_known_lossless() => {
+                return "No acknowledged records were lost.".to_owned();
+            }
             [] => return String::new(),
             [one] => format!("{}-{}", one.topic, one.partition),
             several => pluralize(several.len() as u64, "partition"),
         };
-        format!("{} of {of} {are} lost.", pluralize(records, "record"))
+        format!("{} in {of} {were} lost.", pluralize(records, "record"))
     }
 
     fn is_known_lossless(&self) -> bool {
@@ -277,7 +302,9 @@ impl TrackedFault {
 
     /// The effect on clients, sentence by sentence.
     fn client_impact(&self) -> Vec<String> {
-        let mut felt = vec![self.outage(), self.unaffected_partitions()];
+        let mut felt = vec![self.outage()];
+        felt.extend(self.blocked_writes());
+        felt.push(self.unaffected_partitions());
         let shortage = self.under_min_isr.iter().take(MAX_LISTED);
         felt.extend(shortage.map(|(place, shortage)| describe_rejected_writes(place, shortage)));
         felt.extend(self.clients.sentences());
@@ -287,7 +314,7 @@ impl TrackedFault {
         let already_mentioned = already_mentioned && !self.is_power_loss();
         if let Some(back) = self.back.filter(|_| !already_mentioned) {
             let it = if self.is_power_loss() {
-                "Everything".to_owned()
+                "The cluster".to_owned()
             } else {
                 brokers_capitalized(&self.brokers)
             };
@@ -295,7 +322,7 @@ impl TrackedFault {
         }
         if let FaultKind::Crashed { message } = &self.kind {
             let message: String = message.chars().take(MESSAGE_CHARS).collect();
-            felt.push(format!("It said: {}", one_line(&message)));
+            felt.push(format!("Error message: {}", one_line(&message)));
         }
         felt
     }
@@ -310,28 +337,28 @@ impl TrackedFault {
                 String::new()
             } else {
                 format!(
-                    "{} answered nobody for {}.",
+                    "{} could not be reached for {}.",
                     self.led_partition_names(),
                     self.elapsed_text(back)
                 )
             };
         }
-        let (leaderless, down) = (
-            self.leaderless(),
-            self.interrupted_outages().map(|(place, _)| place),
-        );
-        let down: Vec<&NamedPartition> = down.collect();
-        if !leaderless.is_empty() || down.is_empty() && !self.is_taken_over() {
-            let places = if leaderless.is_empty() {
-                self.led_partition_names()
-            } else {
-                self.partition_names(&leaderless)
-            };
-            return format!("{places} can be neither written nor read.");
+        let all = self.unavailable.iter();
+        let offline = all.filter(|(_, state)| **state == PartitionAvailability::Offline);
+        let offline: Vec<&NamedPartition> = offline.map(|(partition, _)| partition).collect();
+        if !offline.is_empty() {
+            let are = if offline.len() == 1 { "is" } else { "are" };
+            let names = self.partition_names(&offline);
+            return format!("{names} {are} offline and cannot be written or read.");
         }
+        if !self.leaderless().is_empty() {
+            return String::new();
+        }
+        let down = self.interrupted_outages().map(|(partition, _)| partition);
+        let down: Vec<&NamedPartition> = down.collect();
         let Some(led) = self.last_election_time(self.interrupted_outages()) else {
             return match self.user_outages().next() {
-                Some(_) => "Every partition had a leader all the time.".to_owned(),
+                Some(_) => "No partition was ever without a leader.".to_owned(),
                 None => String::new(),
             };
         };
@@ -340,12 +367,44 @@ impl TrackedFault {
         if let Some((time, all)) = self.write_resumed_time() {
             let after = self.elapsed_text(time);
             text.push_str(&match (all, down.len()) {
-                (_, 1) => format!("; the first write to it was acknowledged after {after}"),
-                (true, _) => format!("; each was written to again within {after}"),
-                (false, _) => format!("; the first write to them was acknowledged after {after}"),
+                (true, _) | (_, 1) => format!("; writes resumed after {after}"),
+                (false, _) => format!("; the first write was acknowledged after {after}"),
             });
         }
         text + "."
+    }
+
+    /// Which partitions have a leader but take no writes with acks=all, and why.
+    fn blocked_writes(&self) -> Vec<String> {
+        let mut by_reason = BTreeMap::<_, Vec<&NamedPartition>>::new();
+        for (partition, reason) in &self.unavailable {
+            // A shortage that this fault caused has a sentence of its own.
+            let has_sentence = *reason == PartitionAvailability::UnderMinIsr
+                && self.under_min_isr.contains_key(partition);
+            if !has_sentence {
+                by_reason.entry(*reason).or_default().push(partition);
+            }
+        }
+        let describe = |(reason, partitions): (_, Vec<&NamedPartition>)| {
+            let names = self.partition_names(&partitions);
+            let writes = format!("Writes to {names} with acks=all");
+            Some(match reason {
+                PartitionAvailability::Available | PartitionAvailability::Offline => return None,
+                PartitionAvailability::StaleLeader(id) => {
+                    format!("{writes} are stuck at broker {id}, which still acts as the leader.")
+                }
+                PartitionAvailability::UnderMinIsr => {
+                    format!("{writes} are rejected: the ISR is smaller than {MIN_ISR_KEY}.")
+                }
+                PartitionAvailability::UnreachableFollower(id) => {
+                    format!("{writes} wait until broker {id} leaves the ISR.")
+                }
+                PartitionAvailability::ReplicationFrozen => {
+                    format!("{writes} wait while replication is frozen.")
+                }
+            })
+        };
+        by_reason.into_iter().filter_map(describe).collect()
     }
 
     fn unaffected_partitions(&self) -> String {
@@ -367,13 +426,13 @@ impl TrackedFault {
         };
         let unsure = self.user_outages().filter(|(_, outage)| unsure(outage));
         let records: u64 = unsure.map(|(_, outage)| outage.tail.records()).sum();
-        let (were, are) = match records {
+        let are = match records {
             0 => return String::new(),
-            1 => ("was", "is"),
-            _ => ("were", "are"),
+            1 => "is",
+            _ => "are",
         };
         format!(
-            "{} {were} on {} alone and {are} gone; only a producer with acks=1 or acks=0 counts them as written.",
+            "{} that only {} had {are} gone. Only a producer with acks=1 or acks=0 treats such records as written.",
             pluralize(records, "record"),
             brokers(&self.brokers)
         )
@@ -386,7 +445,7 @@ impl TrackedFault {
             let after = self.elapsed_text(time);
             let it = brokers_capitalized(&self.brokers);
             why.push(format!(
-                "{it} was the controller, so the others elected broker {by} first, after {after}."
+                "{it} was the controller, so broker {by} first had to replace it, which took {after}."
             ));
         }
         why.extend(match (&self.kind, self.declared_dead) {
@@ -394,7 +453,7 @@ impl TrackedFault {
                 durability.map(|kept| explain_durability(kept).to_owned())
             }
             (FaultKind::Stopped, _) if !self.is_undetected() && !self.single_broker => Some(
-                "A clean stop waits for no timeout: the controller moves every leadership first."
+                "A clean stop needs no timeout: the controller moves the leaders away first."
                     .to_owned(),
             ),
             (_, Some(missed)) => Some(self.explain_timeout(&missed)),
@@ -402,16 +461,22 @@ impl TrackedFault {
         });
         if !self.leaderless().is_empty() {
             why.push(format!(
-                "No other replica was in sync, and one that may lack records leads only with {UNCLEAN_ELECTION_KEY}."
+                "No other replica was in sync. Electing one that may lack records requires {UNCLEAN_ELECTION_KEY}."
             ));
         }
-        let mut careless = self
+        if self.keeps_its_clients() && !self.stalled_outages().is_empty() {
+            why.push(format!(
+                "A producer that is still connected to {} looks for the new leader only when its request times out.",
+                brokers(&self.brokers)
+            ));
+        }
+        let mut truncated = self
             .user_outages()
             .filter(|(_, outage)| outage.tail.records() > 0);
         if !self.lost.is_empty()
-            && careless.any(|(_, outage)| outage.producer_acks == ProducerAcks::Weaker)
+            && truncated.any(|(_, outage)| outage.producer_acks == ProducerAcks::Weaker)
         {
-            why.push("With acks=1 a record is acknowledged before another broker has it.".into());
+            why.push("With acks=1, a record is acknowledged before another broker has it.".into());
         }
         why
     }
@@ -433,11 +498,11 @@ impl TrackedFault {
         let duration = self.elapsed_text(led.unwrap_or(missed.time));
         match missed.lost {
             Some(lost) => format!(
-                "Why {duration}: {by} lost the connection after {} and gives a broker a third of {timeout} to come back.",
+                "It took {duration} because {by} lost the connection after {} and then waited a third of {timeout} for the broker to return.",
                 self.elapsed_text(lost)
             ),
             None => format!(
-                "Why {duration}: the connection stayed open, so {by} waited for a heartbeat for all of {timeout}."
+                "It took {duration} because the connection stayed open, so {by} waited the full {timeout} for a heartbeat."
             ),
         }
     }
@@ -472,12 +537,12 @@ fn describe_rejected_writes((topic, index): &NamedPartition, shortage: &UnderMin
     };
     match shortage.until {
         None => format!(
-            "Writes to {topic}-{index} with acks=all are refused: only {only} {are} in sync, and {MIN_ISR_KEY} is {min_isr}."
+            "Writes to {topic}-{index} with acks=all are rejected: only {only} {are} in sync, and {MIN_ISR_KEY} is {min_isr}."
         ),
         Some(until) => {
             let lasted = format_elapsed(until.since_us(shortage.since));
             format!(
-                "Writes to {topic}-{index} with acks=all were refused for {lasted}, because {MIN_ISR_KEY} is {min_isr}."
+                "Writes to {topic}-{index} with acks=all were rejected for {lasted}, because {MIN_ISR_KEY} is {min_isr}."
             )
         }
     }
@@ -487,10 +552,14 @@ fn describe_rejected_writes((topic, index): &NamedPartition, shortage: &UnderMin
 fn explain_durability(durability: Durability) -> &'static str {
     match durability {
         Durability::Os => {
-            "With durability os an acknowledgement does not wait for the disk, so what was not synced can be lost."
+            "With durability os, records are acknowledged before they are synced to disk, so the newest can be lost."
         }
-        Durability::Batch => "With durability batch an acknowledgement waits for the disk.",
-        Durability::Memory => "With durability memory nothing is on a disk, so everything is lost.",
+        Durability::Batch => {
+            "With durability batch, records are synced to disk before they are acknowledged."
+        }
+        Durability::Memory => {
+            "With durability memory, nothing is written to disk, so everything is lost."
+        }
     }
 }
 

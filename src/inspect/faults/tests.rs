@@ -1,12 +1,12 @@
 //! Tests the report for each kind of fault.
 
-use klar_base::ids::{BrokerEpoch, LeaderEpoch, Offset, PartitionIndex, ProducerId};
+use klar_base::ids::{BrokerEpoch, ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerId};
 
 use super::*;
 use crate::{
-    Acks, BrokerSnapshot, BrokerState, ConfigValue, Durability, PartitionSnapshot, ProducerPlan,
-    ProducerSettings, ProducerSnapshot, QuorumReplica, QuorumSnapshot, ReplicaSnapshot,
-    ReplicaState, TopicSnapshot,
+    Acks, BrokerSnapshot, BrokerState, ConfigValue, Durability, InFlightRequest, LinkSnapshot,
+    PartitionSnapshot, ProducerPlan, ProducerSettings, ProducerSnapshot, QuorumReplica,
+    QuorumSnapshot, ReplicaSnapshot, ReplicaState, Requester, TopicSnapshot, WaitReason,
 };
 
 const DEAD: i32 = 2;
@@ -165,6 +165,9 @@ impl FaultFixture {
         self.emit(ms - 1, 1, unheard);
         let (subject, cause) = (BrokerId(DEAD), test_cause());
         self.emit(ms, 1, EventKind::BrokerFenced { subject, cause });
+        for index in 0..3 {
+            self.partition(index).isr.retain(|id| *id != subject);
+        }
     }
 
     /// orders-1 has another leader, or none.
@@ -226,27 +229,28 @@ fn killed_leader_is_reported_from_kill_to_first_write() {
     let story = cluster.report();
     assert_eq!(
         story.headline,
-        "Broker 2 was killed. The controller has not missed it yet."
+        "Broker 2 was killed. The controller is still waiting for its heartbeat."
     );
     assert_eq!(
         story.felt,
-        "orders-1 can be neither written nor read. No record of cars-east was refused."
+        "orders-1 is offline and cannot be written or read. Writes to orders-0 and orders-2 with acks=all wait \
+         until broker 2 leaves the ISR. Producer cars-east has dropped no records."
     );
     cluster.fail_over();
     let story = cluster.report();
     assert_eq!(
         story.headline,
-        "Broker 2 was killed. Broker 3 took over after 243 ms. Nothing acknowledged was lost."
+        "Broker 2 was killed. Broker 3 took over after 243 ms. No acknowledged records were lost."
     );
     assert_eq!(
         story.felt,
-        "orders-1 had no leader for 243 ms; the first write to it was acknowledged after 273 ms. \
-         Every other partition kept its leader. No record of cars-east was refused."
+        "orders-1 had no leader for 243 ms; writes resumed after 273 ms. \
+         Every other partition kept its leader. Producer cars-east has dropped no records."
     );
     assert_eq!(
         story.why,
-        "Why 243 ms: controller 1 lost the connection after 1.0 ms and gives a broker a third of \
-         broker.session.timeout.ms (here 700, Kafka\u{2019}s default 9000) to come back."
+        "It took 243 ms because controller 1 lost the connection after 1.0 ms and then waited a third of \
+         broker.session.timeout.ms (here 700, Kafka\u{2019}s default 9000) for the broker to return."
     );
     let steps = story.steps.iter();
     let steps: Vec<String> = steps
@@ -256,7 +260,7 @@ fn killed_leader_is_reported_from_kill_to_first_write() {
         "killed 0",
         "connection lost 1",
         "fenced, elected 243",
-        "first write acknowledged 273",
+        "writes resume 273",
     ];
     assert_eq!(steps, expected);
     let leads: Vec<(LeaderAvailability, Option<u64>)> = story
@@ -273,7 +277,7 @@ fn killed_leader_is_reported_from_kill_to_first_write() {
     assert!(
         story
             .text("22:17:05.413")
-            .ends_with("\n22:17:05.413  killed\n+1.0 ms  connection lost\n+243 ms  fenced, elected\n+273 ms  first write acknowledged")
+            .ends_with("\n22:17:05.413  killed\n+1.0 ms  connection lost\n+243 ms  fenced, elected\n+273 ms  writes resume")
     );
 }
 
@@ -309,20 +313,25 @@ fn report_outlives_its_events_and_shows_recovery() {
 #[test]
 fn unreplicated_records_count_as_lost_without_acks_all() {
     for (acks, log_end, headline, lost) in [
-        (Acks::All, 112, "Nothing acknowledged was lost.", None),
+        (Acks::All, 112, "No acknowledged records were lost.", None),
         (
             Acks::Leader,
             112,
-            "12 records of orders-1 are lost.",
+            "12 records in orders-1 were lost.",
             Some("100 to 111 lost"),
         ),
         (
             Acks::Leader,
             101,
-            "1 record of orders-1 is lost.",
+            "1 record in orders-1 was lost.",
             Some("offset 100 lost"),
         ),
-        (Acks::Leader, 100, "Nothing acknowledged was lost.", None),
+        (
+            Acks::Leader,
+            100,
+            "No acknowledged records were lost.",
+            None,
+        ),
     ] {
         let mut cluster = FaultFixture::new(acks);
         cluster.kill();
@@ -351,7 +360,7 @@ fn unreplicated_records_count_as_lost_without_acks_all() {
     assert!(
         story
             .felt
-            .contains("12 records were on broker 2 alone and are gone"),
+            .contains("12 records that only broker 2 had are gone"),
         "{story:?}"
     );
     assert_eq!(cluster.lost(), None);
@@ -393,6 +402,9 @@ fn stopped(cluster: &mut FaultFixture) {
     let (subject, cause) = (BrokerId(DEAD), test_cause());
     cluster.emit(0, 1, EventKind::ShutdownBegan { subject, cause });
     cluster.elect(12, Some(DEAD), Some(3), false);
+    for index in [0, 2] {
+        cluster.partition(index).isr.retain(|id| *id != subject);
+    }
     cluster.end(
         40,
         EventKind::BrokerStopped {
@@ -432,40 +444,41 @@ type InjectFault = fn(&mut FaultFixture);
 const OTHERS: [(InjectFault, &str, &str); 7] = [
     (
         crashed,
-        "Broker 2 crashed. Broker 3 took over after 243 ms. Nothing acknowledged was lost.",
-        "It said: index out of bounds",
+        "Broker 2 crashed. Broker 3 took over after 243 ms. No acknowledged records were lost.",
+        "Error message: index out of bounds",
     ),
     (
         paused,
-        "Broker 2 was paused. Broker 3 took over after 703 ms. Nothing acknowledged was lost.",
+        "Broker 2 was paused. Broker 3 was elected after 703 ms, but writes to orders-1 have not resumed. \
+             No acknowledged records were lost.",
         "orders-1 had no leader for 703 ms. Every other",
     ),
     (
         paused_shortly,
-        "Broker 2 was paused. It was back after 300 ms, before the controller missed it.",
-        "orders-1 answered nobody for 300 ms.",
+        "Broker 2 was paused. It was back after 300 ms, before the controller noticed.",
+        "orders-1 could not be reached for 300 ms.",
     ),
     (
         stopped,
         "Broker 2 was stopped cleanly. It handed its partitions over to broker 3 in 12 ms. \
-             Nothing acknowledged was lost.",
-        "Every partition had a leader all the time.",
+             No acknowledged records were lost.",
+        "No partition was ever without a leader.",
     ),
     (
         cut,
-        "The link between brokers 1 and 2 was cut. Broker 3 took over from broker 2 after \
-             703 ms. Nothing acknowledged was lost.",
+        "The link between brokers 1 and 2 was cut. Broker 3 was elected after 703 ms, but writes to orders-1 \
+             have not resumed. No acknowledged records were lost.",
         "orders-1 had no leader for 703 ms.",
     ),
     (
         led_nothing,
-        "Broker 2 was killed. It led no partition, so nobody had to take over.",
+        "Broker 2 was killed. It led no partitions, so no election was needed.",
         "Every partition kept its leader.",
     ),
     (
         was_alone_in_sync,
-        "Broker 2 was killed. Nobody can lead orders-1.",
-        "orders-1 can be neither written nor read.",
+        "Broker 2 was killed. No replica is eligible to lead orders-1.",
+        "orders-1 is offline and cannot be written or read.",
     ),
 ];
 
@@ -488,12 +501,12 @@ fn without_a_majority_nobody_can_take_over() {
     let story = cluster.report();
     assert_eq!(
         story.headline,
-        "Broker 2 was killed. 1 of 3 controllers is left and 2 must agree, so nobody can take over."
+        "Broker 2 was killed. Only 1 of 3 controllers is up and a majority needs 2, so no leader can be elected."
     );
     assert!(
         story
             .felt
-            .starts_with("orders-1 can be neither written nor read."),
+            .starts_with("orders-0 and orders-1 are offline and cannot be written or read."),
         "{story:?}"
     );
 }
@@ -505,11 +518,12 @@ fn only_in_sync_replica_leads_again_after_returning() {
     cluster.fence(240, Some(1));
     cluster.elect(243, Some(DEAD), None, false);
     cluster.observe();
+    cluster.broker(DEAD).state = BrokerState::Running;
     cluster.elect(8_000, None, Some(DEAD), false);
     let story = cluster.report();
     assert!(
         story.headline.starts_with(
-            "Broker 2 was killed. orders-1 had no leader until it was back, 8.0 s later."
+            "Broker 2 was killed. orders-1 had no leader until the broker came back after 8.0 s."
         ),
         "{story:?}"
     );
@@ -532,13 +546,14 @@ fn min_isr_rejections_are_reported_during_and_after() {
     cluster.snapshot.producers[0].failed = 12;
     let felt = cluster.report().felt;
     assert!(felt.contains(
-        "Writes to orders-0 with acks=all are refused: only broker 1 is in sync, and \
-         min.insync.replicas is 2. 12 records of cars-east were refused."
+        "Writes to orders-0 with acks=all are rejected: only broker 1 is in sync, and \
+         min.insync.replicas is 2. Producer cars-east gave up on 12 records."
     ));
-    cluster.emit(5_300, 1, isr(&[1], &[1, 2]));
+    cluster.emit(5_300, 1, isr(&[1], &[1, 3]));
+    cluster.partition(0).isr.push(BrokerId(3));
     let felt = cluster.report().felt;
     assert!(
-        felt.contains("Writes to orders-0 with acks=all were refused for 5.0 s"),
+        felt.contains("Writes to orders-0 with acks=all were rejected for 5.0 s"),
         "{felt}"
     );
 }
@@ -558,7 +573,7 @@ fn an_unclean_election_loses_what_its_leader_lacked() {
     assert!(
         story
             .headline
-            .ends_with("Broker 3 took over after 9.0 s. 40 records of orders-1 are lost."),
+            .ends_with("Broker 3 took over after 9.0 s. 40 records in orders-1 were lost."),
         "{story:?}"
     );
     assert_eq!(story.lost, ["orders-1: 60 to 99 lost"]);
@@ -572,10 +587,7 @@ fn power_loss_is_one_fault_of_all_brokers() {
         cluster.emit(0, id, EventKind::BrokerKilled { cause });
         cluster.broker(id).state = BrokerState::Killed;
     }
-    assert_eq!(
-        cluster.report().headline,
-        "The plug was pulled on brokers 1, 2 and 3."
-    );
+    assert_eq!(cluster.report().headline, "Brokers 1, 2 and 3 lost power.");
     let pulled = EventKind::PlugPulled {
         durability: Durability::Os,
         brokers: 3,
@@ -613,11 +625,11 @@ fn power_loss_is_one_fault_of_all_brokers() {
     let story = cluster.report();
     assert_eq!(
         story.headline,
-        "The plug was pulled on brokers 1, 2 and 3. 50 records of orders-1 are lost."
+        "Brokers 1, 2 and 3 lost power. 50 records in orders-1 were lost."
     );
     assert_eq!(story.lost, ["orders-1: 50 to 99 lost"]);
     assert!(
-        story.felt.ends_with("Everything was back after 2.3 s."),
+        story.felt.ends_with("The cluster was back after 2.3 s."),
         "{story:?}"
     );
     assert!(story.why.starts_with("With durability os"), "{story:?}");
@@ -656,4 +668,81 @@ fn a_clean_start_is_no_fault_and_many_faults_have_a_limit() {
         cluster.observe();
     }
     assert_eq!(cluster.faults.reportable().count(), FAULTS_KEPT);
+}
+
+#[test]
+fn rejected_attempts_are_reported_apart_from_dropped_records() {
+    let mut cluster = FaultFixture::new(Acks::All);
+    cluster.snapshot.totals.failed_produces = 3;
+    cluster.observe();
+    cluster.kill();
+    cluster.fail_over();
+    cluster.snapshot.totals.failed_produces = 13;
+    let felt = cluster.report().felt;
+    let expected = "The brokers rejected 10 produce attempts. Producer cars-east retries after errors and has \
+                    dropped no records.";
+    assert!(felt.ends_with(expected), "{felt}");
+}
+
+#[test]
+fn a_takeover_is_reported_only_once_writes_reach_the_new_leader() {
+    let mut cluster = FaultFixture::new(Acks::All);
+    cut(&mut cluster);
+    cluster.snapshot.in_flight.push(InFlightRequest {
+        from: Requester::Client(ConnectionId(1)),
+        to: BrokerId(DEAD),
+        api: "Produce v13".into(),
+        since: Time::from_ms(BEGAN_MS),
+        waits_for: WaitReason::Replicas,
+        partitions: vec![("orders".into(), PartitionIndex(1))],
+    });
+    // Another producer has found the new leader, but the first is still stuck.
+    cluster.ack(900);
+    let report = cluster.report();
+    assert!(report.headline.contains("have not resumed"), "{report:?}");
+    let stuck =
+        "Writes to orders-1 with acks=all are stuck at broker 2, which still acts as the leader.";
+    assert!(report.felt.contains(stuck), "{report:?}");
+    cluster.snapshot.in_flight.clear();
+    let report = cluster.report();
+    assert!(report.headline.contains("Broker 3 took over from broker 2"));
+    assert!(!report.felt.contains("stuck"), "{report:?}");
+}
+
+#[test]
+fn an_isolated_controller_is_one_fault_although_it_suspects_everybody_else() {
+    let mut cluster = FaultFixture::new(Acks::All);
+    for (from, to) in [(DEAD, 1), (1, DEAD), (DEAD, 3), (3, DEAD)] {
+        let (to, cause) = (BrokerId(to), test_cause());
+        cluster.emit(0, from, EventKind::LinkCut { to, cause });
+        cluster.snapshot.links.push(LinkSnapshot {
+            from: BrokerId(from),
+            to,
+            cut: true,
+            delay_ms: 0,
+        });
+    }
+    for subject in [1, 3].map(BrokerId) {
+        let unheard = EventKind::BrokerUnheard {
+            subject,
+            lost: None,
+            waited_ms: 700,
+            timeout_ms: 700,
+        };
+        cluster.emit(700, DEAD, unheard);
+    }
+    cluster.observe();
+    assert_eq!(cluster.faults.reportable().count(), 0);
+    let changed = EventKind::ControllerChanged {
+        from: Some(BrokerId(DEAD)),
+        epoch: LeaderEpoch(2),
+        cause: test_cause(),
+    };
+    cluster.emit(1_100, 1, changed);
+    cluster.fence(1_800, None);
+    cluster.elect(1_801, Some(DEAD), Some(3), false);
+    let report = cluster.report();
+    assert!(report.headline.starts_with("Broker 2 was isolated."));
+    assert!(report.why.starts_with("Broker 2 was the controller"));
+    assert_eq!(cluster.faults.reportable().count(), 1);
 }

@@ -10,7 +10,7 @@ use crate::NamedPartition;
 /// Steps closer together than this are merged, in microseconds.
 const MERGE_WINDOW_US: u64 = 20_000;
 /// The label of the step that ends the outage, which is never merged into an earlier step.
-const FIRST_ACK_LABEL: &str = "first write acknowledged";
+const FIRST_ACK_LABEL: &str = "writes resume";
 
 /// One point on a fault's timeline.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,11 +44,11 @@ impl TrackedFault {
         let began = match self.kind {
             FaultKind::Killed => "killed",
             FaultKind::Crashed { .. } => "crashed",
-            FaultKind::Stopped => "asked to stop",
+            FaultKind::Stopped => "stop requested",
             FaultKind::Paused => "paused",
             FaultKind::Cut { .. } => "cut",
-            FaultKind::Silent => "missed",
-            FaultKind::Plug { .. } => "pulled",
+            FaultKind::Silent => "declared dead",
+            FaultKind::Plug { .. } => "power cut",
         };
         let stops = self.kind == FaultKind::Stopped;
         let missed = self
@@ -56,7 +56,7 @@ impl TrackedFault {
             .filter(|_| self.kind != FaultKind::Silent);
         let missed = missed.map(|missed| match missed.lost {
             Some(lost) => (lost, "connection lost"),
-            None => (missed.time, "missed"),
+            None => (missed.time, "declared dead"),
         });
         let fenced = self.fenced.filter(|time| !stops && *time > self.began);
         let elected = if stops { "handed over" } else { "elected" };
@@ -102,9 +102,9 @@ impl TrackedFault {
         let available = |label: &str| period(None, LeaderAvailability::Everybody, label.to_owned());
         if self.single_broker || self.returned_undetected() || self.is_power_loss() {
             let down = if self.led.is_empty() {
-                "it is away".to_owned()
+                "down".to_owned()
             } else {
-                format!("nobody answers for {}", self.led_partition_names())
+                format!("{} offline", self.led_partition_names())
             };
             let mut all = vec![period(self.back, LeaderAvailability::Nobody, down)];
             all.extend(self.back.map(|_| available("")));
@@ -113,14 +113,14 @@ impl TrackedFault {
         let down: Vec<&NamedPartition> =
             self.interrupted_outages().map(|(place, _)| place).collect();
         if down.is_empty() {
-            return if self.is_taken_over() {
+            return if self.is_taken_over() || self.led.is_empty() {
                 vec![available("every partition has a leader")]
             } else {
-                let label = format!("nobody leads {}", self.led_partition_names());
+                let label = format!("no leader for {}", self.led_partition_names());
                 vec![period(None, LeaderAvailability::Nobody, label)]
             };
         }
-        let label = format!("nobody leads {}", self.partition_names(&down));
+        let label = format!("no leader for {}", self.partition_names(&down));
         let Some(led) = self.last_election_time(self.interrupted_outages()) else {
             return vec![period(None, LeaderAvailability::Nobody, label)];
         };

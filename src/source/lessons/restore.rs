@@ -65,7 +65,12 @@ impl LessonChanges {
             }
             AddBroker | RemoveBroker { .. } => self.brokers = true,
             PullPlug => (self.brokers, self.power_loss) = (true, true),
-            CutLink { .. } | SlowLink { .. } | HealLink { .. } | HealLinks => self.links = true,
+            CutLink { .. }
+            | SlowLink { .. }
+            | HealLink { .. }
+            | HealLinks
+            | IsolateBroker { .. }
+            | ReconnectBroker { .. } => self.links = true,
             SlowTime { .. } | PauseTime | ResumeTime | Step => self.time = true,
             FreezeReplication | ThawReplication => self.replication = true,
             // These affect only the lesson's own topics, groups and clients, which are removed anyway.

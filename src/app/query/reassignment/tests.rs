@@ -82,10 +82,10 @@ fn a_drop_elects_moves_or_says_why_not() {
         (1, 3, not("broker 3 is out of ISR: records could be lost")),
         (1, 4, moved(&[4, 2, 3])),
         (2, 4, moved(&[1, 4, 3])),
-        (2, 3, not("broker 3 holds a replica of orders-0 already")),
+        (2, 3, not("broker 3 already has a replica of orders-0")),
         (2, 5, not("broker 5 is killed")),
         (2, 6, not("broker 6 is fenced")),
-        (2, 7, not("broker 7 is no part of the cluster")),
+        (2, 7, not("broker 7 is not part of the cluster")),
     ] {
         let dropped = drop_effect(&picture, ORDERS_0, id(from), id(to));
         assert_eq!(dropped, expected, "{from} on {to}");
@@ -103,9 +103,9 @@ fn an_adding_replica_can_be_redirected_but_a_removing_one_cannot() {
         dropped(4, 5),
         Ok(ReplicaDropEffect::Reassign(ids(&[1, 2, 5])))
     );
-    let goes = "the replica on broker 3 goes already";
+    let goes = "the replica on broker 3 is already being removed";
     assert_eq!(dropped(3, 5), Err(goes.to_owned()));
-    let waits = "its replicas are on their way: wait, or cancel the move";
+    let waits = "a reassignment is in progress: wait for it, or cancel it";
     assert_eq!(dropped(1, 2), Err(waits.to_owned()));
 }
 
@@ -125,7 +125,7 @@ fn a_preview_says_what_is_copied_who_leads_and_what_is_at_risk() {
             healthy(),
             &[4, 2, 5],
             "1,042 records, 4.0 KiB, from broker 1, the leader, each to brokers 4 and 5",
-            "broker 1 until then, broker 4 in a new leader epoch",
+            "broker 1, then broker 4 in a new leader epoch",
             None,
         ),
         (
@@ -139,17 +139,15 @@ fn a_preview_says_what_is_copied_who_leads_and_what_is_at_risk() {
             healthy(),
             &[3],
             "nothing",
-            "broker 1 until then, broker 3 in a new leader epoch",
-            Some(
-                "min.insync.replicas 2 will not hold with 1 in sync at the end: acks=all will be refused",
-            ),
+            "broker 1, then broker 3 in a new leader epoch",
+            Some("rejected afterwards: 1 in sync, but min.insync.replicas is 2"),
         ),
         (
             thin(),
             &[1, 4],
             "1,042 records, 4.0 KiB, from broker 1, the leader, to broker 4",
             "broker 1, as now",
-            Some("min.insync.replicas 2 does not hold: 1 in sync now, so acks=all is refused"),
+            Some("rejected now: 1 in sync, but min.insync.replicas is 2"),
         ),
     ] {
         let preview = preview(before, then);
@@ -172,7 +170,7 @@ fn an_invalid_reassignment_says_why() {
     let leaderless = || partition(&[(1, 100), (2, 100)], &[]);
     for (before, then, refusal) in [
         (healthy(), &[][..], Some("Choose at least one broker.")),
-        (healthy(), &[1, 2], Some("Nothing is different yet.")),
+        (healthy(), &[1, 2], Some("Nothing has changed yet.")),
         (healthy(), &[2, 1], None),
         (
             healthy(),
@@ -182,7 +180,7 @@ fn an_invalid_reassignment_says_why() {
         (
             leaderless(),
             &[1, 3],
-            Some("Nothing can be copied: nobody leads it."),
+            Some("Nothing can be copied: the partition has no leader."),
         ),
     ] {
         let picture = snapshot(before.clone());
@@ -247,7 +245,7 @@ fn a_completed_reassignment_can_be_undone() {
         (undo.command, undo.expires_at),
         (back, Time::from_ms(10_005))
     );
-    assert_eq!(undo.description, "orders-0 is on brokers 1 and 4 now");
+    assert_eq!(undo.description, "Moved orders-0 to brokers 1 and 4");
     assert!(all.is_empty());
 }
 

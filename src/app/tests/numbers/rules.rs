@@ -231,7 +231,7 @@ fn expected_health(printed: &PrintedSnapshot) -> String {
         }
         let all = printed.partitions(false).into_iter();
         let ills = printed.problem_counts(all.map(|(_, p)| p));
-        let names = ["without leader", "under-replicated", "in trouble"];
+        let names = ["offline", "under-replicated", "damaged"];
         let ills = ills.into_iter().zip(names).filter(|(n, _)| *n > 0);
         words.extend(ills.map(|(number, name)| format!("{number} {name}")));
     }
@@ -416,34 +416,18 @@ fn expected_link(printed: &PrintedSnapshot, a: i64, b: i64) -> String {
     }
 }
 
-/// Checks the metrics strip above the diagram. The current value is the number after the arrow, or the only one.
+/// Checks the line of partition counts above the diagram.
 fn gauges(report: &mut ComparisonReport, frame: &FrameContent, printed: &PrintedSnapshot) {
     let all = printed.partitions(false);
-    let [leaderless, thin, _] = printed.problem_counts(all.into_iter().map(|(_, p)| p));
-    let ids = printed.list("brokers").iter().map(|b| int(&b["id"]));
-    let fenced = ids.filter(|id| printed.is_fenced(*id)).count();
-    for (name, number) in [
-        ("Under-replicated ", thin),
-        ("Offline ", leaderless),
-        ("Fenced ", fenced),
-    ] {
-        // If space is short, metrics that are and were 0 are left out.
-        let now = after(frame, name).and_then(|value| value.rsplit(" → ").next());
-        let now = now.map_or("0".to_owned(), str::to_owned);
-        report.expect_eq("gauge", now, number.to_string());
+    let [offline, thin, _] = printed.problem_counts(all.into_iter().map(|(_, p)| p));
+    for (name, number) in [("Under-replicated ", thin), ("Offline ", offline)] {
         let drawn = after(frame, name);
+        report.expect_eq("gauge", drawn.unwrap_or("0").to_owned(), number.to_string());
         report.compared_texts.push(format!("{drawn:?}"));
     }
-    // These count what happened since the last fault.
-    for name in [
-        "ISR shrinks ",
-        "ISR expands ",
-        "Elections ",
-        "Failed produces ",
-    ] {
-        let drawn = after(frame, name);
-        report.compared_texts.push(format!("{drawn:?}"));
-    }
+    // It depends on links and requests in flight; `operations.rs` checks its values.
+    let drawn = after(frame, "Writes blocked ");
+    report.compared_texts.push(format!("{drawn:?}"));
 }
 
 pub fn size(value: &Value) -> String {

@@ -110,9 +110,9 @@ pub fn topics(report: &mut ComparisonReport, frame: &FrameContent, json: &Printe
         let [leaderless, thin, hurt] = json.problem_counts(partitions.iter());
         let replicas = match (leaderless, thin, hurt) {
             (0, 0, 0) => "all in sync".to_owned(),
-            (0, 0, hurt) => format!("{hurt} in trouble"),
+            (0, 0, hurt) => format!("{hurt} damaged"),
             (0, thin, _) => format!("{thin} under-replicated"),
-            (leaderless, ..) => format!("{leaderless} without leader"),
+            (leaderless, ..) => format!("{leaderless} offline"),
         };
         let row = rows.iter().find(|row| topic["name"] == row["topic"]);
         for (what, column, json) in [

@@ -204,7 +204,7 @@ fn draw_unhealthy_tab(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> 
     let mut shown = find_partitions(
         view,
         wanted,
-        |tally| tally.problems.leaderless > 0,
+        |tally| tally.problems.offline > 0,
         |p| p.leader.is_none(),
     );
     shown.extend(find_partitions(

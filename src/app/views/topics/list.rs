@@ -173,8 +173,8 @@ fn sort_rows(
 
 /// Ranks a topic's replica problems. One leaderless partition outweighs any number of under-replicated ones.
 fn replica_problem_score(topic: &TopicSnapshot) -> f64 {
-    let problems = PartitionProblems::count(topic.partitions.iter());
-    problems.leaderless as f64 * 1e6 + problems.under_replicated as f64
+    let problems = PartitionProblems::count(topic, &klar_inspect::AvailabilityCheck::default());
+    problems.offline as f64 * 1e6 + problems.under_replicated as f64
 }
 
 /// A totally ordered `f64`.
@@ -402,7 +402,7 @@ fn row(view: &ViewContext<'_>, theme: &ColorTheme, topic: &Arc<TopicSnapshot>) -
     ];
     cells.extend(number(view, theme, topic));
     if view.snapshot.brokers.len() != 1 || view.is_remote() {
-        let (text, is_severe) = health_summary(topic);
+        let (text, is_severe) = health_summary(topic, &view.partition_stats().availability);
         cells.push(TableCell::text(text).color(match is_severe {
             Some(true) => theme.bad,
             Some(false) => theme.warning,

@@ -1,11 +1,15 @@
 //! Updates a fault with what only snapshots show: how the logs differ, when the brokers were back, and what was lost.
 
+use std::collections::BTreeMap;
+
 use klar_base::ids::Time;
 
-use super::{FaultKind, TrackedFault};
+use super::{FaultKind, MAX_TRACKED_PARTITIONS, TrackedFault};
 use crate::faults::losses::LostRange;
 use crate::faults::queries::{is_fully_recovered, lost_majority};
-use crate::{BrokerState, ClusterSnapshot};
+use crate::{
+    AvailabilityCheck, BrokerState, ClusterSnapshot, NamedPartition, PartitionAvailability,
+};
 
 /// How long after the newest step clients may still be affected, in microseconds of cluster time.
 const CLIENT_IMPACT_WINDOW_US: u64 = 5_000_000;
@@ -25,6 +29,7 @@ impl TrackedFault {
             self.forget_moved(snapshot);
         }
         self.votes = self.is_open().then(|| lost_majority(snapshot)).flatten();
+        self.unavailable = self.unavailable_partitions(snapshot);
         if !self.clients.is_over() {
             self.clients.update(snapshot);
             if self.has_settled(snapshot.time) {
@@ -32,6 +37,30 @@ impl TrackedFault {
             }
         }
         self.lost = self.losses();
+    }
+
+    fn unavailable_partitions(
+        &self,
+        snapshot: &ClusterSnapshot,
+    ) -> BTreeMap<NamedPartition, PartitionAvailability> {
+        let mut found = BTreeMap::new();
+        if !self.is_open() {
+            return found;
+        }
+        let check = AvailabilityCheck::new(snapshot);
+        for topic in snapshot.topics.iter().filter(|topic| !topic.internal) {
+            for (partition, availability) in check.partitions(topic) {
+                let is_affected = availability != PartitionAvailability::Available
+                    && self
+                        .brokers
+                        .iter()
+                        .any(|id| partition.replica(*id).is_some());
+                if is_affected && found.len() < MAX_TRACKED_PARTITIONS {
+                    found.insert((topic.name.clone(), partition.index), availability);
+                }
+            }
+        }
+        found
     }
 
     /// Drops partitions whose leadership moved away just before the fault, because no event of this fault will mention
@@ -101,7 +130,12 @@ impl TrackedFault {
             .under_min_isr
             .values()
             .any(|shortage| shortage.until.is_none());
-        noticed && led && !refuses && now.since_us(self.last_event_time) > CLIENT_IMPACT_WINDOW_US
+        let serves = self.unavailable.is_empty();
+        noticed
+            && led
+            && !refuses
+            && serves
+            && now.since_us(self.last_event_time) > CLIENT_IMPACT_WINDOW_US
     }
 
     fn losses(&self) -> Vec<LostRange> {

@@ -1,0 +1,128 @@
+//! Tests isolating a broker, rebalancing leaders and spreading replicas from the window, and that the counts above the
+//! diagram agree with the fault's report.
+
+use egui_kittest::kittest::Queryable;
+use klar_app::state::{DialogKind, ViewKey};
+use klar_base::ids::BrokerId;
+use klar_inspect::*;
+use klar_source::SnapshotSource as _;
+
+use crate::cluster::{healthy_with, palette, show};
+use crate::failover_story::{LiveWindow, TOPIC, in_sync, orders_gen, partition};
+use crate::fixture::{Fixture, fake_topic};
+use crate::harness::{SIZES, check_every_theme_and_size, open};
+
+type SnapshotChange = fn(&mut ClusterSnapshot);
+
+fn three_partitions(change: SnapshotChange) -> Fixture {
+    healthy_with(vec![fake_topic("orders", 3, 1_042, 50.0)], 3, 3, change)
+}
+
+fn with_an_empty_broker() -> Fixture {
+    three_partitions(|snapshot| snapshot.brokers.push(BrokerSnapshot::running(BrokerId(4))))
+}
+
+#[test]
+fn a_partition_counts_as_offline_before_the_controller_notices() {
+    let cut: SnapshotChange = |snapshot| {
+        snapshot.links.push(LinkSnapshot {
+            from: BrokerId(2),
+            to: BrokerId(3),
+            cut: true,
+            delay_ms: 0,
+        });
+    };
+    let cases: [(SnapshotChange, usize, usize); 5] = [
+        (|_| {}, 0, 0),
+        (|now| now.brokers[1].state = BrokerState::Killed, 1, 2),
+        (|now| now.brokers[1].state = BrokerState::Paused, 1, 2),
+        (cut, 0, 2),
+        (|now| now.pace.replication_frozen = true, 0, 3),
+    ];
+    let mut heights = Vec::new();
+    for (change, offline, blocked) in cases {
+        let fixture = three_partitions(change);
+        let mut window = open(&fixture, SIZES[2], true, |_| {});
+        show(&mut window);
+        let first = window.get_by_label(&format!("Offline {offline}")).rect();
+        window.get_by_label(&format!("Writes blocked {blocked}"));
+        let last = window.get_by_label("Under-replicated 0").rect();
+        heights.push(first.union(last).height());
+    }
+    assert!(heights.iter().all(|height| *height == heights[0]));
+}
+
+#[test]
+fn the_spread_dialog_in_every_theme_and_size() {
+    check_every_theme_and_size("spread-replicas", &with_an_empty_broker(), |window| {
+        show(window);
+        window.state_mut().state_mut().dialog = Some(DialogKind::SpreadReplicas);
+    });
+}
+
+#[test]
+fn spreading_sends_nothing_until_its_preview_is_confirmed() {
+    let fixture = with_an_empty_broker();
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
+    show(&mut window);
+    palette(&mut window, "Spread replicas");
+    window.get_by_label("0 → 2 replicas");
+    assert_eq!(fixture.commands(), []);
+    window.get_by_label("Move 2 replicas").click();
+    window.run();
+    let [Command::ReassignPartitions { assignments }] = &fixture.commands()[..] else {
+        panic!("{:?}", fixture.commands());
+    };
+    let to_new_broker = assignments
+        .iter()
+        .filter(|(.., to)| to.contains(&BrokerId(4)));
+    assert_eq!(to_new_broker.count(), 2);
+}
+
+#[test]
+fn the_palette_isolates_a_broker_and_rebalances_leaders() {
+    let fixture = three_partitions(|_| {});
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
+    show(&mut window);
+    palette(&mut window, "Isolate broker 2");
+    palette(&mut window, "Rebalance leaders");
+    let broker = BrokerId(2);
+    let expected = [Command::IsolateBroker { broker }, Command::RebalanceLeaders];
+    assert_eq!(fixture.commands(), expected);
+}
+
+/// On real brokers, the producer stays connected to the isolated leader, so the election alone restores nothing.
+#[test]
+fn an_isolated_leader_blocks_writes_until_it_is_reconnected() {
+    let mut live = LiveWindow::open(3);
+    live.window.state_mut().state_mut().go_to(ViewKey::Cluster);
+    live.send(Command::CreateTopic {
+        name: TOPIC.into(),
+        partitions: 1,
+        replication_factor: 3,
+        configs: Vec::new(),
+    });
+    live.wait_until("the topic", |snapshot| in_sync(snapshot) == 3);
+    live.send(Command::StartProducer(orders_gen()));
+    live.wait_until("some records", |now| {
+        now.producers.iter().any(|one| one.acked > 5)
+    });
+    let leader = |snapshot: &ClusterSnapshot| partition(snapshot).and_then(|one| one.leader);
+    let broker = leader(&live.source.latest()).unwrap();
+
+    live.send(Command::IsolateBroker { broker });
+    live.wait_until("an election", |now| {
+        leader(now).is_some_and(|new| new != broker)
+    });
+    live.wait_for_text(&format!("Broker {broker} was isolated."));
+    live.wait_for_text("but writes to orders-0 have not resumed.");
+    live.wait_for_text("Writes blocked 1");
+
+    live.click(&format!("Reconnect broker {broker}"));
+    live.wait_until("it is back in sync", |now| in_sync(now) == 3);
+    live.wait_for_text("Writes blocked 0");
+    live.wait_for_text("took over from broker");
+    live.wait_for_text("The brokers rejected ");
+    live.wait_for_text("orders-gen retries after errors and has dropped no records.");
+    live.close();
+}
